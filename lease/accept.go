@@ -83,7 +83,7 @@ func (a Accept) Allows(vendor string, p Provenance) bool {
 
 // trusts reports whether a pool has a license with an accepted signature and binding. A mirrored pool has no license, so
 // only its vendor's name can match.
-func (ld *Ledger) trusts(a Accept, pool uint32) bool {
+func (ld *Ledger) trusts(a Accept, pool poolSlot) bool {
 	if a.Keys == "" && !a.Bound {
 		return true
 	}
@@ -95,12 +95,12 @@ func (ld *Ledger) trusts(a Accept, pool uint32) bool {
 }
 
 // acceptedPayers returns the pools that can pay for a pool's seats, and that a request accepts.
-func (ld *Ledger) acceptedPayers(p *PoolRecord, a Accept) []uint32 {
-	return slices.DeleteFunc(ld.payers(p), func(i uint32) bool { return !ld.trusts(a, i) })
+func (ld *Ledger) acceptedPayers(p *PoolRecord, a Accept) []poolSlot {
+	return slices.DeleteFunc(ld.payers(p), func(i poolSlot) bool { return !ld.trusts(a, i) })
 }
 
 // accepts reports whether a request accepts the seats of a pool, and the license tokens that they cost.
-func (ld *Ledger) accepts(a Accept, pool uint32) bool {
+func (ld *Ledger) accepts(a Accept, pool poolSlot) bool {
 	if a == (Accept{}) {
 		return true
 	}
@@ -118,10 +118,10 @@ func (k *PoolKey) reusable(it Item) bool {
 }
 
 // refuseUnaccepted explains why a request accepts none of the licensed pools of a feature.
-func (ld *Ledger) refuseUnaccepted(it Item, pools []uint32) *Refusal {
+func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
 	a := it.Accept
 	none := func(a Accept) bool {
-		return !slices.ContainsFunc(pools, func(i uint32) bool { return ld.accepts(a, i) })
+		return !slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.accepts(a, i) })
 	}
 	switch {
 	case none(Accept{Keys: a.Keys}) && a.Verified().Keys == "":
@@ -139,11 +139,11 @@ func (ld *Ledger) refuseUnaccepted(it Item, pools []uint32) *Refusal {
 // can use: those with the fewest signatures, and of these the ones that were installed last.
 //
 // The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
-func (ld *Ledger) preferPools(pools []uint32, a Accept) {
-	bound := func(i uint32) bool {
+func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
+	bound := func(i poolSlot) bool {
 		return slices.ContainsFunc(ld.poolStates[i].provenances, func(p Provenance) bool { return p.Bound })
 	}
-	keys := func(i uint32) (n int) {
+	keys := func(i poolSlot) (n int) {
 		for _, p := range ld.poolStates[i].provenances {
 			n = max(n, strings.Count(p.Keys, "+"))
 		}
@@ -154,7 +154,7 @@ func (ld *Ledger) preferPools(pools []uint32, a Accept) {
 		positions[at] = at
 	}
 	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(ld.pools.At(pools[x]).Vendor, ld.pools.At(pools[y]).Vendor) })
-	slices.SortStableFunc(sorted, func(i, j uint32) int {
+	slices.SortStableFunc(sorted, func(i, j poolSlot) int {
 		p, q := ld.pools.At(i), ld.pools.At(j)
 		order := cmp.Or(cmp.Compare(p.Vendor, q.Vendor), CompareVersions(p.Version, q.Version), compareBool(bound(j), bound(i)), compareBool(p.Draw.Of != "", q.Draw.Of != ""))
 		if order == 0 && a.Keys != "" {
@@ -176,7 +176,7 @@ func (ld *Ledger) deniedVendor(tenant string, it Item) string {
 		if !it.Accept.namesVendor(vendor) {
 			continue
 		}
-		if ld.legacy() {
+		if !ld.applies(denialsNameCoveringVendor) {
 			return vendor
 		}
 		named = cmp.Or(named, vendor)

@@ -13,7 +13,7 @@ import (
 // usage describes the seats that one requested feature takes from one pool. If the feature costs license tokens or a
 // suite seat, a second usage describes that payment.
 type usage struct {
-	pool uint32
+	pool poolSlot
 	// seats is how many free seats the item takes. booked is how many of these were set aside by the request's booking.
 	seats, booked int
 	// reused is how many seats the item gets that are already in use, because they are shared, lingering or

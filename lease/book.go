@@ -26,32 +26,35 @@ type Ledger struct {
 	lastRefused *sessionExtra
 
 	// The remaining fields are derived from the tables, and reindex rebuilds them.
-	sessionSlots, leaseSlots, chargeSlots, poolSlots table.Numbers
-	sessionByID                                      table.Index
-	chargeByShare                                    table.Index // shared groups of seats, by share key
-	handleIndex                                      table.Index
-	crowds                                           crowds // for users or hosts that have several groups of shared seats
-	poolsByFeature                                   map[featureKey][]uint32
-	paidFrom                                         map[featureKey][]uint32 // pools that cost license tokens or suite seats, by the name of the token or suite
-	poolStates                                       []poolState             // by pool slot
-	drawByHolder                                     table.Index             // suite seats in use, by their holder
-	drawOf                                           map[uint32]uint32       // maps each group of seats to the license tokens or suite seats that pay for it; never iterated
-	drawSlots                                        table.Numbers
-	dueLeases                                        table.DueByPool[Time]
-	dueSessions                                      table.Due[Time] // sessions without a lease
-	liveSessions, liveLeases                         int
-	tenants                                          map[string]*tenantUse
-	unleased, unlicensed                             int                     // sessions that never had a lease, in all tenants and in tenants without a license
-	pinned                                           map[uint32]*pinnedSeats // by pool slot
-	reclaimed                                        map[uint32]bool         // sessions not yet told that an operator killed a lease
-	fenceEnds                                        map[string]Time         // by tenant, including lifted fences
-	lastFenceEnd                                     Time
-	catalogs                                         map[string]*catalog // by tenant, for those that have pools
-	serials                                          map[vendorSerial]*License
-	queue                                            queueIndex
-	booking                                          bookingIndex
-	external                                         externalIndex
-	offers                                           int // leases granted from the queue but not yet accepted
+	sessionSlots             table.Numbers[sessionSlot]
+	leaseSlots               table.Numbers[leaseSlot]
+	chargeSlots              table.Numbers[chargeSlot]
+	poolSlots                table.Numbers[poolSlot]
+	sessionByID              table.Index[sessionSlot]
+	chargeByShare            table.Index[chargeSlot] // shared groups of seats, by share key
+	handleIndex              table.Index[leaseSlot]
+	crowds                   crowds // for users or hosts that have several groups of shared seats
+	poolsByFeature           map[featureKey][]poolSlot
+	paidFrom                 map[featureKey][]poolSlot // pools that cost license tokens or suite seats, by the name of the token or suite
+	poolStates               []poolState               // by pool slot
+	drawByHolder             table.Index[drawSlot]     // suite seats in use, by their holder
+	drawOf                   map[chargeSlot]drawSlot   // maps each group of seats to the license tokens or suite seats that pay for it; never iterated
+	drawSlots                table.Numbers[drawSlot]
+	dueLeases                table.DueByPool[poolSlot, leaseSlot, Time]
+	dueSessions              table.Due[sessionSlot, Time] // sessions without a lease
+	liveSessions, liveLeases int
+	tenants                  map[string]*tenantUse
+	unleased, unlicensed     int                       // sessions that never had a lease, in all tenants and in tenants without a license
+	pinned                   map[poolSlot]*pinnedSeats // by pool slot
+	reclaimed                map[sessionSlot]bool      // sessions not yet told that an operator killed a lease
+	fenceEnds                map[string]Time           // by tenant, including lifted fences
+	lastFenceEnd             Time
+	catalogs                 map[string]*catalog // by tenant, for those that have pools
+	serials                  map[vendorSerial]*License
+	queue                    queueIndex
+	booking                  bookingIndex
+	external                 externalIndex
+	offers                   int // leases granted from the queue but not yet accepted
 	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
 	nextDate Date
 
@@ -67,7 +70,7 @@ type poolState struct {
 	zone    int  // UTC offset of expiry; see Entitlement.Zone
 	expired bool // an entitlement has expired
 	early   bool // an entitlement is not valid yet
-	seats   table.Numbers
+	seats   table.Numbers[uint32]
 	// overdraft is how many seats beyond total a policy may allow. It is the sum of the overdrafts of the
 	// currently valid entitlements.
 	overdraft int
@@ -113,7 +116,7 @@ func compareFeatures(x, y featureKey) int {
 
 // NewLedger returns an empty ledger at time 0 that uses the rules of the latest log version.
 func NewLedger() *Ledger {
-	ld := &Ledger{gen: 1, spanUse: spanUse{at: map[Profile]uint32{}}}
+	ld := &Ledger{gen: 1, spanUse: spanUse{at: map[Profile]spanSlot{}}}
 	ld.LogVersion = LatestLogVersion
 	_ = ld.reindex() // cannot fail on an empty ledger
 	return ld
@@ -222,11 +225,13 @@ func (ld *Ledger) Freeze() *View {
 // Counts returns the numbers of live sessions and leases.
 func (ld *Ledger) Counts() (sessions, leases int) { return ld.liveSessions, ld.liveLeases }
 
-func (ld *Ledger) poolAt(slot uint32) uint32 { return ld.charges.At(ld.leases.At(slot).Charge).Pool }
+func (ld *Ledger) poolAt(slot leaseSlot) poolSlot {
+	return ld.charges.At(ld.leases.At(slot).Charge).Pool
+}
 
 // findLease returns the slot of the live lease with the given ID, or 0 if there is none.
-func (ld *Ledger) findLease(id ID) uint32 {
-	slot := uint32(id & maxSlot)
+func (ld *Ledger) findLease(id ID) leaseSlot {
+	slot := leaseSlot(id & maxSlot)
 	if l := ld.leases.At(slot); id != 0 && l != nil && !l.free() && l.id(slot) == id {
 		return slot
 	}
@@ -253,27 +258,26 @@ const (
 
 // reindex rebuilds everything that is derived from the tables. It fails if it finds a duplicate key.
 func (ld *Ledger) reindex() error {
-	ld.poolsByFeature, ld.paidFrom = map[featureKey][]uint32{}, map[featureKey][]uint32{}
+	ld.poolsByFeature, ld.paidFrom = map[featureKey][]poolSlot{}, map[featureKey][]poolSlot{}
 	ld.poolStates, ld.compiled, ld.catalogs = nil, compiledPolicies{}, map[string]*catalog{}
-	ld.dueLeases, ld.dueSessions = table.DueByPool[Time]{}, table.Due[Time]{}
-	ld.crowds = crowds{of: map[shareKey]*table.Due[Time]{}, seats: map[uint32]*table.Positions{}, jobs: map[shareKey]map[uint64]int{}}
+	ld.dueLeases, ld.dueSessions = table.DueByPool[poolSlot, leaseSlot, Time]{}, table.Due[sessionSlot, Time]{}
+	ld.crowds = crowds{of: map[shareKey]*table.Due[uint32, Time]{}, seats: map[poolSlot]*table.Positions{}, jobs: map[shareKey]map[uint64]int{}}
 	ld.liveSessions, ld.liveLeases = 0, 0
 	ld.tenants, ld.unleased, ld.unlicensed = map[string]*tenantUse{}, 0, 0
-	ld.poolSlots, ld.sessionSlots, ld.leaseSlots, ld.chargeSlots = table.Numbers{}, table.Numbers{}, table.Numbers{}, table.Numbers{}
-	f := View{ld.tables}
-	f.Pools(func(i uint32, p *PoolRecord) bool {
+	ld.poolSlots, ld.sessionSlots, ld.leaseSlots, ld.chargeSlots = table.Numbers[poolSlot]{}, table.Numbers[sessionSlot]{}, table.Numbers[leaseSlot]{}, table.Numbers[chargeSlot]{}
+	ld.eachPool(func(i poolSlot, p *PoolRecord) bool {
 		ld.poolSlots.MarkTaken(i)
 		ld.indexPool(i, p)
 		seats := &ld.poolStates[i].seats
 		p.EachSeat(func(n uint32, s SeatRecord) bool {
-			if s.Group != 0 {
+			if s.group() != 0 {
 				seats.MarkTaken(n)
 			}
 			return true
 		})
 		return true
 	})
-	ld.eachSession(func(i uint32, s *sessionRow) bool {
+	ld.eachSession(func(i sessionSlot, s *sessionRow) bool {
 		ld.sessionSlots.MarkTaken(i)
 		if s.Leases == 0 {
 			ld.dueSessions.Push(i, ld.sessionDue(i))
@@ -282,13 +286,13 @@ func (ld *Ledger) reindex() error {
 		ld.countSession(ld.owner(i).tenant(), s.liveCount(), s.unleasedCount())
 		return true
 	})
-	ld.eachLease(func(i uint32, l *leaseRow) bool {
+	ld.eachLease(func(i leaseSlot, l *leaseRow) bool {
 		ld.leaseSlots.MarkTaken(i)
 		ld.liveLeases++
 		ld.dueLeases.Push(ld.poolAt(i), i, ld.leaseDue(i))
 		return true
 	})
-	ld.eachCharge(func(i uint32, _ *chargeRow) bool {
+	ld.eachCharge(func(i chargeSlot, _ *chargeRow) bool {
 		ld.chargeSlots.MarkTaken(i)
 		return true
 	})
@@ -311,18 +315,18 @@ func (ld *Ledger) reindex() error {
 }
 
 func (ld *Ledger) indexKeys() error {
-	ld.sessionByID, ld.chargeByShare = table.NewIndex(), table.NewIndex()
-	sessions := func(yield func(slot uint32) bool) {
-		ld.eachSession(func(i uint32, _ *sessionRow) bool { return yield(i) })
+	ld.sessionByID, ld.chargeByShare = table.NewIndex[sessionSlot](), table.NewIndex[chargeSlot]()
+	sessions := func(yield func(slot sessionSlot) bool) {
+		ld.eachSession(func(i sessionSlot, _ *sessionRow) bool { return yield(i) })
 	}
-	if duplicates := ld.sessionByID.Fill(sessions, ld.sessionHash, func(x, y uint32) bool { return ld.sessions.At(x).ID == ld.sessions.At(y).ID }); len(duplicates) > 0 {
+	if duplicates := ld.sessionByID.Fill(sessions, ld.sessionHash, func(x, y sessionSlot) bool { return ld.sessions.At(x).ID == ld.sessions.At(y).ID }); len(duplicates) > 0 {
 		return fmt.Errorf("duplicate session %s", ld.sessions.At(duplicates[0]).ID)
 	}
-	shared := func(yield func(slot uint32) bool) {
-		ld.eachCharge(func(i uint32, g *chargeRow) bool { return !g.Shared || ld.sharedByDraw(g.Pool) || yield(i) })
+	shared := func(yield func(slot chargeSlot) bool) {
+		ld.eachCharge(func(i chargeSlot, g *chargeRow) bool { return !g.Shared || ld.sharedByDraw(g.Pool) || yield(i) })
 	}
-	duplicates := ld.chargeByShare.Fill(shared, ld.chargeHash, func(x, y uint32) bool { return ld.shareKeyAt(x) == ld.shareKeyAt(y) })
-	if len(duplicates) > 0 && !ld.corrects(nextSeat) {
+	duplicates := ld.chargeByShare.Fill(shared, ld.chargeHash, func(x, y chargeSlot) bool { return ld.shareKeyAt(x) == ld.shareKeyAt(y) })
+	if len(duplicates) > 0 && !ld.applies(nextSeat) {
 		return fmt.Errorf("seat allocation %d has the same share key as another seat allocation", duplicates[0])
 	}
 	for _, duplicate := range duplicates {
@@ -334,7 +338,7 @@ func (ld *Ledger) indexKeys() error {
 
 // indexPool adds a pool to the indexes by tenant and by feature. A feature's pools are sorted by version,
 // lowest first.
-func (ld *Ledger) indexPool(i uint32, p *PoolRecord) {
+func (ld *Ledger) indexPool(i poolSlot, p *PoolRecord) {
 	for int(i) >= len(ld.poolStates) {
 		ld.poolStates = append(ld.poolStates, poolState{})
 	}
@@ -348,12 +352,12 @@ func (ld *Ledger) indexPool(i uint32, p *PoolRecord) {
 	c.pools = slices.Insert(c.pools, at, i)
 	k := p.feature()
 	list := ld.poolsByFeature[k]
-	if ld.corrects(suitePoolsSortLast) {
+	if ld.applies(suitePoolsSortLast) {
 		at, _ := ld.searchPools(list, &p.PoolKey)
 		list = slices.Insert(list, at, i)
 	} else {
 		list = append(list, i)
-		slices.SortFunc(list, func(x, y uint32) int { return ld.pools.At(x).compareWithoutSuite(&ld.pools.At(y).PoolKey) })
+		slices.SortFunc(list, func(x, y poolSlot) int { return ld.pools.At(x).compareWithoutSuite(&ld.pools.At(y).PoolKey) })
 	}
 	ld.poolsByFeature[k] = list
 	if p.Draw.Of != "" {

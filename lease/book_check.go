@@ -22,19 +22,19 @@ func (ld *Ledger) Check() error {
 // checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is unnecessary right
 // after the indexes have been rebuilt.
 func (ld *Ledger) checkIndexes() (err error) {
-	ld.eachSession(func(i uint32, s *sessionRow) bool {
+	ld.eachSession(func(i sessionSlot, s *sessionRow) bool {
 		if ld.findSession(s.ID) != i {
 			err = fmt.Errorf("session %s cannot be found", s.ID)
 		}
 		return err == nil
 	})
-	ld.eachLease(func(i uint32, _ *leaseRow) bool {
+	ld.eachLease(func(i leaseSlot, _ *leaseRow) bool {
 		if err == nil && ld.leaseByHandle(ld.handleOf(i)) != i {
 			err = fmt.Errorf("lease %d cannot be found by its handle", i)
 		}
 		return err == nil
 	})
-	ld.eachCharge(func(i uint32, g *chargeRow) bool {
+	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
 		if g.Shared && !ld.sharedByDraw(g.Pool) && err == nil && !ld.groupIndexed(ld.shareKeyAt(i), seatGroup(i)) {
 			err = fmt.Errorf("seat allocation %d is missing from the index of shared seats", i)
 		}
@@ -54,7 +54,7 @@ func (ld *Ledger) checkRules() error {
 
 func (ld *Ledger) checkLeases() (err error) {
 	live := 0
-	ld.leases.All(func(i uint32, l *leaseRow) bool {
+	ld.leases.All(func(i leaseSlot, l *leaseRow) bool {
 		if l.free() {
 			return true
 		}
@@ -87,7 +87,7 @@ func (ld *Ledger) checkLeases() (err error) {
 
 func (ld *Ledger) checkCharges() (err error) {
 	members := 0
-	ld.charges.All(func(i uint32, g *chargeRow) bool {
+	ld.charges.All(func(i chargeSlot, g *chargeRow) bool {
 		if g.Pool == 0 {
 			return true
 		}
@@ -125,7 +125,7 @@ func (ld *Ledger) checkCharges() (err error) {
 			err = fmt.Errorf("seat allocation %d has a size of %d, but its largest lease has a count of %d", i, len(ld.seats(i)), most)
 		}
 		for _, n := range ld.seats(i) {
-			if seat := p.Seats.At(n); seat == nil || seat.Group != i {
+			if seat := p.Seats.At(n); seat == nil || seat.group() != seatGroup(i) {
 				err = fmt.Errorf("feature %s: seat %d does not point to the seat allocation that holds it", p.Feature, n)
 			}
 		}
@@ -138,27 +138,27 @@ func (ld *Ledger) checkCharges() (err error) {
 }
 
 func (ld *Ledger) checkPools() (err error) {
-	charges := map[uint32]int{}
-	ld.eachCharge(func(i uint32, g *chargeRow) bool {
+	charges := map[poolSlot]int{}
+	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
 		charges[g.Pool] += len(ld.seats(i))
 		return true
 	})
-	ld.eachDraw(func(_ uint32, d *DrawRecord) bool {
+	ld.eachDraw(func(_ drawSlot, d *drawRow) bool {
 		charges[d.Pool] += len(d.Seats)
 		return true
 	})
-	leases := map[uint32]uint64{}
-	ld.eachLease(func(_ uint32, l *leaseRow) bool {
+	leases := map[poolSlot]uint64{}
+	ld.eachLease(func(_ leaseSlot, l *leaseRow) bool {
 		leases[ld.charges.At(l.Charge).Pool]++
 		return true
 	})
-	ld.pools.All(func(i uint32, p *PoolRecord) bool {
+	ld.pools.All(func(i poolSlot, p *PoolRecord) bool {
 		if p.Feature == "" {
 			return true
 		}
 		taken := 0
 		p.EachSeat(func(n uint32, s SeatRecord) bool {
-			if s.Group != 0 {
+			if s.group() != 0 {
 				taken++
 			}
 			if s.Last > ld.High {
@@ -179,12 +179,12 @@ func (ld *Ledger) checkPools() (err error) {
 
 func (ld *Ledger) checkSessions() (err error) {
 	total := 0
-	ld.sessions.All(func(i uint32, s *sessionRow) bool {
+	ld.sessions.All(func(i sessionSlot, s *sessionRow) bool {
 		if s.ID.IsZero() {
 			return true
 		}
-		pools := map[uint32]ID{} // stays empty if the session has only one lease
-		n, last := 0, uint32(0)
+		pools := map[poolSlot]ID{} // stays empty if the session has only one lease
+		n, last := 0, leaseSlot(0)
 		for slot := s.First; slot != 0 && n <= int(s.Leases); slot = ld.leases.At(slot).next() {
 			l := ld.leases.At(slot)
 			if l == nil || l.Session != i || l.Prev != last {

@@ -20,10 +20,11 @@ func NewLoader(h Header) *Loader {
 func (l *Loader) License(x *License) { l.ledger.licenses = append(l.ledger.licenses, x) }
 
 // Session adds a session at the given slot.
-func (l *Loader) Session(slot uint32, r SessionRecord) {
-	l.fresh("session", slot, !r.ID.IsZero(), l.ledger.sessions.Edit(l.ledger.gen, slot).ID.IsZero())
+func (l *Loader) Session(row uint32, r SessionRecord) {
+	slot := sessionSlot(row)
+	l.fresh("session", row, !r.ID.IsZero(), l.ledger.sessions.Edit(l.ledger.gen, slot).ID.IsZero())
 	if r.Leases > MaxLeasesPerSession {
-		l.fail("session %d has %d leases", slot, r.Leases)
+		l.fail("session %d has %d leases", row, r.Leases)
 	}
 	if l.err == nil {
 		l.ledger.putSession(slot, &r)
@@ -31,10 +32,11 @@ func (l *Loader) Session(slot uint32, r SessionRecord) {
 }
 
 // Lease adds a lease at the given slot.
-func (l *Loader) Lease(slot uint32, r LeaseRecord) {
+func (l *Loader) Lease(row uint32, r LeaseRecord) {
+	slot := leaseSlot(row)
 	to := l.ledger.leases.Edit(l.ledger.gen, slot)
-	l.fresh("lease", slot, r.ID>>slotBits != 0, to.free())
-	if uint32(r.ID&maxSlot) != slot || r.Next > maxSlot {
+	l.fresh("lease", row, r.ID>>slotBits != 0, to.free())
+	if uint32(r.ID&maxSlot) != row || r.Next > maxSlot {
 		l.fail("lease %d is stored in the wrong slot (%d)", r.ID, slot)
 	}
 	*to = rowOfLease(&r)
@@ -47,10 +49,11 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 }
 
 // Charge adds a group of seats in use at the given slot.
-func (l *Loader) Charge(slot uint32, r ChargeRecord) {
-	l.fresh("seat allocation", slot, r.Pool != 0, l.ledger.charges.Edit(l.ledger.gen, slot).Pool == 0)
+func (l *Loader) Charge(row uint32, r ChargeRecord) {
+	slot := chargeSlot(row)
+	l.fresh("seat allocation", row, r.Pool != 0, l.ledger.charges.Edit(l.ledger.gen, slot).Pool == 0)
 	if r.N > maxMembers {
-		l.fail("seat allocation %d has too many leases (%d)", slot, r.N)
+		l.fail("seat allocation %d has too many leases (%d)", row, r.N)
 		return
 	}
 	if l.err == nil {
@@ -60,13 +63,14 @@ func (l *Loader) Charge(slot uint32, r ChargeRecord) {
 
 // Pool adds a pool at the given slot. Call Seat afterward to add its seats.
 func (l *Loader) Pool(slot uint32, r PoolRecord) {
-	to := l.ledger.pools.Edit(l.ledger.gen, slot)
+	to := l.ledger.pools.Edit(l.ledger.gen, poolSlot(slot))
 	l.fresh("pool", slot, r.Feature != "", to.Feature == "")
 	*to = r
 }
 
 // Seat adds a seat to a pool that was added earlier.
-func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
+func (l *Loader) Seat(row, number uint32, s SeatRecord) {
+	pool := poolSlot(row)
 	if p := l.ledger.pools.At(pool); p == nil || p.Feature == "" {
 		l.fail("seat %d belongs to no pool", number)
 		return
@@ -113,7 +117,7 @@ func (l *Loader) fresh(what string, slot uint32, used, free bool) {
 // safely follow the references.
 
 func (l *Loader) checkPools() {
-	(&View{l.ledger.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	l.ledger.eachPool(func(i poolSlot, p *PoolRecord) bool {
 		life, grace, share := p.Profile.Lifespan, p.Profile.Grace, p.Share.MaxSessions
 		if life < MinTTL || life > MaxTTL || grace < 0 || grace > MaxGrace || p.Share.By != 0 && (share < 1 || share > MaxShareSessions || p.Share.Total < 0) || !p.Draw.possible() {
 			l.fail("pool %d has an invalid profile or share rule", i)
@@ -123,7 +127,7 @@ func (l *Loader) checkPools() {
 }
 
 func (l *Loader) checkSessions() {
-	l.ledger.eachSession(func(i uint32, s *sessionRow) bool {
+	l.ledger.eachSession(func(i sessionSlot, s *sessionRow) bool {
 		span, extra := l.ledger.spanOf(s), l.ledger.extra(i)
 		if span.Lifespan < 0 || span.Lifespan > MaxTTL || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.ledger.Now() ||
 			extra.told < 0 || extra.told > len(extra.lost) || extra.done != nil && extra.done.Kind > DoneCheckIn {
@@ -134,7 +138,7 @@ func (l *Loader) checkSessions() {
 }
 
 func (l *Loader) checkCharges() {
-	l.ledger.eachCharge(func(i uint32, g *chargeRow) bool {
+	l.ledger.eachCharge(func(i chargeSlot, g *chargeRow) bool {
 		members := l.ledger.members(i)
 		if p := l.ledger.pools.At(g.Pool); p == nil || p.Feature == "" || len(members) < 1 || len(members) > maxMembers {
 			l.fail("seat allocation %d has no pool or no lease", i)
@@ -150,18 +154,18 @@ func (l *Loader) checkCharges() {
 }
 
 func (l *Loader) checkLeases() {
-	l.ledger.eachLease(func(i uint32, x *leaseRow) bool {
+	l.ledger.eachLease(func(i leaseSlot, x *leaseRow) bool {
 		s, g := l.ledger.sessions.At(x.Session), l.ledger.charges.At(x.Charge)
 		if s == nil || s.ID.IsZero() || g == nil || g.Pool == 0 {
 			l.fail("lease %d has no session or no seat allocation", i)
 			return false
 		}
-		for _, n := range [...]uint32{x.next(), x.Prev} {
+		for _, n := range [...]leaseSlot{x.next(), x.Prev} {
 			if y := l.ledger.leases.At(n); n != 0 && (y == nil || y.free()) {
 				l.fail("lease %d links to lease slot %d, which is empty", i, n)
 			}
 		}
-		if h := l.ledger.handles.At(i); (h != nil && *h != 0) != l.ledger.corrects(handleSequence) {
+		if h := l.ledger.handles.At(i); (h != nil && *h != 0) != l.ledger.applies(handleSequence) {
 			l.fail("lease %d must have a handle from log version 2 on, and none before", i)
 		}
 		return l.err == nil
@@ -171,7 +175,7 @@ func (l *Loader) checkLeases() {
 // checkLicenses verifies that the licenses are sorted and that every entitlement has a pool.
 func (l *Loader) checkLicenses() {
 	pools := map[PoolKey]bool{}
-	(&View{l.ledger.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	l.ledger.eachPool(func(i poolSlot, p *PoolRecord) bool {
 		if pools[p.PoolKey] {
 			l.fail("pool %d has the same key as another pool", i)
 		}

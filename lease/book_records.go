@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"time"
 	"unique"
 
@@ -11,9 +12,38 @@ import (
 // callers use types such as Lease and PoolStatus. Never modify a slice in a record, because read-only copies of the
 // ledger (View) share it. Replace the slice instead.
 
+// A slot is the number of a row in one of the ledger's tables. Slot 0 means "none". Each table has its own type of slot.
+// Exported records and commands hold slots as uint32, and have methods that return the typed slot.
+type (
+	sessionSlot          uint32
+	leaseSlot            uint32
+	chargeSlot           uint32
+	drawSlot             uint32
+	poolSlot             uint32
+	entrySlot            uint32
+	bookingSlot          uint32
+	spanSlot             uint32
+	externalPoolSlot     uint32
+	externalCheckoutSlot uint32
+)
+
+// untyped adapts the callback of an exported iterator to a table's own type of slot.
+func untyped[S table.Slot, R any](yield func(slot uint32, r R) bool) func(slot S, r R) bool {
+	return func(slot S, r R) bool { return yield(uint32(slot), r) }
+}
+
+// convertSlots copies a list of slots to or from the form in which an exported record holds it.
+func convertSlots[To, From table.Slot](from []From) []To {
+	to := slices.Grow([]To(nil), len(from))
+	for _, slot := range from {
+		to = append(to, To(slot))
+	}
+	return to
+}
+
 // Header is the part of the ledger that is not stored in a table.
 type Header struct {
-	// LogVersion selects the version of the rules; see corrections.go.
+	// LogVersion selects the version of the rules; see versions.go.
 	LogVersion uint32
 	Now        Time
 	// Calendar is the current date, which decides whether licenses are valid. Anchor is the last trusted date, and
@@ -128,7 +158,7 @@ type ChargeRecord struct {
 // PoolRecord is one pool.
 type PoolRecord struct {
 	PoolKey          // Feature is empty if the slot is free
-	Seats            table.Rows[SeatRecord]
+	Seats            table.Rows[uint32, SeatRecord]
 	Charged          uint32
 	Grants, Releases uint64
 	// SeatMillis is the total usage of all leases that have ended, in seats × milliseconds of cluster time.
@@ -141,38 +171,39 @@ type SeatRecord struct {
 	Last  Token  // the highest fencing token issued for this seat
 }
 
+func (s SeatRecord) group() seatGroup { return seatGroup(s.Group) }
+
 // tables holds everything that goes into a snapshot. Freeze takes a copy that later commands do not affect.
 type tables struct {
 	Header
-	clusterSeed ClusterSeed
-	// owners and extras are indexed by session slot, and largeCharges by group slot.
-	sessions     table.Rows[sessionRow]
-	owners       table.Rows[owner]
-	extras       table.Rows[*sessionExtra]
-	spans        table.Rows[Profile]
-	leases       table.Rows[leaseRow]
-	handles      table.Rows[Handle] // by lease slot
-	charges      table.Rows[chargeRow]
-	largeCharges table.Rows[*largeCharge]
-	pools        table.Rows[PoolRecord]
-	pins         table.Rows[*Pin] // by lease slot
+	clusterSeed  ClusterSeed
+	sessions     table.Rows[sessionSlot, sessionRow]
+	owners       table.Rows[sessionSlot, owner]
+	extras       table.Rows[sessionSlot, *sessionExtra]
+	spans        table.Rows[spanSlot, Profile]
+	leases       table.Rows[leaseSlot, leaseRow]
+	handles      table.Rows[leaseSlot, Handle]
+	charges      table.Rows[chargeSlot, chargeRow]
+	largeCharges table.Rows[chargeSlot, *largeCharge]
+	pools        table.Rows[poolSlot, PoolRecord]
+	pins         table.Rows[leaseSlot, *Pin]
 	// keys holds the keys that sign borrow tokens. overdrawn lists the borrowed leases that operators reclaimed early.
 	// Both slices are replaced on every change.
 	keys      []*BorrowKey
 	overdrawn []Overdrawn
-	draws     table.Rows[DrawRecord] // license tokens and suite seats that pay for leases
-	entries   table.Rows[*QueueRecord]
+	draws     table.Rows[drawSlot, drawRow] // license tokens and suite seats that pay for leases
+	entries   table.Rows[entrySlot, *QueueRecord]
 	// toServe lists the pools whose waiting requests must be retried. In snapshots, toServe is named "stirred".
-	toServe []uint32
+	toServe []queueMark
 	// fences is sorted by tenant and feature. Every change replaces the slice.
 	fences       []FenceRecord
-	bookings     table.Rows[*BookingRecord]
-	bookedLeases table.Rows[BookedLease] // by lease slot
+	bookings     table.Rows[bookingSlot, *BookingRecord]
+	bookedLeases table.Rows[leaseSlot, BookedLease]
 	// licences is sorted by tenant and ID. Every change replaces the slice.
 	licenses []*License
 	// cutoffs is sorted by compareCutoffs. Every change replaces the slice.
 	cutoffs  []*Cutoff
-	profiles table.Rows[Profile] // by lease slot, for leases whose profile comes from the policy
+	profiles table.Rows[leaseSlot, Profile] // for leases whose profile comes from the policy
 	// policies is sorted by tenant. Every change replaces the slice.
 	policies []*Policy
 	// trustedKeys is sorted. Every change replaces the slice.
@@ -181,24 +212,24 @@ type tables struct {
 	prices []*Price
 	// mirrors is sorted by tenant and name. Every change replaces the slice.
 	mirrors           []*MirrorRecord
-	externalPools     table.Rows[*ExternalPoolRecord]
-	externalCheckouts table.Rows[*ExternalCheckoutRecord]
+	externalPools     table.Rows[externalPoolSlot, *ExternalPoolRecord]
+	externalCheckouts table.Rows[externalCheckoutSlot, *ExternalCheckoutRecord]
 	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
-	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
-	requestedWaits    table.Rows[uint32]                // by lease slot, in milliseconds
+	requestedVersions table.Rows[leaseSlot, unique.Handle[string]]
+	requestedWaits    table.Rows[leaseSlot, uint32] // in milliseconds
 }
 
-func (t *tables) eachSession(yield func(slot uint32, r *sessionRow) bool) {
-	t.sessions.All(func(i uint32, r *sessionRow) bool { return r.ID.IsZero() || yield(i, r) })
+func (t *tables) eachSession(yield func(slot sessionSlot, r *sessionRow) bool) {
+	t.sessions.All(func(i sessionSlot, r *sessionRow) bool { return r.ID.IsZero() || yield(i, r) })
 }
 
-func (t *tables) eachCharge(yield func(slot uint32, r *chargeRow) bool) {
-	t.charges.All(func(i uint32, r *chargeRow) bool { return r.Pool == 0 || yield(i, r) })
+func (t *tables) eachCharge(yield func(slot chargeSlot, r *chargeRow) bool) {
+	t.charges.All(func(i chargeSlot, r *chargeRow) bool { return r.Pool == 0 || yield(i, r) })
 }
 
-func (t *tables) eachLease(yield func(slot uint32, r *leaseRow) bool) {
-	t.leases.All(func(i uint32, r *leaseRow) bool { return r.free() || yield(i, r) })
+func (t *tables) eachLease(yield func(slot leaseSlot, r *leaseRow) bool) {
+	t.leases.All(func(i leaseSlot, r *leaseRow) bool { return r.free() || yield(i, r) })
 }
 
 // View is an immutable view of a Ledger, used for snapshots and reports.
@@ -214,16 +245,16 @@ func (f *View) Licenses() []*License { return f.t.licenses }
 // it points to may be kept. The records that Leases, Charges and Pools yield have the same lifetime.
 func (f *View) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
 	var x SessionRecord
-	f.t.eachSession(func(i uint32, r *sessionRow) bool {
+	f.t.eachSession(func(i sessionSlot, r *sessionRow) bool {
 		x = f.t.sessionRecord(i, r)
-		return yield(i, &x)
+		return yield(uint32(i), &x)
 	})
 }
 
 // Leases calls yield for each live lease in slot order.
 func (f *View) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	var x LeaseRecord
-	f.t.eachLease(func(i uint32, r *leaseRow) bool {
+	f.t.eachLease(func(i leaseSlot, r *leaseRow) bool {
 		x = r.record(i)
 		x.RequestedVersion, x.RequestedWait = f.t.requestedVersion(i), f.t.requestedWait(i)
 		if h := f.t.handles.At(i); h != nil {
@@ -232,22 +263,26 @@ func (f *View) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 		if p := f.t.profiles.At(i); p != nil {
 			x.Profile = *p
 		}
-		return yield(i, &x)
+		return yield(uint32(i), &x)
 	})
 }
 
 // Charges calls yield for each group of seats in use, in slot order.
 func (f *View) Charges(yield func(slot uint32, r *ChargeRecord) bool) {
 	var x ChargeRecord
-	f.t.eachCharge(func(i uint32, r *chargeRow) bool {
+	f.t.eachCharge(func(i chargeSlot, r *chargeRow) bool {
 		x = f.t.chargeRecord(i, r)
-		return yield(i, &x)
+		return yield(uint32(i), &x)
 	})
 }
 
 // Pools calls yield for each pool in slot order.
 func (f *View) Pools(yield func(slot uint32, r *PoolRecord) bool) {
-	f.t.pools.All(func(i uint32, r *PoolRecord) bool { return r.Feature == "" || yield(i, r) })
+	f.t.eachPool(untyped[poolSlot](yield))
+}
+
+func (t *tables) eachPool(yield func(slot poolSlot, r *PoolRecord) bool) {
+	t.pools.All(func(i poolSlot, r *PoolRecord) bool { return r.Feature == "" || yield(i, r) })
 }
 
 // EachSeat calls yield for each seat of the pool that was ever used, in order.

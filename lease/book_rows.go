@@ -21,8 +21,8 @@ type sessionRow struct {
 	Renewed          Time
 	Rev              uint64
 	granted          Ref // the lease granted to the last request, if doneGranted is set
-	First, Tail      uint32
-	span             uint32 // index into spans: the session's longest TTL and grace period
+	First, Tail      leaseSlot
+	span             spanSlot // index into spans: the session's longest TTL and grace period
 	Leases           uint16
 	flags            sessionFlags
 }
@@ -49,14 +49,14 @@ type sessionExtra struct {
 	told int
 }
 
-func (t *tables) extra(slot uint32) sessionExtra {
+func (t *tables) extra(slot sessionSlot) sessionExtra {
 	if m := t.extras.At(slot); m != nil && *m != nil {
 		return **m
 	}
 	return sessionExtra{}
 }
 
-func (ld *Ledger) setExtra(slot uint32, x sessionExtra) {
+func (ld *Ledger) setExtra(slot sessionSlot, x sessionExtra) {
 	if len(ld.reclaimed) > 0 && x.told == len(x.lost) {
 		delete(ld.reclaimed, slot)
 	}
@@ -69,7 +69,7 @@ func (ld *Ledger) setExtra(slot uint32, x sessionExtra) {
 }
 
 // lastResult returns the result of the session's last request that had a sequence number.
-func (t *tables) lastResult(slot uint32) Done {
+func (t *tables) lastResult(slot sessionSlot) Done {
 	if s := t.sessions.At(slot); s.flags&doneGranted != 0 {
 		return Done{Kind: DoneCheckout, Granted: []Ref{s.granted}}
 	}
@@ -79,7 +79,7 @@ func (t *tables) lastResult(slot uint32) Done {
 	return Done{}
 }
 
-func (ld *Ledger) setLastResult(slot uint32, d Done) {
+func (ld *Ledger) setLastResult(slot sessionSlot, d Done) {
 	s := ld.sessions.Edit(ld.gen, slot)
 	s.granted, s.flags = Ref{}, s.flags&^doneGranted
 	extra := ld.extra(slot)
@@ -108,30 +108,30 @@ func (ld *Ledger) internRefusal(d Done) *sessionExtra {
 	return ld.lastRefused
 }
 
-func (ld *Ledger) setLost(slot uint32, list []Lost, told int) {
+func (ld *Ledger) setLost(slot sessionSlot, list []Lost, told int) {
 	extra := ld.extra(slot)
 	extra.lost, extra.told = list, told
 	ld.setExtra(slot, extra)
 }
 
-func (t *tables) owner(slot uint32) owner             { return *t.owners.At(slot) }
-func (t *tables) principalOf(slot uint32) Principal   { return t.owner(slot).principal() }
-func (t *tables) spanOf(r *sessionRow) (span Profile) { return *t.spans.At(r.span) }
+func (t *tables) owner(slot sessionSlot) owner           { return *t.owners.At(slot) }
+func (t *tables) principalOf(slot sessionSlot) Principal { return t.owner(slot).principal() }
+func (t *tables) spanOf(r *sessionRow) (span Profile)    { return *t.spans.At(r.span) }
 
-func (t *tables) sessionRecord(slot uint32, r *sessionRow) SessionRecord {
+func (t *tables) sessionRecord(slot sessionSlot, r *sessionRow) SessionRecord {
 	own, span, extra := t.owner(slot).fields(), t.spanOf(r), t.extra(slot)
 	return SessionRecord{
 		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.principalOf(slot), InstanceID: own[ownerInstance],
 		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastResult(slot), Renewed: r.Renewed, Rev: r.Rev,
-		Lifespan: span.Lifespan, Grace: span.Grace, First: r.First, Tail: r.Tail, Leases: uint32(r.Leases),
+		Lifespan: span.Lifespan, Grace: span.Grace, First: uint32(r.First), Tail: uint32(r.Tail), Leases: uint32(r.Leases),
 		Ephemeral: r.ephemeral(), Closed: r.closed(), Lost: extra.lost, Told: extra.told,
 	}
 }
 
-func (ld *Ledger) putSession(slot uint32, x *SessionRecord) {
+func (ld *Ledger) putSession(slot sessionSlot, x *SessionRecord) {
 	r := sessionRow{
 		ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation, Seq: x.Seq, Renewed: x.Renewed, Rev: x.Rev,
-		First: x.First, Tail: x.Tail, Leases: uint16(x.Leases), span: ld.retainSpan(Profile{x.Lifespan, x.Grace}),
+		First: leaseSlot(x.First), Tail: leaseSlot(x.Tail), Leases: uint16(x.Leases), span: ld.retainSpan(Profile{x.Lifespan, x.Grace}),
 	}
 	if x.Ephemeral {
 		r.flags |= ephemeral
@@ -145,7 +145,7 @@ func (ld *Ledger) putSession(slot uint32, x *SessionRecord) {
 	ld.setLost(slot, x.Lost, x.Told)
 }
 
-func (ld *Ledger) clearSession(slot uint32) {
+func (ld *Ledger) clearSession(slot sessionSlot) {
 	s := ld.sessions.Edit(ld.gen, slot)
 	ld.releaseSpan(s.span)
 	*s = sessionRow{}
@@ -157,12 +157,12 @@ func (ld *Ledger) clearSession(slot uint32) {
 // longest TTL and the longest grace period among a session's leases.
 // There are about as many spans as there are profiles in use.
 type spanUse struct {
-	at      map[Profile]uint32 // never iterated
+	at      map[Profile]spanSlot // never iterated
 	count   []uint32
-	numbers table.Numbers
+	numbers table.Numbers[spanSlot]
 }
 
-func (ld *Ledger) retainSpan(p Profile) uint32 {
+func (ld *Ledger) retainSpan(p Profile) spanSlot {
 	u := &ld.spanUse
 	i, known := u.at[p]
 	if !known {
@@ -177,7 +177,7 @@ func (ld *Ledger) retainSpan(p Profile) uint32 {
 	return i
 }
 
-func (ld *Ledger) releaseSpan(i uint32) {
+func (ld *Ledger) releaseSpan(i spanSlot) {
 	u := &ld.spanUse
 	if u.count[i]--; u.count[i] == 0 {
 		delete(u.at, *ld.spans.At(i))
@@ -198,37 +198,38 @@ func (ld *Ledger) extendSpan(s *sessionRow, p Profile) {
 // number, which need not be stored in the row itself. To save space, the row uses those bits to link to the session's
 // next lease.
 type leaseRow struct {
-	grantAndNext    uint64 // zero if the slot is free
-	Token           Token
-	Session, Charge uint32
-	Prev            uint32 // the session's previous lease
-	Count           uint32
-	Granted         Time
-	Since           Date
+	grantAndNext uint64 // zero if the slot is free
+	Token        Token
+	Session      sessionSlot
+	Charge       chargeSlot
+	Prev         leaseSlot // the session's previous lease
+	Count        uint32
+	Granted      Time
+	Since        Date
 }
 
-func (l *leaseRow) free() bool          { return l.grantAndNext == 0 }
-func (l *leaseRow) id(slot uint32) ID   { return ID(l.grantAndNext&^maxSlot | uint64(slot)) }
-func (l *leaseRow) next() uint32        { return uint32(l.grantAndNext & maxSlot) }
-func (l *leaseRow) setNext(slot uint32) { l.grantAndNext = l.grantAndNext&^maxSlot | uint64(slot) }
+func (l *leaseRow) free() bool             { return l.grantAndNext == 0 }
+func (l *leaseRow) id(slot leaseSlot) ID   { return ID(l.grantAndNext&^maxSlot | uint64(slot)) }
+func (l *leaseRow) next() leaseSlot        { return leaseSlot(l.grantAndNext & maxSlot) }
+func (l *leaseRow) setNext(slot leaseSlot) { l.grantAndNext = l.grantAndNext&^maxSlot | uint64(slot) }
 
-func (l *leaseRow) record(slot uint32) LeaseRecord {
+func (l *leaseRow) record(slot leaseSlot) LeaseRecord {
 	return LeaseRecord{
-		ID: l.id(slot), Token: l.Token, Session: l.Session, Group: l.Charge, Next: l.next(), Prev: l.Prev,
+		ID: l.id(slot), Token: l.Token, Session: uint32(l.Session), Group: uint32(l.Charge), Next: uint32(l.next()), Prev: uint32(l.Prev),
 		Count: l.Count, Granted: l.Granted, Since: l.Since,
 	}
 }
 
 func rowOfLease(x *LeaseRecord) leaseRow {
 	l := leaseRow{
-		grantAndNext: uint64(x.ID), Token: x.Token, Session: x.Session, Charge: x.Group, Prev: x.Prev,
+		grantAndNext: uint64(x.ID), Token: x.Token, Session: sessionSlot(x.Session), Charge: chargeSlot(x.Group), Prev: leaseSlot(x.Prev),
 		Count: x.Count, Granted: x.Granted, Since: x.Since,
 	}
-	l.setNext(x.Next)
+	l.setNext(leaseSlot(x.Next))
 	return l
 }
 
-func (t *tables) requestedVersion(slot uint32) string {
+func (t *tables) requestedVersion(slot leaseSlot) string {
 	if v := t.requestedVersions.At(slot); v != nil && *v != (unique.Handle[string]{}) {
 		return v.Value()
 	}
@@ -237,13 +238,13 @@ func (t *tables) requestedVersion(slot uint32) string {
 
 // setRequestedVersion stores the version that the client requested. It overwrites any value that an earlier
 // lease left in the slot.
-func (ld *Ledger) setRequestedVersion(slot uint32, version string) {
-	if version != ld.requestedVersion(slot) && ld.corrects(requestedVersionIsKept) {
+func (ld *Ledger) setRequestedVersion(slot leaseSlot, version string) {
+	if version != ld.requestedVersion(slot) && ld.applies(requestedVersionIsKept) {
 		*ld.requestedVersions.Edit(ld.gen, slot) = unique.Make(version)
 	}
 }
 
-func (t *tables) requestedWait(slot uint32) time.Duration {
+func (t *tables) requestedWait(slot leaseSlot) time.Duration {
 	if ms := t.requestedWaits.At(slot); ms != nil {
 		return time.Duration(*ms) * time.Millisecond
 	}
@@ -252,9 +253,9 @@ func (t *tables) requestedWait(slot uint32) time.Duration {
 
 // setRequestedWait stores how long the client was willing to wait. It overwrites any value that an earlier lease left
 // in the slot.
-func (ld *Ledger) setRequestedWait(slot uint32, wait time.Duration) {
+func (ld *Ledger) setRequestedWait(slot leaseSlot, wait time.Duration) {
 	wait = min(max(wait, 0), MaxWait).Truncate(time.Millisecond)
-	if wait != ld.requestedWait(slot) && ld.corrects(requestedWaitIsKept) {
+	if wait != ld.requestedWait(slot) && ld.applies(requestedWaitIsKept) {
 		*ld.requestedWaits.Edit(ld.gen, slot) = uint32(wait.Milliseconds())
 	}
 }
@@ -262,8 +263,8 @@ func (ld *Ledger) setRequestedWait(slot uint32, wait time.Duration) {
 // chargeRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all groups have one lease
 // and one seat. Larger groups store their leases and seats in a largeCharge.
 type chargeRow struct {
-	Pool   uint32 // zero if the slot is free
-	member [1]uint32
+	Pool   poolSlot // zero if the slot is free
+	member [1]leaseSlot
 	seat   [1]uint32
 	Shared bool
 	many   bool // the members and seats are stored in largeCharges
@@ -271,11 +272,14 @@ type chargeRow struct {
 
 // largeCharge holds the leases and seats of a group that has several leases or several seats. It is
 // immutable.
-type largeCharge struct{ members, seats []uint32 }
+type largeCharge struct {
+	members []leaseSlot
+	seats   []uint32
+}
 
 // members returns the slots of the leases that share a group of seats. The caller must not modify the result, or keep
 // it after the group changes. The same restrictions apply to the result of the seats method.
-func (t *tables) members(slot uint32) []uint32 {
+func (t *tables) members(slot chargeSlot) []leaseSlot {
 	switch g := t.charges.At(slot); {
 	case g.many:
 		return (*t.largeCharges.At(slot)).members
@@ -286,7 +290,7 @@ func (t *tables) members(slot uint32) []uint32 {
 	}
 }
 
-func (t *tables) seats(slot uint32) []uint32 {
+func (t *tables) seats(slot chargeSlot) []uint32 {
 	switch g := t.charges.At(slot); {
 	case g.many:
 		return (*t.largeCharges.At(slot)).seats
@@ -298,8 +302,9 @@ func (t *tables) seats(slot uint32) []uint32 {
 }
 
 // setCharge replaces the leases and seat numbers of a group. It copies both slices.
-func (ld *Ledger) setCharge(slot uint32, members, seats []uint32) {
-	var m, s [1]uint32
+func (ld *Ledger) setCharge(slot chargeSlot, members []leaseSlot, seats []uint32) {
+	var m [1]leaseSlot
+	var s [1]uint32
 	copy(m[:], members)
 	copy(s[:], seats)
 	many := len(members) > 1 || len(seats) > 1
@@ -313,7 +318,7 @@ func (ld *Ledger) setCharge(slot uint32, members, seats []uint32) {
 	g.member, g.seat, g.many = m, s, many
 }
 
-func (ld *Ledger) addMember(slot, member uint32) {
+func (ld *Ledger) addMember(slot chargeSlot, member leaseSlot) {
 	if old := ld.members(slot); len(old) > 0 || ld.charges.At(slot).many {
 		ld.setCharge(slot, append(slices.Clone(old), member), ld.seats(slot))
 		return
@@ -321,23 +326,29 @@ func (ld *Ledger) addMember(slot, member uint32) {
 	ld.charges.Edit(ld.gen, slot).member[0] = member
 }
 
-func (ld *Ledger) removeMember(slot, member uint32) {
+func (ld *Ledger) removeMember(slot chargeSlot, member leaseSlot) {
 	if g := ld.charges.Edit(ld.gen, slot); !g.many {
-		g.member = [1]uint32{} // it was the only member
+		g.member = [1]leaseSlot{} // it was the only member
 		return
 	}
-	left := slices.DeleteFunc(slices.Clone(ld.members(slot)), func(m uint32) bool { return m == member })
+	left := slices.DeleteFunc(slices.Clone(ld.members(slot)), func(m leaseSlot) bool { return m == member })
 	ld.setCharge(slot, left, ld.seats(slot))
 }
 
-func (t *tables) chargeRecord(slot uint32, g *chargeRow) ChargeRecord {
+func (t *tables) chargeRecord(slot chargeSlot, g *chargeRow) ChargeRecord {
 	members := t.members(slot)
-	x := ChargeRecord{Pool: g.Pool, Shared: g.Shared, Seats: t.seats(slot), N: uint8(len(members))}
-	copy(x.Members[:], members)
+	x := ChargeRecord{Pool: uint32(g.Pool), Shared: g.Shared, Seats: t.seats(slot), N: uint8(len(members))}
+	for i, m := range members {
+		x.Members[i] = uint32(m)
+	}
 	return x
 }
 
-func (ld *Ledger) putCharge(slot uint32, x *ChargeRecord) {
-	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: x.Pool, Shared: x.Shared}
-	ld.setCharge(slot, x.Members[:x.N], x.Seats)
+func (ld *Ledger) putCharge(slot chargeSlot, x *ChargeRecord) {
+	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: poolSlot(x.Pool), Shared: x.Shared}
+	var members [maxMembers]leaseSlot
+	for i, m := range x.Members {
+		members[i] = leaseSlot(m)
+	}
+	ld.setCharge(slot, members[:x.N], x.Seats)
 }

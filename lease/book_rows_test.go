@@ -68,14 +68,14 @@ func end(ld *Ledger) {
 func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
 	ld := busy(t)
 	used := func() (n int) {
-		ld.owners.All(func(_ uint32, o *owner) bool { n += len(*o); return true })
-		ld.extras.All(func(_ uint32, m **sessionExtra) bool {
+		ld.owners.All(func(_ sessionSlot, o *owner) bool { n += len(*o); return true })
+		ld.extras.All(func(_ sessionSlot, m **sessionExtra) bool {
 			if *m != nil {
 				n++
 			}
 			return true
 		})
-		ld.largeCharges.All(func(_ uint32, m **largeCharge) bool {
+		ld.largeCharges.All(func(_ chargeSlot, m **largeCharge) bool {
 			if *m != nil {
 				n++
 			}

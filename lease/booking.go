@@ -92,8 +92,13 @@ type BookedLine struct {
 	Payer uint32
 }
 
+func (l *BookedLine) pool() poolSlot  { return poolSlot(l.Pool) }
+func (l *BookedLine) payer() poolSlot { return poolSlot(l.Payer) }
+
+func (l *BookedLine) moveTo(pool, payer poolSlot) { l.Pool, l.Payer = uint32(pool), uint32(payer) }
+
 func (l *BookedLine) digest(booking uint64) uint64 {
-	where := Ref{ID(booking), Token(l.Pool)<<32 | Token(l.Payer)}.mix()
+	where := Ref{ID(booking), Token(l.pool())<<32 | Token(l.payer())}.mix()
 	return Ref{ID(where), Token(l.Item.Count)<<32 | Token(l.Used)}.mix()
 }
 
@@ -105,6 +110,8 @@ type BookedLease struct {
 	Number      uint64 // the booking's serial number, or 0; no longer matches the slot once the booking has ended
 	Line, Seats uint32
 }
+
+func (x BookedLease) booking() bookingSlot { return bookingSlot(x.Booking) }
 
 // Booking describes a booking in responses and listings.
 type Booking struct {
@@ -127,28 +134,28 @@ type BookedItem struct {
 
 // bookingIndex holds the data that is derived from the bookings.
 type bookingIndex struct {
-	slots table.Numbers
-	byID  map[featureKey]uint32 // by tenant and booking ID
-	due   table.Due[Time]
-	kept  map[uint32]int // by pool: booked seats that are not checked out
+	slots table.Numbers[bookingSlot]
+	byID  map[featureKey]bookingSlot // by tenant and booking ID
+	due   table.Due[bookingSlot, Time]
+	kept  map[poolSlot]int // by pool: booked seats that are not checked out
 	// ofTenant holds the slots of each tenant's bookings.
-	ofTenant slotsByTenant
+	ofTenant slotsByTenant[bookingSlot]
 	// digest is the sum of the hashes of all entries in all bookings.
 	digest uint64
 }
 
 func newBookingIndex() bookingIndex {
-	return bookingIndex{byID: map[featureKey]uint32{}, kept: map[uint32]int{}, ofTenant: slotsByTenant{}}
+	return bookingIndex{byID: map[featureKey]bookingSlot{}, kept: map[poolSlot]int{}, ofTenant: slotsByTenant[bookingSlot]{}}
 }
 
-func (t *tables) bookingAt(slot uint32) *BookingRecord {
+func (t *tables) bookingAt(slot bookingSlot) *BookingRecord {
 	if x := t.bookings.At(slot); x != nil && *x != nil {
 		return *x
 	}
 	return nil
 }
 
-func (ld *Ledger) bookingDue(slot uint32) Time { return ld.bookingAt(slot).Until }
+func (ld *Ledger) bookingDue(slot bookingSlot) Time { return ld.bookingAt(slot).Until }
 
 func (ld *Ledger) makeBooking(c MakeBooking) Reply {
 	if c.Tenant == "" {
@@ -182,7 +189,7 @@ func (ld *Ledger) makeBooking(c MakeBooking) Reply {
 // newBookingRequest returns a request that chooses the booking's seats as for a checkout from a new session.
 func (ld *Ledger) newBookingRequest(c *MakeBooking) request {
 	req := ld.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.booker(), Items: c.Items}, 0)
-	if !ld.legacy() {
+	if ld.applies(oneAdmissionPath) {
 		req.books = c
 	}
 	return req
@@ -192,7 +199,7 @@ func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
 
 // liveBooking returns the slot of a booking, or 0. If the booking has expired, liveBooking ends it, so that its
 // ID can be used again.
-func (ld *Ledger) liveBooking(k featureKey) uint32 {
+func (ld *Ledger) liveBooking(k featureKey) bookingSlot {
 	slot := ld.booking.byID[k]
 	if slot != 0 && ld.bookingAt(slot).Until <= ld.Now() {
 		ld.endBooking(slot)
@@ -205,7 +212,7 @@ func (ld *Ledger) liveBooking(k featureKey) uint32 {
 // count too, so that they can always be created once their seats are free.
 func (ld *Ledger) bookingsFull(tenant string) *Refusal {
 	all, limit := len(ld.booking.byID)+len(ld.queue.ofBooking), maxClusterBookings
-	if ld.legacy() {
+	if !ld.applies(tenantsHaveOwnLimits) {
 		limit = MaxBookings
 	}
 	switch {
@@ -225,7 +232,7 @@ func unknownBooking(id string) *Refusal {
 	return refuse(BookingUnknown, "booking %q does not exist; it may have expired or been cancelled", id)
 }
 
-func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
+func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot bookingSlot) {
 	slot = ld.booking.slots.Take()
 	ld.Bookings++
 	*ld.bookings.Edit(ld.gen, slot) = &BookingRecord{
@@ -236,8 +243,8 @@ func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	if ld.queue.n > 0 {
 		who, own := ld.match(c.Tenant, c.booker()), func(x *QueueRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
-			ld.reviewCaps(l.Pool, who, own)
-			ld.reviewCaps(l.Payer, who, own)
+			ld.reviewCaps(l.pool(), who, own)
+			ld.reviewCaps(l.payer(), who, own)
 		}
 	}
 	return slot
@@ -272,18 +279,18 @@ func checkBooking(c *MakeBooking) *Refusal {
 }
 
 // seatsKeptBy returns how many seats of a pool are booked by one entry of a booking but not yet checked out.
-func (ld *Ledger) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
+func (ld *Ledger) seatsKeptBy(l *BookedLine, pool poolSlot) (n int) {
 	left := l.Item.Count - l.Used
-	if l.Pool == pool {
+	if l.pool() == pool {
 		n += left
 	}
-	if l.Payer == pool && left > 0 {
-		n += ld.pools.At(l.Pool).Draw.cost(left)
+	if l.payer() == pool && left > 0 {
+		n += ld.pools.At(l.pool()).Draw.cost(left)
 	}
 	return n
 }
 
-func (ld *Ledger) sameBooking(slot uint32, c *MakeBooking) bool {
+func (ld *Ledger) sameBooking(slot bookingSlot, c *MakeBooking) bool {
 	x := ld.bookingAt(slot)
 	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
 }
@@ -296,7 +303,7 @@ func (r *BookingRecord) items() (items []Item) {
 }
 
 // indexBooking adds a booking to the indexes and counts its seats as booked.
-func (ld *Ledger) indexBooking(slot uint32) {
+func (ld *Ledger) indexBooking(slot bookingSlot) {
 	x := ld.bookingAt(slot)
 	ld.booking.byID[featureKey{x.Tenant, x.ID}] = slot
 	ld.booking.due.Push(slot, x.Until)
@@ -324,19 +331,20 @@ func (ld *Ledger) cancelBooking(c CancelBooking) Reply {
 }
 
 func (ld *Ledger) expireBooking(c ExpireBooking) Reply {
-	x := ld.bookingAt(c.Slot)
+	slot := bookingSlot(c.Slot)
+	x := ld.bookingAt(slot)
 	switch {
 	case x == nil || x.Number != c.Number:
 		return Reply{Refusal: refuse(Fenced, "booking number %d no longer exists", c.Number)}
 	case x.Until > ld.Now():
 		return Reply{Refusal: refuse(Fenced, "booking %s has not expired yet", x.ID)}
 	}
-	ld.endBooking(c.Slot)
+	ld.endBooking(slot)
 	return Reply{}
 }
 
 // endBooking removes a booking and frees the seats that its job has not checked out.
-func (ld *Ledger) endBooking(slot uint32) {
+func (ld *Ledger) endBooking(slot bookingSlot) {
 	x := ld.bookingAt(slot)
 	delete(ld.booking.byID, featureKey{x.Tenant, x.ID})
 	ld.booking.due.Remove(slot)
@@ -351,30 +359,30 @@ func (ld *Ledger) freeBookedSeats(x *BookingRecord) {
 	for k := range x.Lines {
 		l := &x.Lines[k]
 		ld.postBookedLine(x, l, -1)
-		ld.markForService(l.Pool)
-		ld.markForService(l.Payer)
-		ld.markOtherVersions(l.Pool)
-		ld.markOtherVersions(l.Payer)
-		if !ld.legacy() || len(ld.queue.ofBooking) > 0 { // the booked seats counted toward caps
-			ld.markAfterReturn(l.Pool)
-			ld.markAfterReturn(l.Payer)
+		ld.markForService(l.pool())
+		ld.markForService(l.payer())
+		ld.markOtherVersions(l.pool())
+		ld.markOtherVersions(l.payer())
+		if ld.applies(bookingsCountTowardPolicy) || len(ld.queue.ofBooking) > 0 { // the booked seats counted toward caps
+			ld.markAfterReturn(l.pool())
+			ld.markAfterReturn(l.payer())
 		}
-		if l.Used > 0 && len(ld.compiled.lingering) > 0 && !ld.legacy() { // users outside the job can now reuse the job's lingering seats
-			ld.markForReviewOf(l.Pool)
+		if l.Used > 0 && len(ld.compiled.lingering) > 0 && ld.applies(lingeringPaymentsAreReused) { // users outside the job can now reuse the job's lingering seats
+			ld.markForReviewOf(l.pool())
 		}
 	}
 }
 
 // endNextBooking ends the booking that expired first, if any has expired, and returns its pools.
-func (ld *Ledger) endNextBooking() (pools []uint32) {
+func (ld *Ledger) endNextBooking() (pools []poolSlot) {
 	slot, ok := ld.booking.due.Top(ld.Now(), ld.bookingDue)
 	if !ok {
 		return nil
 	}
 	for _, l := range ld.bookingAt(slot).Lines {
-		pools = append(pools, l.Pool)
-		if l.Payer != 0 {
-			pools = append(pools, l.Payer)
+		pools = append(pools, l.pool())
+		if l.payer() != 0 {
+			pools = append(pools, l.payer())
 		}
 	}
 	ld.endBooking(slot)
@@ -382,16 +390,16 @@ func (ld *Ledger) endNextBooking() (pools []uint32) {
 }
 
 // booked returns how many seats of a pool are booked but not checked out.
-func (ld *Ledger) booked(pool uint32) int {
+func (ld *Ledger) booked(pool poolSlot) int {
 	return ld.booking.kept[pool]
 }
 
-func (ld *Ledger) showBooking(slot uint32) Booking {
+func (ld *Ledger) showBooking(slot bookingSlot) Booking {
 	r := ld.bookingAt(slot)
 	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(ld.Now()))}
 	for _, l := range r.Lines {
 		it := l.Item
-		it.Version = ld.pools.At(l.Pool).Version
+		it.Version = ld.pools.At(l.pool()).Version
 		x.Lines = append(x.Lines, BookedItem{it, l.Used})
 	}
 	return x
@@ -406,14 +414,16 @@ func (ld *Ledger) ListBookings(tenant string, limit int) []Booking {
 // BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given one. The second
 // result is the number to pass for the next page, or 0 on the last page.
 func (ld *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
-	var slots []uint32
-	ld.bookings.All(func(i uint32, r **BookingRecord) bool {
+	var slots []bookingSlot
+	ld.bookings.All(func(i bookingSlot, r **BookingRecord) bool {
 		if *r != nil && (*r).Number > number && (tenant == "" || (*r).Tenant == tenant) {
 			slots = append(slots, i)
 		}
 		return true
 	})
-	slices.SortFunc(slots, func(x, y uint32) int { return int(ld.bookingAt(x).Number) - int(ld.bookingAt(y).Number) })
+	slices.SortFunc(slots, func(x, y bookingSlot) int {
+		return int(ld.bookingAt(x).Number) - int(ld.bookingAt(y).Number)
+	})
 	few := slots[:min(len(slots), max(0, limit))]
 	for _, slot := range few {
 		out = append(out, ld.showBooking(slot))
@@ -428,8 +438,8 @@ func (ld *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []
 func (ld *Ledger) BookingsDigest() uint64 { return ld.booking.digest }
 
 // bookingsOf returns the slots of a tenant's bookings, oldest first.
-func (ld *Ledger) bookingsOf(tenant string) []uint32 {
-	return slices.SortedFunc(maps.Keys(ld.booking.ofTenant[tenant]), func(x, y uint32) int {
+func (ld *Ledger) bookingsOf(tenant string) []bookingSlot {
+	return slices.SortedFunc(maps.Keys(ld.booking.ofTenant[tenant]), func(x, y bookingSlot) int {
 		return cmp.Compare(ld.bookingAt(x).Number, ld.bookingAt(y).Number)
 	})
 }

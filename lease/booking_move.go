@@ -7,7 +7,7 @@ import (
 )
 
 func (ld *Ledger) rebook() {
-	if ld.legacy() {
+	if !ld.applies(bookingsFollowLicenses) {
 		ld.rebookV4()
 		return
 	}
@@ -22,7 +22,7 @@ func (ld *Ledger) rebook() {
 func (ld *Ledger) rebookTenant(tenant string) {
 	for _, slot := range ld.bookingsOf(tenant) {
 		for k, line := range ld.bookingAt(slot).Lines {
-			if ld.lostLicense(line) || ld.overbooked(line.Pool) || ld.overbooked(line.Payer) {
+			if ld.lostLicense(line) || ld.overbooked(line.pool()) || ld.overbooked(line.payer()) {
 				ld.moveLine(slot, k)
 			}
 		}
@@ -30,21 +30,21 @@ func (ld *Ledger) rebookTenant(tenant string) {
 }
 
 func (ld *Ledger) lostLicense(l BookedLine) bool {
-	return !ld.poolStates[l.Pool].valid || l.Payer != 0 && !ld.poolStates[l.Payer].valid
+	return !ld.poolStates[l.pool()].valid || l.payer() != 0 && !ld.poolStates[l.payer()].valid
 }
 
-func (ld *Ledger) overbooked(pool uint32) bool {
+func (ld *Ledger) overbooked(pool poolSlot) bool {
 	return pool != 0 && ld.booked(pool) > ld.freeSeats(pool)
 }
 
-func (ld *Ledger) moveLine(slot uint32, k int) {
+func (ld *Ledger) moveLine(slot bookingSlot, k int) {
 	record := *ld.bookingAt(slot)
 	record.Lines = slices.Clone(record.Lines) // read-only copies of the ledger share the old slice
 	line := &record.Lines[k]
 	ld.postBookedLine(&record, line, -1)
-	ld.markAfterReturn(line.Pool)
-	ld.markAfterReturn(line.Payer)
-	line.Pool, line.Payer = ld.poolForLine(&record, *line)
+	ld.markAfterReturn(line.pool())
+	ld.markAfterReturn(line.payer())
+	line.moveTo(ld.poolForLine(&record, *line))
 	ld.postBookedLine(&record, line, 1)
 	*ld.bookings.Edit(ld.gen, slot) = &record
 }
@@ -52,22 +52,22 @@ func (ld *Ledger) moveLine(slot uint32, k int) {
 // poolForLine chooses the pool for one item of a booking, and the pool of license tokens that pays for the item. The
 // caller must first subtract the item's seats from the counters. If the item's license is gone and no pool has room,
 // the item is still assigned to a pool. The booking then gets the next seats that become free in that pool.
-func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
+func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer poolSlot) {
 	pools, _ := ld.bookable(r.Tenant, line.Item)
 	// A new pool may be withholding seats because the job still has leases under the old license. Prefer that pool if
 	// it has the same vendor, because its seats become free when the job's leases end.
-	rank := func(i uint32) int {
+	rank := func(i poolSlot) int {
 		switch {
 		case line.Item.Count > ld.largestCheckout(i):
 			return 3
-		case ld.pools.At(i).Vendor != ld.pools.At(line.Pool).Vendor:
+		case ld.pools.At(i).Vendor != ld.pools.At(line.pool()).Vendor:
 			return 2
 		case line.Used > 0 && ld.poolStates[i].heldBack == 0:
 			return 1
 		}
 		return 0
 	}
-	slices.SortStableFunc(pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
+	slices.SortStableFunc(pools, func(x, y poolSlot) int { return cmp.Compare(rank(x), rank(y)) })
 	req := ld.newRequest(&Checkout{Tenant: r.Tenant, Principal: r.booker()}, 0)
 	req.books, req.moves = &MakeBooking{}, true
 	unused := line.Item
@@ -78,7 +78,7 @@ func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer ui
 		}
 	}
 	if len(pools) == 0 || !ld.lostLicense(line) {
-		return line.Pool, line.Payer
+		return line.pool(), line.payer()
 	}
 	if p := ld.pools.At(pools[0]); p.Draw.Of != "" {
 		payer = ld.acceptedPayers(p, line.Item.Accept)[0]

@@ -34,13 +34,13 @@ func (ld *Ledger) planBookingReclaiming(req *request) (lines []BookedLine, refus
 // planBooking chooses the seats for a booking, as it would for a checkout that shares no seats. If an item is refused,
 // planBooking returns the items before it together with the refusal.
 func (ld *Ledger) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
-	if ld.legacy() {
+	if !ld.applies(oneAdmissionPath) {
 		return ld.planBookingV4(req)
 	}
 	plans, refusal := ld.planCheckout(req, nil)
 	for _, p := range plans {
 		if p.refusal == nil {
-			lines = append(lines, BookedLine{Item: p.item, Pool: p.pool, Payer: p.draw.pool})
+			lines = append(lines, BookedLine{Item: p.item, Pool: uint32(p.pool), Payer: uint32(p.draw.pool)})
 		}
 	}
 	return lines, refusal
@@ -48,13 +48,13 @@ func (ld *Ledger) planBooking(req *request) (lines []BookedLine, refusal *Refusa
 
 // bookable returns the pools in which an item can be booked, lowest version first. Components of suites are left out,
 // because a suite seat belongs to one user, who is not known when the booking is made.
-func (ld *Ledger) bookable(tenant string, it Item) ([]uint32, *Refusal) {
+func (ld *Ledger) bookable(tenant string, it Item) ([]poolSlot, *Refusal) {
 	pools, r := ld.fittingPools(tenant, it)
 	if r != nil {
 		return nil, r
 	}
 	suite, largest := ld.pools.At(pools[0]).Draw.Of, 0
-	pools = slices.DeleteFunc(pools, func(i uint32) bool { return ld.pools.At(i).Draw.Suite })
+	pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).Draw.Suite })
 	if len(pools) == 0 {
 		return nil, refuse(Invalid, "feature %s cannot be booked, because it is a component of the suite %s, and a suite seat belongs to the user who checks it out; let the job wait for it instead (wait_ms, --wait)", it.Feature, suite)
 	}

@@ -4,7 +4,7 @@ import "fmt"
 
 func (ld *Ledger) reindexBookings() {
 	ld.booking = newBookingIndex()
-	ld.bookings.All(func(i uint32, r **BookingRecord) bool {
+	ld.bookings.All(func(i bookingSlot, r **BookingRecord) bool {
 		if *r != nil {
 			ld.booking.slots.MarkTaken(i)
 			ld.indexBooking(i)
@@ -15,23 +15,32 @@ func (ld *Ledger) reindexBookings() {
 
 // Bookings calls yield for each booking in slot order.
 func (f *View) Bookings(yield func(slot uint32, r *BookingRecord) bool) {
-	f.t.bookings.All(func(i uint32, p **BookingRecord) bool { return *p == nil || yield(i, *p) })
+	f.t.eachBooking(untyped[bookingSlot](yield))
+}
+
+func (t *tables) eachBooking(yield func(slot bookingSlot, r *BookingRecord) bool) {
+	t.bookings.All(func(i bookingSlot, p **BookingRecord) bool { return *p == nil || yield(i, *p) })
 }
 
 // BookedLeases calls yield for each lease that has seats of a booking, in slot order.
 func (f *View) BookedLeases(yield func(slot uint32, r BookedLease) bool) {
-	f.t.bookedLeases.All(func(i uint32, x *BookedLease) bool { return x.Number == 0 || yield(i, *x) })
+	f.t.eachBookedLease(untyped[leaseSlot](yield))
+}
+
+func (t *tables) eachBookedLease(yield func(slot leaseSlot, r BookedLease) bool) {
+	t.bookedLeases.All(func(i leaseSlot, x *BookedLease) bool { return x.Number == 0 || yield(i, *x) })
 }
 
 // Booking adds a booking at the given slot.
-func (l *Loader) Booking(slot uint32, r BookingRecord) {
-	l.fresh("booking", slot, r.Number != 0, l.ledger.bookingAt(slot) == nil)
+func (l *Loader) Booking(row uint32, r BookingRecord) {
+	slot := bookingSlot(row)
+	l.fresh("booking", row, r.Number != 0, l.ledger.bookingAt(slot) == nil)
 	*l.ledger.bookings.Edit(l.ledger.gen, slot) = &r
 }
 
 // BookedLease records which booked seats the lease at the given slot uses.
 func (l *Loader) BookedLease(slot uint32, r BookedLease) {
-	to := l.ledger.bookedLeases.Edit(l.ledger.gen, slot)
+	to := l.ledger.bookedLeases.Edit(l.ledger.gen, leaseSlot(slot))
 	l.fresh("booked lease", slot, r.Number != 0, to.Number == 0)
 	*to = r
 }
@@ -39,23 +48,23 @@ func (l *Loader) BookedLease(slot uint32, r BookedLease) {
 func (l *Loader) checkBookings() {
 	ld := l.ledger
 	names := map[featureKey]bool{}
-	(&View{ld.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
+	ld.eachBooking(func(i bookingSlot, r *BookingRecord) bool {
 		k := featureKey{r.Tenant, r.ID}
 		if names[k] || r.ID == "" || r.Number > ld.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
 			l.fail("booking %d is in an invalid state", i)
 		}
 		names[k] = true
 		for _, x := range r.Lines {
-			if p := ld.pools.At(x.Pool); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
+			if p := ld.pools.At(x.pool()); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
 				l.fail("booking %d has an invalid item", i)
-			} else if payer := ld.pools.At(x.Payer); x.Payer != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
+			} else if payer := ld.pools.At(x.payer()); x.payer() != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
 				l.fail("booking %d takes its license tokens from the wrong pool", i)
 			}
 		}
 		return l.err == nil
 	})
-	(&View{ld.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
-		r := ld.bookingAt(x.Booking)
+	ld.eachBookedLease(func(i leaseSlot, x BookedLease) bool {
+		r := ld.bookingAt(x.booking())
 		if r != nil && r.Number == x.Number && int(x.Line) >= len(r.Lines) {
 			l.fail("lease slot %d refers to an item that its booking does not have", i)
 		}
@@ -65,7 +74,7 @@ func (l *Loader) checkBookings() {
 
 func (ld *Ledger) checkBookings() (err error) {
 	used := map[uint64]map[uint32]int{}
-	ld.bookedLeases.All(func(i uint32, x *BookedLease) bool {
+	ld.bookedLeases.All(func(i leaseSlot, x *BookedLease) bool {
 		if x.Number == 0 {
 			return true
 		}
@@ -81,8 +90,8 @@ func (ld *Ledger) checkBookings() (err error) {
 		}
 		return true
 	})
-	kept, n := map[uint32]int{}, 0
-	ld.bookings.All(func(i uint32, r **BookingRecord) bool {
+	kept, n := map[poolSlot]int{}, 0
+	ld.bookings.All(func(i bookingSlot, r **BookingRecord) bool {
 		if *r == nil || err != nil {
 			return err == nil
 		}
@@ -92,9 +101,9 @@ func (ld *Ledger) checkBookings() (err error) {
 			err = fmt.Errorf("booking %s cannot be found", x.ID)
 		}
 		for k, l := range x.Lines {
-			kept[l.Pool] += l.Item.Count - l.Used
-			if l.Payer != 0 {
-				kept[l.Payer] += ld.pools.At(l.Pool).Draw.cost(l.Item.Count - l.Used)
+			kept[l.pool()] += l.Item.Count - l.Used
+			if l.payer() != 0 {
+				kept[l.payer()] += ld.pools.At(l.pool()).Draw.cost(l.Item.Count - l.Used)
 			}
 			if l.Used < 0 || l.Used > l.Item.Count || l.Used != used[x.Number][uint32(k)] {
 				err = fmt.Errorf("booking %s: an item counts %d of %d seats as used, but its leases use %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])

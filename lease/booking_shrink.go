@@ -4,7 +4,7 @@ import "slices"
 
 // shrinkBooking lowers the counts of a booking to those of the items, so that a job can return the seats that it no
 // longer needs without losing the others. A count never grows, and never drops below the seats that are checked out.
-func (ld *Ledger) shrinkBooking(slot uint32, items []Item) *Refusal {
+func (ld *Ledger) shrinkBooking(slot bookingSlot, items []Item) *Refusal {
 	record := *ld.bookingAt(slot)
 	record.Lines = slices.Clone(record.Lines)
 	for _, it := range items {

@@ -9,7 +9,7 @@ import (
 
 // bookingOf returns the slot of the booking that a checkout refers to. The checkout is refused if the booking does not
 // exist or is for another user, host or project.
-func (ld *Ledger) bookingOf(req *request) (slot uint32, refusal *Refusal) {
+func (ld *Ledger) bookingOf(req *request) (slot bookingSlot, refusal *Refusal) {
 	if req.Booking == "" {
 		return 0, nil
 	}
@@ -39,7 +39,7 @@ func (ld *Ledger) bookerOf(req *request) matched {
 
 // bookedIn finds unused seats of a pool in the request's booking. The Seats field of the result is how many booked
 // seats the request's earlier items leave over, or 0 if there are none.
-func (ld *Ledger) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
+func (ld *Ledger) bookedIn(pool poolSlot, req *request, earlier []plan) BookedLease {
 	slot, _ := ld.bookingOf(req)
 	if slot == 0 {
 		return BookedLease{}
@@ -47,13 +47,13 @@ func (ld *Ledger) bookedIn(pool uint32, req *request, earlier []plan) BookedLeas
 	r := ld.bookingAt(slot)
 	for n, l := range r.Lines {
 		left := l.Item.Count - l.Used
-		for i := 0; l.Pool == pool && i < len(earlier); i++ {
+		for i := 0; l.pool() == pool && i < len(earlier); i++ {
 			if earlier[i].booked.Line == uint32(n) {
 				left -= earlier[i].taken
 			}
 		}
-		if l.Pool == pool && left > 0 {
-			return BookedLease{Booking: slot, Number: r.Number, Line: uint32(n), Seats: uint32(left)}
+		if l.pool() == pool && left > 0 {
+			return BookedLease{Booking: uint32(slot), Number: r.Number, Line: uint32(n), Seats: uint32(left)}
 		}
 	}
 	return BookedLease{}
@@ -61,12 +61,12 @@ func (ld *Ledger) bookedIn(pool uint32, req *request, earlier []plan) BookedLeas
 
 // bookedFor finds unused seats of a pool in the request's booking. If there are none, bookedFor looks for booked
 // license tokens that can pay for seats of the pool.
-func (ld *Ledger) bookedFor(pool uint32, a Accept, req *request, earlier []plan) BookedLease {
+func (ld *Ledger) bookedFor(pool poolSlot, a Accept, req *request, earlier []plan) BookedLease {
 	if req.Booking == "" {
 		return BookedLease{}
 	}
 	line := ld.bookedIn(pool, req, earlier)
-	if p := ld.pools.At(pool); line.Seats == 0 && p.Draw.Of != "" && !p.Draw.Suite && !ld.legacy() {
+	if p := ld.pools.At(pool); line.Seats == 0 && p.Draw.Of != "" && !p.Draw.Suite && ld.applies(bookedTokensPay) {
 		for _, payer := range ld.acceptedPayers(p, a) {
 			if line = ld.bookedIn(payer, req, earlier); line.Seats > 0 {
 				break
@@ -77,8 +77,8 @@ func (ld *Ledger) bookedFor(pool uint32, a Accept, req *request, earlier []plan)
 }
 
 // bookedFirst sorts the pools so that those with seats booked for the request come first.
-func (ld *Ledger) bookedFirst(pools []uint32, a Accept, req *request) []uint32 {
-	slices.SortStableFunc(pools, func(x, y uint32) int {
+func (ld *Ledger) bookedFirst(pools []poolSlot, a Accept, req *request) []poolSlot {
+	slices.SortStableFunc(pools, func(x, y poolSlot) int {
 		return int(min(1, ld.bookedFor(y, a, req, nil).Seats)) - int(min(1, ld.bookedFor(x, a, req, nil).Seats))
 	})
 	return pools
@@ -117,32 +117,32 @@ func (p *plan) takeBooked(left int, u usage) int {
 
 // paysInTokens reports whether an entry of a booking holds license tokens to pay for a pool's seats, instead of holding
 // the seats.
-func (ld *Ledger) paysInTokens(line *BookedLine, pool uint32) bool {
+func (ld *Ledger) paysInTokens(line *BookedLine, pool poolSlot) bool {
 	return line.Item.Feature != ld.pools.At(pool).Feature
 }
 
 // bookedPayerOf returns the pool of the booked license tokens that pay for an item, or 0.
-func (ld *Ledger) bookedPayerOf(p *plan) uint32 {
+func (ld *Ledger) bookedPayerOf(p *plan) poolSlot {
 	switch line := ld.bookedLine(p.booked); {
 	case line == nil:
 	case ld.paysInTokens(line, p.pool):
-		return line.Pool
-	case line.Payer != 0 && ld.poolStates[line.Payer].valid:
-		return line.Payer
+		return line.pool()
+	case line.payer() != 0 && ld.poolStates[line.payer()].valid:
+		return line.payer()
 	}
 	return 0
 }
 
 // bookedLine returns the booking item that a lease uses, or nil if its booking has ended.
 func (ld *Ledger) bookedLine(x BookedLease) *BookedLine {
-	if r := ld.bookingAt(x.Booking); r != nil && r.Number == x.Number {
+	if r := ld.bookingAt(x.booking()); r != nil && r.Number == x.Number {
 		return &r.Lines[x.Line]
 	}
 	return nil
 }
 
 // bookedLease returns the booked seats that a lease uses, even if the booking has ended.
-func (ld *Ledger) bookedLease(slot uint32) BookedLease {
+func (ld *Ledger) bookedLease(slot leaseSlot) BookedLease {
 	if x := ld.bookedLeases.At(slot); x != nil {
 		return *x
 	}
@@ -150,7 +150,7 @@ func (ld *Ledger) bookedLease(slot uint32) BookedLease {
 }
 
 // bookedOfCharge returns the booked seats that are used by a group of leases that share seats.
-func (ld *Ledger) bookedOfCharge(charge uint32) (largest BookedLease) {
+func (ld *Ledger) bookedOfCharge(charge chargeSlot) (largest BookedLease) {
 	for _, slot := range ld.members(charge) {
 		if x := ld.bookedLease(slot); x.Seats > largest.Seats {
 			largest = x
@@ -161,27 +161,27 @@ func (ld *Ledger) bookedOfCharge(charge uint32) (largest BookedLease) {
 
 // useBooked records that a lease uses booked seats. Call useBooked before adding the lease to its
 // group of seats.
-func (ld *Ledger) useBooked(lease, charge uint32, x BookedLease) {
+func (ld *Ledger) useBooked(lease leaseSlot, charge chargeSlot, x BookedLease) {
 	*ld.bookedLeases.Edit(ld.gen, lease) = x
 	ld.moveBooked(x, max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
 }
 
 // returnBooked gives a lease's seats back to the booking that they came from. Call returnBooked after removing the
 // lease from its group of seats.
-func (ld *Ledger) returnBooked(lease, charge uint32) {
+func (ld *Ledger) returnBooked(lease leaseSlot, charge chargeSlot) {
 	x := ld.bookedLease(lease)
 	if x.Number == 0 {
 		return
 	}
 	*ld.bookedLeases.Edit(ld.gen, lease) = BookedLease{}
 	ld.moveBooked(x, -max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
-	if line := ld.bookedLine(x); line != nil && !ld.legacy() { // the booking may have moved to another pool
-		ld.markForService(line.Pool)
+	if line := ld.bookedLine(x); line != nil && ld.applies(bookingsFollowLicenses) { // the booking may have moved to another pool
+		ld.markForService(line.pool())
 	}
 }
 
 func (ld *Ledger) moveBooked(x BookedLease, n int) {
-	r := ld.bookingAt(x.Booking)
+	r := ld.bookingAt(x.booking())
 	if r == nil || r.Number != x.Number {
 		return
 	}
@@ -191,14 +191,14 @@ func (ld *Ledger) moveBooked(x BookedLease, n int) {
 	ld.postBookedLine(r, l, -1)
 	l.Used += n
 	ld.postBookedLine(r, l, 1)
-	if n < 0 && own.unused() && !ld.legacy() {
+	if n < 0 && own.unused() && ld.applies(bookingUseIsKept) {
 		own.LastUsed = ld.Now()
 	}
-	*ld.bookings.Edit(ld.gen, x.Booking) = &own
+	*ld.bookings.Edit(ld.gen, x.booking()) = &own
 }
 
 // bookedPart is like bookedLease, but returns the zero value if the booking has ended.
-func (ld *Ledger) bookedPart(lease uint32) BookedLease {
+func (ld *Ledger) bookedPart(lease leaseSlot) BookedLease {
 	if x := ld.bookedLease(lease); ld.bookedLine(x) != nil {
 		return x
 	}
@@ -213,8 +213,8 @@ func (ld *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 	if own == 0 {
 		return nil
 	}
-	ld.bookedLeases.All(func(slot uint32, _ *BookedLease) bool {
-		if ld.bookedPart(slot).Booking == own && ld.pinAt(slot) == nil && ld.killRefused(slot) == nil {
+	ld.bookedLeases.All(func(slot leaseSlot, _ *BookedLease) bool {
+		if ld.bookedPart(slot).booking() == own && ld.pinAt(slot) == nil && ld.killRefused(slot) == nil {
 			l := ld.leases.At(slot)
 			refs = append(refs, Ref{l.id(slot), l.Token})
 		}

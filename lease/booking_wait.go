@@ -38,7 +38,7 @@ func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 			c.Items, c.Only = ld.bookingAt(slot).items(), ld.bookingAt(slot).Only
 		case entry != 0:
 			c.MakeBooking = ld.bookingAskedBy(entry, c.For)
-			if c.Wait == 0 && !ld.legacy() {
+			if c.Wait == 0 && ld.applies(extendedBookingKeepsWaiting) {
 				c.Wait = MaxBookingWait
 			}
 		default: // a restore empties the queue, so tell the scheduler to retry while checkouts are still blocked
@@ -65,7 +65,7 @@ func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 	return Reply{Booking: &shown, Replayed: true}
 }
 
-func (ld *Ledger) setBookingEnd(slot uint32, until Time) {
+func (ld *Ledger) setBookingEnd(slot bookingSlot, until Time) {
 	record := *ld.bookingAt(slot)
 	record.Until = until
 	*ld.bookings.Edit(ld.gen, slot) = &record
@@ -90,7 +90,7 @@ func checkHold(c *HoldBooking) *Refusal {
 
 // bookOrWait handles a request for a booking that does not exist yet. The place argument is the booking's queue entry,
 // or 0 if the booking is not waiting.
-func (ld *Ledger) bookOrWait(c *HoldBooking, entry uint32) Reply {
+func (ld *Ledger) bookOrWait(c *HoldBooking, entry entrySlot) Reply {
 	if entry != 0 {
 		asked := ld.bookingAskedBy(entry, c.For)
 		if asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
@@ -122,9 +122,9 @@ func (ld *Ledger) bookOrWait(c *HoldBooking, entry uint32) Reply {
 
 // bookingAskedBy returns the booking that a queue entry is waiting for. The span argument sets the
 // booking's duration.
-func (ld *Ledger) bookingAskedBy(entry uint32, span time.Duration) MakeBooking {
+func (ld *Ledger) bookingAskedBy(entry entrySlot, span time.Duration) MakeBooking {
 	p := ld.entryAt(entry)
-	owner := ld.owner(p.Session)
+	owner := ld.owner(p.session())
 	c := MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), Job: p.Job, By: p.By}
 	if p.Job != (Job{}) {
 		c.Only = p.Only
@@ -134,10 +134,10 @@ func (ld *Ledger) bookingAskedBy(entry uint32, span time.Duration) MakeBooking {
 
 // bookingRequest converts a booking to a request for seats. If the booking is already waiting, the request keeps the
 // booking's position in the queue.
-func (ld *Ledger) bookingRequest(c *MakeBooking, entry uint32) request {
-	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}, uint32(0)
+func (ld *Ledger) bookingRequest(c *MakeBooking, entry entrySlot) request {
+	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}, sessionSlot(0)
 	if entry != 0 {
-		session = ld.entryAt(entry).Session
+		session = ld.entryAt(entry).session()
 		checkout.Session.ID = ld.sessions.At(session).ID
 	} else {
 		checkout.Session.ID = ld.unusedSessionID(c.key())
@@ -159,10 +159,10 @@ func (ld *Ledger) unusedSessionID(k featureKey) SessionID {
 
 // whyBookingWaits determines why a booking must wait in the queue. The short argument is the index of the refused item.
 func (ld *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
-	if ld.legacy() {
+	if !ld.applies(oneAdmissionPath) {
 		short, refusal = ld.decidingBookingRefusalV4(req, short, refusal)
 	}
-	if ld.legacy() || refusal.Reason == Overloaded {
+	if !ld.applies(oneAdmissionPath) || refusal.Reason == Overloaded {
 		return waitReason{denial{Refusal: refusal}, short}
 	}
 	plans, refusal := ld.planCheckout(req, nil)
@@ -173,7 +173,7 @@ func (ld *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) wai
 // serveBooking tries to grant the seats of a booking that waits in the queue. The new booking keeps the expiry time of
 // its queue entry, so that the seats are soon freed if the scheduler has stopped. A running scheduler extends the
 // booking.
-func (ld *Ledger) serveBooking(entry uint32) bool {
+func (ld *Ledger) serveBooking(entry entrySlot) bool {
 	c := ld.bookingAskedBy(entry, ld.entryDue(entry).Sub(ld.Now()))
 	req := ld.bookingRequest(&c, entry)
 	lines, refusal := ld.planBooking(&req)
@@ -186,16 +186,16 @@ func (ld *Ledger) serveBooking(entry uint32) bool {
 }
 
 // endBookingEntry removes a booking's queue entry and its session. It does nothing if place is 0.
-func (ld *Ledger) endBookingEntry(entry uint32, reason Reason) {
+func (ld *Ledger) endBookingEntry(entry entrySlot, reason Reason) {
 	if entry != 0 {
-		session := ld.entryAt(entry).Session
+		session := ld.entryAt(entry).session()
 		ld.endEntry(entry, reason)
 		ld.dropEphemeral(session)
 	}
 }
 
 // cancelWaitingBooking removes a waiting booking from the queue and returns what it would have booked.
-func (ld *Ledger) cancelWaitingBooking(entry uint32) Reply {
+func (ld *Ledger) cancelWaitingBooking(entry entrySlot) Reply {
 	c := ld.bookingAskedBy(entry, 0)
 	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: ld.entryAt(entry).JoinedDate}
 	for _, it := range c.Items {
@@ -206,5 +206,5 @@ func (ld *Ledger) cancelWaitingBooking(entry uint32) Reply {
 }
 
 func (ld *Ledger) bookingKeyOf(p *QueueRecord) featureKey {
-	return featureKey{ld.owner(p.Session).tenant(), p.Books}
+	return featureKey{ld.owner(p.session()).tenant(), p.Books}
 }

@@ -106,7 +106,7 @@ func (ld *Ledger) borrow(index uint64, c Borrow) Reply {
 
 // pinBorrowed sets a lease to expire at the end of its borrow period. The lease never expires earlier than its holder
 // was already promised.
-func (ld *Ledger) pinBorrowed(slot uint32, held bool, term time.Duration) {
+func (ld *Ledger) pinBorrowed(slot leaseSlot, held bool, term time.Duration) {
 	p := Pin{Kind: PinBorrowed, End: ld.Now().Add(term), Until: ld.Calendar() + Date(term.Milliseconds())}
 	switch was := ld.pinAt(slot); {
 	case was != nil:
@@ -119,7 +119,7 @@ func (ld *Ledger) pinBorrowed(slot uint32, held bool, term time.Duration) {
 
 // lent returns the data for the lease's borrow token. The function also records that the signing key must be kept until
 // the borrow token expires.
-func (ld *Ledger) lent(slot uint32) *Lent {
+func (ld *Ledger) lent(slot leaseSlot) *Lent {
 	g := ld.charges.At(ld.leases.At(slot).Charge)
 	key := ld.signingKeyUntil(ld.pinAt(slot).Until)
 	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(g.Pool).Vendor, Licence: ld.licenseOf(g.Pool), Issued: ld.Calendar()}
@@ -127,7 +127,7 @@ func (ld *Ledger) lent(slot uint32) *Lent {
 
 // licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
 // there are several, it returns the lowest ID.
-func (ld *Ledger) licenseOf(pool uint32) string { return ld.poolStates[pool].license }
+func (ld *Ledger) licenseOf(pool poolSlot) string { return ld.poolStates[pool].license }
 
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait
 // out is the easiest. The next easiest is a refusal that the caller can avoid by borrowing for a shorter time.
@@ -139,7 +139,7 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	return r
 }
 
-func (ld *Ledger) borrowedLease(r Ref) (uint32, *Refusal) {
+func (ld *Ledger) borrowedLease(r Ref) (leaseSlot, *Refusal) {
 	slot := ld.borrowedSlot(r)
 	if slot == 0 {
 		return 0, refuse(Fenced, "lease %d is no longer borrowed; nothing was changed", r.ID)
@@ -149,7 +149,7 @@ func (ld *Ledger) borrowedLease(r Ref) (uint32, *Refusal) {
 
 // borrowedSlot returns the slot of a borrowed lease, or 0. Every check-in calls borrowedSlot, so the function avoids
 // the cost of formatting an error message.
-func (ld *Ledger) borrowedSlot(r Ref) uint32 {
+func (ld *Ledger) borrowedSlot(r Ref) leaseSlot {
 	slot := ld.findLease(r.ID)
 	if slot == 0 || ld.leases.At(slot).Token != r.Token || ld.pinAt(slot) == nil || ld.pinAt(slot).Kind != PinBorrowed {
 		return 0
@@ -174,7 +174,7 @@ func (ld *Ledger) renewBorrow(c RenewBorrow) Reply {
 	default:
 		own := ld.owner(session)
 		req := ld.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
-		if !ld.legacy() {
+		if ld.applies(borrowingFitsEveryDate) {
 			refusal = ld.admitHeld(&req, slot)
 		} else if refusal = ld.forbidsV4(pool, req.who, 0, int(l.Count)); refusal == nil {
 			refusal = ld.borrowRefusalV4(pool, &req, 0)
@@ -208,7 +208,7 @@ func (ld *Ledger) revokeBorrow(c RevokeBorrow) Reply {
 }
 
 // quarantine revokes a borrowed lease but keeps its seats in use until the borrow period ends.
-func (ld *Ledger) quarantine(slot uint32) {
+func (ld *Ledger) quarantine(slot leaseSlot) {
 	p := *ld.pinAt(slot)
 	if p.Revoked {
 		return
@@ -223,7 +223,7 @@ func (ld *Ledger) quarantine(slot uint32) {
 }
 
 // overdraw reclaims a borrowed lease while its holder may still use it offline.
-func (ld *Ledger) overdraw(slot uint32, by string) Reply {
+func (ld *Ledger) overdraw(slot leaseSlot, by string) Reply {
 	x, p := ld.showLease(slot), *ld.pinAt(slot)
 	if ld.termsOf(slot).NoBorrowReclaim {
 		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its borrow period ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
@@ -231,7 +231,7 @@ func (ld *Ledger) overdraw(slot uint32, by string) Reply {
 	left := slices.DeleteFunc(slices.Clone(ld.overdrawn), func(o Overdrawn) bool { return o.End <= ld.Now() })
 	counted := 0
 	for i := range left {
-		if left[i].Tenant == x.Tenant || ld.legacy() {
+		if left[i].Tenant == x.Tenant || !ld.applies(tenantsHaveOwnLimits) {
 			counted++
 		}
 	}

@@ -29,7 +29,7 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	case req.borrow > longest:
 		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
 	}
-	if r := ld.refuseBorrowWithin(req, u, []uint32{u.pool}, 0); r != nil {
+	if r := ld.refuseBorrowWithin(req, u, []poolSlot{u.pool}, 0); r != nil {
 		return r
 	}
 	// Seats that were borrowed under an earlier license also count against the pools of the license that
@@ -42,7 +42,7 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	if lowWater == nil || ld.uncounted(p) {
 		return nil
 	}
-	pools := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[p.feature()]), func(i uint32) bool {
+	pools := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[p.feature()]), func(i poolSlot) bool {
 		return ld.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
 	})
 	return ld.refuseBorrowWithin(req, u, pools, lowWater.Seats)
@@ -50,7 +50,7 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 
 // refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
 // requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
-func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
+func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, online int) *Refusal {
 	now, want, feature := ld.Calendar(), u.seats+u.reused, ld.pools.At(u.pool).Feature
 	// The number of seats left to borrow can change only when a license line expires or an earlier borrow period for
 	// the same seats ends. Only those dates are checked.
@@ -90,7 +90,7 @@ func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []uint32, onli
 
 // borrowableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
 // count, so the suite's seats determine the result.
-func (ld *Ledger) borrowableAt(pool uint32, date Date, payable bool) int {
+func (ld *Ledger) borrowableAt(pool poolSlot, date Date, payable bool) int {
 	seats := ld.poolStates[pool].licensedAt(date, payable)
 	if p := ld.pools.At(pool); p.Draw.Suite {
 		covered := 0
@@ -102,8 +102,8 @@ func (ld *Ledger) borrowableAt(pool uint32, date Date, payable bool) int {
 	return seats
 }
 
-func (ld *Ledger) someExpireBy(pools []uint32, date Date) bool {
-	return slices.ContainsFunc(pools, func(i uint32) bool {
+func (ld *Ledger) someExpireBy(pools []poolSlot, date Date) bool {
+	return slices.ContainsFunc(pools, func(i poolSlot) bool {
 		lines := ld.poolStates[i].expiring
 		return len(lines) > 0 && lines[0].end <= date
 	})

@@ -14,7 +14,7 @@ import (
 // request holds a checkout and the details of its caller, which every step of the checkout needs.
 type request struct {
 	Checkout
-	slot uint32      // the session's slot, or 0 if the session does not exist yet
+	slot sessionSlot // the session's slot, or 0 if the session does not exist yet
 	row  *sessionRow // the session's row, or nil if the session does not exist yet
 	who  matched
 	// books is the booking that the request creates, or nil for an ordinary checkout.
@@ -26,7 +26,7 @@ type request struct {
 
 // newRequest looks up the caller of a checkout. An existing session keeps the user, host and project from its first
 // request.
-func (ld *Ledger) newRequest(c *Checkout, session uint32) request {
+func (ld *Ledger) newRequest(c *Checkout, session sessionSlot) request {
 	req, who := request{Checkout: *c, slot: session}, c.Principal
 	if session != 0 {
 		req.row, who = ld.sessions.At(session), ld.principalOf(session)
@@ -43,7 +43,7 @@ func (ld *Ledger) checkout(index uint64, c Checkout) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	if replay && !ld.legacy() && !ld.sameItems(slot, c.Items) {
+	if replay && ld.applies(duplicatesMustMatch) && !ld.sameItems(slot, c.Items) {
 		return Reply{Refusal: refuse(StaleRequest, "sequence number %d was already used for other features; give each new request a higher sequence number", c.Session.Seq)}
 	}
 	if replay {
@@ -163,7 +163,7 @@ func checkItem(it Item) *Refusal {
 
 // sessionOfCheckout finds and authenticates the session of a checkout. The returned slot is 0 if the checkout may open
 // a new session. replay is true if the request is a duplicate.
-func (ld *Ledger) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
+func (ld *Ledger) sessionOfCheckout(c *Checkout) (slot sessionSlot, replay bool, refusal *Refusal) {
 	if ld.findSession(c.Session.ID) == 0 {
 		if c.Session.Seq > 1 {
 			return 0, false, refuse(SessionUnknown, "session %s does not exist, because it was closed or has expired; check out again with a new session", c.Session.ID)
@@ -185,7 +185,7 @@ func (ld *Ledger) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refu
 
 // sameItems reports whether a duplicate checkout asks for the same features, versions and counts as the original. If
 // one of the original leases has ended, only its feature name can be compared, at best.
-func (ld *Ledger) sameItems(session uint32, items []Item) bool {
+func (ld *Ledger) sameItems(session sessionSlot, items []Item) bool {
 	last := ld.lastResult(session)
 	if last.Refusal != nil {
 		return true
@@ -213,7 +213,7 @@ func (ld *Ledger) sameItems(session uint32, items []Item) bool {
 
 // replayCheckout responds to a duplicate checkout with the same leases and their current remaining time. Leases that
 // have ended since the original checkout are reported as lost.
-func (ld *Ledger) replayCheckout(slot uint32) Reply {
+func (ld *Ledger) replayCheckout(slot sessionSlot) Reply {
 	last := ld.lastResult(slot)
 	if last.Refusal != nil {
 		return Reply{Refusal: last.Refusal, Replayed: true}

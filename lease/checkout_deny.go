@@ -48,7 +48,7 @@ func (ld *Ledger) recordDenials(req *request, plans []plan, refusal *Refusal) {
 }
 
 func (ld *Ledger) recordDenial(req *request, item Item, refusal *Refusal) {
-	if refusal.Reason == BookingUnknown && ld.corrects(unknownBookingNotRecorded) {
+	if refusal.Reason == BookingUnknown && ld.applies(unknownBookingNotRecorded) {
 		return
 	}
 	reason := refusal.Reason
@@ -90,7 +90,7 @@ func preferTemporary(old, next *Refusal) *Refusal {
 }
 
 // usageText returns the part of a refusal message that says how many seats and license tokens are in use.
-func (ld *Ledger) usageText(req *request, pools []uint32) string {
+func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 	used, total, booked, claimed, waiting := 0, 0, 0, 0, 0
 	paid := ""
 	for _, i := range pools {
@@ -140,7 +140,7 @@ func (d *Draw) costText() string {
 // them. The number of seats held for waiting requests may be out of date, and building a message must not update the
 // ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
 // caused the refusal.
-func (ld *Ledger) heldForWaiters(pool uint32, req *request) int {
+func (ld *Ledger) heldForWaiters(pool poolSlot, req *request) int {
 	if ld.waiting(pool) == 0 || ld.unbooked(pool) == 0 || len(ld.queue.changed) > 0 || ld.limitedByPayer(pool) {
 		return 0
 	}
@@ -150,7 +150,7 @@ func (ld *Ledger) heldForWaiters(pool uint32, req *request) int {
 
 // heldBackText returns the part of a refusal message that says how many seats are unavailable because leases from an
 // earlier license are still in use.
-func (ld *Ledger) heldBackText(pools []uint32) string {
+func (ld *Ledger) heldBackText(pools []poolSlot) string {
 	n := 0
 	for _, i := range pools {
 		n += ld.poolStates[i].heldBack

@@ -7,7 +7,7 @@ import (
 
 // grant creates a lease on the seats that were chosen for an item, and returns the lease's slot. The wait argument
 // is how long the request was willing to wait.
-func (ld *Ledger) grant(index uint64, session uint32, who matched, p *plan, wait time.Duration) uint32 {
+func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan, wait time.Duration) leaseSlot {
 	if p.lingers != 0 && p.charge == 0 { // free the lingering seats, so that the new lease can take them
 		ld.release(p.lingers, ReleasedLingerOver)
 	}
@@ -23,7 +23,7 @@ func (ld *Ledger) grant(index uint64, session uint32, who matched, p *plan, wait
 	charge := p.charge
 	if charge == 0 {
 		charge = ld.chargeSlots.Take()
-		shared := (p.booked.Seats == 0 || !ld.legacy()) && !p.alone && ld.shares(ld.pools.At(p.pool).Share.By, who.Principal)
+		shared := (p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats)) && !p.alone && ld.shares(ld.pools.At(p.pool).Share.By, who.Principal)
 		*ld.charges.Edit(ld.gen, charge) = chargeRow{Pool: p.pool, Shared: shared}
 	} else {
 		ld.postCharge(charge, -1, who)
@@ -79,7 +79,7 @@ func (ld *Ledger) grant(index uint64, session uint32, who matched, p *plan, wait
 		ld.evictSharer(p.replaces)
 	}
 	if who.is != nil {
-		own := func(x *QueueRecord) bool { return x.Session == session && slices.Contains(x.Items, p.item) }
+		own := func(x *QueueRecord) bool { return x.session() == session && slices.Contains(x.Items, p.item) }
 		ld.reviewCaps(p.pool, who, own)
 		ld.reviewCaps(ld.payerOf(charge), who, own)
 	}
@@ -88,7 +88,7 @@ func (ld *Ledger) grant(index uint64, session uint32, who matched, p *plan, wait
 }
 
 // chargeSeats adds the n lowest-numbered free seats to a group of seats in use.
-func (ld *Ledger) chargeSeats(charge uint32, n int) {
+func (ld *Ledger) chargeSeats(charge chargeSlot, n int) {
 	if n == 0 {
 		return
 	}
@@ -97,7 +97,7 @@ func (ld *Ledger) chargeSeats(charge uint32, n int) {
 	seats := append(make([]uint32, 0, len(ld.seats(charge))+n), ld.seats(charge)...)
 	for range n {
 		number := ld.poolStates[g.Pool].seats.Take()
-		p.Seats.Edit(ld.gen, number).Group = charge
+		p.Seats.Edit(ld.gen, number).Group = uint32(charge)
 		seats = append(seats, number)
 	}
 	ld.setCharge(charge, ld.members(charge), seats)
@@ -108,9 +108,9 @@ func (ld *Ledger) chargeSeats(charge uint32, n int) {
 // issueToken returns the fencing token for a new lease on the first n seats of a group. The token is
 // the Raft index, raised if necessary to exceed every earlier token of those seats. The token is
 // stored on those seats, and on the license tokens or suite seats that pay for them.
-func (ld *Ledger) issueToken(index uint64, charge uint32, n uint32) Token {
+func (ld *Ledger) issueToken(index uint64, charge chargeSlot, n uint32) Token {
 	used := [2]struct {
-		pool  uint32
+		pool  poolSlot
 		seats []uint32
 	}{{ld.charges.At(charge).Pool, ld.seats(charge)[:n]}}
 	if draw := ld.drawOf[charge]; draw != 0 {
@@ -131,7 +131,7 @@ func (ld *Ledger) issueToken(index uint64, charge uint32, n uint32) Token {
 	return t
 }
 
-func (ld *Ledger) link(s *sessionRow, slot uint32, l *leaseRow) {
+func (ld *Ledger) link(s *sessionRow, slot leaseSlot, l *leaseRow) {
 	if s.Tail == 0 {
 		s.First = slot
 	} else {
@@ -141,7 +141,7 @@ func (ld *Ledger) link(s *sessionRow, slot uint32, l *leaseRow) {
 	s.Leases++
 }
 
-func (ld *Ledger) leaseEvent(k EventKind, slot uint32) Event {
+func (ld *Ledger) leaseEvent(k EventKind, slot leaseSlot) Event {
 	l := ld.leases.At(slot)
 	s := ld.sessions.At(l.Session)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
@@ -149,13 +149,13 @@ func (ld *Ledger) leaseEvent(k EventKind, slot uint32) Event {
 		InstanceID: ld.owner(l.Session).instance(), Wait: ld.requestedWait(slot),
 		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: l.Granted, StartDate: l.Since,
 		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
-		Count: int(l.Count), Session: s.ID, Principal: ld.principalOf(l.Session), Vendor: p.Vendor, Charge: l.Charge,
+		Count: int(l.Count), Session: s.ID, Principal: ld.principalOf(l.Session), Vendor: p.Vendor, Charge: uint32(l.Charge),
 		External: ld.sourceOf(ld.charges.At(l.Charge).Pool),
 	}
 }
 
 // showLease describes a lease for use in a response.
-func (ld *Ledger) showLease(slot uint32) Lease {
+func (ld *Ledger) showLease(slot leaseSlot) Lease {
 	l := ld.leases.At(slot)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
 	s := ld.sessions.At(l.Session)
@@ -167,7 +167,7 @@ func (ld *Ledger) showLease(slot uint32) Lease {
 		Seats: make([]int, l.Count), State: Active,
 		Remaining: max(0, end.Sub(ld.Now())), Grace: grace,
 		Since: l.Since, Session: s.ID, Principal: ld.principalOf(l.Session), InstanceID: ld.owner(l.Session).instance(),
-		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: l.Charge, Sharers: len(ld.members(l.Charge)) - 1,
+		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: uint32(l.Charge), Sharers: len(ld.members(l.Charge)) - 1,
 		Origin: ld.originOf(ld.poolAt(slot)), RequestedVersion: ld.requestedVersion(slot),
 	}
 	for i, n := range ld.seats(l.Charge)[:l.Count] {
@@ -181,7 +181,7 @@ func (ld *Ledger) showLease(slot uint32) Lease {
 		x.Grace = max(0, end.Add(grace).Sub(ld.Now()))
 	}
 	x.Overdraft = st.overdrawn(ld.seats(l.Charge))
-	if draw := ld.drawOf[l.Charge]; draw != 0 && !ld.legacy() {
+	if draw := ld.drawOf[l.Charge]; draw != 0 && ld.applies(overdraftOfPayers) {
 		d := ld.draws.At(draw)
 		x.Overdraft = x.Overdraft || ld.poolStates[d.Pool].overdrawn(d.Seats)
 	}

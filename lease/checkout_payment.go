@@ -2,21 +2,22 @@ package lease
 
 // drawPlan describes the license tokens or suite seats that will pay for one requested feature.
 type drawPlan struct {
-	pool  uint32 // the paying pool, or 0 if the item costs nothing
-	slot  uint32 // the shared suite seats to use; if 0, they are looked up or taken when the lease is granted
-	want  int    // the number of seats that the payment needs in total
-	extra int    // the number of free seats to add to the payment
+	pool  poolSlot // the paying pool, or 0 if the item costs nothing
+	slot  drawSlot // the shared suite seats to use; if 0, they are looked up or taken when the lease is granted
+	want  int      // the number of seats that the payment needs in total
+	extra int      // the number of free seats to add to the payment
 	// takesOver identifies lingering suite seats that the item reuses. Reusing the suite seats ends all lingering
 	// leases that they pay for. freed is the lingering lease of the requested feature that ends when this item or an
 	// earlier one reuses suite seats.
-	takesOver, freed uint32
+	takesOver drawSlot
+	freed     leaseSlot
 }
 
 // planPayment chooses the pool of license tokens or suite seats that pays for an item, and checks that the request may
 // take them. The left argument is how many seats or tokens the item may still take from its booking.
 func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) denial {
 	x := ld.pools.At(p.pool)
-	pay := func(payer, draw uint32, have int) denial {
+	pay := func(payer poolSlot, draw drawSlot, have int) denial {
 		cost := x.Draw.cost(p.item.Count)
 		u := usage{pool: payer, seats: max(0, cost-have), reused: min(cost, have), pays: true}
 		if draw != 0 {
@@ -25,11 +26,11 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 		switch line := ld.bookedLine(p.booked); {
 		case line == nil:
 		case ld.paysInTokens(line, p.pool):
-			if line.Pool != payer {
+			if line.pool() != payer {
 				left = 0
 			}
 			u.booked = p.takeBooked(left, u)
-		case line.Payer == payer:
+		case line.payer() == payer:
 			u.booked = min(u.seats, x.Draw.cost(p.taken))
 		}
 		p.draw.pool, p.draw.want, p.draw.extra, p.uses[1] = payer, cost, u.seats, u
@@ -73,7 +74,7 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 
 // reusedDraw returns the license tokens or suite seats that already pay for the seats that an item reuses, or 0. To
 // find suite seats that the session already has or can share, use findDrawFor.
-func (ld *Ledger) reusedDraw(p *plan) uint32 {
+func (ld *Ledger) reusedDraw(p *plan) drawSlot {
 	switch {
 	case ld.pools.At(p.pool).Draw.Suite:
 		return p.draw.takesOver

@@ -7,13 +7,13 @@ import (
 // plan describes the seats chosen for one item of a checkout. Choosing the seats changes no state.
 type plan struct {
 	item     Item
-	pool     uint32
-	held     uint32 // the session's existing lease for this item, if any
-	charge   uint32 // the group of seats that the item shares, if any
-	alone    bool   // do not share the seats, even if the license allows it
-	seats    int    // the number of free seats to take
-	lingers  uint32 // the principal's lingering lease that the item reuses, if any
-	replaces uint32 // the lease of another session that the item displaces from a shared seat, if any
+	pool     poolSlot
+	held     leaseSlot  // the session's existing lease for this item, if any
+	charge   chargeSlot // the group of seats that the item shares, if any
+	alone    bool       // do not share the seats, even if the license allows it
+	seats    int        // the number of free seats to take
+	lingers  leaseSlot  // the principal's lingering lease that the item reuses, if any
+	replaces leaseSlot  // the lease of another session that the item displaces from a shared seat, if any
 	draw     drawPlan
 	booked   BookedLease
 	// taken is how many seats or license tokens the item takes from its booking.
@@ -28,7 +28,7 @@ type plan struct {
 // refusal unless the checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they
 // fit.
 func (ld *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
-	if ld.legacy() {
+	if !ld.applies(oneAdmissionPath) {
 		return ld.planCheckoutV4(req, buffer)
 	}
 	// First check whether a restore blocks checkouts. After a restore, a feature or booking may be unknown
@@ -73,7 +73,7 @@ func (ld *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 // planItem chooses the seats for one item, allowing for the seats that the request's earlier items take. A refused item
 // takes no seats.
 func (ld *Ledger) planItem(req *request, it Item, earlier []plan) plan {
-	if ld.legacy() {
+	if !ld.applies(oneAdmissionPath) {
 		return ld.planItemV4(req, it, earlier)
 	}
 	var p plan
@@ -88,7 +88,7 @@ func (ld *Ledger) planItem(req *request, it Item, earlier []plan) plan {
 	return p
 }
 
-func plannedIn(earlier []plan, pool uint32) bool {
+func plannedIn(earlier []plan, pool poolSlot) bool {
 	for i := range earlier {
 		if earlier[i].refusal == nil && earlier[i].pool == pool {
 			return true
@@ -98,7 +98,7 @@ func plannedIn(earlier []plan, pool uint32) bool {
 }
 
 // planHeld handles a request for a feature that the session has already checked out.
-func (ld *Ledger) planHeld(req *request, it Item, held uint32) plan {
+func (ld *Ledger) planHeld(req *request, it Item, held leaseSlot) plan {
 	l := ld.leases.At(held)
 	p := plan{item: it, held: held, pool: ld.poolAt(held)}
 	switch {
@@ -113,7 +113,7 @@ func (ld *Ledger) planHeld(req *request, it Item, held uint32) plan {
 }
 
 // admitHeld decides whether a live lease may be borrowed, or its borrow period extended.
-func (ld *Ledger) admitHeld(req *request, slot uint32) *Refusal {
+func (ld *Ledger) admitHeld(req *request, slot leaseSlot) *Refusal {
 	l, pool := ld.leases.At(slot), ld.poolAt(slot)
 	var until Date
 	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
@@ -233,11 +233,11 @@ func (met *obstacles) add(d denial) {
 }
 
 // refuseItem chooses the refusal for an item that none of its pools can serve.
-func (ld *Ledger) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
+func (ld *Ledger) refuseItem(req *request, it Item, pools []poolSlot, met *obstacles) *Refusal {
 	switch stale := ld.refuseStale(pools); {
 	case met.policy != nil && !met.full && met.sharing == nil:
 		return met.policy
-	case met.sharing != nil && ld.corrects(nextSeat):
+	case met.sharing != nil && ld.applies(nextSeat):
 		return met.sharing
 	case met.sharing != nil:
 		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
@@ -253,11 +253,11 @@ func (ld *Ledger) refuseItem(req *request, it Item, pools []uint32, met *obstacl
 }
 
 // heldBy returns the slot of the session's lease for an item, or 0 if it has none.
-func (ld *Ledger) heldBy(s *sessionRow, it Item) (held uint32) {
+func (ld *Ledger) heldBy(s *sessionRow, it Item) (held leaseSlot) {
 	if s == nil {
 		return 0
 	}
-	ld.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
+	ld.eachLeaseOf(s, func(slot leaseSlot, l *leaseRow) {
 		p := ld.pools.At(ld.charges.At(l.Charge).Pool)
 		if held == 0 && ld.stillHeld(slot) && p.reusable(it) {
 			held = slot
@@ -268,9 +268,9 @@ func (ld *Ledger) heldBy(s *sessionRow, it Item) (held uint32) {
 
 // fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
 // result is a refusal if no pool could grant the item even with all of its seats free.
-func (ld *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
+func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	all := ld.poolsByFeature[featureKey{tenant, it.Feature}]
-	var fit, unaccepted []uint32
+	var fit, unaccepted []poolSlot
 	var expired, early bool
 	highest, largest := "", 0
 	for _, i := range all {
@@ -287,7 +287,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 			continue
 		}
 		expired, early = expired || st.expired, early || st.early
-		if st.total > 0 || st.paidOverdraft > 0 && !ld.legacy() {
+		if st.total > 0 || st.paidOverdraft > 0 && ld.applies(overdraftOfPayers) {
 			fit = append(fit, i)
 			largest = max(largest, ld.largestCheckout(i))
 		}
@@ -298,7 +298,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	case len(fit) > 0 && it.Count > largest:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0:
-		if len(fit) > 1 && !ld.legacy() {
+		if len(fit) > 1 && ld.applies(boundLicensesComeFirst) {
 			ld.preferPools(fit, it.Accept)
 		}
 		return fit, nil
@@ -321,7 +321,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 // refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
 // package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
 // all other cases.
-func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []uint32) *Refusal {
+func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Refusal {
 	feature := it.Feature
 	if parts := ld.componentsOf(tenant, feature); parts != "" {
 		kind := "package"
@@ -339,10 +339,10 @@ func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []uint32) *Refus
 }
 
 // largestCheckout returns the most seats that one checkout can get from the pool.
-func (ld *Ledger) largestCheckout(i uint32) int {
+func (ld *Ledger) largestCheckout(i poolSlot) int {
 	st := &ld.poolStates[i]
 	switch {
-	case st.mostOverdrawn > 0 && !ld.legacy():
+	case st.mostOverdrawn > 0 && ld.applies(overdraftOfPayers):
 		return min(ld.seatsOf(i), st.mostOverdrawn)
 	case st.most > 0:
 		return min(st.total+ld.overdraft(i), st.most)

@@ -47,13 +47,13 @@ func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 		key.job = 0
 		found, refusal = ld.findOpening(key, who)
 	}
-	p.charge, p.replaces = uint32(found.group), found.replaces
+	p.charge, p.replaces = found.group.charge(), found.replaces
 	return refusal
 }
 
 // lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Only a booking's job can reuse the
 // lingering seats of that booking. A job reuses its booked lingering seats before any others.
-func (ld *Ledger) lingeringFor(pool uint32, req *request) (found uint32) {
+func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
 	if len(ld.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return 0
 	}
@@ -62,7 +62,7 @@ func (ld *Ledger) lingeringFor(pool uint32, req *request) (found uint32) {
 		if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.poolStates[payer].valid {
 			continue
 		}
-		switch booking := ld.bookedPart(slot).Booking; {
+		switch booking := ld.bookedPart(slot).booking(); {
 		case booking != 0 && booking == own:
 			return slot
 		case booking == 0 && found == 0:
@@ -100,10 +100,10 @@ func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	}
 }
 
-func (ld *Ledger) inUse(slot uint32) bool { return !ld.lingers(slot) }
+func (ld *Ledger) inUse(slot leaseSlot) bool { return !ld.lingers(slot) }
 
 // leasesOn lists the leases that are paid for by the given license tokens or suite seats.
-func (ld *Ledger) leasesOn(draw uint32) (slots []uint32) {
+func (ld *Ledger) leasesOn(draw drawSlot) (slots []leaseSlot) {
 	if draw != 0 {
 		for _, charge := range ld.draws.At(draw).Charges {
 			slots = append(slots, ld.members(charge)...)
@@ -114,7 +114,7 @@ func (ld *Ledger) leasesOn(draw uint32) (slots []uint32) {
 
 // lingeringOn looks among the leases that the given suite seats pay for, and returns one that is lingering in the given
 // pool, or 0.
-func (ld *Ledger) lingeringOn(draw, pool uint32) uint32 {
+func (ld *Ledger) lingeringOn(draw drawSlot, pool poolSlot) leaseSlot {
 	for _, slot := range ld.leasesOn(draw) {
 		if ld.poolAt(slot) == pool && ld.lingers(slot) {
 			return slot

@@ -19,6 +19,13 @@ type DrawRecord struct {
 	Charges []uint32 // the groups of seats that are paid for; only suite seats can pay for more than one group
 }
 
+// drawRow is the stored form of a DrawRecord.
+type drawRow struct {
+	Pool    poolSlot
+	Seats   []uint32
+	Charges []chargeSlot
+}
+
 // drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer
 // to a DrawRecord instead of a ChargeRecord.
 const drawMark = 1 << 31
@@ -28,7 +35,7 @@ func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
 // payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
 // listed in order of preference, and all have a valid license.
-func (ld *Ledger) payers(p *PoolRecord) (pools []uint32) {
+func (ld *Ledger) payers(p *PoolRecord) (pools []poolSlot) {
 	for _, i := range ld.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
 		if ld.poolStates[i].valid && p.paidBy(ld.pools.At(i)) {
 			pools = append(pools, i)
@@ -54,10 +61,10 @@ func (p *PoolRecord) paidBy(q *PoolRecord) bool {
 // share it.
 type holderKey struct {
 	share   shareKey
-	session uint32 // 0 if the seat is shared
+	session sessionSlot // 0 if the seat is shared
 }
 
-func (ld *Ledger) holderKeyOf(pool, session uint32, who Principal) holderKey {
+func (ld *Ledger) holderKeyOf(pool poolSlot, session sessionSlot, who Principal) holderKey {
 	by := ld.pools.At(pool).Share.By
 	if !ld.shares(by, who) {
 		return holderKey{shareKey{pool: pool}, session}
@@ -65,7 +72,7 @@ func (ld *Ledger) holderKeyOf(pool, session uint32, who Principal) holderKey {
 	return holderKey{share: shareKeyOf(pool, by, who)}
 }
 
-func (ld *Ledger) holderKeyAt(slot uint32) holderKey {
+func (ld *Ledger) holderKeyAt(slot drawSlot) holderKey {
 	d := ld.draws.At(slot)
 	session := ld.leases.At(ld.members(d.Charges[0])[0]).Session
 	return ld.holderKeyOf(d.Pool, session, ld.principalOf(session))
@@ -73,27 +80,27 @@ func (ld *Ledger) holderKeyAt(slot uint32) holderKey {
 
 func (ld *Ledger) holderHash(k holderKey) uint64 {
 	var buf [8 + 4*(MaxNameLen+1)]byte
-	key := binary.LittleEndian.AppendUint32(buf[:0], k.share.pool)
-	key = binary.LittleEndian.AppendUint32(key, k.session)
+	key := binary.LittleEndian.AppendUint32(buf[:0], uint32(k.share.pool))
+	key = binary.LittleEndian.AppendUint32(key, uint32(k.session))
 	for _, field := range [...]string{k.share.user, k.share.host, k.share.display, k.share.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}
 	return maphash.Bytes(ld.drawByHolder.Seed(), key)
 }
 
-func (ld *Ledger) drawHash(slot uint32) uint64 { return ld.holderHash(ld.holderKeyAt(slot)) }
+func (ld *Ledger) drawHash(slot drawSlot) uint64 { return ld.holderHash(ld.holderKeyAt(slot)) }
 
 // findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
-func (ld *Ledger) findDraw(k holderKey) uint32 {
-	return ld.drawByHolder.Find(ld.holderHash(k), func(slot uint32) bool { return ld.holderKeyAt(slot) == k })
+func (ld *Ledger) findDraw(k holderKey) drawSlot {
+	return ld.drawByHolder.Find(ld.holderHash(k), func(slot drawSlot) bool { return ld.holderKeyAt(slot) == k })
 }
 
-func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
-	t.draws.All(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
+func (t *tables) eachDraw(yield func(slot drawSlot, d *drawRow) bool) {
+	t.draws.All(func(i drawSlot, d *drawRow) bool { return d.Pool == 0 || yield(i, d) })
 }
 
 // covered returns how many suite seats the holder has, including those chosen for the request's earlier items.
-func (ld *Ledger) covered(slot, pool uint32, earlier []plan) (have int) {
+func (ld *Ledger) covered(slot drawSlot, pool poolSlot, earlier []plan) (have int) {
 	if slot != 0 {
 		have = len(ld.draws.At(slot).Seats)
 	}
@@ -107,10 +114,10 @@ func (ld *Ledger) covered(slot, pool uint32, earlier []plan) (have int) {
 
 // coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
 // that pool. The item then costs nothing extra.
-func (ld *Ledger) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
-	at := slices.IndexFunc(pools, func(i uint32) bool {
+func (ld *Ledger) coveredFirst(pools []poolSlot, it Item, req *request, earlier []plan) []poolSlot {
+	at := slices.IndexFunc(pools, func(i poolSlot) bool {
 		p := ld.pools.At(i)
-		return p.Draw.Suite && slices.ContainsFunc(ld.payers(p), func(t uint32) bool {
+		return p.Draw.Suite && slices.ContainsFunc(ld.payers(p), func(t poolSlot) bool {
 			x, _ := ld.findDrawFor(t, req.slot, req.who.Principal, earlier)
 			return ld.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
 		})
@@ -125,7 +132,7 @@ func (ld *Ledger) coveredFirst(pools []uint32, it Item, req *request, earlier []
 
 // payForCharge takes the license tokens or suite seats that pay for a group of seats. It creates,
 // joins or enlarges a DrawRecord. The caller must already have added the new lease to the group.
-func (ld *Ledger) payForCharge(charge, session uint32, who matched, plan drawPlan) {
+func (ld *Ledger) payForCharge(charge chargeSlot, session sessionSlot, who matched, plan drawPlan) {
 	suite := ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite
 	slot := ld.drawOf[charge]
 	if slot == 0 && suite {
@@ -134,7 +141,7 @@ func (ld *Ledger) payForCharge(charge, session uint32, who matched, plan drawPla
 	fresh := slot == 0
 	if fresh {
 		slot = ld.drawSlots.Take()
-		*ld.draws.Edit(ld.gen, slot) = DrawRecord{Pool: plan.pool}
+		*ld.draws.Edit(ld.gen, slot) = drawRow{Pool: plan.pool}
 	}
 	ld.postDraw(slot, -1, who)
 	d := ld.draws.Edit(ld.gen, slot)
@@ -151,18 +158,18 @@ func (ld *Ledger) payForCharge(charge, session uint32, who matched, plan drawPla
 
 // drawToJoin returns suite seats that are already in use and can also pay for a session's new lease. The result is 0 if
 // the lease needs new suite seats.
-func (ld *Ledger) drawToJoin(session uint32, plan drawPlan) uint32 {
+func (ld *Ledger) drawToJoin(session sessionSlot, plan drawPlan) drawSlot {
 	who := ld.principalOf(session)
 	switch {
 	case plan.slot != 0:
 		return plan.slot
-	case ld.corrects(nextSeat) && ld.shares(ld.pools.At(plan.pool).Share.By, who):
+	case ld.applies(nextSeat) && ld.shares(ld.pools.At(plan.pool).Share.By, who):
 		return ld.drawHeld(plan.pool, session) // an earlier item of the request may have taken the suite seats
 	}
 	return ld.findDraw(ld.holderKeyOf(plan.pool, session, who))
 }
 
-func (ld *Ledger) indexDraw(slot uint32) {
+func (ld *Ledger) indexDraw(slot drawSlot) {
 	if k := ld.holderKeyAt(slot); k.session != 0 {
 		ld.drawByHolder.Add(ld.holderHash(k), slot, ld.drawHash)
 	} else {
@@ -173,14 +180,14 @@ func (ld *Ledger) indexDraw(slot uint32) {
 // shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. The DrawRecord is removed
 // once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
 // group. Free the lease's seats only after shrinkDraw returns.
-func (ld *Ledger) shrinkDraw(charge, session uint32, who matched) {
+func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched) {
 	slot := ld.drawOf[charge]
 	if slot == 0 {
 		return
 	}
 	d := ld.draws.Edit(ld.gen, slot)
 	if len(ld.members(charge)) == 0 {
-		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g uint32) bool { return g == charge })
+		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g chargeSlot) bool { return g == charge })
 		delete(ld.drawOf, charge)
 	}
 	if len(d.Charges) == 0 && ld.pools.At(d.Pool).Suite {
@@ -193,13 +200,13 @@ func (ld *Ledger) shrinkDraw(charge, session uint32, who matched) {
 	ld.fitDraw(slot)
 	ld.postDraw(slot, 1, who)
 	if len(d.Charges) == 0 {
-		*d = DrawRecord{}
+		*d = drawRow{}
 		ld.drawSlots.Put(slot)
 	}
 }
 
 // need returns how many seats a group of sharing leases needs, which is the seat count of the largest lease.
-func (ld *Ledger) need(charge uint32) (n int) {
+func (ld *Ledger) need(charge chargeSlot) (n int) {
 	for _, m := range ld.members(charge) {
 		n = max(n, int(ld.leases.At(m).Count))
 	}
@@ -207,7 +214,7 @@ func (ld *Ledger) need(charge uint32) (n int) {
 }
 
 // drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a DrawRecord.
-func (ld *Ledger) drawNeed(d *DrawRecord) (n int) {
+func (ld *Ledger) drawNeed(d *drawRow) (n int) {
 	for _, g := range d.Charges {
 		n = max(n, ld.pools.At(ld.charges.At(g).Pool).Draw.cost(ld.need(g)))
 	}
@@ -215,7 +222,7 @@ func (ld *Ledger) drawNeed(d *DrawRecord) (n int) {
 }
 
 // fitDraw takes or frees license tokens or suite seats until a payment has exactly as many as it needs.
-func (ld *Ledger) fitDraw(slot uint32) {
+func (ld *Ledger) fitDraw(slot drawSlot) {
 	d := ld.draws.Edit(ld.gen, slot)
 	p := ld.pools.Edit(ld.gen, d.Pool)
 	need, have := ld.drawNeed(d), len(d.Seats)
@@ -225,7 +232,7 @@ func (ld *Ledger) fitDraw(slot uint32) {
 	seats := append(make([]uint32, 0, max(need, have)), d.Seats...)
 	for len(seats) < need {
 		number := ld.poolStates[d.Pool].seats.Take()
-		p.Seats.Edit(ld.gen, number).Group = drawMark | slot
+		p.Seats.Edit(ld.gen, number).Group = uint32(groupOfDraw(slot))
 		seats = append(seats, number)
 		p.Charged++
 	}
@@ -239,9 +246,9 @@ func (ld *Ledger) fitDraw(slot uint32) {
 }
 
 func (ld *Ledger) indexDraws() {
-	ld.drawByHolder, ld.drawOf = table.NewIndex(), map[uint32]uint32{}
-	ld.drawSlots = table.Numbers{}
-	ld.eachDraw(func(i uint32, d *DrawRecord) bool {
+	ld.drawByHolder, ld.drawOf = table.NewIndex[drawSlot](), map[chargeSlot]drawSlot{}
+	ld.drawSlots = table.Numbers[drawSlot]{}
+	ld.eachDraw(func(i drawSlot, d *drawRow) bool {
 		ld.drawSlots.MarkTaken(i)
 		for _, g := range d.Charges {
 			ld.drawOf[g] = i
@@ -268,24 +275,24 @@ func (ld *Ledger) uncounted(p *PoolRecord) bool {
 }
 
 // payerOf returns the pool that pays for a group of seats, or 0 if the seats cost nothing.
-func (ld *Ledger) payerOf(charge uint32) uint32 {
+func (ld *Ledger) payerOf(charge chargeSlot) poolSlot {
 	if slot := ld.drawOf[charge]; slot != 0 {
 		return ld.draws.At(slot).Pool
 	}
 	return 0
 }
 
-func (ld *Ledger) showDraw(slot uint32) *Drawn {
+func (ld *Ledger) showDraw(slot drawSlot) *Drawn {
 	if slot == 0 {
 		return nil
 	}
 	d := ld.draws.At(slot)
 	payer := ld.pools.At(d.Pool)
-	return &Drawn{ID: slot, Feature: payer.Feature, Version: payer.Version, Seats: len(d.Seats)}
+	return &Drawn{ID: uint32(slot), Feature: payer.Feature, Version: payer.Version, Seats: len(d.Seats)}
 }
 
 // costOf returns how many license tokens or suite seats a lease costs, or 0.
-func (ld *Ledger) costOf(slot uint32) int {
+func (ld *Ledger) costOf(slot leaseSlot) int {
 	if d := &ld.pools.At(ld.poolAt(slot)).Draw; d.Of != "" {
 		return d.cost(int(ld.leases.At(slot).Count))
 	}

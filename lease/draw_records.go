@@ -6,7 +6,7 @@ import "fmt"
 // holder.
 func (ld *Ledger) checkDraws() (err error) {
 	paid := 0
-	ld.eachDraw(func(i uint32, d *DrawRecord) bool {
+	ld.eachDraw(func(i drawSlot, d *drawRow) bool {
 		p := ld.pools.At(d.Pool)
 		if p == nil || p.Feature == "" || len(d.Charges) == 0 {
 			err = fmt.Errorf("record %d of spent license tokens names no pool or pays for no seat", i)
@@ -36,7 +36,7 @@ func (ld *Ledger) checkDraws() (err error) {
 			err = fmt.Errorf("feature %s: a license token allocation has a size of %d, but needs %d", p.Feature, len(d.Seats), need)
 		}
 		for _, n := range d.Seats {
-			if seat := p.Seats.At(n); seat == nil || seat.Group != drawMark|i {
+			if seat := p.Seats.At(n); seat == nil || seat.group() != groupOfDraw(i) {
 				err = fmt.Errorf("feature %s: seat %d does not point to the license token allocation that holds it", p.Feature, n)
 			}
 		}
@@ -45,7 +45,7 @@ func (ld *Ledger) checkDraws() (err error) {
 	if err != nil {
 		return err
 	}
-	ld.eachCharge(func(i uint32, g *chargeRow) bool {
+	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
 		if ld.pools.At(g.Pool).Draw.Of != "" {
 			paid--
 			if ld.drawOf[i] == 0 {
@@ -61,24 +61,30 @@ func (ld *Ledger) checkDraws() (err error) {
 }
 
 // Draws calls yield for each payment of license tokens or suite seats, in slot order.
-func (f *View) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw(yield) }
+func (f *View) Draws(yield func(slot uint32, d *DrawRecord) bool) {
+	var x DrawRecord
+	f.t.eachDraw(func(slot drawSlot, d *drawRow) bool {
+		x = DrawRecord{Pool: uint32(d.Pool), Seats: d.Seats, Charges: convertSlots[uint32](d.Charges)}
+		return yield(uint32(slot), &x)
+	})
+}
 
 // Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and leases that it refers
 // to may be added in any order.
 func (l *Loader) Draw(slot uint32, d DrawRecord) {
-	to := l.ledger.draws.Edit(l.ledger.gen, slot)
+	to := l.ledger.draws.Edit(l.ledger.gen, drawSlot(slot))
 	l.fresh("license token allocation", slot, d.Pool != 0, to.Pool == 0)
 	if len(d.Charges) > MaxLeasesPerSession*maxMembers || len(d.Seats) > MaxSeatNumber {
 		l.fail("license token allocation %d is too large (seat allocations: %d, tokens: %d)", slot, len(d.Charges), len(d.Seats))
 		return
 	}
-	*to = d
+	*to = drawRow{Pool: poolSlot(d.Pool), Seats: d.Seats, Charges: convertSlots[chargeSlot](d.Charges)}
 }
 
 // checkDraws verifies that every DrawRecord refers only to pools and groups of seats that exist.
 func (l *Loader) checkDraws() {
-	seen := map[uint32]bool{}
-	l.ledger.eachDraw(func(i uint32, d *DrawRecord) bool {
+	seen := map[chargeSlot]bool{}
+	l.ledger.eachDraw(func(i drawSlot, d *drawRow) bool {
 		if p := l.ledger.pools.At(d.Pool); p == nil || p.Feature == "" || len(d.Charges) == 0 {
 			l.fail("record %d of spent license tokens names no pool or pays for no seat", i)
 			return false

@@ -3,7 +3,7 @@ package lease
 // profileOf returns the TTL and grace period of a lease. The durations come from the policy that applied when the lease
 // was granted, or from the pool if the policy set none. The two durations never change, because a later policy must not
 // end a lease earlier than its holder was promised.
-func (ld *Ledger) profileOf(slot uint32) Profile {
+func (ld *Ledger) profileOf(slot leaseSlot) Profile {
 	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
 	}
@@ -11,12 +11,12 @@ func (ld *Ledger) profileOf(slot uint32) Profile {
 }
 
 // deadlineOf returns when the TTL of a lease runs out and its grace period begins.
-func (ld *Ledger) deadlineOf(slot uint32) Time {
+func (ld *Ledger) deadlineOf(slot leaseSlot) Time {
 	return ld.sessions.At(ld.leases.At(slot).Session).Renewed.Add(ld.profileOf(slot).Lifespan)
 }
 
 // leaseDue returns when a lease expires and may be reclaimed.
-func (ld *Ledger) leaseDue(slot uint32) Time {
+func (ld *Ledger) leaseDue(slot leaseSlot) Time {
 	if p := ld.pinAt(slot); p != nil {
 		return p.End
 	}
@@ -24,7 +24,7 @@ func (ld *Ledger) leaseDue(slot uint32) Time {
 }
 
 // sessionDue returns when a session without leases may be removed.
-func (ld *Ledger) sessionDue(slot uint32) Time {
+func (ld *Ledger) sessionDue(slot sessionSlot) Time {
 	s := ld.sessions.At(slot)
 	span := ld.spanOf(s)
 	return s.Renewed.Add(span.Lifespan).Add(span.Grace)
@@ -75,14 +75,14 @@ func (ld *Ledger) DueStep(limit int) (due []Command, done bool) {
 func (ld *Ledger) dueOthers(due []Command, limit int) ([]Command, bool) {
 	entries, done := ld.queue.due.DueBy(ld.Now(), limit-len(due), dueStep, ld.entryDue)
 	for _, slot := range entries {
-		due = append(due, Dequeue{Slot: slot, Ticket: ld.entryAt(slot).Ticket})
+		due = append(due, Dequeue{Slot: uint32(slot), Ticket: ld.entryAt(slot).Ticket})
 	}
 	if !done || len(due) == limit {
 		return due, done
 	}
 	bookings, done := ld.booking.due.DueBy(ld.Now(), limit-len(due), dueStep, ld.bookingDue)
 	for _, slot := range bookings {
-		due = append(due, ExpireBooking{Slot: slot, Number: ld.bookingAt(slot).Number})
+		due = append(due, ExpireBooking{Slot: uint32(slot), Number: ld.bookingAt(slot).Number})
 	}
 	return due, done
 }

@@ -36,7 +36,7 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 		ld.Apply(3, Renew{Session: one(i)})
 	}
 	stale := func() (stale int) {
-		ld.dueLeases.Walk(1<<62, func(slot uint32) bool {
+		ld.dueLeases.Walk(1<<62, func(slot leaseSlot) bool {
 			if key, ok := ld.dueLeases.KeyOf(ld.poolAt(slot), slot); !ok || key != ld.leaseDue(slot) {
 				stale++
 			}
@@ -236,12 +236,12 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 }
 
 // dueAmong finds, by looking at all there are, a lease that is due and might help.
-func (ld *Ledger) dueAmong(c *Checkout) (found uint32) {
-	ld.eachLease(func(slot uint32, _ *leaseRow) bool {
+func (ld *Ledger) dueAmong(c *Checkout) (found leaseSlot) {
+	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
 		x := ld.pools.At(ld.poolAt(slot))
 		for _, it := range c.Items {
 			helps := x.Feature == it.Feature || x.Draw.Of == it.Feature
-			ld.pools.All(func(_ uint32, p *PoolRecord) bool {
+			ld.pools.All(func(_ poolSlot, p *PoolRecord) bool {
 				if p.Tenant == c.Tenant && p.Feature == it.Feature && p.Draw.Of != "" {
 					helps = helps || p.Draw.Of == x.Feature || p.Draw.Of == x.Draw.Of
 				}

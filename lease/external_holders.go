@@ -24,29 +24,29 @@ const (
 
 func (p *Pin) external() bool { return p != nil && (p.Kind == PinExternal || p.Kind == PinExternalJob) }
 
-func (t *tables) isExternal(lease uint32) bool { return t.pinAt(lease).external() }
+func (t *tables) isExternal(lease leaseSlot) bool { return t.pinAt(lease).external() }
 
 // addCheckouts stores the new checkouts of an update and returns their slots.
-func (ld *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []uint32) {
+func (ld *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []externalCheckoutSlot) {
 	for i := range changes {
 		pool := ld.external.pools[k][changes[i].ExternalKey]
 		for _, c := range changes[i].Begun {
 			if ld.external.checkouts[pool][c.ID] == 0 {
 				slots = append(slots, ld.external.checkoutSlots.Take())
-				ld.setExternalCheckout(slots[len(slots)-1], &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: c})
+				ld.setExternalCheckout(slots[len(slots)-1], &ExternalCheckoutRecord{Pool: uint32(pool), ExternalCheckout: c})
 			}
 		}
 	}
 	return slots
 }
 
-func (ld *Ledger) checkoutsIn(pool uint32) []uint32 {
+func (ld *Ledger) checkoutsIn(pool externalPoolSlot) []externalCheckoutSlot {
 	return slices.Sorted(maps.Values(ld.external.checkouts[pool]))
 }
 
 // endCheckouts removes the checkouts that a change ends.
-func (ld *Ledger) endCheckouts(pool uint32, c *ExternalChange) {
-	end := func(slot uint32) {
+func (ld *Ledger) endCheckouts(pool externalPoolSlot, c *ExternalChange) {
+	end := func(slot externalCheckoutSlot) {
 		ld.endLeasesOf(slot)
 		ld.setExternalCheckout(slot, nil)
 	}
@@ -63,23 +63,23 @@ func (ld *Ledger) endCheckouts(pool uint32, c *ExternalChange) {
 }
 
 // loosenCheckouts detaches the checkouts of an external pool from their leases, so that the next report counts them again.
-func (ld *Ledger) loosenCheckouts(pool uint32) {
+func (ld *Ledger) loosenCheckouts(pool externalPoolSlot) {
 	for _, slot := range ld.checkoutsIn(pool) {
 		ld.endLeasesOf(slot)
-		ld.setExternalCheckout(slot, &ExternalCheckoutRecord{Pool: pool, ExternalCheckout: ld.externalCheckoutAt(slot).ExternalCheckout})
+		ld.setExternalCheckout(slot, &ExternalCheckoutRecord{Pool: uint32(pool), ExternalCheckout: ld.externalCheckoutAt(slot).ExternalCheckout})
 	}
 }
 
 // endLeasesOf ends the leases that were created for a checkout.
-func (ld *Ledger) endLeasesOf(checkout uint32) {
+func (ld *Ledger) endLeasesOf(checkout externalCheckoutSlot) {
 	for _, part := range ld.externalCheckoutAt(checkout).Parts {
-		if ld.isExternal(part.Lease) {
-			ld.endExternalLease(part.Lease)
+		if ld.isExternal(part.lease()) {
+			ld.endExternalLease(part.lease())
 		}
 	}
 }
 
-func (ld *Ledger) endExternalLease(slot uint32) {
+func (ld *Ledger) endExternalLease(slot leaseSlot) {
 	session := ld.leases.At(slot).Session
 	ld.release(slot, ReleasedNormal)
 	ld.forgetSession(session)
@@ -94,10 +94,10 @@ func (ld *Ledger) endJobLeases(booking uint64) {
 
 // detachCheckouts runs before a lease ends. The job has most likely released its seats on the third-party server too, so
 // they count as free until a later report says otherwise.
-func (ld *Ledger) detachCheckouts(lease uint32) {
+func (ld *Ledger) detachCheckouts(lease leaseSlot) {
 	for _, slot := range slices.Clone(ld.external.checkoutsOf[lease]) {
 		h := *ld.externalCheckoutAt(slot)
-		h.Parts = slices.DeleteFunc(slices.Clone(h.Parts), func(part CheckoutPart) bool { return part.Lease == lease })
+		h.Parts = slices.DeleteFunc(slices.Clone(h.Parts), func(part CheckoutPart) bool { return part.lease() == lease })
 		h.Loosened = ld.Now()
 		ld.setExternalCheckout(slot, &h)
 	}
@@ -105,19 +105,21 @@ func (ld *Ledger) detachCheckouts(lease uint32) {
 
 // countCheckouts finds or creates the leases for new checkouts. After a complete report, it does the same for checkouts
 // that have outlived their job's lease. New checkouts come first, because they are more likely to belong to a new job.
-func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []uint32, complete bool) {
+func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []externalCheckoutSlot, complete bool) {
 	if complete {
-		isNew := map[uint32]bool{}
+		isNew := map[externalCheckoutSlot]bool{}
 		for _, slot := range checkouts {
 			isNew[slot] = true
 		}
 		for _, slot := range slices.Sorted(maps.Keys(ld.external.loose[m.key()])) {
-			if h := ld.externalCheckoutAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && ld.externalPoolAt(h.Pool).Listed {
+			if h := ld.externalCheckoutAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && ld.externalPoolAt(h.pool()).Listed {
 				checkouts = append(checkouts, slot)
 			}
 		}
 	}
-	checkouts = slices.DeleteFunc(checkouts, func(slot uint32) bool { return ld.groupOfRecord(ld.externalCheckoutAt(slot).Pool) == nil })
+	checkouts = slices.DeleteFunc(checkouts, func(slot externalCheckoutSlot) bool {
+		return ld.groupOfRecord(ld.externalCheckoutAt(slot).pool()) == nil
+	})
 	jobs := ld.findJobs(m, checkouts)
 	// A job that names its user and host is matched before one that leaves them open.
 	for _, form := range [...]struct{ user, host bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
@@ -177,9 +179,9 @@ func jobNameOf(who Principal, anyHost bool) jobName {
 
 // job is a lease or a line of a booking whose seats no report has listed yet.
 type job struct {
-	lease  uint32
+	lease  leaseSlot
 	booked BookedLease
-	pool   uint32
+	pool   poolSlot
 	left   int
 }
 
@@ -195,15 +197,15 @@ type jobIndex struct {
 }
 
 // findJobs collects the jobs of the features that the given checkouts are for.
-func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []uint32) jobIndex {
+func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jobIndex {
 	jobs := jobIndex{map[jobKey][]*job{}, map[string][]*mirrorGroup{}}
 	add := func(who Principal, x *job) {
 		k := jobKey{jobNameOf(who, m.AnyHost), ld.poolStates[x.pool].mirrored}
 		jobs.open[k] = append(jobs.open[k], x)
 	}
-	booked := map[uint32]bool{}
+	booked := map[poolSlot]bool{}
 	for _, slot := range checkouts {
-		k := ld.externalPoolAt(ld.externalCheckoutAt(slot).Pool).feature()
+		k := ld.externalPoolAt(ld.externalCheckoutAt(slot).pool()).feature()
 		if jobs.groups[k.feature] != nil {
 			continue
 		}
@@ -231,8 +233,8 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []uint32) jobIndex {
 	for _, slot := range ld.bookingsOf(m.Tenant) {
 		r := ld.bookingAt(slot)
 		for n, line := range r.Lines {
-			if booked[line.Pool] && line.Used < line.Item.Count {
-				add(r.Only, &job{booked: BookedLease{Booking: slot, Number: r.Number, Line: uint32(n)}, pool: line.Pool, left: line.Item.Count - line.Used})
+			if booked[line.pool()] && line.Used < line.Item.Count {
+				add(r.Only, &job{booked: BookedLease{Booking: uint32(slot), Number: r.Number, Line: uint32(n)}, pool: line.pool(), left: line.Item.Count - line.Used})
 			}
 		}
 	}
@@ -241,8 +243,8 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []uint32) jobIndex {
 
 // matchJobs attributes a checkout to the jobs with a given name. It prefers jobs that got their seats from the same
 // pool, but a job can end up on any server or version of its feature.
-func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout uint32, who Principal, name jobName, jobs jobIndex) {
-	pool := ld.externalCheckoutAt(checkout).Pool
+func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout externalCheckoutSlot, who Principal, name jobName, jobs jobIndex) {
+	pool := ld.externalCheckoutAt(checkout).pool()
 	for _, g := range slices.Concat([]*mirrorGroup{ld.groupOfRecord(pool)}, jobs.groups[ld.externalPoolAt(pool).Feature]) {
 		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && ld.externalCheckoutAt(checkout).loose() > 0; {
 			x := jobs.open[k][0]
@@ -256,7 +258,7 @@ func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout uint32, who 
 				ld.attachCheckout(checkout, x.lease, seats)
 				continue
 			}
-			booker, booked := ld.bookingAt(x.booked.Booking).booker(), x.booked
+			booker, booked := ld.bookingAt(x.booked.booking()).booker(), x.booked
 			booked.Seats = uint32(seats)
 			user := Principal{User: cmp.Or(booker.User, who.User), Host: who.Host, Display: who.Display, Project: booker.Project}
 			ld.addExternalLease(index, m, checkout, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
@@ -264,20 +266,20 @@ func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout uint32, who 
 	}
 }
 
-func (ld *Ledger) attachCheckout(checkout, lease uint32, seats int) {
+func (ld *Ledger) attachCheckout(checkout externalCheckoutSlot, lease leaseSlot, seats int) {
 	h := *ld.externalCheckoutAt(checkout)
-	if at := slices.IndexFunc(h.Parts, func(part CheckoutPart) bool { return part.Lease == lease }); at >= 0 {
+	if at := slices.IndexFunc(h.Parts, func(part CheckoutPart) bool { return part.lease() == lease }); at >= 0 {
 		h.Parts = slices.Clone(h.Parts)
 		h.Parts[at].Seats += seats
 	} else {
-		h.Parts = append(slices.Clip(h.Parts), CheckoutPart{lease, seats})
+		h.Parts = append(slices.Clip(h.Parts), CheckoutPart{uint32(lease), seats})
 	}
 	ld.setExternalCheckout(checkout, &h)
 }
 
 // addExternalLease creates a lease for seats of a listed checkout. The third-party server has already granted them, so
 // they are not subject to admit, but they count toward the pool, its caps and its reservations like any other lease.
-func (ld *Ledger) addExternalLease(index uint64, m *MirrorRecord, checkout uint32, who Principal, p plan) {
+func (ld *Ledger) addExternalLease(index uint64, m *MirrorRecord, checkout externalCheckoutSlot, who Principal, p plan) {
 	var id SessionID
 	for n := 0; id.IsZero() || ld.findSession(id) != 0; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "external checkout %d %d", ld.Grants, n))
@@ -295,9 +297,9 @@ func (ld *Ledger) addExternalLease(index uint64, m *MirrorRecord, checkout uint3
 
 // poolForCheckout chooses the pool that counts a checkout. Among the pools of an installed license, it prefers the
 // version that the report names, and then the lowest one that covers the requested version and has room.
-func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) uint32 {
-	version := cmp.Or(h.PoolVersion, ld.externalPoolAt(h.Pool).Version)
-	rank := func(i uint32) int {
+func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) poolSlot {
+	version := cmp.Or(h.PoolVersion, ld.externalPoolAt(h.pool()).Version)
+	rank := func(i poolSlot) int {
 		switch p := ld.pools.At(i); {
 		case !ld.poolStates[i].valid:
 			return 4
@@ -310,12 +312,12 @@ func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) uint32 {
 		}
 		return 1
 	}
-	return slices.MinFunc(ld.groupOfRecord(h.Pool).pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
+	return slices.MinFunc(ld.groupOfRecord(h.pool()).pools, func(x, y poolSlot) int { return cmp.Compare(rank(x), rank(y)) })
 }
 
 // refuseExternalKill explains that only the third-party server can take back the seats of a listed checkout.
-func (ld *Ledger) refuseExternalKill(lease uint32) *Refusal {
-	p := ld.externalPoolAt(ld.externalCheckoutAt(ld.external.checkoutsOf[lease][0]).Pool)
+func (ld *Ledger) refuseExternalKill(lease leaseSlot) *Refusal {
+	p := ld.externalPoolAt(ld.externalCheckoutAt(ld.external.checkoutsOf[lease][0]).pool())
 	return refuse(Invalid, "no lease was killed, because lease %d is a checkout on %s; remove it there with that server's own lmremove or rlmremove",
 		ld.leases.At(lease).id(lease), serverText(p.source()))
 }

@@ -12,16 +12,17 @@ import (
 
 // externalIndex holds the data that is derived from the records of mirrors.
 type externalIndex struct {
-	poolSlots, checkoutSlots table.Numbers
-	pools                    map[mirrorKey]map[ExternalKey]uint32
-	ofFeature                map[featureKey][]uint32      // the external pools of each feature, in slot order
-	checkouts                map[uint32]map[uint64]uint32 // the checkouts of each external pool, by ID
-	use                      map[string]externalUse       // by tenant
+	poolSlots     table.Numbers[externalPoolSlot]
+	checkoutSlots table.Numbers[externalCheckoutSlot]
+	pools         map[mirrorKey]map[ExternalKey]externalPoolSlot
+	ofFeature     map[featureKey][]externalPoolSlot                    // the external pools of each feature, in slot order
+	checkouts     map[externalPoolSlot]map[uint64]externalCheckoutSlot // the checkouts of each external pool, by ID
+	use           map[string]externalUse                               // by tenant
 	// checkoutsOf lists the checkouts that each lease counts, and confirmed is the sum of their seats.
-	checkoutsOf map[uint32][]uint32
-	confirmed   map[uint32]int
-	loose       map[mirrorKey]map[uint32]bool // the checkouts with seats that no lease counts
-	jobLeases   map[uint64]map[uint32]bool    // by booking number: the leases that were created for the job's checkouts
+	checkoutsOf map[leaseSlot][]externalCheckoutSlot
+	confirmed   map[leaseSlot]int
+	loose       map[mirrorKey]map[externalCheckoutSlot]bool // the checkouts with seats that no lease counts
+	jobLeases   map[uint64]map[leaseSlot]bool               // by booking number: the leases that were created for the job's checkouts
 	// nextStale is the earliest moment at which a report can become stale.
 	nextStale Moment
 }
@@ -51,7 +52,7 @@ func dropFrom[K, L comparable, V any](m map[K]map[L]V, k K, l L) {
 }
 
 // setMember adds a slot to a sorted list in a map, or removes it.
-func setMember[K comparable](m map[K][]uint32, k K, slot uint32, member bool) {
+func setMember[K comparable, S table.Slot](m map[K][]S, k K, slot S, member bool) {
 	at, _ := slices.BinarySearch(m[k], slot)
 	if member {
 		m[k] = slices.Insert(m[k], at, slot)
@@ -62,7 +63,7 @@ func setMember[K comparable](m map[K][]uint32, k K, slot uint32, member bool) {
 
 func (ld *Ledger) reindexExternal() {
 	ld.indexExternalPools()
-	for slot, h := range (&View{ld.tables}).ExternalCheckouts {
+	for slot, h := range ld.eachExternalCheckout {
 		ld.external.checkoutSlots.MarkTaken(slot)
 		ld.indexExternalCheckout(slot, h, 1)
 	}
@@ -71,18 +72,18 @@ func (ld *Ledger) reindexExternal() {
 // indexExternalPools starts a new index that has the external pools, but not their checkouts.
 func (ld *Ledger) indexExternalPools() {
 	ld.external = externalIndex{
-		pools: map[mirrorKey]map[ExternalKey]uint32{}, ofFeature: map[featureKey][]uint32{}, checkouts: map[uint32]map[uint64]uint32{},
-		use: map[string]externalUse{}, checkoutsOf: map[uint32][]uint32{}, confirmed: map[uint32]int{},
-		loose: map[mirrorKey]map[uint32]bool{}, jobLeases: map[uint64]map[uint32]bool{},
+		pools: map[mirrorKey]map[ExternalKey]externalPoolSlot{}, ofFeature: map[featureKey][]externalPoolSlot{}, checkouts: map[externalPoolSlot]map[uint64]externalCheckoutSlot{},
+		use: map[string]externalUse{}, checkoutsOf: map[leaseSlot][]externalCheckoutSlot{}, confirmed: map[leaseSlot]int{},
+		loose: map[mirrorKey]map[externalCheckoutSlot]bool{}, jobLeases: map[uint64]map[leaseSlot]bool{},
 	}
-	for slot, p := range (&View{ld.tables}).ExternalPools {
+	for slot, p := range ld.eachExternalPool {
 		ld.external.poolSlots.MarkTaken(slot)
 		ld.indexExternalPool(slot, p, 1)
 	}
 }
 
 // indexExternalPool adds a pool to the index (sign 1), or removes it (sign -1).
-func (ld *Ledger) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int) {
+func (ld *Ledger) indexExternalPool(slot externalPoolSlot, p *ExternalPoolRecord, sign int) {
 	x := &ld.external
 	x.count(p.Tenant, externalUse{pools: sign})
 	if setMember(x.ofFeature, p.feature(), slot, sign > 0); sign > 0 {
@@ -93,32 +94,32 @@ func (ld *Ledger) indexExternalPool(slot uint32, p *ExternalPoolRecord, sign int
 }
 
 // indexExternalCheckout adds a checkout to the index (sign 1), or removes it (sign -1).
-func (ld *Ledger) indexExternalCheckout(slot uint32, h *ExternalCheckoutRecord, sign int) {
-	x, p := &ld.external, ld.externalPoolAt(h.Pool)
+func (ld *Ledger) indexExternalCheckout(slot externalCheckoutSlot, h *ExternalCheckoutRecord, sign int) {
+	x, p := &ld.external, ld.externalPoolAt(h.pool())
 	x.count(p.Tenant, externalUse{checkouts: sign, seats: sign * h.Count})
 	if sign < 0 {
-		dropFrom(x.checkouts, h.Pool, h.ID)
+		dropFrom(x.checkouts, h.pool(), h.ID)
 		dropFrom(x.loose, p.mirror(), slot)
-	} else if putIn(x.checkouts, h.Pool, h.ID, slot); h.loose() > 0 {
+	} else if putIn(x.checkouts, h.pool(), h.ID, slot); h.loose() > 0 {
 		putIn(x.loose, p.mirror(), slot, true)
 	}
 	for _, part := range h.Parts {
-		setMember(x.checkoutsOf, part.Lease, slot, sign > 0)
-		if x.confirmed[part.Lease] += sign * part.Seats; x.confirmed[part.Lease] == 0 {
-			delete(x.confirmed, part.Lease)
+		setMember(x.checkoutsOf, part.lease(), slot, sign > 0)
+		if x.confirmed[part.lease()] += sign * part.Seats; x.confirmed[part.lease()] == 0 {
+			delete(x.confirmed, part.lease())
 		}
-		switch pin, job := ld.pinAt(part.Lease), ld.bookedLease(part.Lease).Number; {
+		switch pin, job := ld.pinAt(part.lease()), ld.bookedLease(part.lease()).Number; {
 		case pin == nil || pin.Kind != PinExternalJob:
 		case sign > 0:
-			putIn(x.jobLeases, job, part.Lease, true)
+			putIn(x.jobLeases, job, part.lease(), true)
 		default:
-			dropFrom(x.jobLeases, job, part.Lease)
+			dropFrom(x.jobLeases, job, part.lease())
 		}
 	}
 }
 
 // setExternalCheckout replaces a listed checkout, or removes it if the record is nil.
-func (ld *Ledger) setExternalCheckout(slot uint32, h *ExternalCheckoutRecord) {
+func (ld *Ledger) setExternalCheckout(slot externalCheckoutSlot, h *ExternalCheckoutRecord) {
 	if old := ld.externalCheckoutAt(slot); old != nil {
 		ld.postExternalCheckout(old, -1)
 		ld.indexExternalCheckout(slot, old, -1)
@@ -132,7 +133,7 @@ func (ld *Ledger) setExternalCheckout(slot uint32, h *ExternalCheckoutRecord) {
 }
 
 // poolsOfMirror returns the slots of a mirror's external pools in ascending order.
-func (ld *Ledger) poolsOfMirror(k mirrorKey) []uint32 {
+func (ld *Ledger) poolsOfMirror(k mirrorKey) []externalPoolSlot {
 	return slices.Sorted(maps.Values(ld.external.pools[k]))
 }
 
@@ -145,30 +146,32 @@ func (l *Loader) Mirror(m MirrorRecord) {
 }
 
 // ExternalPool adds an external pool at the given slot.
-func (l *Loader) ExternalPool(slot uint32, r ExternalPoolRecord) {
-	l.fresh("external pool", slot, r.Feature != "", l.ledger.externalPoolAt(slot) == nil)
+func (l *Loader) ExternalPool(row uint32, r ExternalPoolRecord) {
+	slot := externalPoolSlot(row)
+	l.fresh("external pool", row, r.Feature != "", l.ledger.externalPoolAt(slot) == nil)
 	*l.ledger.externalPools.Edit(l.ledger.gen, slot) = &r
 }
 
 // ExternalCheckout adds a listed checkout at the given slot.
-func (l *Loader) ExternalCheckout(slot uint32, r ExternalCheckoutRecord) {
-	l.fresh("external checkout", slot, r.Count > 0, l.ledger.externalCheckoutAt(slot) == nil)
+func (l *Loader) ExternalCheckout(row uint32, r ExternalCheckoutRecord) {
+	slot := externalCheckoutSlot(row)
+	l.fresh("external checkout", row, r.Count > 0, l.ledger.externalCheckoutAt(slot) == nil)
 	*l.ledger.externalCheckouts.Edit(l.ledger.gen, slot) = &r
 }
 
 func (l *Loader) checkExternal() {
 	ld := l.ledger
-	for slot, p := range (&View{ld.tables}).ExternalPools {
+	for slot, p := range ld.eachExternalPool {
 		if ld.findMirror(p.mirror()) == nil || p.ExternalKey.check() != nil || p.ExternalFacts.check() != nil {
 			l.fail("external pool %d is not valid", slot)
 		}
 	}
-	for slot, h := range (&View{ld.tables}).ExternalCheckouts {
+	for slot, h := range ld.eachExternalCheckout {
 		broken := func(part CheckoutPart) bool {
-			x := ld.leases.At(part.Lease)
+			x := ld.leases.At(part.lease())
 			return x == nil || x.free() || part.Seats < 1
 		}
-		if ld.externalPoolAt(h.Pool) == nil || h.check() != nil || h.loose() < 0 || slices.ContainsFunc(h.Parts, broken) {
+		if ld.externalPoolAt(h.pool()) == nil || h.check() != nil || h.loose() < 0 || slices.ContainsFunc(h.Parts, broken) {
 			l.fail("external checkout %d is not valid", slot)
 		}
 	}
@@ -176,7 +179,7 @@ func (l *Loader) checkExternal() {
 
 // checkExternal rebuilds the index and the counters of mirrored seats, and compares them with the maintained ones.
 func (ld *Ledger) checkExternal() (err error) {
-	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
 		if n := ld.external.confirmed[slot]; n > int(l.Count) || ld.isExternal(slot) && n != int(l.Count) {
 			err = fmt.Errorf("lease %d has %d seats, but counts %d seats of external checkouts", l.id(slot), l.Count, n)
 		}

@@ -29,7 +29,7 @@ func (k *PoolKey) covers(version string) bool {
 }
 
 // externalPoolOf returns the record that a ledger pool was created for, or nil.
-func (ld *Ledger) externalPoolOf(pool uint32) *ExternalPoolRecord {
+func (ld *Ledger) externalPoolOf(pool poolSlot) *ExternalPoolRecord {
 	k := &ld.pools.At(pool).PoolKey
 	if !k.mirrored() {
 		return nil
@@ -43,7 +43,7 @@ func (ld *Ledger) externalPoolOf(pool uint32) *ExternalPoolRecord {
 
 // versionLimit returns the highest version for which a pool grants seats. The result is false if the version is
 // unknown, in which case only the third-party server can check it.
-func (ld *Ledger) versionLimit(pool uint32) (version string, known bool) {
+func (ld *Ledger) versionLimit(pool poolSlot) (version string, known bool) {
 	if p := ld.externalPoolOf(pool); p != nil && p.Version == "" {
 		return p.Highest, p.Highest != ""
 	}
@@ -52,7 +52,7 @@ func (ld *Ledger) versionLimit(pool uint32) (version string, known bool) {
 
 // countExternalTotal sets the total and the expiry of a pool from its report. The seats stay valid past their expiry
 // date for as long as the server lists them.
-func (ld *Ledger) countExternalTotal(pool uint32) {
+func (ld *Ledger) countExternalTotal(pool poolSlot) {
 	p, st := ld.externalPoolOf(pool), &ld.poolStates[pool]
 	if p == nil {
 		return
@@ -67,7 +67,7 @@ func (ld *Ledger) countExternalTotal(pool uint32) {
 }
 
 // installedPools returns the pools of installed licenses that can count a feature's external seats.
-func (ld *Ledger) installedPools(k featureKey) (pools []uint32) {
+func (ld *Ledger) installedPools(k featureKey) (pools []poolSlot) {
 	for _, i := range ld.poolsByFeature[k] {
 		if ld.pools.At(i).canMirror() {
 			pools = append(pools, i)
@@ -77,10 +77,10 @@ func (ld *Ledger) installedPools(k featureKey) (pools []uint32) {
 }
 
 func (ld *Ledger) usesLicense(p *ExternalPoolRecord) bool {
-	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), func(i uint32) bool { return ld.poolStates[i].valid }))
+	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), func(i poolSlot) bool { return ld.poolStates[i].valid }))
 }
 
-func (ld *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) uint32 {
+func (ld *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) externalPoolSlot {
 	return cmp.Or(ld.external.pools[k][c.ExternalKey], ld.external.pools[k][c.Was])
 }
 
@@ -88,7 +88,7 @@ func (ld *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) uint32 {
 type poolUpdate struct {
 	features         map[string]bool
 	resized, renamed bool
-	added            []uint32
+	added            []poolSlot
 }
 
 // changePools applies changes to a mirror's pools and ends checkouts. It does not add the new checkouts. At the end of a
@@ -97,7 +97,7 @@ func (ld *Ledger) changePools(k mirrorKey, changes []ExternalChange, complete bo
 	for i := range changes { // first, because ending a lease needs the counters to match the records
 		ld.endCheckouts(ld.slotOfChange(k, &changes[i]), &changes[i])
 	}
-	next := map[uint32]*ExternalPoolRecord{}
+	next := map[externalPoolSlot]*ExternalPoolRecord{}
 	for i := range changes {
 		if slot, p := ld.changedPool(k, &changes[i]); slot != 0 {
 			next[slot] = p
@@ -127,7 +127,7 @@ func (ld *Ledger) changePools(k mirrorKey, changes []ExternalChange, complete bo
 
 // changedPool returns a pool's slot and its record after a change. The record is nil if the pool is removed, and the
 // slot is 0 if the record stays the same.
-func (ld *Ledger) changedPool(k mirrorKey, c *ExternalChange) (uint32, *ExternalPoolRecord) {
+func (ld *Ledger) changedPool(k mirrorKey, c *ExternalChange) (externalPoolSlot, *ExternalPoolRecord) {
 	slot := ld.slotOfChange(k, c)
 	old := ld.externalPoolAt(slot)
 	switch {
@@ -152,7 +152,7 @@ func (ld *Ledger) changedPool(k mirrorKey, c *ExternalChange) (uint32, *External
 }
 
 // setExternalPool replaces a record, or removes it if the new one is nil. The caller must call finishPoolUpdate.
-func (ld *Ledger) setExternalPool(slot uint32, p *ExternalPoolRecord, u *poolUpdate) {
+func (ld *Ledger) setExternalPool(slot externalPoolSlot, p *ExternalPoolRecord, u *poolUpdate) {
 	old := ld.externalPoolAt(slot)
 	if old != nil {
 		ld.indexExternalPool(slot, old, -1)
@@ -183,7 +183,7 @@ func (ld *Ledger) renamePool(from, to PoolKey, u *poolUpdate) {
 	if pool == 0 || ld.findPool(to) != 0 {
 		return
 	}
-	list := slices.DeleteFunc(ld.poolsByFeature[from.feature()], func(i uint32) bool { return i == pool })
+	list := slices.DeleteFunc(ld.poolsByFeature[from.feature()], func(i poolSlot) bool { return i == pool })
 	ld.pools.Edit(ld.gen, pool).PoolKey = to
 	at, _ := ld.searchPools(list, &to)
 	ld.poolsByFeature[to.feature()] = slices.Insert(list, at, pool)
@@ -205,7 +205,7 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 		ld.licensesChanged(tenant)
 		return
 	}
-	var pools []uint32
+	var pools []poolSlot
 	for feature := range u.features { // the order does not affect the result
 		pools = append(pools, ld.poolsByFeature[featureKey{tenant, feature}]...)
 	}
@@ -213,7 +213,7 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 		ld.countExternalTotal(i)
 	}
 	ld.groupMirroredPools(tenant, pools)
-	if slices.ContainsFunc(pools, func(i uint32) bool { return ld.waiting(i) > 0 }) {
+	if slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.waiting(i) > 0 }) {
 		ld.rebuildWaitlistsOf(tenant)
 	}
 }

@@ -55,13 +55,13 @@ type ExternalPoolState struct {
 // ExternalPools returns one page of a mirror's pools, with about limit pools, checkouts, reservations and queued requests
 // in total. Pass 0 as the cursor for the first page. The second result is the cursor for the next page, or 0.
 func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int) (page []ExternalPoolState, next uint32) {
-	ld.externalPools.From(cursor, func(slot uint32, record **ExternalPoolRecord) bool {
+	ld.externalPools.From(externalPoolSlot(cursor), func(slot externalPoolSlot, record **ExternalPoolRecord) bool {
 		p := *record
 		if p == nil || p.mirror() != (mirrorKey{tenant, mirror}) {
 			return true
 		}
 		if limit <= 0 {
-			next = slot
+			next = uint32(slot)
 			return false
 		}
 		x := ExternalPoolState{ExternalKey: p.ExternalKey, ExternalFacts: p.ExternalFacts, Listed: p.Listed, Checkouts: slices.Sorted(maps.Keys(ld.external.checkouts[slot]))}
@@ -77,7 +77,7 @@ func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int)
 // ExternalQueues returns the external pools that have queued requests in a current report, with about limit requests in
 // total. An empty tenant or feature means all of them.
 func (ld *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
-	for _, p := range (&View{ld.tables}).ExternalPools {
+	for _, p := range ld.eachExternalPool {
 		if len(p.Queue) > 0 && limit > 0 && (tenant == "" || tenant == p.Tenant) && (feature == "" || feature == p.Feature) && !ld.stale(p) {
 			pools, limit = append(pools, *p), limit-len(p.Queue)
 		}
@@ -103,7 +103,7 @@ type ExternalStatus struct {
 
 // showExternal returns nil if a pool is not mirrored. The headroom, reservations and queue of a feature with an
 // installed license are shown with its first pool.
-func (ld *Ledger) showExternal(pool uint32) *ExternalStatus {
+func (ld *Ledger) showExternal(pool poolSlot) *ExternalStatus {
 	g, k := ld.mirroredIn(pool), &ld.pools.At(pool).PoolKey
 	if g == nil && k.mirrored() { // the mirror no longer has the pool, but jobs still hold its seats
 		return &ExternalStatus{ExternalSource: k.Source, Stale: true, ExpiryUnknown: true}
@@ -128,7 +128,7 @@ func (ld *Ledger) showExternal(pool uint32) *ExternalStatus {
 }
 
 // reservedExternally lists the reservations of the third-party server that hold free seats of a pool for a known owner.
-func (ld *Ledger) reservedExternally(pool uint32) (list []Reservation) {
+func (ld *Ledger) reservedExternally(pool poolSlot) (list []Reservation) {
 	g := ld.mirroredIn(pool)
 	if g == nil || g.pending == nil {
 		return nil
@@ -149,9 +149,9 @@ type ExternalLease struct {
 	StartUnknown, Linger, Stale bool
 }
 
-func (ld *Ledger) showExternalLease(slot uint32, x *Lease) {
+func (ld *Ledger) showExternalLease(slot leaseSlot, x *Lease) {
 	h := ld.externalCheckoutAt(ld.external.checkoutsOf[slot][0])
-	p := ld.externalPoolAt(h.Pool)
+	p := ld.externalPoolAt(h.pool())
 	m, reported := ld.reportOf(p)
 	x.External = &ExternalLease{ExternalSource: p.source(), StartUnknown: h.Start == 0, Linger: h.Linger, Stale: ld.stale(p)}
 	x.Since, x.Version = cmp.Or(h.Start, x.Since), cmp.Or(x.Version, h.PoolVersion)
@@ -160,7 +160,7 @@ func (ld *Ledger) showExternalLease(slot uint32, x *Lease) {
 }
 
 // sourceOf returns the third-party server that a pool's seats belong to, if any.
-func (ld *Ledger) sourceOf(pool uint32) ExternalSource {
+func (ld *Ledger) sourceOf(pool poolSlot) ExternalSource {
 	if g := ld.mirroredIn(pool); g != nil {
 		return ld.externalPoolAt(g.records[0]).source()
 	}
@@ -270,7 +270,7 @@ func (ld *Ledger) displacers(g *mirrorGroup) (users []string) {
 }
 
 // listedSeats returns how many seats of a mirrored pool the report shows in use.
-func (ld *Ledger) listedSeats(pool uint32) (n int) {
+func (ld *Ledger) listedSeats(pool poolSlot) (n int) {
 	for slot := range ld.dueLeases.SlotsOf(pool) {
 		n += ld.external.confirmed[slot]
 	}

@@ -171,11 +171,15 @@ type ExternalCheckoutRecord struct {
 	Loosened Time
 }
 
+func (h *ExternalCheckoutRecord) pool() externalPoolSlot { return externalPoolSlot(h.Pool) }
+
 // CheckoutPart says how many seats of a listed checkout a lease counts.
 type CheckoutPart struct {
 	Lease uint32
 	Seats int
 }
+
+func (p CheckoutPart) lease() leaseSlot { return leaseSlot(p.Lease) }
 
 // loose returns the seats of the checkout that no lease counts.
 func (h *ExternalCheckoutRecord) loose() int {
@@ -191,22 +195,30 @@ func (f *View) Mirrors() []*MirrorRecord { return f.t.mirrors }
 
 // ExternalPools calls yield for each external pool in slot order.
 func (f *View) ExternalPools(yield func(slot uint32, r *ExternalPoolRecord) bool) {
-	f.t.externalPools.All(func(i uint32, p **ExternalPoolRecord) bool { return *p == nil || yield(i, *p) })
+	f.t.eachExternalPool(untyped[externalPoolSlot](yield))
+}
+
+func (t *tables) eachExternalPool(yield func(slot externalPoolSlot, r *ExternalPoolRecord) bool) {
+	t.externalPools.All(func(i externalPoolSlot, p **ExternalPoolRecord) bool { return *p == nil || yield(i, *p) })
 }
 
 // ExternalCheckouts calls yield for each listed checkout in slot order.
 func (f *View) ExternalCheckouts(yield func(slot uint32, r *ExternalCheckoutRecord) bool) {
-	f.t.externalCheckouts.All(func(i uint32, h **ExternalCheckoutRecord) bool { return *h == nil || yield(i, *h) })
+	f.t.eachExternalCheckout(untyped[externalCheckoutSlot](yield))
 }
 
-func (t *tables) externalPoolAt(slot uint32) *ExternalPoolRecord {
+func (t *tables) eachExternalCheckout(yield func(slot externalCheckoutSlot, r *ExternalCheckoutRecord) bool) {
+	t.externalCheckouts.All(func(i externalCheckoutSlot, h **ExternalCheckoutRecord) bool { return *h == nil || yield(i, *h) })
+}
+
+func (t *tables) externalPoolAt(slot externalPoolSlot) *ExternalPoolRecord {
 	if p := t.externalPools.At(slot); p != nil {
 		return *p
 	}
 	return nil
 }
 
-func (t *tables) externalCheckoutAt(slot uint32) *ExternalCheckoutRecord {
+func (t *tables) externalCheckoutAt(slot externalCheckoutSlot) *ExternalCheckoutRecord {
 	if h := t.externalCheckouts.At(slot); h != nil {
 		return *h
 	}

@@ -12,7 +12,8 @@ import (
 // mirrorGroup links external pools to the pools that count their seats. Usually it has one of each. If an installed
 // license describes a feature's seats, the group has all of the license's pools and all external pools of the feature.
 type mirrorGroup struct {
-	pools, records []uint32
+	pools   []poolSlot
+	records []externalPoolSlot
 	// conflict is true if an installed license also provides the feature, but does not describe these seats. A program
 	// can use only one of the two servers, so the mirrored seats are not granted.
 	conflict bool
@@ -27,7 +28,7 @@ type mirrorGroup struct {
 }
 
 // groupOfRecord returns the group of an external pool, or nil if no pool counts its seats.
-func (ld *Ledger) groupOfRecord(slot uint32) *mirrorGroup {
+func (ld *Ledger) groupOfRecord(slot externalPoolSlot) *mirrorGroup {
 	p := ld.externalPoolAt(slot)
 	if !p.Licensed {
 		return ld.mirroredIn(ld.findPool(p.ownKey()))
@@ -39,7 +40,7 @@ func (ld *Ledger) groupOfRecord(slot uint32) *mirrorGroup {
 }
 
 // mirroredIn returns the group of a pool, or nil if the pool is not mirrored or is 0.
-func (ld *Ledger) mirroredIn(pool uint32) *mirrorGroup {
+func (ld *Ledger) mirroredIn(pool poolSlot) *mirrorGroup {
 	if int(pool) >= len(ld.poolStates) {
 		return nil
 	}
@@ -56,8 +57,8 @@ func (ld *Ledger) groupMirrored(tenant string) {
 }
 
 // groupMirroredPools rebuilds the groups and counters of some features. The list must have all of their pools.
-func (ld *Ledger) groupMirroredPools(tenant string, pools []uint32) {
-	booked := map[uint32]bool{}
+func (ld *Ledger) groupMirroredPools(tenant string, pools []poolSlot) {
+	booked := map[poolSlot]bool{}
 	for _, i := range pools {
 		ld.poolStates[i].mirrored = nil
 	}
@@ -74,8 +75,8 @@ func (ld *Ledger) groupMirroredPools(tenant string, pools []uint32) {
 	for slot := range ld.booking.ofTenant[tenant] { // the order does not affect the sums
 		r := ld.bookingAt(slot)
 		for _, l := range r.Lines {
-			if booked[l.Pool] {
-				ld.countPending(l.Pool, r.booker(), l.Item.Count-l.Used)
+			if booked[l.pool()] {
+				ld.countPending(l.pool(), r.booker(), l.Item.Count-l.Used)
 			}
 		}
 	}
@@ -83,14 +84,14 @@ func (ld *Ledger) groupMirroredPools(tenant string, pools []uint32) {
 
 func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 	licensed := &mirrorGroup{}
-	native := func(i uint32) bool {
+	native := func(i poolSlot) bool {
 		return !ld.pools.At(i).mirrored() && !ld.pools.At(i).Suite && ld.poolStates[i].valid
 	}
 	for _, slot := range ld.external.ofFeature[k] {
 		if p := ld.externalPoolAt(slot); p.Licensed {
 			licensed.records = append(licensed.records, slot)
 		} else if pool := ld.findPool(p.ownKey()); pool != 0 && p.hasOwnPool() {
-			groups = append(groups, &mirrorGroup{pools: []uint32{pool}, records: []uint32{slot}, conflict: slices.ContainsFunc(ld.poolsByFeature[k], native)})
+			groups = append(groups, &mirrorGroup{pools: []poolSlot{pool}, records: []externalPoolSlot{slot}, conflict: slices.ContainsFunc(ld.poolsByFeature[k], native)})
 		}
 	}
 	if len(licensed.records) > 0 {
@@ -102,7 +103,7 @@ func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 }
 
 // countGroup fills in a new group, except for its bookings. It notes the pools whose bookings must be counted.
-func (ld *Ledger) countGroup(g *mirrorGroup, booked map[uint32]bool) {
+func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
 	surplus, known := 0, true // the seats that an installed license has beyond those of the server
 	for _, i := range g.pools {
 		ld.poolStates[i].mirrored, surplus = g, surplus+ld.seatsOf(i)
@@ -178,7 +179,7 @@ func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
 	return c
 }
 
-func (ld *Ledger) countPending(pool uint32, who Principal, seats int) {
+func (ld *Ledger) countPending(pool poolSlot, who Principal, seats int) {
 	g := ld.mirroredIn(pool)
 	if g == nil || g.pending == nil || seats == 0 {
 		return
@@ -203,7 +204,7 @@ func (ld *Ledger) countReturned(g *mirrorGroup, h *ExternalCheckoutRecord, sign 
 
 // postMirrored counts seats that a job has gained (positive) or given up (negative) toward the reservations of the
 // third-party server.
-func (ld *Ledger) postMirrored(pool uint32, who Principal, seats int) {
+func (ld *Ledger) postMirrored(pool poolSlot, who Principal, seats int) {
 	g := ld.mirroredIn(pool)
 	if g == nil {
 		return
@@ -218,9 +219,9 @@ func (ld *Ledger) postMirrored(pool uint32, who Principal, seats int) {
 // postExternalCheckout adds a listed checkout to the counters (sign 1), or subtracts it (sign -1).
 func (ld *Ledger) postExternalCheckout(h *ExternalCheckoutRecord, sign int) {
 	for _, part := range h.Parts {
-		ld.postMirrored(ld.poolAt(part.Lease), ld.principalOf(ld.leases.At(part.Lease).Session), -sign*part.Seats)
+		ld.postMirrored(ld.poolAt(part.lease()), ld.principalOf(ld.leases.At(part.lease()).Session), -sign*part.Seats)
 	}
-	if g := ld.groupOfRecord(h.Pool); g != nil && g.returned != nil {
+	if g := ld.groupOfRecord(h.pool()); g != nil && g.returned != nil {
 		ld.countReturned(g, h, sign)
 		for _, i := range g.pools {
 			ld.markForService(i)
@@ -276,7 +277,7 @@ func (ld *Ledger) staleRecord(g *mirrorGroup) *ExternalPoolRecord {
 
 // keptByMirror returns how many free, unbooked seats of a pool are kept from jobs in general. If an installed license
 // has several pools, the seats are kept in the lowest version.
-func (ld *Ledger) keptByMirror(pool uint32) int {
+func (ld *Ledger) keptByMirror(pool poolSlot) int {
 	g := ld.mirroredIn(pool)
 	if g == nil {
 		return 0
@@ -295,7 +296,7 @@ func (ld *Ledger) keptByMirror(pool uint32) int {
 }
 
 // ownExternal returns how many of n kept seats of a pool the third-party server has reserved for a client.
-func (ld *Ledger) ownExternal(pool uint32, who Principal, n int) int {
+func (ld *Ledger) ownExternal(pool poolSlot, who Principal, n int) int {
 	g := ld.mirroredIn(pool)
 	if n == 0 || g.pending == nil || ld.grantsNothing(g) {
 		return 0
@@ -327,7 +328,7 @@ func (ld *Ledger) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
 }
 
 // refuseStale returns a refusal if all of the pools are closed because their reports are stale.
-func (ld *Ledger) refuseStale(pools []uint32) *Refusal {
+func (ld *Ledger) refuseStale(pools []poolSlot) *Refusal {
 	var p *ExternalPoolRecord
 	for _, i := range pools {
 		g := ld.mirroredIn(i)
@@ -344,7 +345,7 @@ func (ld *Ledger) refuseStale(pools []uint32) *Refusal {
 
 // headroomOf returns how many of a pool's seats no job can ever get. It is 0 if the pool has a reservation, whose owner
 // is exempt from the headroom, or if the headroom can be kept in another pool.
-func (ld *Ledger) headroomOf(pool uint32) (seats int) {
+func (ld *Ledger) headroomOf(pool poolSlot) (seats int) {
 	if g := ld.mirroredIn(pool); g != nil && len(g.pools) == 1 && len(g.reservations) == 0 {
 		for _, slot := range g.records {
 			seats += ld.externalPoolAt(slot).Headroom
@@ -354,7 +355,7 @@ func (ld *Ledger) headroomOf(pool uint32) (seats int) {
 }
 
 // refuseMirrored explains why a request cannot have the seats that a mirror keeps free.
-func (ld *Ledger) refuseMirrored(pool uint32) *Refusal {
+func (ld *Ledger) refuseMirrored(pool poolSlot) *Refusal {
 	g, feature := ld.mirroredIn(pool), ld.pools.At(pool).Feature
 	if ld.grantsNothing(g) {
 		return nil

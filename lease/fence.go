@@ -129,7 +129,7 @@ func (ld *Ledger) fencesOf(tenant string) []FenceRecord {
 }
 
 // mayHaveLostLeases reports whether a session's client may still be using leases that were lost in a restore.
-func (ld *Ledger) mayHaveLostLeases(session uint32) bool {
+func (ld *Ledger) mayHaveLostLeases(session sessionSlot) bool {
 	return ld.Now() < ld.FenceUntil || len(ld.fences) > 0 && ld.Now() < max(ld.fenceEnds[""], ld.fenceEnds[ld.owner(session).tenant()])
 }
 
@@ -168,7 +168,7 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 // coverLedger blocks each feature for the longest lease time that a ledger's licenses and policies allow. A feature is
 // blocked for longer if a live lease got a longer time from an earlier policy, or if an existing fence ends later.
 func (t leaseTimes) coverLedger(ld *Ledger) {
-	(&View{ld.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+	ld.eachPool(func(i poolSlot, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
 		if x := ld.rulesOf(i); x != nil {
 			for _, rule := range x.rules[RuleProfile] {
@@ -177,7 +177,7 @@ func (t leaseTimes) coverLedger(ld *Ledger) {
 		}
 		return true
 	})
-	ld.profiles.All(func(slot uint32, profile *Profile) bool {
+	ld.profiles.All(func(slot leaseSlot, profile *Profile) bool {
 		if profile.Lifespan > 0 {
 			t.cover(ld.pools.At(ld.poolAt(slot)), *profile)
 		}
@@ -204,7 +204,7 @@ func (ld *Ledger) startFences(times leaseTimes, minimum time.Duration) {
 
 // fenceNewPools blocks checkouts for a license that is installed after a restore, because the original cluster may have
 // granted leases under the same license. The function does nothing if the restore knew what happened after the backup.
-func (ld *Ledger) fenceNewPools(pools []uint32) {
+func (ld *Ledger) fenceNewPools(pools []poolSlot) {
 	if ld.UnknownSince == 0 {
 		return
 	}

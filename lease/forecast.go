@@ -11,7 +11,7 @@ import (
 // now. It returns 0 for a borrowed lease, which stays in use until its borrow period ends.
 func (ld *Ledger) LingerAfterKill(id ID) time.Duration {
 	slot := ld.findLease(id)
-	if slot == 0 || ld.legacy() {
+	if slot == 0 || !ld.applies(licenseTermsBindEveryEnd) {
 		return 0
 	}
 	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
@@ -24,7 +24,7 @@ func (ld *Ledger) LingerAfterKill(id ID) time.Duration {
 // result assumes that none of the leases is renewed. BookingWait returns 0 if the booking could not serve the checkout
 // even after those leases expire.
 func (ld *Ledger) BookingWait(c Checkout) time.Duration {
-	if c.Booking == "" || ld.legacy() {
+	if c.Booking == "" || !ld.applies(jobsWaitInsideBookings) {
 		return 0
 	}
 	if c.Session.ID = (SessionID{1}); normalize(&c) != nil {
@@ -36,8 +36,8 @@ func (ld *Ledger) BookingWait(c Checkout) time.Duration {
 		return 0
 	}
 	end := ld.Now()
-	ld.bookedLeases.All(func(slot uint32, _ *BookedLease) bool {
-		if x := ld.bookedPart(slot); x.Booking == booking {
+	ld.bookedLeases.All(func(slot leaseSlot, _ *BookedLease) bool {
+		if x := ld.bookedPart(slot); x.booking() == booking {
 			end = max(end, ld.leaseDue(slot))
 		}
 		return true
@@ -52,8 +52,8 @@ func (ld *Ledger) bookingCovers(r *BookingRecord, it Item) bool {
 	for _, l := range r.Lines {
 		for _, i := range pools {
 			p := ld.pools.At(i)
-			if l.Pool == i && l.Item.Count >= it.Count ||
-				p.Draw.Of != "" && !p.Draw.Suite && slices.Contains(ld.payers(p), l.Pool) && l.Item.Count >= p.Draw.cost(it.Count) {
+			if l.pool() == i && l.Item.Count >= it.Count ||
+				p.Draw.Of != "" && !p.Draw.Suite && slices.Contains(ld.payers(p), l.pool()) && l.Item.Count >= p.Draw.cost(it.Count) {
 				return true
 			}
 		}

@@ -24,7 +24,7 @@ const (
 
 // nextHandle returns the next unused handle in the sequence.
 func (ld *Ledger) nextHandle() Handle {
-	if !ld.corrects(handleSequence) {
+	if !ld.applies(handleSequence) {
 		return 0
 	}
 	last := uint64(lastHandle)
@@ -47,22 +47,22 @@ func (ld *Ledger) nextHandle() Handle {
 // to avoid confusion.
 func (ld *Ledger) assignAllHandles() {
 	shown := uint64(firstHandle - 1)
-	ld.eachLease(func(slot uint32, _ *leaseRow) bool {
+	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
 		shown = max(shown, uint64(slot))
 		return true
 	})
-	ld.entries.All(func(_ uint32, p **QueueRecord) bool {
+	ld.entries.All(func(_ entrySlot, p **QueueRecord) bool {
 		if *p != nil && (*p).Ticket <= lastHandle { // the sequence will not reach higher tickets for a long time
 			shown = max(shown, (*p).Ticket)
 		}
 		return true
 	})
 	ld.Handles = max(ld.Handles, shown-firstHandle+1)
-	ld.eachLease(func(slot uint32, _ *leaseRow) bool {
+	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
 		*ld.handles.Edit(ld.gen, slot) = ld.nextHandle()
 		return true
 	})
-	ld.entries.All(func(slot uint32, p **QueueRecord) bool {
+	ld.entries.All(func(slot entrySlot, p **QueueRecord) bool {
 		if *p != nil {
 			named := **p
 			named.Handle = ld.nextHandle()
@@ -72,18 +72,18 @@ func (ld *Ledger) assignAllHandles() {
 	})
 }
 
-func (ld *Ledger) assignHandle(slot uint32) {
+func (ld *Ledger) assignHandle(slot leaseSlot) {
 	if h := ld.nextHandle(); h != 0 {
 		ld.setHandle(slot, h)
 	}
 }
 
-func (ld *Ledger) setHandle(slot uint32, h Handle) {
+func (ld *Ledger) setHandle(slot leaseSlot, h Handle) {
 	*ld.handles.Edit(ld.gen, slot) = h
 	ld.handleIndex.Add(ld.handleHash(slot), slot, ld.handleHash)
 }
 
-func (ld *Ledger) freeHandle(slot uint32) {
+func (ld *Ledger) freeHandle(slot leaseSlot) {
 	if h := ld.handles.At(slot); h != nil && *h != 0 {
 		ld.handleIndex.Remove(ld.handleHash(slot), slot)
 		*ld.handles.Edit(ld.gen, slot) = 0
@@ -91,52 +91,52 @@ func (ld *Ledger) freeHandle(slot uint32) {
 }
 
 func (ld *Ledger) indexHandles() error {
-	ld.handleIndex = table.NewIndex()
-	if !ld.corrects(handleSequence) {
+	ld.handleIndex = table.NewIndex[leaseSlot]()
+	if !ld.applies(handleSequence) {
 		return nil
 	}
-	leases := func(yield func(slot uint32) bool) {
-		ld.eachLease(func(i uint32, _ *leaseRow) bool { return yield(i) })
+	leases := func(yield func(slot leaseSlot) bool) {
+		ld.eachLease(func(i leaseSlot, _ *leaseRow) bool { return yield(i) })
 	}
-	if duplicates := ld.handleIndex.Fill(leases, ld.handleHash, func(x, y uint32) bool { return ld.handleOf(x) == ld.handleOf(y) }); len(duplicates) > 0 {
+	if duplicates := ld.handleIndex.Fill(leases, ld.handleHash, func(x, y leaseSlot) bool { return ld.handleOf(x) == ld.handleOf(y) }); len(duplicates) > 0 {
 		return fmt.Errorf("two leases have the handle %d", ld.handleOf(duplicates[0]))
 	}
 	return nil
 }
 
 // name adds a queue entry to the index by handle, if it has a handle.
-func (q *queueIndex) name(h Handle, entry uint32) {
+func (q *queueIndex) name(h Handle, entry entrySlot) {
 	if h != 0 {
 		q.byHandle[h] = entry
 	}
 }
 
-func (ld *Ledger) handleOf(slot uint32) Handle {
-	if !ld.corrects(handleSequence) {
+func (ld *Ledger) handleOf(slot leaseSlot) Handle {
+	if !ld.applies(handleSequence) {
 		return Handle(slot)
 	}
 	return *ld.handles.At(slot)
 }
 
 // leaseByHandle returns the slot of the lease with the given handle, or 0 if there is none.
-func (ld *Ledger) leaseByHandle(h Handle) uint32 {
-	if !ld.corrects(handleSequence) {
-		if l := ld.leases.At(uint32(h)); l == nil || l.free() {
+func (ld *Ledger) leaseByHandle(h Handle) leaseSlot {
+	if !ld.applies(handleSequence) {
+		if l := ld.leases.At(leaseSlot(h)); l == nil || l.free() {
 			return 0
 		}
-		return uint32(h)
+		return leaseSlot(h)
 	}
-	return ld.handleIndex.Find(ld.hashOf(h), func(slot uint32) bool { return *ld.handles.At(slot) == h })
+	return ld.handleIndex.Find(ld.hashOf(h), func(slot leaseSlot) bool { return *ld.handles.At(slot) == h })
 }
 
-func (ld *Ledger) handleHash(slot uint32) uint64 { return ld.hashOf(*ld.handles.At(slot)) }
+func (ld *Ledger) handleHash(slot leaseSlot) uint64 { return ld.hashOf(*ld.handles.At(slot)) }
 
 func (ld *Ledger) hashOf(h Handle) uint64 { return maphash.Comparable(ld.handleIndex.Seed(), h) }
 
 // QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
 func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool) {
 	slot := ld.queue.byHandle[h]
-	if slot == 0 || ld.entryAt(slot).Cancelled || tenant != "" && tenant != ld.owner(ld.entryAt(slot).Session).tenant() {
+	if slot == 0 || ld.entryAt(slot).Cancelled || tenant != "" && tenant != ld.owner(ld.entryAt(slot).session()).tenant() {
 		return QueueEntry{}, false
 	}
 	return ld.showEntry(slot), true

@@ -24,14 +24,14 @@ const (
 // same license terms apply to all commands. A borrowed seat stays in use, because its holder may be offline. A linger
 // time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
 // immediately.
-func (ld *Ledger) end(slot uint32, c cause, why Release, who matched) Released {
+func (ld *Ledger) end(slot leaseSlot, c cause, why Release, who matched) Released {
 	l, pin := ld.leases.At(slot), ld.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
 	if pin != nil && pin.Kind == PinBorrowed && c != returned && c != reclaimedOffline {
 		ld.quarantine(slot)
 		return out
 	}
-	if ld.legacy() {
+	if !ld.applies(licenseTermsBindEveryEnd) {
 		return ld.endV4(slot, c, why, who)
 	}
 	kept := ld.pinAfter(slot, c, who)
@@ -46,7 +46,7 @@ func (ld *Ledger) end(slot uint32, c cause, why Release, who matched) Released {
 }
 
 // pinAfter returns why and for how long a lease's seats would stay in use if the lease ended now.
-func (ld *Ledger) pinAfter(slot uint32, c cause, who matched) Pin {
+func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 	kept := Pin{Kind: PinLingering, End: ld.inUseUntil(slot, c, who)}
 	switch pin := ld.pinAt(slot); {
 	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
@@ -63,9 +63,9 @@ func (ld *Ledger) pinAfter(slot uint32, c cause, who matched) Pin {
 
 // termsOf returns the vendor's terms for a lease. If the lease costs license tokens or suite seats, their terms are
 // included too, and the stricter value of each term applies.
-func (ld *Ledger) termsOf(slot uint32) Terms {
+func (ld *Ledger) termsOf(slot leaseSlot) Terms {
 	t := ld.pools.At(ld.poolAt(slot)).Terms
-	if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.legacy() {
+	if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && ld.applies(termsOfPayersApply) {
 		p := ld.pools.At(payer)
 		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
 		t.MaxLeaseTime = StricterBound(t.MaxLeaseTime, p.MaxLeaseTime)
@@ -80,7 +80,7 @@ func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), 
 // inUseUntil returns the time until which the seats of a lease would stay in use if it ended now. The linger and
 // minimum checkout times in the license always apply. The times in the policy apply only if the client checks the lease
 // in.
-func (ld *Ledger) inUseUntil(slot uint32, c cause, who matched) Time {
+func (ld *Ledger) inUseUntil(slot leaseSlot, c cause, who matched) Time {
 	terms := ld.termsOf(slot)
 	linger, least := terms.LingerMin, terms.MinCheckout
 	if x := ld.rulesOf(ld.poolAt(slot)); x != nil && c == checkedIn {
@@ -96,9 +96,9 @@ func (ld *Ledger) inUseUntil(slot uint32, c cause, who matched) Time {
 
 // reclaim ends a lease at an operator's request. The lease is added to the reply's Released list, or
 // to its Leases list if the seats stay in use.
-func (ld *Ledger) reclaim(slot uint32, c cause, r *Reply) {
+func (ld *Ledger) reclaim(slot leaseSlot, c cause, r *Reply) {
 	l := *ld.leases.At(slot)
-	running := ld.pinAt(slot) == nil && !ld.legacy()
+	running := ld.pinAt(slot) == nil && ld.applies(killedHoldersAreTracked)
 	alone, due := len(ld.members(l.Charge)) == 1, ld.leaseDue(slot)
 	out := ld.end(slot, c, ReleasedByAdmin, ld.matchHolder(slot))
 	freed := ld.findLease(out.ID) == 0
@@ -116,7 +116,7 @@ func (ld *Ledger) reclaim(slot uint32, c cause, r *Reply) {
 	}
 }
 
-func (ld *Ledger) matchHolder(slot uint32) matched {
+func (ld *Ledger) matchHolder(slot leaseSlot) matched {
 	return ld.matchSession(ld.leases.At(slot).Session)
 }
 
@@ -129,8 +129,8 @@ func (extra sessionExtra) unaware() []Lost {
 }
 
 func (ld *Ledger) indexReclaimed() {
-	ld.reclaimed = map[uint32]bool{}
-	ld.extras.All(func(session uint32, extra **sessionExtra) bool {
+	ld.reclaimed = map[sessionSlot]bool{}
+	ld.extras.All(func(session sessionSlot, extra **sessionExtra) bool {
 		if *extra != nil && len((*extra).unaware()) > 0 {
 			ld.reclaimed[session] = true
 		}

@@ -19,7 +19,10 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 		line, ok := BookedLine{Item: it}, false
 		var denied *Refusal
 		for _, i := range pools {
-			if line.Pool, line.Payer, ok = ld.bookFrom(req, i, it.Count, lines); !ok {
+			var pool, payer poolSlot
+			pool, payer, ok = ld.bookFrom(req, i, it.Count, lines)
+			line.moveTo(pool, payer)
+			if !ok {
 				continue
 			}
 			r := ld.jobForbidden(req.who, append(slices.Clip(lines), line))
@@ -37,7 +40,7 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 		if !ok {
 			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
 		}
-		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
+		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.pool() == line.pool() }) {
 			return lines, refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
 		}
 		lines = append(lines, line)
@@ -47,11 +50,11 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 
 // bookFrom reports whether a pool has n seats to book in addition to those of the booking's earlier items. The function
 // also returns the pool of license tokens that would pay for the seats.
-func (ld *Ledger) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
-	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
+func (ld *Ledger) bookFrom(req *request, pool poolSlot, n int, before []BookedLine) (_, payer poolSlot, ok bool) {
+	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.pool() == pool }) {
 		return pool, 0, n <= ld.available(pool, req) // a duplicate item, which planBookingV4 refuses
 	}
-	fits := func(i uint32, n int) bool {
+	fits := func(i poolSlot, n int) bool {
 		for k := range before {
 			n += ld.seatsKeptBy(&before[k], i)
 		}
@@ -76,14 +79,14 @@ func (ld *Ledger) bookFrom(req *request, pool uint32, n int, before []BookedLine
 // refusal if not. The result is nil if the decision depends on details of the job that are not known yet.
 func (ld *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	last := len(lines) - 1
-	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
+	for _, pool := range [...]poolSlot{lines[last].pool(), lines[last].payer()} {
 		x := ld.rulesOf(pool)
 		if x == nil {
 			continue
 		}
 		var others []newSeats
 		for k := range lines {
-			for _, i := range [...]uint32{lines[k].Pool, lines[k].Payer} {
+			for _, i := range [...]poolSlot{lines[k].pool(), lines[k].payer()} {
 				if i != 0 && (k != last || i != pool) && ld.pools.At(i).Feature == x.feature {
 					others = append(others, newSeats{i, ld.seatsKeptBy(&lines[k], i)})
 				}
@@ -104,7 +107,7 @@ func (ld *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
 // cappedWithBookings temporarily refuses an item that could exceed a MAX limit. The check assumes that all other jobs
 // under the same limit will check out their booked seats. The check scans all bookings, but only if a MAX rule applies.
 func (ld *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
-	for _, pool := range [...]uint32{line.Pool, line.Payer} {
+	for _, pool := range [...]poolSlot{line.pool(), line.payer()} {
 		x := ld.rulesOf(pool)
 		if x == nil {
 			continue
@@ -136,7 +139,7 @@ func (ld *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal
 		counts := func(who Principal) bool {
 			return x.tenant.capShareOf(rule, &who) == x.tenant.capShareOf(rule, &with) && ld.match(feature.tenant, who).is.has(x.tenant.who[rule])
 		}
-		ld.bookings.All(func(_ uint32, r **BookingRecord) bool {
+		ld.bookings.All(func(_ bookingSlot, r **BookingRecord) bool {
 			if *r == nil {
 				return true
 			}
@@ -156,8 +159,8 @@ func (ld *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal
 // license line starts or expires, because the new license may provide the seats in a different pool.
 // Seats that the job has checked out stay where they are.
 func (ld *Ledger) rebookV4() {
-	var slots []uint32
-	ld.bookings.All(func(slot uint32, r **BookingRecord) bool {
+	var slots []bookingSlot
+	ld.bookings.All(func(slot bookingSlot, r **BookingRecord) bool {
 		if *r != nil && slices.ContainsFunc((*r).Lines, ld.needsNewPool) {
 			slots = append(slots, slot)
 		}
@@ -178,7 +181,7 @@ func (ld *Ledger) rebookV4() {
 // needsNewPool reports whether an unused item of a booking has lost the license for its seats or for its license
 // tokens.
 func (ld *Ledger) needsNewPool(l BookedLine) bool {
-	return l.Used == 0 && (!ld.poolStates[l.Pool].valid || l.Payer != 0 && !ld.poolStates[l.Payer].valid)
+	return l.Used == 0 && (!ld.poolStates[l.pool()].valid || l.payer() != 0 && !ld.poolStates[l.payer()].valid)
 }
 
 // rebookItem moves one item of a booking to another pool. If no pool has room, the item stays where it is.
@@ -186,25 +189,25 @@ func (ld *Ledger) rebookItem(r *BookingRecord, k int) {
 	l := &r.Lines[k]
 	fit, _ := ld.bookable(r.Tenant, l.Item)
 	ld.postBookedLine(r, l, -1)
-	fits := func(pool uint32, n int) bool {
+	fits := func(pool poolSlot, n int) bool {
 		return n <= ld.freeSeats(pool)-ld.booked(pool)-ld.keptByReservations(pool)
 	}
 	for _, i := range fit {
 		p := ld.pools.At(i)
-		taken := slices.ContainsFunc(r.Lines, func(o BookedLine) bool { return o != *l && o.Pool == i })
+		taken := slices.ContainsFunc(r.Lines, func(o BookedLine) bool { return o != *l && o.pool() == i })
 		if taken || !fits(i, l.Item.Count) {
 			continue
 		}
-		payer := uint32(0)
+		payer := poolSlot(0)
 		if p.Draw.Of != "" {
 			payers := ld.payers(p)
-			at := slices.IndexFunc(payers, func(t uint32) bool { return fits(t, p.Draw.cost(l.Item.Count)) })
+			at := slices.IndexFunc(payers, func(t poolSlot) bool { return fits(t, p.Draw.cost(l.Item.Count)) })
 			if at < 0 {
 				continue
 			}
 			payer = payers[at]
 		}
-		l.Pool, l.Payer = i, payer
+		l.moveTo(i, payer)
 		break
 	}
 	ld.postBookedLine(r, l, 1)
@@ -231,7 +234,7 @@ func (ld *Ledger) decidingBookingRefusalV4(req *request, short int, decides *Ref
 func (ld *Ledger) refuseDespiteSeats(req *request, it Item) *Refusal {
 	pools, refusal := ld.bookable(req.Tenant, it)
 	for _, pool := range pools {
-		r := ld.jobForbidden(req.who, []BookedLine{{Item: it, Pool: pool}})
+		r := ld.jobForbidden(req.who, []BookedLine{{Item: it, Pool: uint32(pool)}})
 		if r == nil {
 			return nil
 		}

@@ -98,7 +98,7 @@ func (ld *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
 }
 
 // planHeldV4 handles a request for a feature that the session has already checked out.
-func (ld *Ledger) planHeldV4(req *request, it Item, held uint32) plan {
+func (ld *Ledger) planHeldV4(req *request, it Item, held leaseSlot) plan {
 	l := ld.leases.At(held)
 	p := plan{item: it, held: held, pool: ld.poolAt(held)}
 	switch {
@@ -112,7 +112,7 @@ func (ld *Ledger) planHeldV4(req *request, it Item, held uint32) plan {
 
 // planInPoolV4 chooses seats for an item from one pool. If the pool cannot grant the seats, the function records the
 // reason in its met argument. The result is empty if the request may not borrow from the pool.
-func (ld *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
+func (ld *Ledger) planInPoolV4(req *request, it Item, pool poolSlot, earlier []plan, met *obstacles) (p plan, ok bool) {
 	who, record := req.who, ld.pools.At(pool)
 	p = plan{item: it, pool: pool, seats: it.Count, lingers: ld.lingeringForV4(pool, who.Principal)}
 	booked := 0
@@ -121,7 +121,7 @@ func (ld *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []pla
 		booked = int(p.booked.Seats) + ld.bookedBefore(earlier, pool)
 		p.booked.Seats = min(p.booked.Seats, uint32(it.Count))
 	}
-	if p.lingers != 0 && ld.corrects(lingeringStaysBooked) {
+	if p.lingers != 0 && ld.applies(lingeringStaysBooked) {
 		ld.planBookedLingering(&p, req)
 	}
 	var tooManySessions *Refusal
@@ -179,7 +179,7 @@ func (ld *Ledger) planInPoolV4(req *request, it Item, pool uint32, earlier []pla
 
 // plannedBefore returns how many seats of a pool the request's earlier items take, either directly or as license tokens
 // or suite seats.
-func plannedBefore(earlier []plan, pool uint32) int {
+func plannedBefore(earlier []plan, pool poolSlot) int {
 	n := drawnBefore(earlier, pool)
 	for i := range earlier {
 		if earlier[i].pool == pool && earlier[i].held == 0 {
@@ -190,7 +190,7 @@ func plannedBefore(earlier []plan, pool uint32) int {
 }
 
 // drawnBefore returns how many license tokens or suite seats the request's earlier items take from a pool.
-func drawnBefore(earlier []plan, pool uint32) (n int) {
+func drawnBefore(earlier []plan, pool poolSlot) (n int) {
 	for i := range earlier {
 		if earlier[i].draw.pool == pool {
 			n += earlier[i].draw.extra
@@ -200,7 +200,7 @@ func drawnBefore(earlier []plan, pool uint32) (n int) {
 }
 
 // bookedBefore returns how many license tokens of a pool a booking holds for the request's earlier items.
-func (ld *Ledger) bookedBefore(earlier []plan, pool uint32) (n int) {
+func (ld *Ledger) bookedBefore(earlier []plan, pool poolSlot) (n int) {
 	for k := range earlier {
 		if kept, tokens := ld.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
 			n += tokens
@@ -214,7 +214,7 @@ func (ld *Ledger) bookedBefore(earlier []plan, pool uint32) (n int) {
 func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	share := ld.pools.At(p.pool).Share
 	switch {
-	case !ld.corrects(nextSeat):
+	case !ld.applies(nextSeat):
 		return ld.planSharingV1(p, req.who.Principal)
 	case ld.sharedByDraw(p.pool):
 		return ld.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
@@ -223,7 +223,7 @@ func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal 
 		return nil
 	}
 	x, refusal := ld.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
-	if p.charge, p.replaces = uint32(x.group), x.replaces; p.charge != 0 && (p.replaces == 0 || share.Total == 0) {
+	if p.charge, p.replaces = x.group.charge(), x.replaces; p.charge != 0 && (p.replaces == 0 || share.Total == 0) {
 		try := *p
 		try.seats = p.item.Count - len(ld.seats(p.charge))
 		if try.seats > 0 && ld.planDrawV4(&try, req, earlier) != nil {
@@ -248,13 +248,13 @@ func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 
 // drawFullV1 reports whether a suite seat is already shared by the maximum number of other sessions,
 // under the rules of log version 1. Lingering leases do not count.
-func (ld *Ledger) drawFullV1(slot, session uint32) bool {
+func (ld *Ledger) drawFullV1(slot drawSlot, session sessionSlot) bool {
 	d := ld.draws.At(slot)
 	rule := ld.pools.At(d.Pool).Share
 	if rule.By == 0 {
 		return false
 	}
-	var sessions []uint32
+	var sessions []sessionSlot
 	for _, g := range d.Charges {
 		for _, m := range ld.members(g) {
 			switch at := ld.leases.At(m).Session; {
@@ -271,7 +271,7 @@ func (ld *Ledger) drawFullV1(slot, session uint32) bool {
 
 // lingeringForV4 returns a lingering lease in the pool that the principal can reuse, or 0. Leases that cost
 // license tokens or suite seats are never reused, because each of them pays separately.
-func (ld *Ledger) lingeringForV4(pool uint32, who Principal) uint32 {
+func (ld *Ledger) lingeringForV4(pool poolSlot, who Principal) leaseSlot {
 	if len(ld.compiled.lingering) == 0 || who == (Principal{}) || ld.pools.At(pool).Draw.Of != "" {
 		return 0
 	}
@@ -300,7 +300,7 @@ func (ld *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	}
 	payers := ld.payers(x)
 	if kept, _ := ld.bookedPayer(p.booked); kept != 0 {
-		payers = []uint32{kept} // pay from the pool in which the booking holds its tokens
+		payers = []poolSlot{kept} // pay from the pool in which the booking holds its tokens
 	}
 	if x.Draw.Suite {
 		for _, i := range payers {
@@ -331,7 +331,7 @@ func (ld *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 
 // drawFromV4 checks whether an item can take more license tokens or suite seats from one pool. The have argument is how
 // many the item already has, and the want argument is how many it needs in total.
-func (ld *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
+func (ld *Ledger) drawFromV4(p *plan, i poolSlot, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
 		return nil
@@ -362,17 +362,17 @@ func (ld *Ledger) drawFromV4(p *plan, i uint32, want, have int, req *request, ea
 
 // bookedPayer returns the pool and the number of license tokens that a booking holds for a lease's
 // seats. It returns 0 if the lease has no booked seats or they cost no tokens.
-func (ld *Ledger) bookedPayer(x BookedLease) (pool uint32, tokens int) {
+func (ld *Ledger) bookedPayer(x BookedLease) (pool poolSlot, tokens int) {
 	if x.Seats == 0 {
 		return 0, 0
 	}
-	l := &ld.bookingAt(x.Booking).Lines[x.Line]
-	if l.Payer == 0 || !ld.poolStates[l.Payer].valid { // the booked tokens ended with their license
+	l := &ld.bookingAt(x.booking()).Lines[x.Line]
+	if l.payer() == 0 || !ld.poolStates[l.payer()].valid { // the booked tokens ended with their license
 		return 0, 0
 	}
 	after := *l
 	after.Used += int(x.Seats)
-	return l.Payer, ld.seatsKeptBy(l, l.Payer) - ld.seatsKeptBy(&after, l.Payer)
+	return l.payer(), ld.seatsKeptBy(l, l.payer()) - ld.seatsKeptBy(&after, l.payer())
 }
 
 // planBookedLingering chooses which of the user's lingering leases an item reuses. A lingering lease on booked seats
@@ -382,7 +382,7 @@ func (ld *Ledger) planBookedLingering(p *plan, req *request) {
 	own, _ := ld.bookingOf(req)
 	p.lingers = 0
 	for _, slot := range ld.compiled.lingering[lingerKey{p.pool, req.who.Principal}] {
-		switch x := ld.bookedPart(slot); x.Booking {
+		switch x := ld.bookedPart(slot); x.booking() {
 		case 0:
 			p.lingers = cmp.Or(p.lingers, slot)
 		case own:

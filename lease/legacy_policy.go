@@ -12,7 +12,7 @@ import (
 // charged argument counts the lingering or shared seats that the principal would also use. EXCLUDE
 // rules are checked first, and seats that are reserved for the principal are exempt from MAX and
 // INCLUDE rules.
-func (ld *Ledger) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
+func (ld *Ledger) forbidsV4(pool poolSlot, who matched, n, charged int) *Refusal {
 	x := ld.rulesOf(pool)
 	if x == nil {
 		return nil
@@ -123,7 +123,7 @@ func (ld *Ledger) forbidsWithV4(t newSeats, who matched, others []newSeats) *Ref
 // on.
 func (ld *Ledger) checkNamesV3(p *Policy) *Refusal {
 	for i := range p.Rules {
-		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !ld.corrects(rulesSelectLines) {
+		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !ld.applies(rulesSelectLines) {
 			return refuse(Invalid, "feature %q is neither a name nor NAME:KEY=VALUE", p.Rules[i].Feature)
 		}
 	}
@@ -133,7 +133,7 @@ func (ld *Ledger) checkNamesV3(p *Policy) *Refusal {
 // checkGroupNamesV4 refuses a policy in which a group and a host group have the same name. It has no effect from log
 // version 5 on.
 func (ld *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
-	if ld.corrects(hostGroupsHaveOwnNames) {
+	if ld.applies(hostGroupsHaveOwnNames) {
 		return nil
 	}
 	seen := map[string]bool{}
@@ -147,7 +147,7 @@ func (ld *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
 }
 
 // borrowRefusalV4 returns a refusal if a request may not borrow n more seats of the pool.
-func (ld *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
+func (ld *Ledger) borrowRefusalV4(pool poolSlot, req *request, n int) *Refusal {
 	p, st := ld.pools.At(pool), &ld.poolStates[pool]
 	hours, home, refusal := ld.borrowAllowed(pool, req.who, false)
 	most := time.Duration(p.Terms.BorrowHours) * time.Hour
@@ -179,7 +179,7 @@ func (ld *Ledger) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 
 // borrowableV4 returns how many seats may be borrowed at once and how many are currently borrowed. Both numbers include
 // all pools that the borrow_low_water rule applies to.
-func (ld *Ledger) borrowableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
+func (ld *Ledger) borrowableV4(pool poolSlot, who matched, lowWater *Rule) (most, lent int) {
 	if lowWater == nil {
 		return ld.poolStates[pool].total, ld.borrowedInPool(pool)
 	}
@@ -194,13 +194,13 @@ func (ld *Ledger) borrowableV4(pool uint32, who matched, lowWater *Rule) (most, 
 
 // newSeats is a number of free seats that a request would take from a pool.
 type newSeats struct {
-	pool uint32
+	pool poolSlot
 	n    int
 }
 
 // borrowedInPool returns how many seats of a pool are borrowed. License tokens and suite seats that pay for borrowed
 // seats are not counted.
-func (ld *Ledger) borrowedInPool(pool uint32) int {
+func (ld *Ledger) borrowedInPool(pool poolSlot) int {
 	if p := ld.pinned[pool]; p != nil {
 		return p.borrowedCharges
 	}
@@ -208,7 +208,7 @@ func (ld *Ledger) borrowedInPool(pool uint32) int {
 }
 
 // borrowedInCharge returns how many seats of a group are borrowed. A shared seat counts once.
-func (ld *Ledger) borrowedInCharge(charge uint32) (n int) {
+func (ld *Ledger) borrowedInCharge(charge chargeSlot) (n int) {
 	for _, slot := range ld.members(charge) {
 		if p := ld.pinAt(slot); p != nil && p.Kind == PinBorrowed {
 			n = max(n, int(ld.leases.At(slot).Count))

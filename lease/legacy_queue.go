@@ -18,10 +18,10 @@ func (ld *Ledger) markAllForService() {
 	if ld.queue.n == 0 {
 		return
 	}
-	all := []uint32{unfitEntries}
-	ld.pools.All(func(i uint32, _ *PoolRecord) bool {
+	all := []queueMark{unfitEntries}
+	ld.pools.All(func(i poolSlot, _ *PoolRecord) bool {
 		if ld.queue.waitlists[i] != nil {
-			all = append(all, i)
+			all = append(all, markOf(i))
 		}
 		return true
 	})
@@ -36,11 +36,11 @@ func (ld *Ledger) serveQueueV4(index uint64) {
 		list := slices.Sorted(slices.Values(ld.toServe))
 		ld.toServe = nil
 		first := int(index % uint64(len(list)))
-		for _, pool := range slices.Concat(list[first:], list[:first]) {
-			if pool == unfitEntries {
+		for _, mark := range slices.Concat(list[first:], list[:first]) {
+			if mark == unfitEntries {
 				ld.serveUnfit(index)
 			} else {
-				left = ld.serveWaitlistV4(index, pool, left)
+				left = ld.serveWaitlistV4(index, mark.pool(), left)
 			}
 		}
 	}
@@ -49,7 +49,7 @@ func (ld *Ledger) serveQueueV4(index uint64) {
 // serveWaitlistV4 serves the requests that wait for one pool, in order. Once no seat is free, the function serves only
 // requests that can use shared, lingering, booked or reserved seats. The result is how much more work the command may
 // do; see serveWorkV4.
-func (ld *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
+func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
 		l := ld.queue.waitlists[pool]
@@ -63,7 +63,7 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
 			if free <= 0 && kept == 0 && len(ld.compiled.lingering) == 0 && ld.pools.At(pool).Share.By == 0 {
 				return work
 			}
-			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && ld.keepsFor(pool, x.entry) || ld.reuses(pool, ld.entryAt(x.entry).Session)) {
+			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && ld.keepsFor(pool, x.entry) || ld.reuses(pool, ld.entryAt(x.entry).session())) {
 				at = i
 				break
 			}
@@ -89,13 +89,13 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool uint32, work int) int {
 
 // claimsAheadV4 returns how many seats of a pool are needed by the requests that are ahead of a checkout in the queue.
 // A new checkout counts as if it joined the queue at the position that its priority gives it.
-func (ld *Ledger) claimsAheadV4(pool uint32, req *request) (seats, entries int) {
+func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int) {
 	ld.updateClaims()
 	l := ld.queue.waitlists[pool]
 	if l == nil {
 		return 0, 0
 	}
-	entry := uint32(0)
+	entry := entrySlot(0)
 	if session := ld.findSession(req.Session.ID); session != 0 {
 		entry = ld.entryFor(session, req)
 	}

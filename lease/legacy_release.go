@@ -5,7 +5,7 @@ import "time"
 // This file holds the rules of log versions 1 to 4 for ending leases and for blocking checkouts after a restore.
 
 // endV4 ends a lease. In these log versions, the linger and minimum checkout times apply only to a check-in.
-func (ld *Ledger) endV4(slot uint32, c cause, why Release, who matched) Released {
+func (ld *Ledger) endV4(slot leaseSlot, c cause, why Release, who matched) Released {
 	end := ld.inUseUntil(slot, c, who)
 	if c != checkedIn || end <= ld.Now() || ld.pinAt(slot) != nil {
 		return ld.releaseMatched(slot, why, who)
@@ -19,7 +19,7 @@ func (ld *Ledger) endV4(slot uint32, c cause, why Release, who matched) Released
 // pools is enough, because a pool exists for as long as it has leases.
 func (ld *Ledger) longestLeaseTime() (longest time.Duration) {
 	longest = ld.longestProfile()
-	ld.pools.All(func(_ uint32, p *PoolRecord) bool {
+	ld.pools.All(func(_ poolSlot, p *PoolRecord) bool {
 		longest = max(longest, p.Profile.Lifespan+p.Profile.Grace)
 		return true
 	})
@@ -36,7 +36,7 @@ func (ld *Ledger) longestProfile() (longest time.Duration) {
 			}
 		}
 	}
-	ld.profiles.All(func(_ uint32, p *Profile) bool {
+	ld.profiles.All(func(_ leaseSlot, p *Profile) bool {
 		longest = max(longest, p.Lifespan+p.Grace)
 		return true
 	})

@@ -54,7 +54,7 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 		return Reply{Refusal: refusal}
 	}
 	at, found := ld.findLicense(&x)
-	if found && !ld.legacy() && x.SameDocument(ld.licenses[at]) {
+	if found && ld.applies(signaturesAreMerged) && x.SameDocument(ld.licenses[at]) {
 		if r := x.keepSignaturesOf(ld.licenses[at]); r != nil {
 			return Reply{Refusal: r}
 		}
@@ -77,8 +77,10 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	if r := ld.checkSerials(&x); r != nil {
 		return Reply{Refusal: r}
 	}
-	if !ld.legacy() {
+	if ld.applies(poolsHavePartitions) {
 		x.Partition = ld.partitionFor(&x)
+	}
+	if ld.applies(expandedSizeIsLimited) {
 		if r := ld.checkLicenseSize(&x); r != nil {
 			return Reply{Refusal: r}
 		}
@@ -92,7 +94,7 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	}
 	ld.licenses, ld.cutoffs = list, cutoffs
 	ld.addSerials(&x)
-	var added []uint32
+	var added []poolSlot
 	x.eachLine(func(e *Entitlement, _ string) {
 		if k := x.poolKey(e); ld.ensurePool(k) {
 			added = append(added, ld.findPool(k))

@@ -26,7 +26,7 @@ type End struct {
 
 // term groups the license lines of one pool that have the same dates.
 type term struct {
-	pool          uint32
+	pool          poolSlot
 	start, issued Date
 	end, graceEnd Date // 0 means never
 	zone          int

@@ -41,10 +41,10 @@ func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
 }
 
 // findPool returns the slot of the pool with the given key, or 0 if there is none.
-func (ld *Ledger) findPool(k PoolKey) uint32 {
+func (ld *Ledger) findPool(k PoolKey) poolSlot {
 	const short = 8 // up to this length, a linear scan is faster than a binary search
 	list := ld.poolsByFeature[k.feature()]
-	if len(list) > short && ld.corrects(suitePoolsSortLast) {
+	if len(list) > short && ld.applies(suitePoolsSortLast) {
 		at, _ := ld.searchPools(list, &k)
 		list = list[at:min(at+1, len(list))]
 	}
@@ -56,8 +56,8 @@ func (ld *Ledger) findPool(k PoolKey) uint32 {
 	return 0
 }
 
-func (ld *Ledger) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
-	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return ld.pools.At(i).compare(k) })
+func (ld *Ledger) searchPools(list []poolSlot, k *PoolKey) (at int, found bool) {
+	return slices.BinarySearchFunc(list, 0, func(i poolSlot, _ int) int { return ld.pools.At(i).compare(k) })
 }
 
 // ensurePool creates the pool with the given key if it does not exist, and reports whether it did so.

@@ -116,7 +116,7 @@ func (ld *Ledger) Backings(ref Ref) []Backing {
 	return list
 }
 
-func (ld *Ledger) backing(pool uint32, seats []uint32, pin *Pin) Backing {
+func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
 	p, st, highest := ld.pools.At(pool), &ld.poolStates[pool], int(slices.Max(seats))
 	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: ld.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
@@ -128,7 +128,7 @@ func (ld *Ledger) backing(pool uint32, seats []uint32, pin *Pin) Backing {
 	return x
 }
 
-func (ld *Ledger) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
+func (ld *Ledger) borrowedDuring(pool poolSlot, pin *Pin) []BorrowedSeats {
 	if pin == nil || pin.Kind != PinBorrowed {
 		return nil
 	}

@@ -6,9 +6,9 @@ import "slices"
 // its seats are in another pool. This file finds those pools, and ends the leases that the vendor no longer covers.
 
 // renewalsOf returns the other pools whose valid licenses could cover the leases of a pool.
-func (ld *Ledger) renewalsOf(pool uint32) (list []uint32) {
+func (ld *Ledger) renewalsOf(pool poolSlot) (list []poolSlot) {
 	p, k := ld.pools.At(pool), ld.poolStates[pool].siblings
-	if k == nil || ld.legacy() {
+	if k == nil || !ld.applies(renewalsCoverLeases) {
 		return nil
 	}
 	for _, i := range k.pools {
@@ -20,13 +20,13 @@ func (ld *Ledger) renewalsOf(pool uint32) (list []uint32) {
 }
 
 // lapsed reports whether all of a pool's license lines have been removed or have passed their expiry date.
-func (ld *Ledger) lapsed(pool uint32) bool {
+func (ld *Ledger) lapsed(pool poolSlot) bool {
 	st := &ld.poolStates[pool]
 	return !st.valid || st.expiry != 0 && st.expiry <= ld.Calendar()
 }
 
 // originOf returns the license that a pool's leases show. That is a renewal if the pool's own licenses have lapsed.
-func (ld *Ledger) originOf(pool uint32) *Origin {
+func (ld *Ledger) originOf(pool poolSlot) *Origin {
 	origin := ld.poolStates[pool].origin
 	if ld.poolStates[pool].siblings == nil || !ld.lapsed(pool) {
 		return origin
@@ -41,7 +41,7 @@ func (ld *Ledger) originOf(pool uint32) *Origin {
 
 // beyondLicense reports whether some of the given seats are beyond what the vendor licenses now. The seats of a renewal count
 // as far as it holds them back for this pool's leases.
-func (ld *Ledger) beyondLicense(pool uint32, seats []uint32) bool {
+func (ld *Ledger) beyondLicense(pool poolSlot, seats []uint32) bool {
 	licensed := ld.poolStates[pool].signed + ld.poolStates[pool].overdraft
 	excess := int(ld.pools.At(pool).Charged) - licensed
 	if excess <= 0 || int(slices.Max(seats)) <= licensed {
@@ -54,7 +54,7 @@ func (ld *Ledger) beyondLicense(pool uint32, seats []uint32) bool {
 }
 
 // mustEnd reports whether a running lease has the term EndAtExpiry and has lost its license.
-func (ld *Ledger) mustEnd(slot uint32) bool {
+func (ld *Ledger) mustEnd(slot leaseSlot) bool {
 	l, pool := ld.leases.At(slot), ld.poolAt(slot)
 	if p := ld.pools.At(pool); !p.EndAtExpiry && (p.Draw.Of == "" || !ld.termsOf(slot).EndAtExpiry) || ld.pinAt(slot) != nil {
 		return false
@@ -64,9 +64,9 @@ func (ld *Ledger) mustEnd(slot uint32) bool {
 }
 
 // endUnlicensed ends the leases of a session that must end. Only Renew calls it, because that response tells the client.
-func (ld *Ledger) endUnlicensed(session uint32) {
-	var candidates []uint32
-	ld.eachLeaseOf(ld.sessions.At(session), func(slot uint32, _ *leaseRow) {
+func (ld *Ledger) endUnlicensed(session sessionSlot) {
+	var candidates []leaseSlot
+	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, _ *leaseRow) {
 		if ld.mustEnd(slot) {
 			candidates = append(candidates, slot)
 		}

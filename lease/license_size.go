@@ -86,12 +86,11 @@ func sizeOfPolicy(p *Policy, licenses []*License) (size policySize) {
 
 // refuse returns a refusal if the policy exceeds a limit and is also larger than the size that the caller tolerates.
 // Before log version 5, excess reservations are ignored instead of refused.
-func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
+func (s policySize) refuse(tolerated policySize, limitReservations bool) *Refusal {
 	switch {
 	case s.reach > max(MaxPolicyReach, tolerated.reach):
 		return refuse(Invalid, "the rules of the policy would apply to %d license entries in total, counting each component of a package; the limit is %d, so combine rules by using groups", s.reach, MaxPolicyReach)
-	case legacy:
-	case s.most > max(MaxReservations, tolerated.most):
+	case limitReservations && s.most > max(MaxReservations, tolerated.most):
 		return refuse(Invalid, "feature %s would have %d reservations, including those of its packages; the limit is %d, so reserve seats for groups instead", s.feature, s.most, MaxReservations)
 	}
 	return nil
@@ -99,7 +98,7 @@ func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 
 // checkPolicySize refuses a policy that is too large for its tenant's licenses.
 func (t *tables) checkPolicySize(p *Policy) *Refusal {
-	return sizeOfPolicy(p, t.licensesOf(p.Tenant)).refuse(policySize{}, t.LogVersion < oneAdmissionPath)
+	return sizeOfPolicy(p, t.licensesOf(p.Tenant)).refuse(policySize{}, t.applies(expandedSizeIsLimited))
 }
 
 // checkLicenseSize refuses a license that is too large, alone or with the other licenses and the policy of its tenant.
@@ -122,11 +121,11 @@ func (t *tables) checkLicenseSize(x *License) *Refusal {
 	if !found {
 		return nil
 	}
-	size, legacy := sizeOfPolicy(t.policies[at], after), t.LogVersion < oneAdmissionPath
-	if size.refuse(policySize{}, legacy) == nil {
+	size, limitReservations := sizeOfPolicy(t.policies[at], after), t.applies(expandedSizeIsLimited)
+	if size.refuse(policySize{}, limitReservations) == nil {
 		return nil
 	}
-	refusal := size.refuse(sizeOfPolicy(t.policies[at], before), legacy)
+	refusal := size.refuse(sizeOfPolicy(t.policies[at], before), limitReservations)
 	if refusal != nil {
 		refusal.Message = "license " + x.ID + " does not fit the tenant's policy: " + refusal.Message
 	}

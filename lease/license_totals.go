@@ -28,7 +28,7 @@ func (ld *Ledger) licensesChanged(tenant string) {
 	}
 	ld.nextDate = earlierDate(ld.nextDate, c.nextDate)
 	ld.adjustToTotals(tenant)
-	if ld.legacy() {
+	if !ld.applies(changesStayInTenant) {
 		tenant = "" // before log version 5, the unused pools of all tenants are removed
 	}
 	for _, name := range ld.tenantsMatching(tenant) {
@@ -62,7 +62,7 @@ func (ld *Ledger) findNextDate() {
 
 // adjustToTotals updates the waiting requests and bookings of tenants whose seat totals have changed.
 func (ld *Ledger) adjustToTotals(tenants ...string) {
-	if ld.legacy() {
+	if !ld.applies(changesStayInTenant) {
 		ld.rebuildWaitlists()
 		ld.rebook()
 		return
@@ -192,7 +192,7 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 
 // boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
 // for.
-func (ld *Ledger) boundByPayers(pool uint32) {
+func (ld *Ledger) boundByPayers(pool poolSlot) {
 	p, st := ld.pools.At(pool), &ld.poolStates[pool]
 	if p.Draw.Of == "" || !st.valid {
 		return
@@ -207,7 +207,7 @@ func (ld *Ledger) boundByPayers(pool uint32) {
 
 // countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
 // overdraft of those tokens or suite seats into account.
-func (ld *Ledger) countPaidOverdraft(pool uint32, p *PoolRecord) {
+func (ld *Ledger) countPaidOverdraft(pool poolSlot, p *PoolRecord) {
 	st := &ld.poolStates[pool]
 	sum, most := 0, 0
 	for _, payer := range ld.payers(p) {
@@ -235,7 +235,7 @@ func (ld *Ledger) componentsOf(tenant, name string) string {
 // pool discards the last fencing token of each seat. dropUnusedPools therefore raises the minimum fencing token
 // (Header.Floor), so that new tokens are still higher than the discarded ones.
 func (ld *Ledger) dropUnusedPools(tenant string) {
-	drop := map[uint32]bool{}
+	drop := map[poolSlot]bool{}
 	for _, i := range ld.poolsOf(tenant) {
 		if ld.poolStates[i].license == "" && !ld.poolStates[i].valid && ld.pools.At(i).Charged == 0 {
 			drop[i] = true
@@ -243,8 +243,8 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 	}
 	for slot := range ld.booking.ofTenant[tenant] {
 		for _, l := range ld.bookingAt(slot).Lines {
-			delete(drop, l.Pool)
-			delete(drop, l.Payer)
+			delete(drop, l.pool())
+			delete(drop, l.payer())
 		}
 	}
 	if len(drop) == 0 {
@@ -261,8 +261,8 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 		}
 		ld.poolSlots.Put(i)
 	}
-	dropped := func(i uint32) bool { return drop[i] }
-	prune := func(index map[featureKey][]uint32, keys map[featureKey]bool) {
+	dropped := func(i poolSlot) bool { return drop[i] }
+	prune := func(index map[featureKey][]poolSlot, keys map[featureKey]bool) {
 		for k := range keys {
 			if index[k] = slices.DeleteFunc(index[k], dropped); len(index[k]) == 0 {
 				delete(index, k)

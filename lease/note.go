@@ -82,7 +82,7 @@ func (ld *Ledger) setNote(c SetNote) Reply {
 		at, _ := slices.BinarySearchFunc(kept, c.Note, compareNotes)
 		kept = slices.Insert(kept, at, &NoteRecord{c.Note, ld.Now().Add(c.Keep)})
 	}
-	if ld.notes = kept; ld.corrects(ExternalPoolsVersion) {
+	if ld.notes = kept; ld.applies(mirrorsHaveRecords) {
 		ld.followLegacyNote(c)
 	}
 	return Reply{}

@@ -47,10 +47,12 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	if !found && len(ld.policies) >= MaxPolicies {
 		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d policies", MaxPolicies)}
 	}
-	if !ld.legacy() {
+	if ld.applies(mirrorsHaveRecords) {
 		if _, _, hidden := SplitHiddenRules(p); hidden { // the command was prepared just before the log version was raised
 			return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because group names that begin with %s are reserved", versionGroup)}
 		}
+	}
+	if ld.applies(expandedSizeIsLimited) {
 		if r := ld.checkPolicySize(&p); r != nil {
 			r.Message += "; nothing changed"
 			return Reply{Refusal: r}
@@ -67,7 +69,7 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	ld.compilePolicy(&p)
 	ld.groupSiblings(p.Tenant)
 	// The policy's overdraft affects which pools a request can wait for, so the waitlists must be rebuilt.
-	if ld.legacy() {
+	if !ld.applies(changesStayInTenant) {
 		ld.rebuildWaitlists()
 	} else {
 		ld.rebuildWaitlistsOf(p.Tenant)

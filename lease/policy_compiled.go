@@ -12,7 +12,7 @@ type compiledPolicies struct {
 	tenants map[string]*tenantRules
 	pools   []*poolRules // by pool slot; nil if no rule applies to the pool
 	// lingering indexes the lingering leases by the pool and principal that may reuse them.
-	lingering map[lingerKey][]uint32
+	lingering map[lingerKey][]leaseSlot
 	// stale lists the reservations that settleReservations must recompute.
 	stale []*reservations
 }
@@ -116,11 +116,11 @@ func (ld *Ledger) compilePolicy(p *Policy) {
 	for _, pool := range ld.poolsOf(p.Tenant) {
 		if ld.rulesOf(pool).countsHolders() {
 			counted = true
-			ld.eachChargeIn(pool, func(charge uint32) { ld.postCharge(charge, 1, matched{}) })
+			ld.eachChargeIn(pool, func(charge chargeSlot) { ld.postCharge(charge, 1, matched{}) })
 		}
 	}
 	if counted {
-		ld.eachDrawOf(p.Tenant, func(draw uint32) { ld.postDraw(draw, 1, matched{}) })
+		ld.eachDrawOf(p.Tenant, func(draw drawSlot) { ld.postDraw(draw, 1, matched{}) })
 		for slot := range ld.booking.ofTenant[p.Tenant] { // the map order does not affect the sums
 			r := ld.bookingAt(slot)
 			for k := range r.Lines {
@@ -160,7 +160,7 @@ func (ld *Ledger) compilePools(tenant string) {
 }
 
 // rulesOf returns the policy rules that apply to a pool, or nil if there are none.
-func (ld *Ledger) rulesOf(pool uint32) *poolRules {
+func (ld *Ledger) rulesOf(pool poolSlot) *poolRules {
 	if int(pool) >= len(ld.compiled.pools) {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (ld *Ledger) rulesOf(pool uint32) *poolRules {
 
 // rulesForSession returns the policy rules for a pool, and the users, hosts and groups in the policy that match a
 // session. Both results are nil if no rule applies to the pool.
-func (ld *Ledger) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
+func (ld *Ledger) rulesForSession(pool poolSlot, session sessionSlot) (*poolRules, *subjects) {
 	x := ld.rulesOf(pool)
 	if x == nil {
 		return nil, nil
@@ -215,7 +215,7 @@ func (ld *Ledger) match(tenant string, who Principal) matched {
 	return matched{Principal: who}
 }
 
-func (ld *Ledger) matchSession(session uint32) matched {
+func (ld *Ledger) matchSession(session sessionSlot) matched {
 	own := ld.owner(session)
 	return ld.match(own.tenant(), own.principal())
 }
@@ -223,7 +223,7 @@ func (ld *Ledger) matchSession(session uint32) matched {
 // holderOfCharge returns the holder of the first lease in a group of seats. The whole group counts toward the MAX
 // limits and reservations of this holder. The holder is usually the client that sent the command, so the function
 // reuses that client's policy match if it can.
-func (ld *Ledger) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
+func (ld *Ledger) holderOfCharge(x *poolRules, charge chargeSlot, who matched) matched {
 	first := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
 		return who
@@ -251,7 +251,7 @@ func (ld *Ledger) priority(tenant string, who matched) int {
 // no limit. lowWater is the rule that keeps seats available for online use, or nil. When checking the license tokens
 // that pay for a borrowed feature, the function skips rules that apply to all features. A general rule could otherwise
 // override a more specific rule for the borrowed feature.
-func (ld *Ledger) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
+func (ld *Ledger) borrowAllowed(pool poolSlot, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
 	x := ld.rulesOf(pool)
 	if x == nil {
 		return 0, nil, nil
@@ -300,7 +300,7 @@ func (ld *Ledger) checkPolicies() error {
 		}
 	}
 	for i := range max(len(was.pools), len(is.pools)) {
-		if err := comparePoolRules(ld.rulesOf(uint32(i)), fresh.rulesOf(uint32(i))); err != nil {
+		if err := comparePoolRules(ld.rulesOf(poolSlot(i)), fresh.rulesOf(poolSlot(i))); err != nil {
 			return fmt.Errorf("pool %d: %w", i, err)
 		}
 	}

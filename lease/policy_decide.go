@@ -33,9 +33,9 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 // refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they are
 // reserved for others. Otherwise it returns nil. The booked argument is how many of the requested seats come from the
 // request's booking.
-func (ld *Ledger) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
+func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, available int) *Refusal {
 	free := ld.freeSeats(pool)
-	if !ld.legacy() {
+	if ld.applies(reservationsIgnoreBookedSeats) {
 		free, n, available = ld.unbooked(pool), n-booked, available-booked
 	}
 	others := free - ld.unreservedFor(pool, who, free)
@@ -61,7 +61,7 @@ type Reservation struct {
 }
 
 // reserved returns the reservations that are holding free seats of a pool, in policy order.
-func (ld *Ledger) reserved(pool uint32) (list []Reservation) {
+func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
 	left := ld.keptByPolicy(pool)
 	if left == 0 {
 		return nil

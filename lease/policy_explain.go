@@ -189,8 +189,8 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 func (e *explainer) count() {
 	e.t, e.held = e.ld.compileTenant(e.p), map[ruleFeature]int{}
 	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]int{}, map[reachKey]reachList{}
-	pools, shares, compiler := map[uint32]*poolRules{}, map[capKey]int{}, e.ld.newPoolCompiler(e.t)
-	e.ld.eachCharge(func(slot uint32, g *chargeRow) bool {
+	pools, shares, compiler := map[poolSlot]*poolRules{}, map[capKey]int{}, e.ld.newPoolCompiler(e.t)
+	e.ld.eachCharge(func(slot chargeSlot, g *chargeRow) bool {
 		p := e.ld.pools.At(g.Pool)
 		if p.Tenant != e.p.Tenant {
 			return true

@@ -44,7 +44,7 @@ func (ld *Ledger) newPoolCompiler(t *tenantRules) *poolCompiler {
 }
 
 // compile returns the rules that apply to a pool, or nil if there are none.
-func (c *poolCompiler) compile(pool uint32) *poolRules {
+func (c *poolCompiler) compile(pool poolSlot) *poolRules {
 	ld, t, p := c.ld, c.t, c.ld.pools.At(pool)
 	var own ruleSet
 	for _, i := range t.named[p.Feature] {
@@ -69,7 +69,7 @@ func (c *poolCompiler) compile(pool uint32) *poolRules {
 		}
 		x.underCaps = t.underCaps[p.Feature]
 	}
-	x.reservations = t.reservationsOf(reservedName{p.Feature, ld.corrects(reserveFeatureBeforeSuite) && p.Suite})
+	x.reservations = t.reservationsOf(reservedName{p.Feature, ld.applies(reserveFeatureBeforeSuite) && p.Suite})
 	for n, i := range x.reserve {
 		if own.has(i) || inherited.has(i) {
 			x.keeps.add(n)

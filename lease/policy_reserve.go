@@ -57,7 +57,7 @@ type reservedName struct {
 // reservations holds the reservations of one feature or suite, and counts the seats that fill them.
 type reservations struct {
 	reserve  []uint16      // the RESERVE rules, in policy order
-	pools    []uint32      // the pools that have rules, in the order in which reservations take their seats
+	pools    []poolSlot    // the pools that have rules, in the order in which reservations take their seats
 	alike    bool          // all of these pools can fill the same reservations
 	want     []int         // the size of each reservation, limited to the seats that exist
 	held     map[class]int // seats in use that can fill a reservation
@@ -270,7 +270,7 @@ func (ld *Ledger) sizeReservations(t *tenantRules) {
 		done[x.feature] = true
 		pools := ld.reservationOrder(ld.pools.At(i).feature())
 		features, suites := pools, pools[len(pools):]
-		if at := slices.IndexFunc(pools, func(i uint32) bool { return ld.pools.At(i).Suite }); at >= 0 && ld.corrects(reserveFeatureBeforeSuite) {
+		if at := slices.IndexFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).Suite }); at >= 0 && ld.applies(reserveFeatureBeforeSuite) {
 			features, suites = pools[:at], pools[at:]
 		}
 		ld.sizeReservationsIn(suites, ld.sizeReservationsIn(features, class{}))
@@ -285,11 +285,11 @@ func (ld *Ledger) sizeReservations(t *tenantRules) {
 // rules are left out. Higher versions come first, because they can also serve requests for lower versions. Pools that
 // cost license tokens or suite seats come after all pools that cost nothing, because the tokens or suite seats may run
 // out. A suite with the same name as the feature comes last, because its seats cannot serve requests for the feature.
-func (ld *Ledger) reservationOrder(k featureKey) []uint32 {
-	list := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[k]), func(i uint32) bool { return ld.rulesOf(i) == nil })
-	slices.SortStableFunc(list, func(i, j uint32) int {
+func (ld *Ledger) reservationOrder(k featureKey) []poolSlot {
+	list := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[k]), func(i poolSlot) bool { return ld.rulesOf(i) == nil })
+	slices.SortStableFunc(list, func(i, j poolSlot) int {
 		p, q := ld.pools.At(i), ld.pools.At(j)
-		if ld.corrects(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
+		if ld.applies(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
 			return compareBool(p.Suite, q.Suite)
 		}
 		return cmp.Or(compareBool(p.Draw.Of != "", q.Draw.Of != ""), CompareVersions(q.Version, p.Version))
@@ -300,7 +300,7 @@ func (ld *Ledger) reservationOrder(k featureKey) []uint32 {
 // sizeReservationsIn computes how many seats of these pools each reservation gets. The met argument lists reservations
 // that already have seats in other pools, and those get none here. The result lists the reservations that have seats
 // either in the other pools or in these.
-func (ld *Ledger) sizeReservationsIn(pools []uint32, met class) class {
+func (ld *Ledger) sizeReservationsIn(pools []poolSlot, met class) class {
 	if len(pools) == 0 {
 		return met
 	}
@@ -332,13 +332,13 @@ func (ld *Ledger) sizeReservationsIn(pools []uint32, met class) class {
 	return meets
 }
 
-func (x *reservations) hasOtherPools(pool uint32) bool {
+func (x *reservations) hasOtherPools(pool poolSlot) bool {
 	return len(x.pools) > 1 || len(x.pools) == 1 && x.pools[0] != pool
 }
 
 // markOtherVersions schedules a retry of the requests that wait for a feature's other pools, after the free seats of
 // one pool have changed. A reservation may no longer need to hold back seats in those pools.
-func (ld *Ledger) markOtherVersions(pool uint32) {
+func (ld *Ledger) markOtherVersions(pool poolSlot) {
 	x := ld.rulesOf(pool)
 	if x == nil || ld.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
 		return
@@ -352,7 +352,7 @@ func (ld *Ledger) markOtherVersions(pool uint32) {
 
 // wantedByReservations returns how many seats of a pool are needed for the unused parts of reservations. The
 // reservations first take the free seats of the pools that come earlier in reservationOrder.
-func (ld *Ledger) wantedByReservations(pool uint32) int {
+func (ld *Ledger) wantedByReservations(pool poolSlot) int {
 	x := ld.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return 0
@@ -372,7 +372,7 @@ func (ld *Ledger) wantedByReservations(pool uint32) int {
 
 // fillersBefore counts the seats that reservations use before they take any free seat of the given pool. The count
 // includes the seats in use and the free seats of the pools that come earlier in reservationOrder.
-func (ld *Ledger) fillersBefore(x *poolRules, pool uint32) map[class]int {
+func (ld *Ledger) fillersBefore(x *poolRules, pool poolSlot) map[class]int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools[:slices.Index(x.pools, pool)] {
 		seats[ld.rulesOf(i).keeps] += ld.reservable(i)
@@ -381,11 +381,11 @@ func (ld *Ledger) fillersBefore(x *poolRules, pool uint32) map[class]int {
 }
 
 // reservable returns the free seats of a pool that the policy's reservations can hold.
-func (ld *Ledger) reservable(pool uint32) int { return ld.unbooked(pool) - ld.keptByMirror(pool) }
+func (ld *Ledger) reservable(pool poolSlot) int { return ld.unbooked(pool) - ld.keptByMirror(pool) }
 
 // keptByPolicy returns how many free seats of a pool are held for the policy's reservations. The result can be less than
 // the reservations need, for example if other users took the seats before the policy was applied.
-func (ld *Ledger) keptByPolicy(pool uint32) int {
+func (ld *Ledger) keptByPolicy(pool poolSlot) int {
 	wanted := ld.wantedByReservations(pool)
 	if wanted == 0 {
 		return 0
@@ -394,18 +394,18 @@ func (ld *Ledger) keptByPolicy(pool uint32) int {
 }
 
 // keptByReservations returns how many free, unbooked seats of a pool are not available to everybody.
-func (ld *Ledger) keptByReservations(pool uint32) int {
+func (ld *Ledger) keptByReservations(pool poolSlot) int {
 	return ld.keptByMirror(pool) + ld.keptByPolicy(pool)
 }
 
 // unreservedFor returns how many of n free seats a client may take. A client may take unreserved seats and the seats
 // that are reserved for that client.
-func (ld *Ledger) unreservedFor(pool uint32, who matched, n int) int {
+func (ld *Ledger) unreservedFor(pool poolSlot, who matched, n int) int {
 	kept := min(n, ld.keptByMirror(pool))
 	return ld.ownExternal(pool, who.Principal, kept) + ld.unreservedByPolicy(pool, who, n-kept)
 }
 
-func (ld *Ledger) unreservedByPolicy(pool uint32, who matched, n int) int {
+func (ld *Ledger) unreservedByPolicy(pool poolSlot, who matched, n int) int {
 	x := ld.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
 		return n

@@ -136,7 +136,7 @@ func (t *tenantRules) featuresOf(rule int) []string {
 // of rules plus the number of package components, not to their product.
 func (ld *Ledger) indexRules(t *tenantRules) {
 	split := selectorOf
-	if !ld.corrects(rulesSelectLines) {
+	if !ld.applies(rulesSelectLines) {
 		split = splitAtFirstColon
 	}
 	t.selectors = make([]selector, len(t.policy.Rules))
@@ -149,7 +149,7 @@ func (ld *Ledger) indexRules(t *tenantRules) {
 			t.named[s.name] = append(t.named[s.name], uint16(i))
 		}
 	}
-	if ld.corrects(rulesSelectLines) {
+	if ld.applies(rulesSelectLines) {
 		t.packages = packagesIn(ld.licensesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
 	}
 	ld.indexReservations(t)
@@ -219,20 +219,20 @@ func countedReservations(rules []uint16) []uint16 { return rules[:min(len(rules)
 // removed, starts or expires.
 func (ld *Ledger) rulesDependOnLines(t *tenantRules) bool {
 	packages := ld.catalogs[t.policy.Tenant].packages
-	return ld.corrects(rulesSelectLines) && (len(t.packages) > 0 ||
+	return ld.applies(rulesSelectLines) && (len(t.packages) > 0 ||
 		slices.ContainsFunc(t.selectors, func(s selector) bool { return s.needsLines() || packages[s.name] != nil }))
 }
 
 // ruleApplies reports whether a rule applies to a pool. otherLines counts the license lines in the pool that the
 // rule does not select.
-func (ld *Ledger) ruleApplies(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
+func (ld *Ledger) ruleApplies(t *tenantRules, rule uint16, pool poolSlot) (reached bool, otherLines int) {
 	r, s, p := &t.policy.Rules[rule], t.selectors[rule], ld.pools.At(pool)
 	switch {
 	case r.Vendor != "" && r.Vendor != p.Vendor:
 		return false, 0
 	case r.Feature == "", s.name == p.Feature && s.matchesTerms(p.Vendor, p.Version, p.Variant):
 		return true, 0
-	case !ld.corrects(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():
+	case !ld.applies(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():
 		return false, 0
 	}
 	for _, line := range ld.poolStates[pool].lines {

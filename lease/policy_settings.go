@@ -9,7 +9,7 @@ import (
 // time before a kill, overdrafts and soft limits.
 
 // setProfile gives a new lease the TTL and grace period that the policy sets for it, if any.
-func (ld *Ledger) setProfile(slot, pool uint32, who matched) {
+func (ld *Ledger) setProfile(slot leaseSlot, pool poolSlot, who matched) {
 	if r := ld.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
 		terms := ld.termsOf(slot)
 		*ld.profiles.Edit(ld.gen, slot) = terms.boundProfile(r)
@@ -18,13 +18,13 @@ func (ld *Ledger) setProfile(slot, pool uint32, who matched) {
 }
 
 // noteGrace records that the policy gave a lease in the pool this grace period; see catalog.policyGrace.
-func (ld *Ledger) noteGrace(pool uint32, grace time.Duration) {
+func (ld *Ledger) noteGrace(pool poolSlot, grace time.Duration) {
 	c := ld.catalogs[ld.pools.At(pool).Tenant]
 	c.policyGrace = max(c.policyGrace, graceBound(grace))
 }
 
 func (ld *Ledger) indexProfiles() {
-	ld.profiles.All(func(slot uint32, p *Profile) bool {
+	ld.profiles.All(func(slot leaseSlot, p *Profile) bool {
 		if p.Lifespan > 0 {
 			ld.noteGrace(ld.poolAt(slot), p.Grace)
 		}
@@ -42,14 +42,14 @@ func (t *Terms) boundProfile(r *Rule) Profile {
 	return Profile{lifespan, min(r.Grace, t.MaxLeaseTime-lifespan)}
 }
 
-func (ld *Ledger) dropProfile(slot uint32) {
+func (ld *Ledger) dropProfile(slot leaseSlot) {
 	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		*ld.profiles.Edit(ld.gen, slot) = Profile{}
 	}
 }
 
 // profile stores the TTL and grace period that a policy set for the lease at slot.
-func (l *Loader) profile(slot uint32, p Profile) {
+func (l *Loader) profile(slot leaseSlot, p Profile) {
 	if p == (Profile{}) {
 		return
 	}
@@ -62,13 +62,13 @@ func (l *Loader) profile(slot uint32, p Profile) {
 
 // reclaimIdle ends those leases of a session whose idle timeout has passed. The timeout comes from the policy,
 // but is never shorter than the vendor's minimum.
-func (ld *Ledger) reclaimIdle(session uint32, idle time.Duration) {
+func (ld *Ledger) reclaimIdle(session sessionSlot, idle time.Duration) {
 	if idle <= 0 || len(ld.compiled.tenants) == 0 {
 		return
 	}
 	who := ld.matchSession(session)
-	var gone []uint32
-	ld.eachLeaseOf(ld.sessions.At(session), func(slot uint32, l *leaseRow) {
+	var gone []leaseSlot
+	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, l *leaseRow) {
 		pool := ld.charges.At(l.Charge).Pool
 		if r := ld.rulesOf(pool).setting(RuleIdleTimeout, who.is); r != nil && ld.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(ld.pools.At(pool))) {
 			gone = append(gone, slot)
@@ -89,7 +89,7 @@ func idleFloor(p *PoolRecord) time.Duration {
 
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
-func (ld *Ledger) killRefused(slot uint32) *Refusal {
+func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {
 	if ld.isExternal(slot) {
 		return ld.refuseExternalKill(slot)
 	}
@@ -108,8 +108,8 @@ func (ld *Ledger) killRefused(slot uint32) *Refusal {
 }
 
 // overdraft returns how many seats beyond its total a pool may grant.
-func (ld *Ledger) overdraft(pool uint32) int {
-	if ld.pools.At(pool).Draw.Of != "" && !ld.legacy() {
+func (ld *Ledger) overdraft(pool poolSlot) int {
+	if ld.pools.At(pool).Draw.Of != "" && ld.applies(overdraftOfPayers) {
 		return ld.poolStates[pool].paidOverdraft
 	}
 	return ld.policyOverdraft(pool)
@@ -117,7 +117,7 @@ func (ld *Ledger) overdraft(pool uint32) int {
 
 // policyOverdraft returns how many seats above the licensed count both the license and the policy allow in a pool. The
 // result ignores whether enough license tokens or suite seats exist to pay for them.
-func (ld *Ledger) policyOverdraft(pool uint32) int {
+func (ld *Ledger) policyOverdraft(pool poolSlot) int {
 	if x := ld.rulesOf(pool); x != nil {
 		return x.overdraft
 	}
@@ -126,7 +126,7 @@ func (ld *Ledger) policyOverdraft(pool uint32) int {
 
 // distributeOverdraft divides the seats that each max_overdraft rule allows among a feature's pools. The limit in a
 // rule applies to the total of all pools that the rule matches.
-func (ld *Ledger) distributeOverdraft(pools []uint32) {
+func (ld *Ledger) distributeOverdraft(pools []poolSlot) {
 	left := map[uint16]int{} // by rule
 	for _, i := range pools {
 		x := ld.rulesOf(i)

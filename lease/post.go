@@ -3,7 +3,7 @@ package lease
 // post counts n more seats of a pool toward the MAX limits and reservations of their holder. A negative n subtracts
 // seats. No other function writes these counters. The seats may belong to a lease or a booking, or may be license
 // tokens or suite seats that pay for a lease.
-func (ld *Ledger) post(pool uint32, n int, who matched, booking bool) {
+func (ld *Ledger) post(pool poolSlot, n int, who matched, booking bool) {
 	x := ld.rulesOf(pool)
 	for _, rule := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {
@@ -27,7 +27,7 @@ func (ld *Ledger) post(pool uint32, n int, who matched, booking bool) {
 		x.stale = true
 		ld.compiled.stale = append(ld.compiled.stale, x.reservations)
 	}
-	if !x.counting && n < 0 && !ld.legacy() { // the reservation has an unused seat again, and may hold it in the pool of another version
+	if !x.counting && n < 0 && ld.applies(reservationsWakeWaiters) { // the reservation has an unused seat again, and may hold it in the pool of another version
 		ld.markOtherVersions(pool)
 	}
 }
@@ -49,7 +49,7 @@ func (x *poolRules) countsHolders() bool {
 // postCharge adds a group of seats to the counters of MAX limits and reservations (sign 1), or
 // subtracts it (sign -1). Code that changes a group must subtract it first and add it again
 // afterward.
-func (ld *Ledger) postCharge(slot uint32, sign int, who matched) {
+func (ld *Ledger) postCharge(slot chargeSlot, sign int, who matched) {
 	pool := ld.charges.At(slot).Pool
 	if x := ld.rulesOf(pool); x.countsHolders() && len(ld.members(slot)) > 0 {
 		ld.post(pool, sign*len(ld.seats(slot)), ld.holderOfCharge(x, slot, who), false)
@@ -58,7 +58,7 @@ func (ld *Ledger) postCharge(slot uint32, sign int, who matched) {
 
 // postDraw adds license tokens or suite seats to the counters of MAX limits and reservations (sign 1), or subtracts
 // them (sign -1).
-func (ld *Ledger) postDraw(slot uint32, sign int, who matched) {
+func (ld *Ledger) postDraw(slot drawSlot, sign int, who matched) {
 	if slot == 0 {
 		return
 	}
@@ -70,7 +70,7 @@ func (ld *Ledger) postDraw(slot uint32, sign int, who matched) {
 
 // postBookedLine adds the unused seats of one item of a booking to the counters (sign 1), or subtracts them (sign -1).
 func (ld *Ledger) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
-	for _, pool := range [...]uint32{l.Pool, l.Payer} {
+	for _, pool := range [...]poolSlot{l.pool(), l.payer()} {
 		if pool == 0 {
 			continue
 		}
@@ -80,14 +80,14 @@ func (ld *Ledger) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	}
 	ld.booking.digest += uint64(sign) * l.digest(r.Number)
 	ld.postBooker(r, l, sign)
-	ld.postMirrored(l.Pool, r.booker(), sign*(l.Item.Count-l.Used))
+	ld.postMirrored(l.pool(), r.booker(), sign*(l.Item.Count-l.Used))
 }
 
 // postBooker counts the unused seats of a booked item toward the MAX limits and reservations of the booking's user,
 // host and project.
 func (ld *Ledger) postBooker(r *BookingRecord, l *BookedLine, sign int) {
-	for _, pool := range [...]uint32{l.Pool, l.Payer} {
-		if !ld.legacy() && ld.rulesOf(pool).countsHolders() && l.Used < l.Item.Count {
+	for _, pool := range [...]poolSlot{l.pool(), l.payer()} {
+		if ld.applies(bookingsCountTowardPolicy) && ld.rulesOf(pool).countsHolders() && l.Used < l.Item.Count {
 			ld.post(pool, sign*ld.seatsKeptBy(l, pool), ld.match(r.Tenant, r.booker()), true)
 		}
 	}

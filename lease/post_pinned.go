@@ -49,7 +49,7 @@ func (ld *Ledger) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
 	}
-	charges := []uint32{uint32(g)}
+	charges := []chargeSlot{g.charge()}
 	if g.draw() != 0 {
 		charges = ld.draws.At(g.draw()).Charges
 	}
@@ -89,14 +89,14 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 // postPins adds the seats of a group that stay in use until a fixed time to the counters (sign 1), or subtracts them
 // (sign -1). The license tokens or suite seats that pay for the group are counted too. Only setPin needs to call
 // postPins, because a lease never has a fixed end time when it joins or leaves a group.
-func (ld *Ledger) postPins(charge uint32, sign int) {
+func (ld *Ledger) postPins(charge chargeSlot, sign int) {
 	ld.postPinsOf(ld.charges.At(charge).Pool, seatGroup(charge), sign)
 	if draw := ld.drawOf[charge]; draw != 0 {
 		ld.postPinsOf(ld.draws.At(draw).Pool, groupOfDraw(draw), sign)
 	}
 }
 
-func (ld *Ledger) postPinsOf(pool uint32, g seatGroup, sign int) {
+func (ld *Ledger) postPinsOf(pool poolSlot, g seatGroup, sign int) {
 	all := ld.pinnedSteps(g, fixedEnd)
 	if len(all) == 0 {
 		return
@@ -125,7 +125,7 @@ func (ld *Ledger) postPinsOf(pool uint32, g seatGroup, sign int) {
 }
 
 // borrowedAt returns how many seats of a pool are still borrowed on a date.
-func (ld *Ledger) borrowedAt(pool uint32, date Date) int {
+func (ld *Ledger) borrowedAt(pool poolSlot, date Date) int {
 	if p := ld.pinned[pool]; p != nil {
 		return p.borrowedUntil.After(int64(date))
 	}
@@ -134,12 +134,12 @@ func (ld *Ledger) borrowedAt(pool uint32, date Date) int {
 
 // indexPins rebuilds the counters of seats that stay in use until a fixed time.
 func (ld *Ledger) indexPins() {
-	ld.pinned = map[uint32]*pinnedSeats{}
-	ld.pins.All(func(slot uint32, pin **Pin) bool {
+	ld.pinned = map[poolSlot]*pinnedSeats{}
+	ld.pins.All(func(slot leaseSlot, pin **Pin) bool {
 		if *pin == nil {
 			return true
 		}
-		post := func(pool uint32, g seatGroup) {
+		post := func(pool poolSlot, g seatGroup) {
 			if p := ld.pinned[pool]; p == nil || !p.groups[g] {
 				ld.postPinsOf(pool, g, 1)
 			}

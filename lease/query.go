@@ -93,8 +93,8 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 	}
 	out = slices.Grow(out, n)
 	for _, name := range tenants {
-		drawn := map[uint32]int{}
-		ld.eachDrawOf(name, func(draw uint32) {
+		drawn := map[poolSlot]int{}
+		ld.eachDrawOf(name, func(draw drawSlot) {
 			d := ld.draws.At(draw)
 			drawn[d.Pool] += len(d.Seats)
 		})
@@ -119,9 +119,9 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 	return out
 }
 
-func (ld *Ledger) listedPools(tenant string) []uint32 {
+func (ld *Ledger) listedPools(tenant string) []poolSlot {
 	list := slices.DeleteFunc(slices.Clone(ld.poolsOf(tenant)), ld.obsolete)
-	slices.SortFunc(list, func(i, j uint32) int {
+	slices.SortFunc(list, func(i, j poolSlot) int {
 		x, y := ld.pools.At(i), ld.pools.At(j)
 		if x.Feature != y.Feature {
 			return strings.Compare(x.Feature, y.Feature)
@@ -132,7 +132,7 @@ func (ld *Ledger) listedPools(tenant string) []uint32 {
 }
 
 // slotsOfPools returns the row numbers of a tenant's pools in ascending order. An empty tenant means all tenants.
-func (ld *Ledger) slotsOfPools(tenant string) (slots []uint32) {
+func (ld *Ledger) slotsOfPools(tenant string) (slots []poolSlot) {
 	for _, name := range ld.tenantsMatching(tenant) {
 		slots = append(slots, ld.poolsOf(name)...)
 	}
@@ -141,18 +141,18 @@ func (ld *Ledger) slotsOfPools(tenant string) (slots []uint32) {
 }
 
 // obsolete reports whether a pool has no license line left and no seat that is in use or booked.
-func (ld *Ledger) obsolete(i uint32) bool {
+func (ld *Ledger) obsolete(i poolSlot) bool {
 	return !ld.poolStates[i].licensed() && ld.pools.At(i).Charged == 0 && ld.booking.kept[i] == 0
 }
 
 // expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
 // other leases.
-func (ld *Ledger) expiringIn(pool uint32) (n int) {
+func (ld *Ledger) expiringIn(pool poolSlot) (n int) {
 	p := ld.pools.At(pool)
 	if p.Charged == 0 {
 		return 0
 	}
-	ld.dueLeases.WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.catalogs[p.Tenant].policyGrace))), func(slot uint32) bool {
+	ld.dueLeases.WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.catalogs[p.Tenant].policyGrace))), func(slot leaseSlot) bool {
 		if ld.stateOf(slot) == Expiring {
 			n++
 		}
@@ -166,8 +166,8 @@ func (ld *Ledger) expiringIn(pool uint32) (n int) {
 // following page, or 0 after the last page.
 func (ld *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
-	add := func(slot uint32) bool {
-		if slot <= uint32(min(cursor, maxSlot)) || !ld.matches(slot, f) {
+	add := func(slot leaseSlot) bool {
+		if slot <= leaseSlot(min(cursor, maxSlot)) || !ld.matches(slot, f) {
 			return true
 		}
 		if len(leases) == limit {
@@ -187,9 +187,9 @@ func (ld *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, ne
 			add(slot)
 		}
 	case !f.Session.IsZero():
-		var slots []uint32
+		var slots []leaseSlot
 		if s := ld.findSession(f.Session); s != 0 {
-			ld.eachLeaseOf(ld.sessions.At(s), func(slot uint32, _ *leaseRow) { slots = append(slots, slot) })
+			ld.eachLeaseOf(ld.sessions.At(s), func(slot leaseSlot, _ *leaseRow) { slots = append(slots, slot) })
 		}
 		slices.Sort(slots)
 		for _, slot := range slots {
@@ -198,7 +198,7 @@ func (ld *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, ne
 			}
 		}
 	default:
-		ld.leases.From(uint32(min(cursor, maxSlot)), func(i uint32, l *leaseRow) bool { return l.free() || add(i) })
+		ld.leases.From(leaseSlot(min(cursor, maxSlot)), func(i leaseSlot, l *leaseRow) bool { return l.free() || add(i) })
 	}
 	return leases, next
 }
@@ -214,7 +214,7 @@ func (ld *Ledger) Together(id ID) (leases []Lease) {
 	return leases
 }
 
-func (ld *Ledger) matches(slot uint32, f Filter) bool {
+func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
 	l := ld.leases.At(slot)
 	s := ld.sessions.At(l.Session)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
@@ -301,7 +301,7 @@ func (ld *Ledger) Licenses(tenant string) []License {
 
 // matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,
 // instance ID or feature. The search is case-insensitive.
-func (ld *Ledger) matchesSearch(slot uint32, text string) bool {
+func (ld *Ledger) matchesSearch(slot leaseSlot, text string) bool {
 	l := ld.leases.At(slot)
 	if strconv.FormatUint(uint64(ld.handleOf(slot)), 10) == text {
 		return true

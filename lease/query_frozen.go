@@ -16,7 +16,7 @@ func (f *View) ExplainPolicy(p Policy) []Finding {
 	ld := NewLedger()
 	ld.tables = f.t
 	ld.indexExternalPools()
-	f.Pools(func(i uint32, pool *PoolRecord) bool {
+	f.t.eachPool(func(i poolSlot, pool *PoolRecord) bool {
 		if pool.Tenant == p.Tenant {
 			ld.indexPool(i, pool)
 		}

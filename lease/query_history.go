@@ -10,14 +10,14 @@ import (
 
 // usageEvent returns an Ended event for a lease. The draw argument is the slot of the lease's payment, or 0. The method
 // needs no index, so it also works on a frozen view.
-func (ld *Ledger) usageEvent(slot, draw uint32) Event {
+func (ld *Ledger) usageEvent(slot leaseSlot, draw drawSlot) Event {
 	e := ld.leaseEvent(Ended, slot)
-	e.Shareable = ld.charges.At(e.Charge).Shared
+	e.Shareable = ld.charges.At(chargeSlot(e.Charge)).Shared
 	if draw != 0 {
 		payer := ld.pools.At(ld.draws.At(draw).Pool)
 		e.Payment = Payment{Feature: payer.Feature, Version: payer.Version, Count: int32(ld.costOf(slot))}
 		if e.Shareable || payer.Suite {
-			e.Payment.Draw = draw
+			e.Payment.Draw = uint32(draw)
 		}
 	}
 	return e
@@ -37,11 +37,11 @@ func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
 	vendor := ld.deniedVendor(tenant, it)
 	for _, i := range ld.poolsByFeature[featureKey{tenant, it.Feature}] {
 		p := ld.pools.At(i)
-		if p.Draw.Of == "" || !ld.legacy() && p.Vendor != vendor {
+		if p.Draw.Of == "" || ld.applies(denialsNameCoveringVendor) && p.Vendor != vendor {
 			continue
 		}
 		cost := min(p.Draw.cost(it.Count), MaxSeats)
-		enough := func(payer uint32) bool { return ld.freeSeats(payer) >= cost }
+		enough := func(payer poolSlot) bool { return ld.freeSeats(payer) >= cost }
 		if p.Uncounted || !slices.ContainsFunc(ld.poolsByFeature[featureKey{tenant, p.Draw.Of}], enough) {
 			return Payment{Feature: p.Draw.Of, Version: p.Draw.Version, Count: int32(cost)}
 		}
@@ -53,21 +53,21 @@ func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
 // LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
 // license or overdraft. Each event is valid only until yield returns.
 func (f *View) LiveLeases(yield func(*Event) bool) {
-	ld, drawOf := f.withoutIndexes(), map[uint32]uint32{}
-	ld.eachDraw(func(slot uint32, d *DrawRecord) bool {
+	ld, drawOf := f.withoutIndexes(), map[chargeSlot]drawSlot{}
+	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {
 		for _, charge := range d.Charges {
 			drawOf[charge] = slot
 		}
 		return true
 	})
 	licensed := map[featureKey]ExternalSource{}
-	for _, p := range f.ExternalPools {
+	for _, p := range f.t.eachExternalPool {
 		if p.Licensed {
 			licensed[p.feature()] = cmp.Or(licensed[p.feature()], p.source())
 		}
 	}
 	var e Event
-	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
 		e = ld.usageEvent(slot, drawOf[l.Charge])
 		if p := ld.pools.At(ld.poolAt(slot)); len(licensed) > 0 && p.canMirror() {
 			e.External = licensed[p.feature()]

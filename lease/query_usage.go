@@ -44,7 +44,7 @@ func (e Event) Usage() UsageRecord {
 // these records with the records of finished leases. An empty tenant means all tenants.
 func (ld *Ledger) LiveUsage(tenant string) []UsageRecord {
 	var out []UsageRecord
-	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
 		if tenant == "" || tenant == ld.pools.At(ld.poolAt(slot)).Tenant {
 			out = append(out, ld.leaseEvent(Ended, slot).Usage())
 		}

@@ -75,6 +75,8 @@ type QueueRecord struct {
 	Only Principal
 }
 
+func (p *QueueRecord) session() sessionSlot { return sessionSlot(p.Session) }
+
 // wait returns how long the request is willing to wait in total.
 func (p *QueueRecord) wait() time.Duration { return p.Until.Sub(p.Joined) }
 
@@ -120,46 +122,46 @@ func (Dequeue) isCommand() {}
 
 // queueIndex holds the data that is derived from the queue entries.
 type queueIndex struct {
-	slots table.Numbers
-	due   table.Due[Time]
+	slots table.Numbers[entrySlot]
+	due   table.Due[entrySlot, Time]
 	n     int
 	// The "of" map lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry
 	// waits for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
-	ofSession map[uint32][]uint32
-	poolsOf   map[uint32][]uint32
-	waitlists map[uint32]*waitlist
+	ofSession map[sessionSlot][]entrySlot
+	poolsOf   map[entrySlot][]poolSlot
+	waitlists map[poolSlot]*waitlist
 	// The "named" map finds a queue entry by its handle.
-	byHandle map[Handle]uint32
+	byHandle map[Handle]entrySlot
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
-	ofBooking map[featureKey]uint32
+	ofBooking map[featureKey]entrySlot
 	// The "unfit" set holds the queue entries that no pool can serve. Such an entry requests more seats than any
 	// license provides, or its session already holds everything that it requests.
-	unfit map[uint32]bool
+	unfit map[entrySlot]bool
 	// The "changed" list holds the sessions that gained or lost leases, and whose waitlist entries must be recomputed.
-	changed []uint32
+	changed []sessionSlot
 	// ofTenant holds all queue entries of each tenant. bookingsOfTenant holds only each tenant's waiting bookings.
-	ofTenant, bookingsOfTenant slotsByTenant
+	ofTenant, bookingsOfTenant slotsByTenant[entrySlot]
 	cancelled                  int // the number of cancelled queue entries, which are included in n
 	// capWaiters lists the requests that wait for each MAX limit, in queue order. capOf maps each queue entry to the
 	// MAX limit that blocks it.
 	capWaiters map[capKey][]claim
-	capOf      map[uint32]capKey
+	capOf      map[entrySlot]capKey
 	// heldByWaiters counts the seats of each pool that waiting sessions already hold. The holdings map breaks these
 	// counts down by session.
-	heldByWaiters map[uint32]int
-	holdings      map[uint32]map[uint32]int
+	heldByWaiters map[poolSlot]int
+	holdings      map[sessionSlot]map[poolSlot]int
 }
 
 func newQueueIndex() queueIndex {
 	return queueIndex{
-		ofSession: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, byHandle: map[Handle]uint32{},
-		ofBooking: map[featureKey]uint32{}, unfit: map[uint32]bool{}, waitlists: map[uint32]*waitlist{},
-		ofTenant: slotsByTenant{}, bookingsOfTenant: slotsByTenant{}, capWaiters: map[capKey][]claim{}, capOf: map[uint32]capKey{},
-		heldByWaiters: map[uint32]int{}, holdings: map[uint32]map[uint32]int{},
+		ofSession: map[sessionSlot][]entrySlot{}, poolsOf: map[entrySlot][]poolSlot{}, byHandle: map[Handle]entrySlot{},
+		ofBooking: map[featureKey]entrySlot{}, unfit: map[entrySlot]bool{}, waitlists: map[poolSlot]*waitlist{},
+		ofTenant: slotsByTenant[entrySlot]{}, bookingsOfTenant: slotsByTenant[entrySlot]{}, capWaiters: map[capKey][]claim{}, capOf: map[entrySlot]capKey{},
+		heldByWaiters: map[poolSlot]int{}, holdings: map[sessionSlot]map[poolSlot]int{},
 	}
 }
 
-func (t *tables) entryAt(slot uint32) *QueueRecord {
+func (t *tables) entryAt(slot entrySlot) *QueueRecord {
 	if p := t.entries.At(slot); p != nil && *p != nil {
 		return *p
 	}
@@ -167,13 +169,13 @@ func (t *tables) entryAt(slot uint32) *QueueRecord {
 }
 
 // setEntry stores a queue entry. Records are immutable, so every change replaces the record.
-func (ld *Ledger) setEntry(slot uint32, p QueueRecord) {
+func (ld *Ledger) setEntry(slot entrySlot, p QueueRecord) {
 	kept := p
 	*ld.entries.Edit(ld.gen, slot) = &kept
 }
 
 // entryFor returns the session's queue entry for the request's items and booking, or 0 if there is none.
-func (ld *Ledger) entryFor(session uint32, req *request) uint32 {
+func (ld *Ledger) entryFor(session sessionSlot, req *request) entrySlot {
 	for _, slot := range ld.queue.ofSession[session] {
 		if p := ld.entryAt(slot); slices.Equal(p.Items, req.Items) && p.Booking == req.Booking {
 			return slot
@@ -183,9 +185,9 @@ func (ld *Ledger) entryFor(session uint32, req *request) uint32 {
 }
 
 // entryDue returns when a queue entry expires, unless it is served or the client repeats its request.
-func (ld *Ledger) entryDue(slot uint32) Time {
+func (ld *Ledger) entryDue(slot entrySlot) Time {
 	p := ld.entryAt(slot)
-	heard := ld.sessions.At(p.Session).Renewed
+	heard := ld.sessions.At(p.session()).Renewed
 	return min(p.Until, heard.Add(p.Profile.Lifespan).Add(p.Profile.Grace))
 }
 
@@ -213,7 +215,7 @@ func (ld *Ledger) mayWaitForCap(req *request, plans []plan) bool {
 		return false
 	}
 	pools, _ := ld.poolsToWaitFor(req)
-	return ld.entryFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i uint32) bool { return ld.waiting(i) >= MaxQueue/2 })
+	return ld.entryFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.waiting(i) >= MaxQueue/2 })
 }
 
 // waitReason is the reason why a request waits, together with the index of the blocked item.
@@ -226,11 +228,11 @@ type waitReason struct {
 // caller can deny a hopeless request immediately. If an item can never be granted, the returned list ends with that
 // item. If one item lacks free seats and another is blocked by a limit such as a MAX rule, the limit is reported.
 func (ld *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
-	if ld.legacy() {
+	if !ld.applies(oneAdmissionPath) {
 		plans, first = ld.decidingRefusalV4(req, plans, first)
 	}
 	why := waitReason{denial{Refusal: first}, max(0, len(plans)-1)}
-	if ld.legacy() || len(plans) == 0 || first.Final {
+	if !ld.applies(oneAdmissionPath) || len(plans) == 0 || first.Final {
 		return plans, why
 	}
 	why.cap = plans[why.item].cap
@@ -268,7 +270,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	s := ld.sessions.Edit(ld.gen, slot)
 	ld.heartbeat(s)
 	ld.extendSpan(s, profile)
-	p := QueueRecord{Session: slot, Items: req.Items, Booking: req.Booking, Joined: ld.Now(), JoinedDate: ld.Calendar(), Profile: profile}
+	p := QueueRecord{Session: uint32(slot), Items: req.Items, Booking: req.Booking, Joined: ld.Now(), JoinedDate: ld.Calendar(), Profile: profile}
 	fresh := entry == 0
 	if fresh {
 		entry = ld.queue.slots.Take()
@@ -302,7 +304,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	info.Heartbeat = min(info.Heartbeat, profile.Lifespan/HeartbeatFraction)
 	it := p.Items[p.Short]
 	r := refuse(InQueue, "feature %s: no free seat; waiting at position %d", it.Feature, shown.Position)
-	if why.Reason == ReservedForOthers && !ld.legacy() {
+	if why.Reason == ReservedForOthers && ld.applies(waitersLearnOfReservations) {
 		r = refuse(InQueue, "feature %s: the free seats are reserved for others; waiting at position %d", it.Feature, shown.Position)
 	}
 	if why.cap != 0 {
@@ -313,7 +315,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 
 // poolsToWaitFor returns the pools that a request may need seats or license tokens from. It also returns the longest
 // TTL and grace period of those pools.
-func (ld *Ledger) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
+func (ld *Ledger) poolsToWaitFor(req *request) (pools []poolSlot, longest Profile) {
 	for _, it := range req.Items {
 		for i := range ld.claimsOf(req.Tenant, it, req.books != nil) {
 			pools = append(pools, i)
@@ -324,11 +326,11 @@ func (ld *Ledger) poolsToWaitFor(req *request) (pools []uint32, longest Profile)
 	return pools, longest
 }
 
-func (ld *Ledger) queueFull(req *request, pools []uint32) *Refusal {
+func (ld *Ledger) queueFull(req *request, pools []poolSlot) *Refusal {
 	if len(ld.queue.ofSession[req.slot]) >= MaxQueueEntriesPerSession {
 		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxQueueEntriesPerSession)
 	}
-	if ld.queue.n >= maxClusterEntries || ld.queue.n >= MaxQueueEntries && ld.legacy() {
+	if ld.queue.n >= maxClusterEntries || ld.queue.n >= MaxQueueEntries && !ld.applies(tenantsHaveOwnLimits) {
 		return refuse(Overloaded, "the cluster's queue is full with %d requests; try again later", ld.queue.n)
 	}
 	if len(ld.queue.ofTenant[req.Tenant]) >= MaxQueueEntries {
@@ -343,22 +345,22 @@ func (ld *Ledger) queueFull(req *request, pools []uint32) *Refusal {
 }
 
 // endEntry removes a queue entry. reason is empty if the request was served.
-func (ld *Ledger) endEntry(slot uint32, reason Reason) {
+func (ld *Ledger) endEntry(slot entrySlot, reason Reason) {
 	p := *ld.entryAt(slot)
 	if p.Cancelled { // the Dequeued event was already emitted when the entry was cancelled
 		ld.queue.cancelled--
 	} else {
 		ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, reason))
 	}
-	ld.queue.ofTenant.remove(ld.owner(p.Session).tenant(), slot)
-	ld.queue.bookingsOfTenant.remove(ld.owner(p.Session).tenant(), slot)
+	ld.queue.ofTenant.remove(ld.owner(p.session()).tenant(), slot)
+	ld.queue.bookingsOfTenant.remove(ld.owner(p.session()).tenant(), slot)
 	ld.leaveWaitlists(slot, true)
 	ld.queue.due.Remove(slot)
-	of := slices.DeleteFunc(ld.queue.ofSession[p.Session], func(x uint32) bool { return x == slot })
-	if ld.queue.ofSession[p.Session] = of; len(of) == 0 {
-		delete(ld.queue.ofSession, p.Session)
+	of := slices.DeleteFunc(ld.queue.ofSession[p.session()], func(x entrySlot) bool { return x == slot })
+	if ld.queue.ofSession[p.session()] = of; len(of) == 0 {
+		delete(ld.queue.ofSession, p.session())
 	}
-	ld.countHoldings(p.Session)
+	ld.countHoldings(p.session())
 	*ld.entries.Edit(ld.gen, slot) = nil
 	delete(ld.queue.byHandle, p.Handle)
 	delete(ld.queue.ofBooking, ld.bookingKeyOf(&p))
@@ -366,14 +368,14 @@ func (ld *Ledger) endEntry(slot uint32, reason Reason) {
 	ld.queue.n--
 }
 
-func (ld *Ledger) endEntriesOf(session uint32, reason Reason) {
+func (ld *Ledger) endEntriesOf(session sessionSlot, reason Reason) {
 	for len(ld.queue.ofSession[session]) > 0 {
 		ld.endEntry(ld.queue.ofSession[session][0], reason)
 	}
 }
 
 // denyEntry removes a queue entry whose request has failed, and records the denial.
-func (ld *Ledger) denyEntry(slot uint32, reason Reason) {
+func (ld *Ledger) denyEntry(slot entrySlot, reason Reason) {
 	e, cancelled := ld.entryEvent(Denied, slot, reason), ld.entryAt(slot).Cancelled
 	if ld.endEntry(slot, reason); !cancelled {
 		ld.events = append(ld.events, e)
@@ -382,7 +384,7 @@ func (ld *Ledger) denyEntry(slot uint32, reason Reason) {
 
 // dropEphemeral removes an ephemeral session that has no leases or queue entries left. The server creates an ephemeral
 // session for a single request, so no client will use the session again.
-func (ld *Ledger) dropEphemeral(session uint32) {
+func (ld *Ledger) dropEphemeral(session sessionSlot) {
 	s := ld.sessions.At(session)
 	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(ld.queue.ofSession[session]) == 0 {
 		ld.forgetSession(session)
@@ -410,19 +412,20 @@ func (ld *Ledger) leave(c Leave) Reply {
 }
 
 func (ld *Ledger) dequeue(c Dequeue) Reply {
-	p := ld.entryAt(c.Slot)
+	slot := entrySlot(c.Slot)
+	p := ld.entryAt(slot)
 	switch {
 	case p == nil || p.Ticket != c.Ticket:
 		return Reply{Refusal: refuse(Fenced, "queue entry %d no longer exists", c.Ticket)}
-	case ld.entryDue(c.Slot) > ld.Now():
+	case ld.entryDue(slot) > ld.Now():
 		return Reply{Refusal: refuse(Fenced, "queue entry %d has not expired yet", c.Ticket)}
 	}
-	ld.expireEntry(c.Slot)
+	ld.expireEntry(slot)
 	return Reply{}
 }
 
-func (ld *Ledger) expireEntry(slot uint32) {
-	session, reason := ld.entryAt(slot).Session, NoSeats
+func (ld *Ledger) expireEntry(slot entrySlot) {
+	session, reason := ld.entryAt(slot).session(), NoSeats
 	if ld.entryAt(slot).Cap != 0 {
 		reason = MaxReached
 	}
@@ -430,24 +433,24 @@ func (ld *Ledger) expireEntry(slot uint32) {
 	ld.dropEphemeral(session)
 }
 
-func (ld *Ledger) entryEvent(k EventKind, slot uint32, reason Reason) Event {
+func (ld *Ledger) entryEvent(k EventKind, slot entrySlot, reason Reason) Event {
 	p := ld.entryAt(slot)
 	it := p.Items[min(p.Short, len(p.Items)-1)]
 	return Event{
-		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: p.Joined, StartDate: p.JoinedDate, Tenant: ld.owner(p.Session).tenant(),
+		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: p.Joined, StartDate: p.JoinedDate, Tenant: ld.owner(p.session()).tenant(),
 		Feature: it.Feature, Version: it.Version, Count: it.Count,
-		Session: ld.sessions.At(p.Session).ID, Principal: ld.principalOf(p.Session), Reason: reason, Final: k == Denied,
-		Vendor: ld.deniedVendor(ld.owner(p.Session).tenant(), it), Ticket: p.Ticket,
-		InstanceID: ld.owner(p.Session).instance(), Wait: p.wait(), Capped: p.Cap != 0,
-		Payment: ld.lackingPayment(ld.owner(p.Session).tenant(), it), External: ld.sourceOfFeature(ld.owner(p.Session).tenant(), it.Feature),
+		Session: ld.sessions.At(p.session()).ID, Principal: ld.principalOf(p.session()), Reason: reason, Final: k == Denied,
+		Vendor: ld.deniedVendor(ld.owner(p.session()).tenant(), it), Ticket: p.Ticket,
+		InstanceID: ld.owner(p.session()).instance(), Wait: p.wait(), Capped: p.Cap != 0,
+		Payment: ld.lackingPayment(ld.owner(p.session()).tenant(), it), External: ld.sourceOfFeature(ld.owner(p.session()).tenant(), it.Feature),
 	}
 }
 
-func (ld *Ledger) showEntry(slot uint32) QueueEntry {
+func (ld *Ledger) showEntry(slot entrySlot) QueueEntry {
 	p := ld.entryAt(slot)
-	own := ld.owner(p.Session)
+	own := ld.owner(p.session())
 	return QueueEntry{
-		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: ld.sessions.At(p.Session).ID, Position: ld.position(slot),
+		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: ld.sessions.At(p.session()).ID, Position: ld.position(slot),
 		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(ld.Now())), Aside: p.Aside,
 		Booking: p.Booking, Books: p.Books, Label: p.Job.Label,
 	}
@@ -469,16 +472,16 @@ type Turn struct {
 // QueueAfter is like Queue, but returns only the entries that come after the given position. The second result reports
 // whether the limit cut the list short.
 func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
-	var slots []uint32
+	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
-	ld.entries.All(func(i uint32, p **QueueRecord) bool {
-		if *p != nil && !(*p).Cancelled && (after == Turn{} || compareEntries(&last, *p) < 0) && (tenant == "" || ld.owner((*p).Session).tenant() == tenant) &&
+	ld.entries.All(func(i entrySlot, p **QueueRecord) bool {
+		if *p != nil && !(*p).Cancelled && (after == Turn{} || compareEntries(&last, *p) < 0) && (tenant == "" || ld.owner((*p).session()).tenant() == tenant) &&
 			(feature == "" || slices.ContainsFunc((*p).Items, func(it Item) bool { return it.Feature == feature })) {
 			slots = append(slots, i)
 		}
 		return true
 	})
-	slices.SortFunc(slots, func(x, y uint32) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
+	slices.SortFunc(slots, func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	few := slots[:min(len(slots), max(0, limit))]
 	for _, slot := range few {
 		out = append(out, ld.showEntry(slot))

@@ -22,7 +22,7 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 	p := *ld.entryAt(slot)
 	if p.Books != "" {
 		ld.denyEntry(slot, NoSeats)
-		ld.dropEphemeral(p.Session)
+		ld.dropEphemeral(p.session())
 		return Reply{Place: &shown}
 	}
 	ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, NoSeats), ld.entryEvent(Denied, slot, NoSeats))
@@ -32,7 +32,7 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 	ld.queue.cancelled++
 	ld.queue.due.Remove(slot)
 	ld.queue.due.Push(slot, ld.entryDue(slot))
-	ld.countHoldings(p.Session)
+	ld.countHoldings(p.session())
 	return Reply{Place: &shown}
 }
 

@@ -12,18 +12,18 @@ type capKey struct {
 }
 
 // capped reports whether a MAX rule applies to a pool.
-func (ld *Ledger) capped(pool uint32, rule uint16) bool {
+func (ld *Ledger) capped(pool poolSlot, rule uint16) bool {
 	x := ld.rulesOf(pool)
 	return x != nil && slices.Contains(x.rules[RuleMax], rule)
 }
 
 // claimCap adds a queue entry to the waiters for its MAX rule, if that rule applies to the
 // pool.
-func (ld *Ledger) claimCap(p *QueueRecord, pool uint32, x *claim) {
+func (ld *Ledger) claimCap(p *QueueRecord, pool poolSlot, x *claim) {
 	if p.Cap == 0 || !ld.capped(pool, p.Cap-1) {
 		return
 	}
-	who := ld.principalOf(p.Session)
+	who := ld.principalOf(p.session())
 	key := capKey{ld.pools.At(pool).feature(), ld.rulesOf(pool).tenant.capShareOf(p.Cap-1, &who)}
 	if claimed, found := ld.queue.capOf[x.entry]; found {
 		x.capped = claimed == key
@@ -36,7 +36,7 @@ func (ld *Ledger) claimCap(p *QueueRecord, pool uint32, x *claim) {
 
 // unclaimCap removes a queue entry from the list of requests that wait for a MAX limit. If mark is true, unclaimCap
 // also schedules a retry of the next request on that list.
-func (ld *Ledger) unclaimCap(entry uint32, mark bool) {
+func (ld *Ledger) unclaimCap(entry entrySlot, mark bool) {
 	key, found := ld.queue.capOf[entry]
 	if !found {
 		return
@@ -59,7 +59,7 @@ func (ld *Ledger) claimedCap(req *request) uint16 {
 
 // capClaimsAhead returns how many of the seats that a MAX rule allows are needed by earlier waiters. To avoid a
 // deadlock, a session may overtake a waiter that needs the seats that this session holds.
-func (ld *Ledger) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
+func (ld *Ledger) capClaimsAhead(req *request, pool poolSlot, share capShare) (seats int) {
 	ld.updateClaims()
 	feature := ld.pools.At(pool).feature()
 	waiters := ld.queue.capWaiters[capKey{feature, share}]
@@ -85,9 +85,9 @@ func (ld *Ledger) capClaimsAhead(req *request, pool uint32, share capShare) (sea
 // reviewCaps runs after seats of a pool were granted or booked. The new seats count toward MAX limits, so some waiting
 // requests may now exceed a limit. reviewCaps schedules a retry of those requests, after which they stop blocking free
 // seats. The "served" callback identifies the request that just got the seats, so that reviewCaps can skip it.
-func (ld *Ledger) reviewCaps(pool uint32, who matched, served func(*QueueRecord) bool) {
+func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecord) bool) {
 	x := ld.rulesOf(pool)
-	if ld.queue.n == 0 || x == nil || ld.legacy() {
+	if ld.queue.n == 0 || x == nil || !ld.applies(capsHaveWaiters) {
 		return
 	}
 	feature := ld.pools.At(pool).feature()
@@ -105,7 +105,7 @@ func (ld *Ledger) reviewCaps(pool uint32, who matched, served func(*QueueRecord)
 				return false
 			}
 			p := ld.entryAt(c.entry)
-			return x.tenant.countsUnder(share, ld.principalOf(p.Session)) && !served(p)
+			return x.tenant.countsUnder(share, ld.principalOf(p.session())) && !served(p)
 		}
 		for _, i := range ld.poolsByFeature[feature] {
 			if l := ld.queue.waitlists[i]; l != nil && ld.capped(i, rule) && slices.ContainsFunc(l.claims, exceeds) {
@@ -126,12 +126,12 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 }
 
 // capMayAdmit reports whether a queue entry that a MAX limit has blocked is worth retrying now.
-func (ld *Ledger) capMayAdmit(pool uint32, x *claim) bool {
+func (ld *Ledger) capMayAdmit(pool poolSlot, x *claim) bool {
 	key, rules := ld.queue.capOf[x.entry], ld.rulesOf(pool)
 	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && ld.pinned[pool] == nil {
 		return false
 	}
-	return ld.queue.capWaiters[key][0].entry == x.entry || ld.queue.holdings[ld.entryAt(x.entry).Session] != nil
+	return ld.queue.capWaiters[key][0].entry == x.entry || ld.queue.holdings[ld.entryAt(x.entry).session()] != nil
 }
 
 // capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
@@ -155,7 +155,7 @@ func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bo
 
 // pinnedUnderCap counts the seats of a pool that must stay in use past a deadline. Only seats that count toward the
 // given MAX limit are included.
-func (ld *Ledger) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
+func (ld *Ledger) pinnedUnderCap(pool poolSlot, share capShare, by deadline) (seats int) {
 	if ld.seatsBy(pool, by) == ld.seatsOf(pool) {
 		return 0
 	}
@@ -164,7 +164,7 @@ func (ld *Ledger) pinnedUnderCap(pool uint32, share capShare, by deadline) (seat
 		endOf = borrowedEnd
 	}
 	for g := range ld.pinned[pool].groups {
-		charge := uint32(g)
+		charge := g.charge()
 		if g.draw() != 0 {
 			charge = ld.draws.At(g.draw()).Charges[0]
 		}

@@ -19,14 +19,14 @@ type deadline struct {
 }
 
 func (ld *Ledger) deadlineOfEntry(p *QueueRecord) deadline {
-	if ld.legacy() {
+	if !ld.applies(waitersCanBeOvertaken) {
 		return deadline{}
 	}
 	return deadline{p.Until, p.Books != ""}
 }
 
 // seatsBy returns how many seats of a pool could be free by a deadline.
-func (ld *Ledger) seatsBy(pool uint32, by deadline) int {
+func (ld *Ledger) seatsBy(pool poolSlot, by deadline) int {
 	seats, pinned := ld.seatsOf(pool), ld.pinned[pool]
 	switch {
 	case pinned == nil || by.at == 0:
@@ -38,9 +38,9 @@ func (ld *Ledger) seatsBy(pool uint32, by deadline) int {
 }
 
 // claimCounts reports whether later requests must leave free seats of a pool for the given waiter.
-func (ld *Ledger) claimCounts(pool uint32, x *claim) bool { return !x.aside && ld.inReach(pool, x) }
+func (ld *Ledger) claimCounts(pool poolSlot, x *claim) bool { return !x.aside && ld.inReach(pool, x) }
 
-func (ld *Ledger) inReach(pool uint32, x *claim) bool {
+func (ld *Ledger) inReach(pool poolSlot, x *claim) bool {
 	return ld.pinned[pool] == nil || x.by.at == 0 || x.need <= ld.seatsBy(pool, x.by)
 }
 
@@ -57,20 +57,20 @@ func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 
 // claimsLess reports whether a change to a queue entry may unblock other requests.
 func (ld *Ledger) claimsLess(old, p *QueueRecord) bool {
-	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || !ld.legacy() && p.Until < old.Until && len(ld.pinned) > 0
+	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || ld.applies(waitersCanBeOvertaken) && p.Until < old.Until && len(ld.pinned) > 0
 }
 
 // waitsInsideBooking reports whether the request's booking is large enough for all requested items. If so, the request
 // only has to wait until its job releases other leases, such as those of a killed job step.
 func (ld *Ledger) waitsInsideBooking(req *request) bool {
 	slot, _ := ld.bookingOf(req)
-	if slot == 0 || ld.legacy() {
+	if slot == 0 || !ld.applies(jobsWaitInsideBookings) {
 		return false
 	}
 	return !slices.ContainsFunc(req.Items, func(it Item) bool {
 		return ld.heldBy(req.row, it) == 0 && !slices.ContainsFunc(ld.bookingAt(slot).Lines, func(l BookedLine) bool {
 			for pool, need := range ld.claimsOf(req.Tenant, it, false) { // the feature, or the license tokens that pay for it
-				if pool == l.Pool && need <= l.Item.Count {
+				if pool == l.pool() && need <= l.Item.Count {
 					return true
 				}
 			}
@@ -118,7 +118,7 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 
 // price returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
 // seat pays for all components. The second result is false if the client cannot possibly get the item by the deadline.
-func (ld *Ledger) tokenCost(pool uint32, who matched, it Item, by deadline) (tokens int, ok bool) {
+func (ld *Ledger) tokenCost(pool poolSlot, who matched, it Item, by deadline) (tokens int, ok bool) {
 	p, n := ld.pools.At(pool), it.Count
 	if n > min(ld.largestCheckout(pool), ld.mostFor(who, by, pool)) {
 		return 0, false
@@ -127,7 +127,7 @@ func (ld *Ledger) tokenCost(pool uint32, who matched, it Item, by deadline) (tok
 		return 0, true
 	}
 	cost := p.Draw.cost(n)
-	ok = slices.ContainsFunc(ld.acceptedPayers(p, it.Accept), func(i uint32) bool { return cost <= ld.mostFor(who, by, i) })
+	ok = slices.ContainsFunc(ld.acceptedPayers(p, it.Accept), func(i poolSlot) bool { return cost <= ld.mostFor(who, by, i) })
 	if p.Draw.Suite {
 		cost = 0
 	}
@@ -136,8 +136,8 @@ func (ld *Ledger) tokenCost(pool uint32, who matched, it Item, by deadline) (tok
 
 // claimsAhead returns how many seats of a pool a request must leave for earlier waiters. It also returns the number of
 // those waiters.
-func (ld *Ledger) claimsAhead(pool uint32, req *request) (seats, entries int) {
-	if ld.legacy() {
+func (ld *Ledger) claimsAhead(pool poolSlot, req *request) (seats, entries int) {
+	if !ld.applies(waitersCanBeOvertaken) {
 		return ld.claimsAheadV4(pool, req)
 	}
 	ld.updateClaims()
@@ -174,7 +174,7 @@ func (ld *Ledger) turnOf(req *request) claim {
 // stalledBy finds the waiters that could deadlock with a session. It looks at each pool where the session holds seats.
 // For each of these pools, it returns the first waiter that needs seats from this session or from another waiting
 // session.
-func (ld *Ledger) stalledBy(session uint32) (stalls map[uint32]claim) {
+func (ld *Ledger) stalledBy(session sessionSlot) (stalls map[poolSlot]claim) {
 	for pool, held := range ld.holdingsOf(session) {
 		l := ld.queue.waitlists[pool]
 		if l == nil {
@@ -184,7 +184,7 @@ func (ld *Ledger) stalledBy(session uint32) (stalls map[uint32]claim) {
 		for i := range l.claims {
 			if x := &l.claims[i]; ld.claimCounts(pool, x) && x.need > ld.seatsBy(pool, x.by)-unavailable {
 				if stalls == nil {
-					stalls = map[uint32]claim{}
+					stalls = map[poolSlot]claim{}
 				}
 				stalls[pool] = *x
 				break
@@ -196,26 +196,26 @@ func (ld *Ledger) stalledBy(session uint32) (stalls map[uint32]claim) {
 
 // stuckSeats returns how many seats of a pool are held by waiting sessions, counting the given session as waiting. The
 // last argument is the number of seats that the given session holds.
-func (ld *Ledger) stuckSeats(pool, session uint32, held int) int {
+func (ld *Ledger) stuckSeats(pool poolSlot, session sessionSlot, held int) int {
 	return ld.queue.heldByWaiters[pool] - ld.queue.holdings[session][pool] + held
 }
 
 // stalled reports whether stalledBy found that a waiter could deadlock, or that an earlier waiter for the same pool
 // could.
-func (ld *Ledger) stalled(x *claim, stalls map[uint32]claim) bool {
-	return len(stalls) > 0 && slices.ContainsFunc(ld.queue.poolsOf[x.entry], func(pool uint32) bool {
+func (ld *Ledger) stalled(x *claim, stalls map[poolSlot]claim) bool {
+	return len(stalls) > 0 && slices.ContainsFunc(ld.queue.poolsOf[x.entry], func(pool poolSlot) bool {
 		first, found := stalls[pool]
 		return found && compareClaims(*x, first) >= 0
 	})
 }
 
 // holdingsOf returns, for each pool, how many seats a session would free by checking in all of its leases.
-func (ld *Ledger) holdingsOf(session uint32) (held map[uint32]int) {
+func (ld *Ledger) holdingsOf(session sessionSlot) (held map[poolSlot]int) {
 	if session == 0 || ld.sessions.At(session).Leases == 0 {
 		return nil
 	}
-	held = map[uint32]int{}
-	ld.eachLeaseOf(ld.sessions.At(session), func(slot uint32, l *leaseRow) {
+	held = map[poolSlot]int{}
+	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, l *leaseRow) {
 		if p := ld.pinAt(slot); p != nil && p.Kind != PinOffered {
 			return
 		}
@@ -232,7 +232,7 @@ func (ld *Ledger) holdingsOf(session uint32) (held map[uint32]int) {
 }
 
 // countHoldings updates heldByWaiters after the leases or queue entries of a session have changed.
-func (ld *Ledger) countHoldings(session uint32) {
+func (ld *Ledger) countHoldings(session sessionSlot) {
 	q := &ld.queue
 	for pool, n := range q.holdings[session] {
 		if q.heldByWaiters[pool] -= n; q.heldByWaiters[pool] == 0 {
@@ -240,7 +240,7 @@ func (ld *Ledger) countHoldings(session uint32) {
 		}
 	}
 	delete(q.holdings, session)
-	if ld.legacy() || !slices.ContainsFunc(q.ofSession[session], func(entry uint32) bool { return !ld.entryAt(entry).Cancelled }) {
+	if !ld.applies(waitersCanBeOvertaken) || !slices.ContainsFunc(q.ofSession[session], func(entry entrySlot) bool { return !ld.entryAt(entry).Cancelled }) {
 		return
 	}
 	if held := ld.holdingsOf(session); len(held) > 0 {

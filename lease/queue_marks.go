@@ -6,34 +6,39 @@ import "slices"
 // list is called a mark. serveQueue works through the list before the command returns. The list is part of the
 // replicated state, because a snapshot may be taken while the list still has elements.
 
-// Each element of toServe is a pool's row number, which may be combined with the flags below.
+// queueMark is an element of toServe. It is a pool's slot, which may be combined with the flags below.
+type queueMark uint32
+
+func markOf(pool poolSlot) queueMark { return queueMark(pool) }
+func (m queueMark) pool() poolSlot   { return poolSlot(m &^ (reviewMark | resumeMark)) }
+
 const (
 	// reviewMark requests a retry of every waiter of the pool, because the reason why each one waits may have changed.
-	reviewMark = 1 << 31
+	reviewMark queueMark = 1 << 31
 	// resumeMark means that a command stopped partway through the waitlist. The next command continues after the
 	// waiter that Header.ServedTo names.
-	resumeMark = 1 << 30
+	resumeMark queueMark = 1 << 30
 )
 
 // unfitEntries is a special value in toServe. It schedules the removal of the queue entries that no pool can serve; see
 // queueIndex.unfit.
-const unfitEntries = 0
+const unfitEntries queueMark = 0
 
 // markForService schedules a retry of a pool's waiters, because seats may have become available.
-func (ld *Ledger) markForService(pool uint32) {
+func (ld *Ledger) markForService(pool poolSlot) {
 	if pool != 0 && ld.queue.n > 0 && ld.queue.waitlists[pool] != nil {
-		ld.addMark(pool)
+		ld.addMark(markOf(pool))
 	}
 }
 
 // markForReviewOf schedules every waiter of a pool to be tried again.
-func (ld *Ledger) markForReviewOf(pool uint32) {
+func (ld *Ledger) markForReviewOf(pool poolSlot) {
 	if ld.queue.waitlists[pool] != nil {
-		ld.addMark(pool | reviewMark)
+		ld.addMark(markOf(pool) | reviewMark)
 	}
 }
 
-func (ld *Ledger) addMark(mark uint32) {
+func (ld *Ledger) addMark(mark queueMark) {
 	if !slices.Contains(ld.toServe, mark) {
 		ld.toServe = append(ld.toServe, mark)
 	}
@@ -42,7 +47,7 @@ func (ld *Ledger) addMark(mark uint32) {
 // markAfterReturn schedules a retry of a pool's waiters after a seat of the pool was released. A MAX rule counts all
 // versions of a feature together. If a MAX rule applies, the waiters for the feature's other versions are therefore
 // retried too.
-func (ld *Ledger) markAfterReturn(pool uint32) {
+func (ld *Ledger) markAfterReturn(pool poolSlot) {
 	ld.markForService(pool)
 	if x := ld.rulesOf(pool); ld.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
 		p := ld.pools.At(pool)
@@ -53,22 +58,22 @@ func (ld *Ledger) markAfterReturn(pool uint32) {
 }
 
 // markWaitlistsOf schedules a retry of the waiters in every pool that a queue entry waits for.
-func (ld *Ledger) markWaitlistsOf(slot uint32) {
+func (ld *Ledger) markWaitlistsOf(slot entrySlot) {
 	for _, pool := range ld.queue.poolsOf[slot] {
 		ld.markForService(pool)
 	}
 }
 
 // markForReview schedules a retry of the given queue entries, and of all other entries on the same waitlists.
-func (ld *Ledger) markForReview(entries []uint32) {
+func (ld *Ledger) markForReview(entries []entrySlot) {
 	if len(entries) == 0 {
 		return
 	}
-	marked := map[uint32]bool{}
+	marked := map[queueMark]bool{}
 	for _, mark := range ld.toServe {
 		marked[mark] = true
 	}
-	add := func(mark uint32) {
+	add := func(mark queueMark) {
 		if !marked[mark] {
 			marked[mark], ld.toServe = true, append(ld.toServe, mark)
 		}
@@ -76,7 +81,7 @@ func (ld *Ledger) markForReview(entries []uint32) {
 	add(unfitEntries)
 	for _, slot := range entries {
 		for _, pool := range ld.queue.poolsOf[slot] {
-			add(pool | reviewMark)
+			add(markOf(pool) | reviewMark)
 		}
 	}
 }
@@ -84,8 +89,8 @@ func (ld *Ledger) markForReview(entries []uint32) {
 // reviewDeadlines rechecks waiting requests when a lease gains or loses a fixed end time, for example by being
 // borrowed. If the seats now stay in use past a request's deadline, the request may be impossible to serve. An
 // impossible request must stop blocking free seats.
-func (ld *Ledger) reviewDeadlines(pool uint32, pin *Pin) {
-	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || ld.queue.n == 0 || ld.legacy() {
+func (ld *Ledger) reviewDeadlines(pool poolSlot, pin *Pin) {
+	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || ld.queue.n == 0 || !ld.applies(waitersCanBeOvertaken) {
 		return
 	}
 	for _, i := range ld.poolsByFeature[ld.pools.At(pool).feature()] {

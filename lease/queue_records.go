@@ -16,7 +16,7 @@ const Left Reason = "left"
 // the pool totals.
 func (ld *Ledger) reindexQueue() {
 	ld.queue, ld.offers = newQueueIndex(), 0
-	ld.entries.All(func(i uint32, p **QueueRecord) bool {
+	ld.entries.All(func(i entrySlot, p **QueueRecord) bool {
 		if *p != nil {
 			ld.queue.slots.MarkTaken(i)
 			ld.indexEntry(i, *p)
@@ -25,9 +25,9 @@ func (ld *Ledger) reindexQueue() {
 		return true
 	})
 	for _, of := range ld.queue.ofSession {
-		slices.SortFunc(of, func(x, y uint32) int { return cmp.Compare(ld.entryAt(x).Ticket, ld.entryAt(y).Ticket) })
+		slices.SortFunc(of, func(x, y entrySlot) int { return cmp.Compare(ld.entryAt(x).Ticket, ld.entryAt(y).Ticket) })
 	}
-	ld.pins.All(func(_ uint32, p **Pin) bool {
+	ld.pins.All(func(_ leaseSlot, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
 			ld.offers++
 		}
@@ -35,11 +35,11 @@ func (ld *Ledger) reindexQueue() {
 	})
 }
 
-func (ld *Ledger) indexEntry(slot uint32, p *QueueRecord) {
-	q, tenant := &ld.queue, ld.owner(p.Session).tenant()
+func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
+	q, tenant := &ld.queue, ld.owner(p.session()).tenant()
 	q.n++
 	q.name(p.Handle, slot)
-	q.ofSession[p.Session] = append(q.ofSession[p.Session], slot)
+	q.ofSession[p.session()] = append(q.ofSession[p.session()], slot)
 	q.ofTenant.add(tenant, slot)
 	if p.Books != "" {
 		q.ofBooking[ld.bookingKeyOf(p)] = slot
@@ -60,7 +60,7 @@ func (ld *Ledger) emptyQueue() {
 }
 
 func (ld *Ledger) endAllEntries() {
-	ld.entries.All(func(i uint32, p **QueueRecord) bool {
+	ld.entries.All(func(i entrySlot, p **QueueRecord) bool {
 		if *p != nil {
 			ld.endEntry(i, Left)
 		}
@@ -71,8 +71,8 @@ func (ld *Ledger) endAllEntries() {
 // acceptAllOffers runs after a restore, and treats every lease that was granted from the queue as accepted. A client
 // may have accepted its lease after the backup was taken.
 func (ld *Ledger) acceptAllOffers() {
-	var offered []uint32
-	ld.pins.All(func(i uint32, p **Pin) bool {
+	var offered []leaseSlot
+	ld.pins.All(func(i leaseSlot, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
 			offered = append(offered, i)
 		}
@@ -84,19 +84,24 @@ func (ld *Ledger) acceptAllOffers() {
 }
 
 // QueueMarks returns the pools whose waitlists the next command must serve.
-func (f *View) QueueMarks() []uint32 { return f.t.toServe }
+func (f *View) QueueMarks() []uint32 { return convertSlots[uint32](f.t.toServe) }
 
 // QueueEntries calls yield for each queue entry in slot order.
 func (f *View) QueueEntries(yield func(slot uint32, r *QueueRecord) bool) {
-	f.t.entries.All(func(i uint32, p **QueueRecord) bool { return *p == nil || yield(i, *p) })
+	f.t.eachEntry(untyped[entrySlot](yield))
+}
+
+func (t *tables) eachEntry(yield func(slot entrySlot, r *QueueRecord) bool) {
+	t.entries.All(func(i entrySlot, p **QueueRecord) bool { return *p == nil || yield(i, *p) })
 }
 
 // QueueMarks sets the pools whose waitlists the next command must serve.
-func (l *Loader) QueueMarks(pools []uint32) { l.ledger.toServe = slices.Clone(pools) }
+func (l *Loader) QueueMarks(marks []uint32) { l.ledger.toServe = convertSlots[queueMark](marks) }
 
 // QueueEntry loads a queue entry into the given table row.
-func (l *Loader) QueueEntry(slot uint32, r QueueRecord) {
-	l.fresh("queue entry", slot, r.Ticket != 0, l.ledger.entryAt(slot) == nil)
+func (l *Loader) QueueEntry(row uint32, r QueueRecord) {
+	slot := entrySlot(row)
+	l.fresh("queue entry", row, r.Ticket != 0, l.ledger.entryAt(slot) == nil)
 	l.ledger.setEntry(slot, r)
 }
 
@@ -106,8 +111,8 @@ func (l *Loader) checkQueue() {
 		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(ld.toServe))
 	}
 	tickets := map[uint64]bool{}
-	(&View{ld.tables}).QueueEntries(func(i uint32, p *QueueRecord) bool {
-		s := ld.sessions.At(p.Session)
+	ld.eachEntry(func(i entrySlot, p *QueueRecord) bool {
+		s := ld.sessions.At(p.session())
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
 			l.fail("queue entry %d has no session", i)
@@ -115,7 +120,7 @@ func (l *Loader) checkQueue() {
 			l.fail("queue entry %d is in an invalid state", i)
 		case p.Ticket > ld.Places || tickets[p.Ticket]:
 			l.fail("queue entry %d has a duplicate or out-of-range ticket number", i)
-		case (p.Handle != 0) != ld.corrects(handleSequence):
+		case (p.Handle != 0) != ld.applies(handleSequence):
 			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
 		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxTTL || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
 			l.fail("queue entry %d has an invalid deadline or profile", i)
@@ -133,30 +138,30 @@ func (l *Loader) checkQueue() {
 // checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
 func (ld *Ledger) checkQueue() (err error) {
 	n, claims, offers := 0, 0, 0
-	ld.entries.All(func(i uint32, r **QueueRecord) bool {
+	ld.entries.All(func(i entrySlot, r **QueueRecord) bool {
 		if *r == nil {
 			return true
 		}
 		n++
 		p := *r
 		key, indexed := ld.queue.due.KeyOf(i)
-		s := ld.sessions.At(p.Session)
+		s := ld.sessions.At(p.session())
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
 			err = fmt.Errorf("queue entry %d has no live session", p.Ticket)
 		case p.Ticket > ld.Places || p.Joined > ld.Now():
 			err = fmt.Errorf("queue entry %d has a ticket or join time in the future", p.Ticket)
-		case !slices.Contains(ld.queue.ofSession[p.Session], i):
+		case !slices.Contains(ld.queue.ofSession[p.session()], i):
 			err = fmt.Errorf("queue entry %d is missing from its session's list", p.Ticket)
 		case p.Handle != 0 && (ld.queue.byHandle[p.Handle] != i || ld.leaseByHandle(p.Handle) != 0):
 			err = fmt.Errorf("handle %d does not uniquely identify queue entry %d", p.Handle, p.Ticket)
 		case !indexed || key > ld.entryDue(i):
 			err = fmt.Errorf("queue entry %d is missing from the expiry index, or the index has too late a deadline for it", p.Ticket)
-		case len(ld.queue.ofSession[p.Session]) > MaxQueueEntriesPerSession:
-			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(ld.queue.ofSession[p.Session]))
+		case len(ld.queue.ofSession[p.session()]) > MaxQueueEntriesPerSession:
+			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(ld.queue.ofSession[p.session()]))
 		case p.Books != "" && (ld.queue.ofBooking[ld.bookingKeyOf(p)] != i || ld.booking.byID[ld.bookingKeyOf(p)] != 0):
 			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
-		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(ld.queue.ofSession[p.Session]) > 1):
+		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(ld.queue.ofSession[p.session()]) > 1):
 			err = fmt.Errorf("waiting booking %s uses a client's session", p.Books)
 		case p.Cancelled:
 		default:
@@ -176,7 +181,7 @@ func (ld *Ledger) checkQueue() (err error) {
 			err = fmt.Errorf("a pool's list of waiting requests must be sorted and not empty (length: %d)", len(l.claims))
 		}
 	}
-	ld.pins.All(func(_ uint32, p **Pin) bool {
+	ld.pins.All(func(_ leaseSlot, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinOffered {
 			offers++
 		}
@@ -194,7 +199,7 @@ func (ld *Ledger) checkQueue() (err error) {
 // checkHoldings verifies the count of seats that waiting sessions hold.
 func (ld *Ledger) checkHoldings() error {
 	fresh := *ld
-	fresh.queue.heldByWaiters, fresh.queue.holdings = map[uint32]int{}, map[uint32]map[uint32]int{}
+	fresh.queue.heldByWaiters, fresh.queue.holdings = map[poolSlot]int{}, map[sessionSlot]map[poolSlot]int{}
 	for session := range ld.queue.ofSession {
 		fresh.countHoldings(session)
 	}
@@ -206,14 +211,14 @@ func (ld *Ledger) checkHoldings() error {
 
 // checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
 // other.
-func (ld *Ledger) checkClaims(slot uint32, p *QueueRecord, s *sessionRow) error {
-	want, unfit := map[uint32]int{}, false
+func (ld *Ledger) checkClaims(slot entrySlot, p *QueueRecord, s *sessionRow) error {
+	want, unfit := map[poolSlot]int{}, false
 	for _, it := range p.Items {
 		if ld.heldBy(s, it) != 0 {
 			continue
 		}
 		none := true
-		for pool, need := range ld.claimsOf(ld.owner(p.Session).tenant(), it, p.Books != "") {
+		for pool, need := range ld.claimsOf(ld.owner(p.session()).tenant(), it, p.Books != "") {
 			want[pool] += need
 			none = false
 		}

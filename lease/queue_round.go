@@ -9,7 +9,7 @@ import (
 // serveQueue grants free seats to waiting requests in the pools that recent commands have affected. One command does
 // only a limited amount of this work (serveWork). The next command continues where the previous one stopped.
 func (ld *Ledger) serveQueue(index uint64) {
-	if ld.legacy() {
+	if !ld.applies(queueHasOneOrder) {
 		ld.serveQueueV4(index)
 		return
 	}
@@ -35,12 +35,12 @@ type round struct {
 	marks, later markSet
 	// The "next" map holds the next waiter to try on each waitlist. The "order" heap sorts those waiters, and may
 	// contain outdated entries.
-	next  map[uint32]claim
+	next  map[queueMark]claim
 	order candidates
 }
 
 func (ld *Ledger) newRound() *round {
-	r := &round{ld: ld, after: claim{priority: math.MaxInt}, next: map[uint32]claim{}}
+	r := &round{ld: ld, after: claim{priority: math.MaxInt}, next: map[queueMark]claim{}}
 	resumed := ld.toServe[0]&resumeMark != 0
 	if resumed {
 		r.after, ld.ServedTo = claim{priority: ld.ServedTo.Priority, ticket: ld.ServedTo.Ticket}, Turn{}
@@ -56,9 +56,9 @@ func (ld *Ledger) newRound() *round {
 }
 
 // include adds a waitlist to the round, or updates its next waiter.
-func (r *round) include(mark uint32) {
+func (r *round) include(mark queueMark) {
 	r.marks.add(mark)
-	x, found := r.ld.nextToTry(mark&^reviewMark, r.after, mark&reviewMark != 0)
+	x, found := r.ld.nextToTry(mark.pool(), r.after, mark&reviewMark != 0)
 	switch {
 	case !found:
 		delete(r.next, mark)
@@ -95,7 +95,7 @@ func (r *round) serve(index uint64, work int) int {
 
 // try serves one waiter if possible, and reports whether any seats became free as a result. Seats become free when the
 // waiter takes over a lingering lease that has more seats than the waiter needs.
-func (r *round) try(index uint64, entry uint32) (freed bool) {
+func (r *round) try(index uint64, entry entrySlot) (freed bool) {
 	ld := r.ld
 	pools := slices.Clone(ld.queue.poolsOf[entry])
 	free := make([]int, len(pools))
@@ -126,7 +126,7 @@ func (r *round) interrupt() {
 
 // workToTry estimates the CPU cost of trying to serve a queue entry. The cost is higher if a pool has overlapping
 // reservations or thousands of MAX rules.
-func (ld *Ledger) workToTry(entry uint32) int {
+func (ld *Ledger) workToTry(entry entrySlot) int {
 	perItem := 1
 	for _, pool := range ld.queue.poolsOf[entry] {
 		if x := ld.rulesOf(pool); x != nil {
@@ -138,13 +138,13 @@ func (ld *Ledger) workToTry(entry uint32) int {
 
 // markSet is a set of waitlists to serve, kept in insertion order.
 type markSet struct {
-	list []uint32
-	has  map[uint32]bool
+	list []queueMark
+	has  map[queueMark]bool
 }
 
-func (s *markSet) add(mark uint32) {
+func (s *markSet) add(mark queueMark) {
 	if s.has == nil {
-		s.has = map[uint32]bool{}
+		s.has = map[queueMark]bool{}
 	}
 	if !s.has[mark] {
 		s.has[mark], s.list = true, append(s.list, mark)
@@ -154,7 +154,7 @@ func (s *markSet) add(mark uint32) {
 // candidate is the next waiter to try on one waitlist.
 type candidate struct {
 	claim
-	mark uint32
+	mark queueMark
 }
 
 // candidates is a heap that is sorted in queue order.

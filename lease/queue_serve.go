@@ -9,7 +9,7 @@ import (
 // nextToTry returns the next waiter for a pool that is worth retrying. A waiter is worth retrying if it might get its
 // seats now, or might have to let others overtake it. Skipping the other waiters is only an optimization, and the
 // admit method makes the actual decision.
-func (ld *Ledger) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
+func (ld *Ledger) nextToTry(pool poolSlot, after claim, review bool) (claim, bool) {
 	l := ld.queue.waitlists[pool]
 	if l == nil {
 		return claim{}, false
@@ -34,10 +34,10 @@ func (ld *Ledger) nextToTry(pool uint32, after claim, review bool) (claim, bool)
 			return true
 		case x.capped && ld.capMayAdmit(pool, x):
 			return true
-		case !x.capped && (unclaimed > 0 || free > 0 && ld.queue.holdings[p.Session] != nil) && ld.inReach(pool, x):
+		case !x.capped && (unclaimed > 0 || free > 0 && ld.queue.holdings[p.session()] != nil) && ld.inReach(pool, x):
 			return true
 		}
-		return kept > 0 && ld.keepsFor(pool, x.entry) || reusable && p.Books == "" && ld.reuses(pool, p.Session)
+		return kept > 0 && ld.keepsFor(pool, x.entry) || reusable && p.Books == "" && ld.reuses(pool, p.session())
 	}
 	count := func(x *claim) {
 		if unclaimed > 0 && ld.claimCounts(pool, x) {
@@ -60,8 +60,8 @@ func (ld *Ledger) nextToTry(pool uint32, after claim, review bool) (claim, bool)
 // already holds everything that they request.
 func (ld *Ledger) serveUnfit(index uint64) {
 	slots := slices.Sorted(maps.Keys(ld.queue.unfit))
-	if !ld.legacy() {
-		slices.SortFunc(slots, func(x, y uint32) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
+	if ld.applies(queueHasOneOrder) {
+		slices.SortFunc(slots, func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	}
 	for _, slot := range slots {
 		if ld.queue.unfit[slot] { // this entry may have been removed together with an earlier one
@@ -71,15 +71,15 @@ func (ld *Ledger) serveUnfit(index uint64) {
 }
 
 // keepsFor reports whether a booking or reservation may be holding seats of the pool for a queue entry.
-func (ld *Ledger) keepsFor(pool, entry uint32) bool {
+func (ld *Ledger) keepsFor(pool poolSlot, entry entrySlot) bool {
 	p := ld.entryAt(entry)
 	if p.Booking != "" && ld.booked(pool) > 0 {
 		return true
 	}
-	if ld.ownExternal(pool, ld.principalOf(p.Session), ld.keptByMirror(pool)) > 0 {
+	if ld.ownExternal(pool, ld.principalOf(p.session()), ld.keptByMirror(pool)) > 0 {
 		return true
 	}
-	x, is := ld.rulesForSession(pool, p.Session)
+	x, is := ld.rulesForSession(pool, p.session())
 	if x == nil || x.shortfall() == 0 {
 		return false
 	}
@@ -89,11 +89,11 @@ func (ld *Ledger) keepsFor(pool, entry uint32) bool {
 
 // reuses reports whether a session could get a seat of the pool that is already in use. The session could share the
 // seat, or take over a seat that is lingering for the same user and host.
-func (ld *Ledger) reuses(pool, session uint32) bool {
+func (ld *Ledger) reuses(pool poolSlot, session sessionSlot) bool {
 	who := ld.principalOf(session)
 	switch p := ld.pools.At(pool); {
 	case !ld.shares(p.Share.By, who):
-	case ld.corrects(nextSeat):
+	case ld.applies(nextSeat):
 		if ld.canShare(pool, session, who) {
 			return true
 		}
@@ -105,7 +105,7 @@ func (ld *Ledger) reuses(pool, session uint32) bool {
 			return true
 		}
 	}
-	if ld.legacy() {
+	if !ld.applies(lingeringPaymentsAreReused) {
 		return ld.lingeringForV4(pool, who) != 0
 	}
 	return len(ld.compiled.lingering[lingerKey{pool, who}]) > 0
@@ -113,7 +113,7 @@ func (ld *Ledger) reuses(pool, session uint32) bool {
 
 // serveEntry grants all items of a queue entry if they are available now. It reports whether the entry was
 // removed or is now waiting for a different item.
-func (ld *Ledger) serveEntry(index uint64, slot uint32) bool {
+func (ld *Ledger) serveEntry(index uint64, slot entrySlot) bool {
 	p := *ld.entryAt(slot)
 	if ld.entryDue(slot) <= ld.Now() {
 		ld.expireEntry(slot)
@@ -123,9 +123,9 @@ func (ld *Ledger) serveEntry(index uint64, slot uint32) bool {
 		return ld.serveBooking(slot)
 	}
 	req := ld.newRequest(&Checkout{
-		Tenant: ld.owner(p.Session).tenant(), Session: SessionRef{ID: ld.sessions.At(p.Session).ID},
+		Tenant: ld.owner(p.session()).tenant(), Session: SessionRef{ID: ld.sessions.At(p.session()).ID},
 		Items: p.Items, Booking: p.Booking,
-	}, p.Session)
+	}, p.session())
 	plans, refusal := ld.planCheckout(&req, nil)
 	if refusal == nil {
 		ld.offer(index, &req, plans, p.wait())
@@ -139,17 +139,17 @@ func (ld *Ledger) serveEntry(index uint64, slot uint32) bool {
 
 // refuseEntry records why a queue entry cannot be served, and removes the entry if waiting cannot help. It reports
 // whether the entry was removed or is now waiting for a different item.
-func (ld *Ledger) refuseEntry(slot uint32, req *request, why waitReason) bool {
+func (ld *Ledger) refuseEntry(slot entrySlot, req *request, why waitReason) bool {
 	old := *ld.entryAt(slot)
 	p := old
 	if why.Final {
 		p.Short = why.item
 		ld.setEntry(slot, p) // the Denied event must name the item that was refused
 		ld.denyEntry(slot, why.Reason)
-		ld.dropEphemeral(p.Session)
+		ld.dropEphemeral(p.session())
 		return true
 	}
-	if ld.decideClaims(&p, req, why); p.Aside && ld.legacy() {
+	if ld.decideClaims(&p, req, why); p.Aside && !ld.applies(waitersCanBeOvertaken) {
 		p.Short = old.Short
 	}
 	if p.Short == old.Short && p.Aside == old.Aside && p.Cap == old.Cap {
@@ -195,18 +195,18 @@ func (ld *Ledger) offer(index uint64, req *request, plans []plan, wait time.Dura
 	}
 }
 
-func (ld *Ledger) acceptOffer(slot uint32) {
+func (ld *Ledger) acceptOffer(slot leaseSlot) {
 	if p := ld.pinAt(slot); p != nil && p.Kind == PinOffered {
 		ld.unpin(slot)
 	}
 }
 
 // offersOf lists the leases that a session was granted from the queue but has not accepted yet.
-func (ld *Ledger) offersOf(s *sessionRow) (slots []uint32) {
+func (ld *Ledger) offersOf(s *sessionRow) (slots []leaseSlot) {
 	if ld.offers == 0 {
 		return nil
 	}
-	ld.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
+	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
 		if p := ld.pinAt(slot); p != nil && p.Kind == PinOffered {
 			slots = append(slots, slot)
 		}

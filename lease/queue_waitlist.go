@@ -15,7 +15,7 @@ type waitlist struct{ claims []claim }
 type claim struct {
 	priority int
 	ticket   uint64
-	entry    uint32
+	entry    entrySlot
 	need     int
 	// The retry flag is true if the entry should be tried again when seats of this pool become free. The flag is set
 	// if the entry's last attempt failed in this pool, or if the entry has let others overtake it. The aside flag is a
@@ -32,11 +32,11 @@ func compareClaims(x, y claim) int {
 
 // enterWaitlists adds a queue entry to the waitlist of every pool that could serve it. The entry is first removed from
 // any waitlists that it is already on.
-func (ld *Ledger) enterWaitlists(slot uint32) {
+func (ld *Ledger) enterWaitlists(slot entrySlot) {
 	ld.leaveWaitlists(slot, false)
 	p := ld.entryAt(slot)
-	s, tenant := ld.sessions.At(p.Session), ld.owner(p.Session).tenant()
-	if ld.countHoldings(p.Session); p.Cancelled {
+	s, tenant := ld.sessions.At(p.session()), ld.owner(p.session()).tenant()
+	if ld.countHoldings(p.session()); p.Cancelled {
 		return
 	}
 	unfit := false
@@ -75,7 +75,7 @@ func (ld *Ledger) enterWaitlists(slot uint32) {
 
 // poolsThatServe returns the pools that could serve an item. The "books" argument is true for a booking and false for
 // a checkout.
-func (ld *Ledger) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Refusal) {
+func (ld *Ledger) poolsThatServe(tenant string, it Item, books bool) ([]poolSlot, *Refusal) {
 	if books {
 		return ld.bookable(tenant, it)
 	}
@@ -84,8 +84,8 @@ func (ld *Ledger) poolsThatServe(tenant string, it Item, books bool) ([]uint32, 
 
 // claimsOf yields each pool that an item could take seats or license tokens from, and how many the item needs. Pools
 // that are too small for the item are skipped, so that their free seats stay available to other requests.
-func (ld *Ledger) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
-	return func(yield func(pool uint32, need int) bool) {
+func (ld *Ledger) claimsOf(tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
+	return func(yield func(pool poolSlot, need int) bool) {
 		pools, _ := ld.poolsThatServe(tenant, it, books)
 		for _, i := range pools {
 			if it.Count > ld.largestCheckout(i) {
@@ -109,7 +109,7 @@ func (ld *Ledger) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32,
 
 // leaveWaitlists removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
 // waiters on those lists.
-func (ld *Ledger) leaveWaitlists(slot uint32, mark bool) {
+func (ld *Ledger) leaveWaitlists(slot entrySlot, mark bool) {
 	p := ld.entryAt(slot)
 	for _, pool := range ld.queue.poolsOf[slot] {
 		l := ld.queue.waitlists[pool]
@@ -127,7 +127,7 @@ func (ld *Ledger) leaveWaitlists(slot uint32, mark bool) {
 
 // outdateClaims records that the leases of a session have changed. Later, updateClaims recomputes how many seats the
 // session's queue entries still need. Deferring this work means that it is done only once per command.
-func (ld *Ledger) outdateClaims(session uint32) {
+func (ld *Ledger) outdateClaims(session sessionSlot) {
 	if len(ld.queue.ofSession[session]) > 0 && !slices.Contains(ld.queue.changed, session) {
 		ld.queue.changed = append(ld.queue.changed, session)
 	}
@@ -156,9 +156,9 @@ func (ld *Ledger) updateClaims() {
 // advanceShortItem handles a session that waited for an item but got it through another request. The session's queue
 // entry then starts to wait for its next missing item. Without this step, the entry would never be retried and would
 // block free seats.
-func (ld *Ledger) advanceShortItem(slot uint32) {
+func (ld *Ledger) advanceShortItem(slot entrySlot) {
 	p := *ld.entryAt(slot)
-	s := ld.sessions.At(p.Session)
+	s := ld.sessions.At(p.session())
 	lacks := func(it Item) bool { return ld.heldBy(s, it) == 0 }
 	if lacks(p.Items[p.Short]) {
 		return
@@ -173,7 +173,7 @@ func (ld *Ledger) rebuildWaitlists() {
 	for _, tenant := range slices.Sorted(maps.Keys(ld.queue.ofTenant)) {
 		ld.rebuildWaitlistsOf(tenant)
 	}
-	if ld.legacy() {
+	if !ld.applies(queueHasOneOrder) {
 		ld.markAllForService()
 	}
 }
@@ -183,7 +183,7 @@ func (ld *Ledger) rebuildWaitlists() {
 // markAllForService.
 func (ld *Ledger) rebuildWaitlistsOf(tenant string) {
 	q := &ld.queue
-	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y uint32) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
+	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	for _, slot := range slots {
 		for _, pool := range q.poolsOf[slot] {
 			delete(q.waitlists, pool)
@@ -195,14 +195,14 @@ func (ld *Ledger) rebuildWaitlistsOf(tenant string) {
 	for _, slot := range slots { // going in queue order means that every insertion is an append
 		ld.enterWaitlists(slot)
 	}
-	if !ld.legacy() {
+	if ld.applies(queueHasOneOrder) {
 		ld.markForReview(slots)
 	}
 }
 
 // position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, the result is
 // the highest of its positions.
-func (ld *Ledger) position(slot uint32) int {
+func (ld *Ledger) position(slot entrySlot) int {
 	p := ld.entryAt(slot)
 	most := 0
 	for _, pool := range ld.queue.poolsOf[slot] {
@@ -212,7 +212,7 @@ func (ld *Ledger) position(slot uint32) int {
 	return most + 1
 }
 
-func (ld *Ledger) waiting(pool uint32) int {
+func (ld *Ledger) waiting(pool poolSlot) int {
 	if l := ld.queue.waitlists[pool]; l != nil {
 		return len(l.claims)
 	}

@@ -44,9 +44,9 @@ func (ld *Ledger) checkIn(c CheckIn) Reply {
 // leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are reported as lost
 // and left unchanged. Borrowed leases are also left unchanged, because returning one requires its borrow token, which
 // another process may have.
-func (ld *Ledger) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
+func (ld *Ledger) leasesToReturn(session sessionSlot, s *sessionRow, c CheckIn) (slots []leaseSlot, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
-		ld.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
+		ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
 			if p := ld.pinAt(slot); p == nil || p.Kind == PinOffered {
 				slots = append(slots, slot)
 			}
@@ -68,8 +68,8 @@ func (ld *Ledger) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slot
 	return slots, lost
 }
 
-func (ld *Ledger) borrowedBy(session uint32, r Ref) bool {
-	if slot := ld.findLease(r.ID); r.Token == 0 && slot != 0 && !ld.legacy() { // a check-in may omit the fencing token
+func (ld *Ledger) borrowedBy(session sessionSlot, r Ref) bool {
+	if slot := ld.findLease(r.ID); r.Token == 0 && slot != 0 && ld.applies(checkInFindsBorrowedByID) { // a check-in may omit the fencing token
 		r.Token = ld.leases.At(slot).Token
 	}
 	slot := ld.borrowedSlot(r)
@@ -128,15 +128,15 @@ func (ld *Ledger) kill(c Kill) Reply {
 }
 
 // release ends a lease and frees its seats, except for seats that another lease shares.
-func (ld *Ledger) release(slot uint32, why Release) Released {
+func (ld *Ledger) release(slot leaseSlot, why Release) Released {
 	return ld.releaseMatched(slot, why, ld.matchHolder(slot))
 }
 
 // releaseMatched is like release, but the caller passes in the policy rules that match the lease's holder.
-func (ld *Ledger) releaseMatched(slot uint32, why Release, who matched) Released {
+func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Released {
 	e := ld.usageEvent(slot, ld.drawOf[ld.leases.At(slot).Charge])
 	st := &ld.poolStates[ld.poolAt(slot)]
-	e.Release, e.Licence, e.Overdraft = why, st.licenseID(), st.overdrawn(ld.seats(e.Charge)[:e.Count])
+	e.Release, e.Licence, e.Overdraft = why, st.licenseID(), st.overdrawn(ld.seats(chargeSlot(e.Charge))[:e.Count])
 	ld.events = append(ld.events, e)
 	if len(ld.external.checkoutsOf) > 0 {
 		ld.detachCheckouts(slot)
@@ -202,7 +202,7 @@ func (ld *Ledger) unlink(s *sessionRow, l *leaseRow) {
 // shrinkCharge runs after a lease has left a group of seats. It frees the seats that the remaining leases do not need,
 // and removes the group if no leases remain. The last two arguments are the holder and the booking number of the lease
 // that left.
-func (ld *Ledger) shrinkCharge(charge uint32, who Principal, job uint64) {
+func (ld *Ledger) shrinkCharge(charge chargeSlot, who Principal, job uint64) {
 	g := ld.charges.Edit(ld.gen, charge)
 	p := ld.pools.Edit(ld.gen, g.Pool)
 	need, first := uint32(0), ld.seats(charge)[0]

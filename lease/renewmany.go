@@ -56,7 +56,7 @@ func (ld *Ledger) Locate(c RenewMany) (RenewAt, bool) {
 		if ld.authenticate(slot, beat.Digest, beat.Incarnation) != "" {
 			return RenewAt{}, false
 		}
-		at.Sessions[i] = SessionAt{Slot: slot, Mark: ld.sessions.At(slot).mark(), Incarnation: beat.Incarnation}
+		at.Sessions[i] = SessionAt{Slot: uint32(slot), Mark: ld.sessions.At(slot).mark(), Incarnation: beat.Incarnation}
 	}
 	return at, true
 }
@@ -82,7 +82,7 @@ func (r *sessionRow) mark() uint64 {
 // marked returns the session that a SessionAt refers to, or nil if that session no
 // longer exists.
 func (ld *Ledger) marked(x SessionAt) *sessionRow {
-	if s := ld.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
+	if s := ld.sessions.At(sessionSlot(x.Slot)); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
 		return s
 	}
 	return nil
@@ -144,9 +144,9 @@ func (ld *Ledger) renewAt(c RenewAt) Reply {
 	}
 	out := make([]Renewed, len(c.Sessions))
 	for i, x := range c.Sessions {
-		var slot uint32
+		var slot sessionSlot
 		if ld.marked(x) != nil {
-			slot = x.Slot
+			slot = sessionSlot(x.Slot)
 		}
 		out[i] = ld.renewOne(slot, ld.mayAct(slot, x.Incarnation), x.Incarnation)
 	}
@@ -159,7 +159,7 @@ func tooMany(sessions int) Reply {
 
 // renewOne renews one session of a RenewMany or RenewAt. If the caller passes a nonempty Reason, the renewal is
 // refused with that reason.
-func (ld *Ledger) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
+func (ld *Ledger) renewOne(slot sessionSlot, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
 	}
@@ -168,10 +168,10 @@ func (ld *Ledger) renewOne(slot uint32, against Reason, incarnation uint64) Rene
 	return ld.renewed(slot, s)
 }
 
-func (ld *Ledger) renewed(slot uint32, s *sessionRow) Renewed {
+func (ld *Ledger) renewed(slot sessionSlot, s *sessionRow) Renewed {
 	span := ld.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
-	ld.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
+	ld.eachLeaseOf(s, func(slot leaseSlot, l *leaseRow) {
 		if ld.pinAt(slot) != nil { // heartbeats do not extend a lease that has a fixed end time
 			if !ld.stillHeld(slot) {
 				r.Leases--

@@ -35,7 +35,7 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 		fence = max(fence, unknownFence)
 	}
 	times := leaseTimes{}
-	if ld.legacy() {
+	if !ld.applies(fencesPerFeature) {
 		fence = max(fence, ld.longestLeaseTime(), old.longestLeaseTime())
 	} else {
 		times.coverLedger(ld)
@@ -53,7 +53,7 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	ld.emptyQueue()
 	ld.recount()
 	ld.startFences(times, fence)
-	if ld.UnknownSince = old.UnknownSince; !known && chosen == 0 && !ld.legacy() {
+	if ld.UnknownSince = old.UnknownSince; !known && chosen == 0 && ld.applies(fencesPerFeature) {
 		ld.UnknownSince = max(ld.Now(), 1)
 	}
 	ld.High = max(ld.High, ld.Floor, old.High, old.Floor) + generation
@@ -67,14 +67,14 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 		ld.movePins(ld.Now() - was)
 		ld.moveNotes(ld.Now() - was)
 	}
-	ld.eachSession(func(slot uint32, _ *sessionRow) bool {
+	ld.eachSession(func(slot sessionSlot, _ *sessionRow) bool {
 		ld.heartbeat(ld.sessions.Edit(ld.gen, slot))
 		return true
 	})
 	ld.keepKeys(old, known)
 	ld.offerClusterKey(old.clusterSeed) // prefer the backup's key, because its licenses are bound to it
-	ld.restoreBorrowed(old, ld.Now()-old.Now(), known && !ld.legacy())
-	if !ld.legacy() {
+	ld.restoreBorrowed(old, ld.Now()-old.Now(), known && ld.applies(restoreKeepsBorrowedIDs))
+	if ld.applies(restoreKeepsBookings) {
 		ld.restoreBookings(old, known, ld.Now()-was)
 	}
 	ld.acceptAllOffers()
@@ -97,7 +97,7 @@ func (ld *Ledger) Recover(fence time.Duration) { ld.resume(NewLedger(), false, m
 // restore, the bookings of that state replace the backup's bookings. Otherwise each booking's expiry is shifted by the
 // change in cluster time, so that no booking expires early.
 func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
-	(&View{ld.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
+	ld.eachBooking(func(slot bookingSlot, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
 		case !known:
 			ld.setBookingEnd(slot, r.Until+moved)
@@ -118,12 +118,12 @@ func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 // all seats of these bookings start out unused.
 func (ld *Ledger) copyBookings(later *Ledger) {
 	var missing []BookingRecord
-	var pools []uint32
-	(&View{later.tables}).Bookings(func(_ uint32, r *BookingRecord) bool {
+	var pools []poolSlot
+	later.eachBooking(func(_ bookingSlot, r *BookingRecord) bool {
 		if ld.booking.byID[featureKey{r.Tenant, r.ID}] == 0 {
 			missing = append(missing, *r)
 			for _, l := range r.Lines {
-				pools = append(pools, l.Pool, l.Payer)
+				pools = append(pools, l.pool(), l.payer())
 			}
 		}
 		return true
@@ -132,7 +132,7 @@ func (ld *Ledger) copyBookings(later *Ledger) {
 	for _, r := range missing {
 		r.Lines = slices.Clone(r.Lines)
 		for k, l := range r.Lines {
-			r.Lines[k] = BookedLine{Item: l.Item, Pool: ld.samePool(later, l.Pool), Payer: ld.samePool(later, l.Payer)}
+			r.Lines[k] = BookedLine{Item: l.Item, Pool: uint32(ld.samePool(later, l.pool())), Payer: uint32(ld.samePool(later, l.payer()))}
 		}
 		slot := ld.booking.slots.Take()
 		*ld.bookings.Edit(ld.gen, slot) = &r
@@ -142,7 +142,7 @@ func (ld *Ledger) copyBookings(later *Ledger) {
 
 // restorePools copies the given pools from the ledger that is being replaced, if the backup lacks them. A backup lacks
 // a pool if the pool's license was installed after the backup was taken.
-func (ld *Ledger) restorePools(old *Ledger, pools []uint32) {
+func (ld *Ledger) restorePools(old *Ledger, pools []poolSlot) {
 	added := false
 	for _, i := range pools {
 		if i != 0 && ld.ensurePool(old.pools.At(i).PoolKey) {
@@ -156,7 +156,7 @@ func (ld *Ledger) restorePools(old *Ledger, pools []uint32) {
 
 // samePool converts a pool's row number in another ledger to its row number in this ledger. It returns 0 if this
 // ledger does not have the pool.
-func (ld *Ledger) samePool(other *Ledger, pool uint32) uint32 {
+func (ld *Ledger) samePool(other *Ledger, pool poolSlot) poolSlot {
 	if pool == 0 {
 		return 0
 	}
@@ -171,8 +171,9 @@ func (ld *Ledger) hasLease(ref Ref, id SessionID) bool {
 // dropEnded removes the leases and sessions that have ended since the backup was taken. It emits no events, because
 // the cluster already reported the end of each lease.
 func (ld *Ledger) dropEnded(later *Ledger) {
-	var leases, sessions []uint32
-	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+	var leases []leaseSlot
+	var sessions []sessionSlot
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, ld.sessions.At(l.Session).ID) {
 			leases = append(leases, slot)
 		}
@@ -182,7 +183,7 @@ func (ld *Ledger) dropEnded(later *Ledger) {
 		ld.release(slot, ReleasedNormal)
 	}
 	ld.events = nil
-	ld.eachSession(func(slot uint32, _ *sessionRow) bool {
+	ld.eachSession(func(slot sessionSlot, _ *sessionRow) bool {
 		sessions = append(sessions, slot)
 		return true
 	})
@@ -206,8 +207,8 @@ func (ld *Ledger) dropEnded(later *Ledger) {
 // from the restored ledger. Ending these leases ensures that their usage is recorded.
 func (ld *Ledger) endMissing(next *Ledger) {
 	ld.endAllEntries()
-	var gone []uint32
-	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+	var gone []leaseSlot
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
 		if !next.hasLease(Ref{l.id(slot), l.Token}, ld.sessions.At(l.Session).ID) {
 			gone = append(gone, slot)
 		}
@@ -222,7 +223,7 @@ func (ld *Ledger) endMissing(next *Ledger) {
 // does not know about.
 func (ld *Ledger) fence() Reply {
 	minimum, times := max(unknownFence, ld.FenceUntil.Sub(ld.Now())), leaseTimes{}
-	if ld.legacy() {
+	if !ld.applies(fencesPerFeature) {
 		minimum = max(minimum, ld.longestLeaseTime())
 	} else {
 		times.coverLedger(ld)

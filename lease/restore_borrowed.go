@@ -11,8 +11,8 @@ import "encoding/binary"
 // serves only to keep the seats in use. The "moved" argument is this ledger's cluster time minus the old ledger's
 // cluster time.
 func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
-	var lent []uint32
-	old.pins.All(func(i uint32, p **Pin) bool {
+	var lent []leaseSlot
+	old.pins.All(func(i leaseSlot, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinBorrowed && (*p).End > old.Now() {
 			l := old.leases.At(i)
 			if !ld.hasLease(Ref{l.id(i), l.Token}, old.sessions.At(l.Session).ID) {
@@ -25,7 +25,7 @@ func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 		}
 		return true
 	})
-	var pools []uint32
+	var pools []poolSlot
 	for _, slot := range lent {
 		pools = append(pools, old.poolAt(slot), old.payerOf(old.leases.At(slot).Charge))
 	}
@@ -52,8 +52,8 @@ func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 // copyBorrowed copies borrowed leases from the old ledger into the same table rows of the restored ledger. The row
 // numbers must be given in ascending order. The rows are free, because dropEnded has already removed the leases that
 // ended after the backup.
-func (ld *Ledger) copyBorrowed(old *Ledger, slots []uint32) {
-	var skipped []uint32
+func (ld *Ledger) copyBorrowed(old *Ledger, slots []leaseSlot) {
+	var skipped []leaseSlot
 	for _, slot := range slots {
 		was := old.leases.At(slot)
 		record := old.sessionRecord(was.Session, old.sessions.At(was.Session))
@@ -61,7 +61,7 @@ func (ld *Ledger) copyBorrowed(old *Ledger, slots []uint32) {
 		if session == 0 {
 			session = ld.addSession(record)
 		}
-		skipped = append(skipped, ld.leaseSlots.SetAside([]uint32{slot})...)
+		skipped = append(skipped, ld.leaseSlots.SetAside([]leaseSlot{slot})...)
 		events := len(ld.events)
 		ld.regrantBorrowed(old, slot, session)
 		ld.events = ld.events[:events] // the original checkout was already recorded
@@ -84,12 +84,12 @@ func (ld *Ledger) copyBorrowed(old *Ledger, slots []uint32) {
 
 // regrantBorrowed grants a session the same seats that a borrowed lease had before the restore. The usual checkout
 // rules are skipped, because the borrower is already using the seats offline.
-func (ld *Ledger) regrantBorrowed(old *Ledger, slot, session uint32) (kept uint32) {
+func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSlot) (kept leaseSlot) {
 	l := old.leases.At(slot)
 	pool := ld.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
 	who := old.principalOf(l.Session)
 	p := plan{item: Item{Feature: ld.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
-	if rule := ld.pools.At(pool).Share; ld.corrects(nextSeat) && ld.shares(rule.By, who) {
+	if rule := ld.pools.At(pool).Share; ld.applies(nextSeat) && ld.shares(rule.By, who) {
 		p.charge = ld.shareOn(pool, old.seats(l.Charge)[0], who)
 	} else if ld.shares(rule.By, who) {
 		if p.charge = ld.findCharge(shareKeyOf(pool, rule.By, who)); p.charge != 0 && len(ld.members(p.charge)) >= rule.MaxSessions {
@@ -118,13 +118,13 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot, session uint32) (kept uint3
 
 // shareOn returns the group of leases on a seat, if the given client can join the group. It returns 0 if the client
 // cannot share the seat.
-func (ld *Ledger) shareOn(pool, seat uint32, who Principal) uint32 {
+func (ld *Ledger) shareOn(pool poolSlot, seat uint32, who Principal) chargeSlot {
 	g := ld.groupOn(pool, seat)
-	if g == 0 || g.draw() != 0 || !ld.charges.At(uint32(g)).Shared || ld.shareKeyAt(uint32(g)) != shareKeyOf(pool, ld.pools.At(pool).Share.By, who) {
+	if g == 0 || g.draw() != 0 || !ld.charges.At(g.charge()).Shared || ld.shareKeyAt(g.charge()) != shareKeyOf(pool, ld.pools.At(pool).Share.By, who) {
 		return 0
 	}
 	if len(ld.sharers(nil, g)) >= ld.pools.At(pool).Share.MaxSessions {
 		return 0
 	}
-	return uint32(g)
+	return g.charge()
 }

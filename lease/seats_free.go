@@ -5,12 +5,12 @@ import "slices"
 // available returns how many seats of a pool a request may take. The result is the free seats, minus seats that are
 // reserved or booked for others or needed by earlier waiters. Earlier waiters have no right to seats that are reserved
 // or booked for this request.
-func (ld *Ledger) available(pool uint32, req *request) int {
+func (ld *Ledger) available(pool poolSlot, req *request) int {
 	return ld.availableWith(pool, req, int(ld.bookedIn(pool, req, nil).Seats))
 }
 
 // availableWith is like available, for a request whose booking holds seats of the pool.
-func (ld *Ledger) availableWith(pool uint32, req *request, booked int) int {
+func (ld *Ledger) availableWith(pool poolSlot, req *request, booked int) int {
 	free := ld.freeSeats(pool)
 	if req.who.is == nil && ld.queue.n == 0 && len(ld.booking.kept) == 0 && ld.poolStates[pool].mirrored == nil {
 		return free // there are no reservations, waiters or bookings
@@ -29,13 +29,13 @@ func (ld *Ledger) availableWith(pool uint32, req *request, booked int) int {
 }
 
 // limitedByPayer reports whether a pool is limited only by the license tokens or suite seats that pay for it.
-func (ld *Ledger) limitedByPayer(pool uint32) bool {
+func (ld *Ledger) limitedByPayer(pool poolSlot) bool {
 	p := ld.pools.At(pool)
-	return !ld.legacy() && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
+	return ld.applies(payersLimitUncountedPools) && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
 }
 
 // freeForAnybody computes PoolStatus.Free.
-func (ld *Ledger) freeForAnybody(pool uint32) int {
+func (ld *Ledger) freeForAnybody(pool poolSlot) int {
 	if ld.fenceOf(ld.pools.At(pool).feature()) > ld.Now() {
 		return 0
 	}
@@ -58,13 +58,13 @@ func (ld *Ledger) freeForAnybody(pool uint32) int {
 }
 
 // unbooked returns how many free seats of the pool are not booked.
-func (ld *Ledger) unbooked(pool uint32) int { return max(0, ld.freeSeats(pool)-ld.booked(pool)) }
+func (ld *Ledger) unbooked(pool poolSlot) int { return max(0, ld.freeSeats(pool)-ld.booked(pool)) }
 
 // mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
 // that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
 // pool's INCLUDE rules do not match the client, the pool is left out, because the client can use only reserved seats
 // there.
-func (ld *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) {
+func (ld *Ledger) mostFor(who matched, by deadline, pools ...poolSlot) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}
 	for _, i := range pools {
@@ -97,19 +97,19 @@ func (ld *Ledger) mostFor(who matched, by deadline, pools ...uint32) (most int) 
 
 // serving returns the pools that can serve requests for a feature. If a suite has the same name as the feature, the
 // suite's pool is left out.
-func (ld *Ledger) serving(k featureKey) []uint32 {
+func (ld *Ledger) serving(k featureKey) []poolSlot {
 	pools := ld.poolsByFeature[k]
-	if ld.corrects(reserveFeatureBeforeSuite) {
-		pools = slices.DeleteFunc(slices.Clone(pools), func(i uint32) bool { return ld.pools.At(i).Suite })
+	if ld.applies(reserveFeatureBeforeSuite) {
+		pools = slices.DeleteFunc(slices.Clone(pools), func(i poolSlot) bool { return ld.pools.At(i).Suite })
 	}
 	return pools
 }
 
 // freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
-func (ld *Ledger) freeSeats(i uint32) int {
+func (ld *Ledger) freeSeats(i poolSlot) int {
 	return max(0, ld.seatsOf(i)-int(ld.pools.At(i).Charged)-ld.poolStates[i].heldBack)
 }
 
 // seatsOf returns the capacity of a pool, which is its licensed seats plus the overdraft that the policy
 // allows.
-func (ld *Ledger) seatsOf(pool uint32) int { return ld.poolStates[pool].total + ld.overdraft(pool) }
+func (ld *Ledger) seatsOf(pool poolSlot) int { return ld.poolStates[pool].total + ld.overdraft(pool) }

@@ -7,16 +7,16 @@ import (
 
 // lingerKey identifies the pool of a lingering seat and the client that may reuse the seat.
 type lingerKey struct {
-	pool uint32
+	pool poolSlot
 	who  Principal
 }
 
 // lingerKeysOf returns the index keys of a lingering lease. Every lease has a key for its pool. A lease of a suite
 // component has a second key for the suite's pool.
-func (ld *Ledger) lingerKeysOf(slot uint32) []lingerKey {
+func (ld *Ledger) lingerKeysOf(slot leaseSlot) []lingerKey {
 	l := ld.leases.At(slot)
 	keys := []lingerKey{{ld.poolAt(slot), ld.principalOf(l.Session)}}
-	if ld.pools.At(keys[0].pool).Draw.Suite && !ld.legacy() {
+	if ld.pools.At(keys[0].pool).Draw.Suite && ld.applies(lingeringPaymentsAreReused) {
 		keys = append(keys, lingerKey{ld.payerOf(l.Charge), keys[0].who})
 	}
 	return keys
@@ -24,12 +24,12 @@ func (ld *Ledger) lingerKeysOf(slot uint32) []lingerKey {
 
 // indexLingering adds a lease to the index of lingering leases. The index lists each client's leases from oldest to
 // newest.
-func (ld *Ledger) indexLingering(slot uint32) {
+func (ld *Ledger) indexLingering(slot leaseSlot) {
 	if ld.compiled.lingering == nil {
-		ld.compiled.lingering = map[lingerKey][]uint32{}
+		ld.compiled.lingering = map[lingerKey][]leaseSlot{}
 	}
-	order := func(x, y uint32) int { return cmp.Compare(ld.leases.At(x).id(x), ld.leases.At(y).id(y)) }
-	if ld.legacy() {
+	order := func(x, y leaseSlot) int { return cmp.Compare(ld.leases.At(x).id(x), ld.leases.At(y).id(y)) }
+	if !ld.applies(oldestLingeringLeaseFirst) {
 		order = cmp.Compare
 	}
 	for _, k := range ld.lingerKeysOf(slot) {
@@ -38,12 +38,12 @@ func (ld *Ledger) indexLingering(slot uint32) {
 	}
 }
 
-func (ld *Ledger) unindexLingering(slot uint32) {
+func (ld *Ledger) unindexLingering(slot leaseSlot) {
 	if !ld.lingers(slot) {
 		return
 	}
 	for _, k := range ld.lingerKeysOf(slot) {
-		list := slices.DeleteFunc(ld.compiled.lingering[k], func(x uint32) bool { return x == slot })
+		list := slices.DeleteFunc(ld.compiled.lingering[k], func(x leaseSlot) bool { return x == slot })
 		if ld.compiled.lingering[k] = list; len(list) == 0 {
 			delete(ld.compiled.lingering, k)
 		}
@@ -52,7 +52,7 @@ func (ld *Ledger) unindexLingering(slot uint32) {
 
 func (ld *Ledger) reindexLingering() {
 	ld.compiled.lingering = nil
-	ld.pins.All(func(slot uint32, p **Pin) bool {
+	ld.pins.All(func(slot leaseSlot, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinLingering {
 			ld.indexLingering(slot)
 		}
@@ -62,7 +62,7 @@ func (ld *Ledger) reindexLingering() {
 
 // lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none. Nobody is using
 // a lingering lease, so a new session can replace it when the shared seat is full.
-func (ld *Ledger) lingeringMember(charge uint32) uint32 {
+func (ld *Ledger) lingeringMember(charge chargeSlot) leaseSlot {
 	members := ld.members(charge)
 	if i := slices.IndexFunc(members, ld.lingers); i >= 0 {
 		return members[i]
@@ -71,13 +71,13 @@ func (ld *Ledger) lingeringMember(charge uint32) uint32 {
 }
 
 // lingers reports whether a lease has been checked in but its seats are still held for the linger time.
-func (ld *Ledger) lingers(slot uint32) bool {
+func (ld *Ledger) lingers(slot leaseSlot) bool {
 	p := ld.pinAt(slot)
 	return p != nil && p.Kind == PinLingering
 }
 
 // lingerSeats returns how many seats become free for a request that reuses a lingering lease.
-func (ld *Ledger) lingerSeats(slot uint32) int {
+func (ld *Ledger) lingerSeats(slot leaseSlot) int {
 	if len(ld.members(ld.leases.At(slot).Charge)) > 1 {
 		return 0 // other leases share the seats, so the request joins them and no seat is freed
 	}

@@ -12,7 +12,7 @@ import "fmt"
 // siblings lists the pools of one feature and vendor, lowest version first. A feature with only one pool has no such
 // list, and neither have external pools, because each is limited by its own server.
 type siblings struct {
-	pools []uint32
+	pools []poolSlot
 	over  int // the total number of seats in use beyond each pool's capacity
 }
 
@@ -51,18 +51,18 @@ func (ld *Ledger) groupSiblings(tenant string) {
 	ld.groupMirrored(tenant)
 }
 
-func (ld *Ledger) overUse(pool uint32) int {
+func (ld *Ledger) overUse(pool poolSlot) int {
 	return max(0, int(ld.pools.At(pool).Charged)-ld.seatsOf(pool))
 }
 
 // spare returns how many seats of a pool are unused, including seats withheld to offset overuse in other pools.
-func (ld *Ledger) spare(pool uint32) int {
+func (ld *Ledger) spare(pool poolSlot) int {
 	return max(0, ld.seatsOf(pool)-int(ld.pools.At(pool).Charged))
 }
 
 // updateHeldBack runs after a grant or release, and recomputes how many seats the feature's pools withhold to offset
 // overuse.
-func (ld *Ledger) updateHeldBack(pool uint32) {
+func (ld *Ledger) updateHeldBack(pool poolSlot) {
 	st := &ld.poolStates[pool]
 	if st.siblings == nil {
 		return
@@ -112,7 +112,7 @@ func (ld *Ledger) checkHeldBack() (err error) {
 		suite                   bool
 	}
 	over, spare, heldBack, n := map[name]int{}, map[name]int{}, map[name]int{}, map[name]int{}
-	ld.pools.All(func(i uint32, p *PoolRecord) bool {
+	ld.pools.All(func(i poolSlot, p *PoolRecord) bool {
 		if p.Feature == "" || p.mirrored() {
 			return true
 		}
@@ -137,7 +137,7 @@ func (ld *Ledger) checkHeldBack() (err error) {
 // oversoldAlarms returns the alarm messages for a pool that has more seats in use than are licensed. If other pools
 // withhold seats to offset the excess, those seats get a separate message. The map argument counts the withheld seats
 // that earlier calls have reported, so that no seat is reported twice.
-func (ld *Ledger) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
+func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &ld.poolStates[pool]
 	over, heldBack := int(p.Charged)-st.total, 0
 	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs

@@ -47,7 +47,7 @@ type PinRecord struct {
 }
 
 // pinAt returns the fixed end time of a lease, or nil for an ordinary lease.
-func (t *tables) pinAt(slot uint32) *Pin {
+func (t *tables) pinAt(slot leaseSlot) *Pin {
 	if p := t.pins.At(slot); p != nil {
 		return *p
 	}
@@ -55,7 +55,7 @@ func (t *tables) pinAt(slot uint32) *Pin {
 }
 
 // pin gives a live lease a fixed end time, replacing any previous one.
-func (ld *Ledger) pin(slot uint32, p Pin) {
+func (ld *Ledger) pin(slot leaseSlot, p Pin) {
 	ld.forgetPin(slot)
 	kept := p
 	ld.setPin(slot, &kept)
@@ -66,7 +66,7 @@ func (ld *Ledger) pin(slot uint32, p Pin) {
 			ld.markForService(ld.payerOf(ld.leases.At(slot).Charge)) // another session can now share the suite seat
 		}
 	}
-	if p.Kind != PinOffered && !ld.legacy() { // the session can no longer free these seats by checking in
+	if p.Kind != PinOffered && ld.applies(waitersCanBeOvertaken) { // the session can no longer free these seats by checking in
 		ld.markAfterReturn(ld.poolAt(slot))
 		ld.markAfterReturn(ld.payerOf(ld.leases.At(slot).Charge))
 	}
@@ -75,13 +75,13 @@ func (ld *Ledger) pin(slot uint32, p Pin) {
 }
 
 // unpin removes the fixed end time of a lease, so that heartbeats extend the lease again.
-func (ld *Ledger) unpin(slot uint32) {
+func (ld *Ledger) unpin(slot leaseSlot) {
 	ld.forgetPin(slot)
 	ld.reindexDue(slot)
 	ld.countHoldings(ld.leases.At(slot).Session)
 }
 
-func (ld *Ledger) forgetPin(slot uint32) {
+func (ld *Ledger) forgetPin(slot leaseSlot) {
 	ld.unindexLingering(slot)
 	if ld.pinAt(slot) != nil {
 		ld.setPin(slot, nil)
@@ -89,12 +89,12 @@ func (ld *Ledger) forgetPin(slot uint32) {
 }
 
 // setPin replaces the fixed end time of a lease, and updates the counters that depend on it.
-func (ld *Ledger) setPin(slot uint32, p *Pin) {
+func (ld *Ledger) setPin(slot leaseSlot, p *Pin) {
 	charge, was := ld.leases.At(slot).Charge, ld.pinAt(slot)
 	ld.postPins(charge, -1)
 	*ld.pins.Edit(ld.gen, slot) = p
 	ld.postPins(charge, 1)
-	for _, pool := range [...]uint32{ld.poolAt(slot), ld.payerOf(charge)} {
+	for _, pool := range [...]poolSlot{ld.poolAt(slot), ld.payerOf(charge)} {
 		ld.reviewDeadlines(pool, was)
 		ld.reviewDeadlines(pool, p)
 	}
@@ -108,7 +108,7 @@ func (ld *Ledger) setPin(slot uint32, p *Pin) {
 
 // reindexDue removes a lease from the expiry index and inserts it again. The index corrects itself only when a
 // deadline moves later, but a new fixed end time can be earlier than the old deadline.
-func (ld *Ledger) reindexDue(slot uint32) {
+func (ld *Ledger) reindexDue(slot leaseSlot) {
 	pool := ld.poolAt(slot)
 	ld.dueLeases.Remove(pool, slot)
 	ld.dueLeases.Push(pool, slot, ld.leaseDue(slot))
@@ -117,7 +117,7 @@ func (ld *Ledger) reindexDue(slot uint32) {
 
 // stillHeld reports whether a session may still use its lease. A lease is unusable once it has been checked in,
 // killed, revoked or replaced on a shared seat.
-func (ld *Ledger) stillHeld(slot uint32) bool {
+func (ld *Ledger) stillHeld(slot leaseSlot) bool {
 	p := ld.pinAt(slot)
 	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
 }
@@ -126,11 +126,11 @@ func (ld *Ledger) stillHeld(slot uint32) bool {
 // its leases.
 func (ld *Ledger) allPinned(s *sessionRow) bool {
 	pinned := true
-	ld.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && ld.pinAt(slot) != nil })
+	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) { pinned = pinned && ld.pinAt(slot) != nil })
 	return pinned
 }
 
-func (ld *Ledger) stateOf(slot uint32) State {
+func (ld *Ledger) stateOf(slot leaseSlot) State {
 	if p := ld.pinAt(slot); p != nil {
 		switch {
 		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled:
@@ -149,7 +149,7 @@ func (ld *Ledger) stateOf(slot uint32) State {
 }
 
 // dueReason returns the release reason for a lease that has expired.
-func (ld *Ledger) dueReason(slot uint32) Release {
+func (ld *Ledger) dueReason(slot leaseSlot) Release {
 	p := ld.pinAt(slot)
 	switch {
 	case p == nil, p.Kind == PinReplaced:
@@ -166,35 +166,36 @@ func (ld *Ledger) dueReason(slot uint32) Release {
 
 // Pins calls yield for each lease that has a fixed end time, in table order.
 func (f *View) Pins(yield func(r *PinRecord) bool) {
-	f.t.pins.All(func(i uint32, p **Pin) bool { return *p == nil || yield(&PinRecord{i, **p}) })
+	f.t.pins.All(func(i leaseSlot, p **Pin) bool { return *p == nil || yield(&PinRecord{uint32(i), **p}) })
 }
 
 // Pin loads the fixed end time of a lease. The lease must already be loaded.
 func (l *Loader) Pin(r PinRecord) {
-	x := l.ledger.leases.At(r.Slot)
+	slot := leaseSlot(r.Slot)
+	x := l.ledger.leases.At(slot)
 	switch {
 	case x == nil || x.free():
 		l.fail("a fixed end time is stored for row %d of the lease table, but the row is empty", r.Slot)
-	case l.ledger.pinAt(r.Slot) != nil:
+	case l.ledger.pinAt(slot) != nil:
 		l.fail("the lease in row %d has two fixed end times", r.Slot)
 	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered && !r.external(), r.Revoked && r.Kind != PinBorrowed, r.End < 0:
 		l.fail("the lease in row %d has an invalid record of its fixed end time", r.Slot)
 	default:
 		kept := r.Pin
-		*l.ledger.pins.Edit(l.ledger.gen, r.Slot) = &kept
+		*l.ledger.pins.Edit(l.ledger.gen, slot) = &kept
 	}
 }
 
 // checkPins verifies that every Pin belongs to a live lease, and that every lease of a closed session has a fixed end
 // time.
 func (ld *Ledger) checkPins() (err error) {
-	ld.pins.All(func(i uint32, p **Pin) bool {
+	ld.pins.All(func(i leaseSlot, p **Pin) bool {
 		if l := ld.leases.At(i); *p != nil && (l == nil || l.free()) {
 			err = fmt.Errorf("row %d of the lease table has a fixed end time but no lease", i)
 		}
 		return err == nil
 	})
-	ld.eachLease(func(i uint32, l *leaseRow) bool {
+	ld.eachLease(func(i leaseSlot, l *leaseRow) bool {
 		if err == nil && ld.sessions.At(l.Session).closed() && ld.pinAt(i) == nil {
 			err = fmt.Errorf("lease %d belongs to a closed session but has no fixed end time", l.id(i))
 		}
@@ -207,7 +208,7 @@ func (ld *Ledger) checkPins() (err error) {
 // borrower relies on the last expiry date that it was given. Leases that exist in only one of the two ledgers are
 // skipped. Call keepPins before dropEnded.
 func (ld *Ledger) keepPins(later *Ledger) {
-	ld.eachLease(func(slot uint32, l *leaseRow) bool {
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, ld.sessions.At(l.Session).ID) {
 			return true
 		}
@@ -224,8 +225,8 @@ func (ld *Ledger) keepPins(later *Ledger) {
 // movePins shifts the fixed end times of all leases when a restore changes the cluster time. Nobody knows how much
 // real time has passed since the backup, so each lease keeps its full remaining time.
 func (ld *Ledger) movePins(by Time) {
-	var slots []uint32
-	ld.pins.All(func(i uint32, p **Pin) bool {
+	var slots []leaseSlot
+	ld.pins.All(func(i leaseSlot, p **Pin) bool {
 		if *p != nil && !(*p).external() {
 			slots = append(slots, i)
 		}

@@ -37,7 +37,7 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 			ld.release(slot, ld.dueReason(slot))
 		} else {
 			ended := ld.endNextBooking()
-			ok, gained = len(ended) > 0, slices.ContainsFunc(ended, func(i uint32) bool { return slices.Contains(pools, i) })
+			ok, gained = len(ended) > 0, slices.ContainsFunc(ended, func(i poolSlot) bool { return slices.Contains(pools, i) })
 			if !ok {
 				ok = ld.endOverdueEntry(pools, req.Session.ID)
 				gained = ok
@@ -60,7 +60,7 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 
 // endOverdueEntry removes the first expired queue entry that waits for one of the given pools, and reports whether it
 // found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
-func (ld *Ledger) endOverdueEntry(pools []uint32, asks SessionID) bool {
+func (ld *Ledger) endOverdueEntry(pools []poolSlot, asks SessionID) bool {
 	if _, due := ld.queue.due.Top(ld.Now(), ld.entryDue); !due {
 		return false
 	}
@@ -70,7 +70,7 @@ func (ld *Ledger) endOverdueEntry(pools []uint32, asks SessionID) bool {
 			continue
 		}
 		for _, x := range l.claims {
-			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).Session).ID != asks {
+			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).session()).ID != asks {
 				ld.expireEntry(x.entry)
 				return true
 			}
@@ -82,7 +82,7 @@ func (ld *Ledger) endOverdueEntry(pools []uint32, asks SessionID) bool {
 // poolsToReclaim returns the pools where freeing seats may help a request. The result includes the pools of the
 // requested features, and the pools of any license tokens or suite seats that those features cost. The result also
 // includes the pools of other features that spend seats from any of these pools.
-func (ld *Ledger) poolsToReclaim(req *request) (pools []uint32) {
+func (ld *Ledger) poolsToReclaim(req *request) (pools []poolSlot) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}
 		pools = append(append(pools, ld.poolsByFeature[k]...), ld.paidFrom[k]...)

@@ -8,7 +8,7 @@ import (
 // enterSession finds the session that a request names, and checks that the request may use it. A request with a higher
 // incarnation number comes from a newer process, which takes over the session. The takeover restarts the sequence
 // numbers and locks out the older process.
-func (ld *Ledger) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal *Refusal) {
+func (ld *Ledger) enterSession(ref SessionRef) (slot sessionSlot, s *sessionRow, refusal *Refusal) {
 	slot = ld.findSession(ref.ID)
 	reason := ld.authenticate(slot, ref.Digest, ref.Incarnation)
 	switch reason {
@@ -28,7 +28,7 @@ func (ld *Ledger) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refu
 // authenticate returns the reason why a request may not use a session, or "" if the request is allowed. The slot
 // argument is 0 if the session was not found. No error message is formatted here, because one batch may have thousands
 // of refusals.
-func (ld *Ledger) authenticate(slot uint32, digest SecretDigest, incarnation uint64) Reason {
+func (ld *Ledger) authenticate(slot sessionSlot, digest SecretDigest, incarnation uint64) Reason {
 	if slot != 0 && subtle.ConstantTimeCompare(ld.sessions.At(slot).Digest[:], digest[:]) != 1 {
 		return Forbidden
 	}
@@ -36,7 +36,7 @@ func (ld *Ledger) authenticate(slot uint32, digest SecretDigest, incarnation uin
 }
 
 // mayAct is like authenticate, for a request whose secret has already been verified.
-func (ld *Ledger) mayAct(slot uint32, incarnation uint64) Reason {
+func (ld *Ledger) mayAct(slot sessionSlot, incarnation uint64) Reason {
 	if slot == 0 {
 		return SessionUnknown
 	}
@@ -51,7 +51,7 @@ func (ld *Ledger) mayAct(slot uint32, incarnation uint64) Reason {
 
 // editSession returns a session's record for modification. If the request has a higher incarnation number than the
 // session, the new process takes over the session and the sequence numbers restart.
-func (ld *Ledger) editSession(slot uint32, incarnation uint64) *sessionRow {
+func (ld *Ledger) editSession(slot sessionSlot, incarnation uint64) *sessionRow {
 	s := ld.sessions.Edit(ld.gen, slot)
 	if incarnation > s.Incarnation {
 		s.Incarnation, s.Seq = incarnation, 0
@@ -62,7 +62,7 @@ func (ld *Ledger) editSession(slot uint32, incarnation uint64) *sessionRow {
 
 // checkSeq compares a request's sequence number with the session's last one. A higher number is a new request,
 // the same number is a duplicate (replay), and a lower number is refused.
-func (ld *Ledger) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, refusal *Refusal) {
+func (ld *Ledger) checkSeq(slot sessionSlot, seq uint64, kind DoneKind) (replay bool, refusal *Refusal) {
 	s := ld.sessions.At(slot)
 	switch {
 	case seq == 0:
@@ -77,7 +77,7 @@ func (ld *Ledger) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool,
 
 // storeResult stores the result of a request that has a sequence number, so that duplicates get the same
 // response.
-func (ld *Ledger) storeResult(slot uint32, seq uint64, d Done) {
+func (ld *Ledger) storeResult(slot sessionSlot, seq uint64, d Done) {
 	if seq != 0 {
 		ld.sessions.Edit(ld.gen, slot).Seq = seq
 		ld.setLastResult(slot, d)
@@ -85,7 +85,7 @@ func (ld *Ledger) storeResult(slot uint32, seq uint64, d Done) {
 }
 
 // openSession creates the session of a request. The caller must have validated the request.
-func (ld *Ledger) openSession(req *request) uint32 {
+func (ld *Ledger) openSession(req *request) sessionSlot {
 	return ld.addSession(SessionRecord{
 		ID: req.Session.ID, Digest: req.Session.Digest, Tenant: req.Tenant, Principal: req.Principal, InstanceID: req.InstanceID,
 		Incarnation: max(1, req.Session.Incarnation), Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace,
@@ -94,7 +94,7 @@ func (ld *Ledger) openSession(req *request) uint32 {
 }
 
 // addSession stores a session that has no leases yet.
-func (ld *Ledger) addSession(r SessionRecord) uint32 {
+func (ld *Ledger) addSession(r SessionRecord) sessionSlot {
 	r.Renewed, r.Rev, r.First, r.Tail, r.Leases, r.Lost, r.Told = ld.Now(), unleasedRev, 0, 0, 0, nil, 0
 	slot := ld.sessionSlots.Take()
 	ld.putSession(slot, &r)
@@ -110,7 +110,7 @@ func (ld *Ledger) addSession(r SessionRecord) uint32 {
 // is kept for at least one TTL plus grace period after its last heartbeat, so that a delayed duplicate of its first
 // request cannot reopen it. If the server created the session for a single request and no leases remain, the session
 // is removed immediately, because it cannot receive duplicates.
-func (ld *Ledger) closeSession(slot uint32) {
+func (ld *Ledger) closeSession(slot sessionSlot) {
 	s := ld.sessions.Edit(ld.gen, slot)
 	if s.Leases == 0 && s.ephemeral() {
 		ld.forgetSession(slot)
@@ -124,7 +124,7 @@ func (ld *Ledger) closeSession(slot uint32) {
 	s.flags |= closed
 }
 
-func (ld *Ledger) forgetSession(slot uint32) {
+func (ld *Ledger) forgetSession(slot sessionSlot) {
 	ld.endEntriesOf(slot, Left)
 	s := ld.sessions.At(slot)
 	ld.liveSessions -= s.liveCount()
@@ -146,14 +146,14 @@ func (ld *Ledger) heartbeat(s *sessionRow) {
 
 func (ld *Ledger) sessionInfo(s *sessionRow) SessionInfo {
 	shortest := ld.spanOf(s).Lifespan
-	ld.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
+	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
 		shortest = min(shortest, ld.profileOf(slot).Lifespan)
 	})
 	return SessionInfo{ID: s.ID, Incarnation: s.Incarnation, Heartbeat: shortest / HeartbeatFraction}
 }
 
 // eachLeaseOf visits the leases of a session in the order they were granted.
-func (ld *Ledger) eachLeaseOf(s *sessionRow, visit func(slot uint32, l *leaseRow)) {
+func (ld *Ledger) eachLeaseOf(s *sessionRow, visit func(slot leaseSlot, l *leaseRow)) {
 	for slot := s.First; slot != 0; {
 		l := ld.leases.At(slot)
 		next := l.next()
@@ -175,7 +175,7 @@ func (ld *Ledger) renew(c Renew) Reply {
 	ld.reclaimIdle(slot, c.Idle)
 	ld.endUnlicensed(slot)
 	r := Reply{Session: ld.sessionInfo(s)}
-	ld.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
+	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
 		if ld.stillHeld(slot) {
 			r.Leases = append(r.Leases, ld.showLease(slot))
 		}
@@ -187,7 +187,7 @@ func (ld *Ledger) renew(c Renew) Reply {
 // reportLost returns the leases that a session has lost. Once a loss has been reported, it is forgotten, unless the
 // client still lists the lease as held. If the client lists a lease that the ledger does not know, the lease is
 // reported as lost without a reason.
-func (ld *Ledger) reportLost(slot uint32, held []Ref) (lost []Lost) {
+func (ld *Ledger) reportLost(slot sessionSlot, held []Ref) (lost []Lost) {
 	believed := func(r Ref) bool {
 		for _, h := range held {
 			if h.ID == r.ID {
@@ -219,7 +219,7 @@ func (ld *Ledger) reportLost(slot uint32, held []Ref) (lost []Lost) {
 
 // holds reports whether a reference names a lease that the session holds. A zero fencing token matches
 // any lease with that ID.
-func (ld *Ledger) holds(session uint32, r Ref) bool {
+func (ld *Ledger) holds(session sessionSlot, r Ref) bool {
 	slot := ld.findLease(r.ID)
 	if slot == 0 {
 		return false
@@ -231,7 +231,7 @@ func (ld *Ledger) holds(session uint32, r Ref) bool {
 // rememberLost records that a session has lost a lease. It appends to the list in place, because copying the list
 // would take quadratic time when a session loses all of its leases. Appending is safe, because a snapshot of the list
 // has a fixed length and never sees the new elements.
-func (ld *Ledger) rememberLost(slot uint32, x Lost) {
+func (ld *Ledger) rememberLost(slot sessionSlot, x Lost) {
 	extra := ld.extra(slot)
 	old, told := extra.lost, extra.told
 	if len(old) >= MaxLost {
@@ -250,11 +250,11 @@ func (ld *Ledger) TenantOf(id SessionID) string {
 }
 
 // findSession returns the table row of a live or closed session, or 0 if the session is unknown.
-func (ld *Ledger) findSession(id SessionID) uint32 {
+func (ld *Ledger) findSession(id SessionID) sessionSlot {
 	h := maphash.Bytes(ld.sessionByID.Seed(), id[:])
-	return ld.sessionByID.Find(h, func(slot uint32) bool { return ld.sessions.At(slot).ID == id })
+	return ld.sessionByID.Find(h, func(slot sessionSlot) bool { return ld.sessions.At(slot).ID == id })
 }
 
-func (ld *Ledger) sessionHash(slot uint32) uint64 {
+func (ld *Ledger) sessionHash(slot sessionSlot) uint64 {
 	return maphash.Bytes(ld.sessionByID.Seed(), ld.sessions.At(slot).ID[:])
 }

@@ -21,19 +21,22 @@ import (
 // drawMark bit set for a DrawRecord. SeatRecord.Group uses the same encoding.
 type seatGroup uint32
 
-func groupOfDraw(slot uint32) seatGroup { return seatGroup(slot | drawMark) }
+func groupOfDraw(slot drawSlot) seatGroup { return seatGroup(slot | drawMark) }
+
+// charge returns the slot of the charge that g refers to. It is valid only if g.draw() is 0.
+func (g seatGroup) charge() chargeSlot { return chargeSlot(g) }
 
 // draw returns the row number of the DrawRecord that g refers to, or 0 if g refers to a ChargeRecord.
-func (g seatGroup) draw() uint32 {
+func (g seatGroup) draw() drawSlot {
 	if g&drawMark == 0 {
 		return 0
 	}
-	return uint32(g &^ drawMark)
+	return drawSlot(g &^ drawMark)
 }
 
 // groupOf returns the share group of a lease. For a suite component, the group is the one that shares the suite's
 // seats. For any other feature, the group is the one that shares the lease's seats.
-func (ld *Ledger) groupOf(lease uint32) seatGroup {
+func (ld *Ledger) groupOf(lease leaseSlot) seatGroup {
 	charge := ld.leases.At(lease).Charge
 	if ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite {
 		return groupOfDraw(ld.drawOf[charge])
@@ -42,9 +45,9 @@ func (ld *Ledger) groupOf(lease uint32) seatGroup {
 }
 
 // groupOn returns the group that holds a seat of a pool, or 0 if the seat is free.
-func (ld *Ledger) groupOn(pool, seat uint32) seatGroup {
+func (ld *Ledger) groupOn(pool poolSlot, seat uint32) seatGroup {
 	if s := ld.pools.At(pool).Seats.At(seat); s != nil {
-		return seatGroup(s.Group)
+		return seatGroup(s.group())
 	}
 	return 0
 }
@@ -53,12 +56,13 @@ func (ld *Ledger) seatsAt(g seatGroup) []uint32 {
 	if slot := g.draw(); slot != 0 {
 		return ld.draws.At(slot).Seats
 	}
-	return ld.seats(uint32(g))
+	return ld.seats(g.charge())
 }
 
 // sharer is a session on a shared seat, together with one of its leases on that seat.
 type sharer struct {
-	session, lease uint32
+	session sessionSlot
+	lease   leaseSlot
 	// The "stays" field is the earliest time when another session may replace this one. A borrowed lease is never
 	// replaced.
 	stays Time
@@ -70,7 +74,7 @@ type sharer struct {
 func (ld *Ledger) sharers(list []sharer, g seatGroup) []sharer {
 	slot := g.draw()
 	if slot == 0 {
-		for _, m := range ld.members(uint32(g)) {
+		for _, m := range ld.members(g.charge()) {
 			if !ld.replaced(m) {
 				list = append(list, sharer{ld.leases.At(m).Session, m, ld.replaceableFrom(m)})
 			}
@@ -96,7 +100,7 @@ func (ld *Ledger) sharers(list []sharer, g seatGroup) []sharer {
 // replaceableFrom returns the earliest time when another session may replace a lease on a shared seat. A lingering
 // lease can be replaced immediately, and an ordinary lease can be replaced once its TTL has passed. Other leases, such
 // as borrowed ones, can never be replaced.
-func (ld *Ledger) replaceableFrom(slot uint32) Time {
+func (ld *Ledger) replaceableFrom(slot leaseSlot) Time {
 	switch p := ld.pinAt(slot); {
 	case p == nil:
 		return ld.deadlineOf(slot)
@@ -120,7 +124,7 @@ func firstReplaceable(list []sharer) (x sharer) {
 // openFrom returns the earliest time when another session can join a share group, and the lease that the session would
 // replace. If the group is not full, the returned time is the negated number of seats, so that larger groups sort
 // first.
-func (ld *Ledger) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
+func (ld *Ledger) openFrom(pool poolSlot, g seatGroup) (from Time, replaces leaseSlot) {
 	var some [maxMembers]sharer
 	list := ld.sharers(some[:0], g)
 	switch most := ld.pools.At(pool).Share.MaxSessions; {
@@ -136,7 +140,7 @@ func (ld *Ledger) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32
 // opening describes how a new session can join a shared seat.
 type opening struct {
 	group    seatGroup // the group to join, or 0 if the session needs a separate seat
-	replaces uint32    // a lease of the session that the new session replaces, or 0
+	replaces leaseSlot // a lease of the session that the new session replaces, or 0
 }
 
 // findOpening finds a shared seat that a new session can join. It returns a refusal if the user already has as many
@@ -178,7 +182,7 @@ func (ld *Ledger) countSharers(k shareKey) (n int, x sharer) {
 
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
 // argument is the earliest time when one of the user's sessions can be replaced.
-func (ld *Ledger) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
+func (ld *Ledger) sessionsExceeded(pool poolSlot, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
 		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(ld.Now()).Round(time.Second))
@@ -189,14 +193,14 @@ func (ld *Ledger) sessionsExceeded(pool uint32, who Principal, n int, stays Time
 
 // evictSharer removes a lease from a shared seat to make room for another session. On a suite seat, it removes the
 // evicted session's leases for all components of the suite.
-func (ld *Ledger) evictSharer(slot uint32) {
+func (ld *Ledger) evictSharer(slot leaseSlot) {
 	g := ld.groupOf(slot)
 	if g.draw() == 0 {
 		ld.replaceLease(slot)
 		return
 	}
-	var all []uint32
-	ld.eachLeaseOf(ld.sessions.At(ld.leases.At(slot).Session), func(m uint32, _ *leaseRow) {
+	var all []leaseSlot
+	ld.eachLeaseOf(ld.sessions.At(ld.leases.At(slot).Session), func(m leaseSlot, _ *leaseRow) {
 		if ld.groupOf(m) == g && ld.pinAt(m) == nil {
 			all = append(all, m)
 		}
@@ -210,7 +214,7 @@ func (ld *Ledger) evictSharer(slot uint32) {
 // holder that stopped sending heartbeats may keep working until its grace period ends, so its lease keeps the seat in
 // use until then. If several leases in one group have been replaced, only the one with the most seats is kept. The
 // kept lease lasts until the latest of their end times.
-func (ld *Ledger) replaceLease(slot uint32) {
+func (ld *Ledger) replaceLease(slot leaseSlot) {
 	if ld.lingers(slot) {
 		ld.release(slot, ld.dueReason(slot))
 		return
@@ -230,7 +234,7 @@ func (ld *Ledger) replaceLease(slot uint32) {
 	ld.pin(slot, Pin{Kind: PinReplaced, End: end})
 }
 
-func (ld *Ledger) replaced(slot uint32) bool {
+func (ld *Ledger) replaced(slot leaseSlot) bool {
 	p := ld.pinAt(slot)
 	return p != nil && p.Kind == PinReplaced
 }
@@ -238,13 +242,13 @@ func (ld *Ledger) replaced(slot uint32) bool {
 // shareKey holds a pool and the client details that decide seat sharing there, such as user and host. Sessions with
 // equal keys can share seats.
 type shareKey struct {
-	pool                        uint32
+	pool                        poolSlot
 	user, host, display, vendor string
 	// job is the number of the booking that the seats come from, or 0.
 	job uint64
 }
 
-func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
+func shareKeyOf(pool poolSlot, by Mask, p Principal) shareKey {
 	k := shareKey{pool: pool}
 	if by&MaskUser != 0 {
 		k.user = p.User
@@ -267,6 +271,6 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 func (ld *Ledger) shares(by Mask, p Principal) bool {
 	return by != 0 &&
 		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&
-		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && ld.corrects(displayDefaultsToHost)) &&
+		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && ld.applies(displayDefaultsToHost)) &&
 		(by&MaskVendor == 0 || p.VendorDefined != "")
 }

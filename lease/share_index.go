@@ -15,9 +15,9 @@ import (
 // crowds holds one heap for each share key that has several groups of seats. A heap identifies each group by its first
 // seat number.
 type crowds struct {
-	of map[shareKey]*table.Due[Time]
+	of map[shareKey]*table.Due[uint32, Time]
 	// The "seats" map holds one table of heap positions for each pool. All heaps of a pool share its table.
-	seats map[uint32]*table.Positions
+	seats map[poolSlot]*table.Positions
 	// The "jobs" map counts how many share groups a user has in each booking. Only pools that limit a user's total
 	// sessions are counted. In the keys of the outer map, the job field is always 0.
 	jobs map[shareKey]map[uint64]int
@@ -37,7 +37,7 @@ func (ld *Ledger) firstOpen(k shareKey) seatGroup {
 	return ld.groupOn(k.pool, seat)
 }
 
-func (ld *Ledger) openFromSeat(pool uint32) func(seat uint32) Time {
+func (ld *Ledger) openFromSeat(pool poolSlot) func(seat uint32) Time {
 	return func(seat uint32) Time {
 		from, _ := ld.openFrom(pool, ld.groupOn(pool, seat))
 		return from
@@ -73,7 +73,7 @@ func (ld *Ledger) addOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
 		ld.drawByHolder.Add(ld.holderHash(holderKey{share: k}), slot, ld.drawHash)
 	} else {
-		ld.chargeByShare.Add(ld.shareHash(k), uint32(g), ld.chargeHash)
+		ld.chargeByShare.Add(ld.shareHash(k), g.charge(), ld.chargeHash)
 	}
 }
 
@@ -81,7 +81,7 @@ func (ld *Ledger) dropOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
 		ld.drawByHolder.Remove(ld.holderHash(holderKey{share: k}), slot)
 	} else {
-		ld.chargeByShare.Remove(ld.shareHash(k), uint32(g))
+		ld.chargeByShare.Remove(ld.shareHash(k), g.charge())
 	}
 }
 
@@ -108,7 +108,7 @@ func (ld *Ledger) countJobGroups(k shareKey, n int) {
 }
 
 func (ld *Ledger) countAllJobGroups() {
-	ld.bookedLeases.All(func(slot uint32, x *BookedLease) bool {
+	ld.bookedLeases.All(func(slot leaseSlot, x *BookedLease) bool {
 		if l := ld.leases.At(slot); x.Number != 0 && l != nil && !l.free() && ld.charges.At(l.Charge).Shared && ld.members(l.Charge)[0] == slot {
 			ld.countJobGroups(ld.shareKeyAt(l.Charge), 1)
 		}
@@ -143,7 +143,7 @@ func (ld *Ledger) addGroup(k shareKey, g seatGroup) {
 		if ld.crowds.seats[k.pool] == nil {
 			ld.crowds.seats[k.pool] = new(table.Positions)
 		}
-		c = table.NewDue[Time](ld.crowds.seats[k.pool])
+		c = table.NewDue[uint32, Time](ld.crowds.seats[k.pool])
 		ld.crowds.of[k] = c
 		from, _ := ld.openFrom(k.pool, only)
 		c.Push(ld.seatsAt(only)[0], from)
@@ -175,7 +175,7 @@ func (ld *Ledger) reindexGroup(g seatGroup) {
 	if len(ld.crowds.of) == 0 {
 		return
 	}
-	pool, charge := uint32(0), uint32(g)
+	pool, charge := poolSlot(0), g.charge()
 	if slot := g.draw(); slot == 0 {
 		pool = ld.charges.At(charge).Pool
 	} else if d := ld.draws.At(slot); d.Pool != 0 {
@@ -207,8 +207,8 @@ func (ld *Ledger) correctShareHeapKeys() {
 
 // sharedByDraw reports whether a pool belongs to a suite component. For a component, sharing is decided on the suite's
 // seats rather than on the component's seats.
-func (ld *Ledger) sharedByDraw(pool uint32) bool {
-	return ld.pools.At(pool).Draw.Suite && ld.corrects(nextSeat)
+func (ld *Ledger) sharedByDraw(pool poolSlot) bool {
+	return ld.pools.At(pool).Draw.Suite && ld.applies(nextSeat)
 }
 
 // groupIndexed reports whether a share group is correctly indexed. If the group is in a heap, its stored time must not
@@ -223,7 +223,7 @@ func (ld *Ledger) groupIndexed(k shareKey, g seatGroup) bool {
 	return c.Len() > 1 && found && key <= from
 }
 
-func (ld *Ledger) drawIndexed(k holderKey, slot uint32) bool {
+func (ld *Ledger) drawIndexed(k holderKey, slot drawSlot) bool {
 	if k.session != 0 {
 		return ld.findDraw(k) == slot
 	}
@@ -232,29 +232,29 @@ func (ld *Ledger) drawIndexed(k holderKey, slot uint32) bool {
 
 // findCharge returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
 // group.
-func (ld *Ledger) findCharge(k shareKey) uint32 {
-	return ld.chargeByShare.Find(ld.shareHash(k), func(slot uint32) bool { return ld.shareKeyAt(slot) == k })
+func (ld *Ledger) findCharge(k shareKey) chargeSlot {
+	return ld.chargeByShare.Find(ld.shareHash(k), func(slot chargeSlot) bool { return ld.shareKeyAt(slot) == k })
 }
 
 // shareKeyAt returns the share key of a shared group of seats. All leases of the group have the
 // same key.
-func (ld *Ledger) shareKeyAt(slot uint32) shareKey {
+func (ld *Ledger) shareKeyAt(slot chargeSlot) shareKey {
 	return ld.shareKeyOfLease(ld.charges.At(slot).Pool, ld.members(slot)[0])
 }
 
 // shareKeyOfLease returns the share key of a lease in the given pool. For a suite component, the caller may pass the
 // suite's pool instead of the component's pool.
-func (ld *Ledger) shareKeyOfLease(pool, lease uint32) shareKey {
+func (ld *Ledger) shareKeyOfLease(pool poolSlot, lease leaseSlot) shareKey {
 	k := shareKeyOf(pool, ld.pools.At(pool).Share.By, ld.principalOf(ld.leases.At(lease).Session))
 	k.job = ld.bookedLease(lease).Number
 	return k
 }
 
-func (ld *Ledger) chargeHash(slot uint32) uint64 { return ld.shareHash(ld.shareKeyAt(slot)) }
+func (ld *Ledger) chargeHash(slot chargeSlot) uint64 { return ld.shareHash(ld.shareKeyAt(slot)) }
 
 func (ld *Ledger) shareHash(k shareKey) uint64 {
 	var buf [128]byte // enough for typical names; a larger buffer would take longer to zero
-	key := binary.AppendUvarint(binary.LittleEndian.AppendUint32(buf[:0], k.pool), k.job)
+	key := binary.AppendUvarint(binary.LittleEndian.AppendUint32(buf[:0], uint32(k.pool)), k.job)
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}

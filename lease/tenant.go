@@ -8,6 +8,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // This file tracks the resources of each tenant. A tenant is just a name in a request, so any client can make one up.
@@ -122,7 +124,7 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 	for _, p := range ld.policies {
 		of(p.Tenant).Policy = true
 	}
-	ld.pools.All(func(i uint32, p *PoolRecord) bool {
+	ld.pools.All(func(i poolSlot, p *PoolRecord) bool {
 		if p.Feature == "" {
 			return true
 		}
@@ -215,13 +217,13 @@ func (ld *Ledger) refuseUnleased(tenant string) *Refusal {
 // checkTenants verifies the counters of each tenant by recounting them.
 func (ld *Ledger) checkTenants() error {
 	again := Ledger{tenants: map[string]*tenantUse{}}
-	ld.pools.All(func(_ uint32, p *PoolRecord) bool {
+	ld.pools.All(func(_ poolSlot, p *PoolRecord) bool {
 		if p.Feature != "" {
 			again.countPool(p.Tenant, 1)
 		}
 		return true
 	})
-	ld.eachSession(func(i uint32, s *sessionRow) bool {
+	ld.eachSession(func(i sessionSlot, s *sessionRow) bool {
 		again.countSession(ld.owner(i).tenant(), s.liveCount(), s.unleasedCount())
 		return true
 	})
@@ -257,16 +259,16 @@ func (r *sessionRow) unleasedCount() int {
 }
 
 // slotsByTenant holds a set of row numbers for each tenant.
-type slotsByTenant map[string]map[uint32]bool
+type slotsByTenant[S table.Slot] map[string]map[S]bool
 
-func (s slotsByTenant) add(tenant string, slot uint32) {
+func (s slotsByTenant[S]) add(tenant string, slot S) {
 	if s[tenant] == nil {
-		s[tenant] = map[uint32]bool{}
+		s[tenant] = map[S]bool{}
 	}
 	s[tenant][slot] = true
 }
 
-func (s slotsByTenant) remove(tenant string, slot uint32) {
+func (s slotsByTenant[S]) remove(tenant string, slot S) {
 	if delete(s[tenant], slot); len(s[tenant]) == 0 {
 		delete(s, tenant)
 	}
@@ -275,7 +277,7 @@ func (s slotsByTenant) remove(tenant string, slot uint32) {
 // catalog holds the data that is computed from the licenses of one tenant. With this data, a report or a change of
 // licenses or policy need not scan other tenants.
 type catalog struct {
-	pools      []uint32                // sorted by row number
+	pools      []poolSlot              // sorted by row number
 	packages   map[string]*Entitlement // the last license line that defines each package
 	superseded map[vendorFeature]Date
 	// nextDate is the next date when one of the tenant's license lines starts or expires, or 0 if there is none.
@@ -289,7 +291,7 @@ type catalog struct {
 type graceBound time.Duration
 
 // poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
-func (ld *Ledger) poolsOf(tenant string) []uint32 {
+func (ld *Ledger) poolsOf(tenant string) []poolSlot {
 	if c := ld.catalogs[tenant]; c != nil {
 		return c.pools
 	}
@@ -313,7 +315,7 @@ func (t *tables) licensesOf(tenant string) []*License {
 }
 
 // eachChargeIn visits each ChargeRecord that holds seats of a pool, in no particular order.
-func (ld *Ledger) eachChargeIn(pool uint32, visit func(charge uint32)) {
+func (ld *Ledger) eachChargeIn(pool poolSlot, visit func(charge chargeSlot)) {
 	for slot := range ld.dueLeases.SlotsOf(pool) {
 		if charge := ld.leases.At(slot).Charge; ld.members(charge)[0] == slot {
 			visit(charge)
@@ -322,12 +324,12 @@ func (ld *Ledger) eachChargeIn(pool uint32, visit func(charge uint32)) {
 }
 
 // eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
-func (ld *Ledger) eachDrawOf(tenant string, visit func(draw uint32)) {
+func (ld *Ledger) eachDrawOf(tenant string, visit func(draw drawSlot)) {
 	for _, pool := range ld.poolsOf(tenant) {
 		if ld.pools.At(pool).Draw.Of == "" {
 			continue
 		}
-		ld.eachChargeIn(pool, func(charge uint32) {
+		ld.eachChargeIn(pool, func(charge chargeSlot) {
 			if draw := ld.drawOf[charge]; draw != 0 && ld.draws.At(draw).Charges[0] == charge {
 				visit(draw)
 			}

@@ -5,21 +5,21 @@ import "iter"
 // DueByPool indexes all leases by deadline. It has one heap for each pool, and a top-level heap that orders the pools
 // by their earliest deadline. A checkout can therefore find the expired leases in the pools that it needs, without
 // scanning other pools.
-type DueByPool[T ~int64] struct {
+type DueByPool[P, S Slot, T ~int64] struct {
 	n     int // leases in all heaps
-	heaps []*Due[T]
+	heaps []*Due[S, T]
 	// The "first" heap orders the pools by their earliest deadline. A pool's stored deadline may be too early, but
 	// never too late.
-	first Due[T]
+	first Due[P, T]
 	// pos is shared by all per-pool heaps, because each lease is in exactly one of them.
 	pos *Positions
 }
 
 // Len is the number of slots in all heaps.
-func (d *DueByPool[T]) Len() int { return d.n }
+func (d *DueByPool[P, S, T]) Len() int { return d.n }
 
 // heap returns the heap of a pool, or nil if the pool has no leases.
-func (d *DueByPool[T]) heap(pool uint32) *Due[T] {
+func (d *DueByPool[P, S, T]) heap(pool P) *Due[S, T] {
 	if int(pool) >= len(d.heaps) {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (d *DueByPool[T]) heap(pool uint32) *Due[T] {
 }
 
 // Push adds a slot to the heap of a pool.
-func (d *DueByPool[T]) Push(pool, slot uint32, key T) {
+func (d *DueByPool[P, S, T]) Push(pool P, slot S, key T) {
 	for int(pool) >= len(d.heaps) {
 		d.heaps = append(d.heaps, nil)
 	}
@@ -36,7 +36,7 @@ func (d *DueByPool[T]) Push(pool, slot uint32, key T) {
 		if d.pos == nil {
 			d.pos = new(Positions)
 		}
-		h = NewDue[T](d.pos)
+		h = NewDue[S, T](d.pos)
 		d.heaps[pool] = h
 	}
 	h.Push(slot, key)
@@ -49,7 +49,7 @@ func (d *DueByPool[T]) Push(pool, slot uint32, key T) {
 }
 
 // Remove takes a slot out of the heap of a pool, if it is there.
-func (d *DueByPool[T]) Remove(pool, slot uint32) {
+func (d *DueByPool[P, S, T]) Remove(pool P, slot S) {
 	h := d.heap(pool)
 	if h == nil || h.position(slot) < 0 {
 		return
@@ -62,14 +62,14 @@ func (d *DueByPool[T]) Remove(pool, slot uint32) {
 	}
 }
 
-func (d *DueByPool[T]) syncPool(pool uint32) {
+func (d *DueByPool[P, S, T]) syncPool(pool P) {
 	d.first.Move(pool, *d.heaps[pool].keys.at(0))
 }
 
 // Top returns the lease in the given pools that is most overdue at the time t. Ties go to the
 // lowest slot.
-func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (slot, pool uint32, ok bool) {
-	var best dueEntry[T]
+func (d *DueByPool[P, S, T]) Top(t T, pools []P, trueKey func(slot S) T) (slot S, pool P, ok bool) {
+	var best dueEntry[S, T]
 	for _, p := range pools {
 		h := d.heap(p)
 		if h == nil || *h.keys.at(0) > t {
@@ -77,7 +77,7 @@ func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (sl
 		}
 		s, due := h.Top(t, trueKey)
 		d.syncPool(p)
-		if e := (dueEntry[T]{*h.keys.at(0), s}); due && (!ok || e.before(best)) {
+		if e := (dueEntry[S, T]{*h.keys.at(0), s}); due && (!ok || e.before(best)) {
 			best, pool, ok = e, p, true
 		}
 	}
@@ -86,7 +86,7 @@ func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (sl
 
 // CorrectKeys updates up to n outdated deadlines that are no later than the time t. It stops at the first lease whose
 // real deadline has passed.
-func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
+func (d *DueByPool[P, S, T]) CorrectKeys(t T, n int, trueKey func(slot S) T) {
 	for n > 0 && d.first.n > 0 {
 		e := d.first.entry(0)
 		if e.key > t {
@@ -105,7 +105,7 @@ func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 }
 
 // DueBy is like Due.DueBy, but covers the heaps of all pools.
-func (d *DueByPool[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, done bool) {
+func (d *DueByPool[P, S, T]) DueBy(t T, limit, corrections int, trueKey func(slot S) T) (slots []S, done bool) {
 	corrected := 0
 	for _, pool := range d.poolsBy(t) {
 		if len(slots) == limit || corrected == corrections {
@@ -119,10 +119,10 @@ func (d *DueByPool[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint
 }
 
 // Walk visits the leases whose stored deadline is no later than the time t, in no particular order.
-func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
+func (d *DueByPool[P, S, T]) Walk(t T, visit func(slot S) bool) {
 	keepGoing := true
 	for _, pool := range d.poolsBy(t) {
-		d.heaps[pool].Walk(t, func(slot uint32) bool {
+		d.heaps[pool].Walk(t, func(slot S) bool {
 			keepGoing = visit(slot)
 			return keepGoing
 		})
@@ -132,8 +132,8 @@ func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
 	}
 }
 
-func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
-	d.first.Walk(t, func(pool uint32) bool {
+func (d *DueByPool[P, S, T]) poolsBy(t T) (pools []P) {
+	d.first.Walk(t, func(pool P) bool {
 		pools = append(pools, pool)
 		return true
 	})
@@ -141,7 +141,7 @@ func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
 }
 
 // KeyOf returns the deadline that a pool's heap has stored for a lease.
-func (d *DueByPool[T]) KeyOf(pool, slot uint32) (T, bool) {
+func (d *DueByPool[P, S, T]) KeyOf(pool P, slot S) (T, bool) {
 	h := d.heap(pool)
 	if h == nil {
 		return 0, false
@@ -153,8 +153,8 @@ func (d *DueByPool[T]) KeyOf(pool, slot uint32) (T, bool) {
 }
 
 // SlotsOf yields the slots of one pool in no particular order. The heap must not change during the iteration.
-func (d *DueByPool[T]) SlotsOf(pool uint32) iter.Seq[uint32] {
-	return func(yield func(slot uint32) bool) {
+func (d *DueByPool[P, S, T]) SlotsOf(pool P) iter.Seq[S] {
+	return func(yield func(slot S) bool) {
 		h := d.heap(pool)
 		for i := 0; h != nil && i < h.Len() && yield(h.SlotAt(i)); i++ {
 		}
@@ -162,7 +162,7 @@ func (d *DueByPool[T]) SlotsOf(pool uint32) iter.Seq[uint32] {
 }
 
 // WalkPool is like Walk, but visits only the slots of one pool.
-func (d *DueByPool[T]) WalkPool(pool uint32, t T, visit func(slot uint32) bool) {
+func (d *DueByPool[P, S, T]) WalkPool(pool P, t T, visit func(slot S) bool) {
 	if h := d.heap(pool); h != nil {
 		h.Walk(t, visit)
 	}

@@ -8,7 +8,7 @@ import (
 
 // Small heaps stay small: there is one for each pool.
 func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
-	var d DueByPool[int64]
+	var d DueByPool[uint32, uint32, int64]
 	d.Push(3, 1, 10)
 	if n := len(d.heap(3).keys.chunks[0]); n > firstChunk {
 		t.Errorf("room for %d keys", n)
@@ -32,7 +32,7 @@ func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 func TestTheEarliestIsFoundByReading(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 9))
 	for range 200 {
-		var d Due[int64]
+		var d Due[uint32, int64]
 		truth := map[uint32]int64{}
 		looks := 0
 		trueKey := func(slot uint32) int64 { looks++; return truth[slot] }
@@ -42,9 +42,9 @@ func TestTheEarliestIsFoundByReading(t *testing.T) {
 			truth[slot+1] = key + int64(rnd.IntN(3)*rnd.IntN(40))
 		}
 		now := int64(rnd.IntN(60))
-		want := dueEntry[int64]{math.MaxInt64, 0}
+		want := dueEntry[uint32, int64]{math.MaxInt64, 0}
 		for slot, key := range truth {
-			if e := (dueEntry[int64]{key, slot}); key <= now && e.before(want) {
+			if e := (dueEntry[uint32, int64]{key, slot}); key <= now && e.before(want) {
 				want = e
 			}
 		}

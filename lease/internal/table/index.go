@@ -20,7 +20,7 @@ const (
 // The hash seed is random in each process, because clients choose session IDs and could otherwise force collisions.
 // The layout of the index therefore differs between replicas, and no result may depend on the layout. The index cannot
 // be iterated, and is not stored in snapshots.
-type Index struct {
+type Index[S Slot] struct {
 	seed  maphash.Seed
 	depth uint     // the number of leading hash bits that select an element of dir
 	dir   []uint32 // indexes into table
@@ -48,28 +48,28 @@ const (
 )
 
 // NewIndex returns an empty index with a random seed.
-func NewIndex() Index {
-	return Index{
+func NewIndex[S Slot]() Index[S] {
+	return Index[S]{
 		seed: maphash.MakeSeed(), dir: []uint32{0}, table: []*indexTable{{}},
 		used: []uint16{0}, local: []uint8{0},
 	}
 }
 
 // Seed returns the seed that callers must use to hash keys for this index.
-func (x *Index) Seed() maphash.Seed { return x.seed }
+func (x *Index[S]) Seed() maphash.Seed { return x.seed }
 
 // Len is the number of slots in the index.
-func (x *Index) Len() int { return x.n }
+func (x *Index[S]) Len() int { return x.n }
 
-func (x *Index) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
+func (x *Index[S]) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
 
 // Find returns the row number with the given hash, or 0 if there is none. Find calls the callback to confirm that a
 // candidate row has the right key.
-func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
+func (x *Index[S]) Find(h uint64, same func(slot S) bool) S {
 	t, home, mark := x.table[x.tableOf(h)], uint8(h), uint16(h>>(64-markBits))
 	for i := home; t.cells[i] != 0; i++ {
-		if t.marks[i] == mark && uint8(t.cells[i]>>homeShift) == home && same(t.cells[i]&MaxSlot) {
-			return t.cells[i] & MaxSlot
+		if t.marks[i] == mark && uint8(t.cells[i]>>homeShift) == home && same(S(t.cells[i]&MaxSlot)) {
+			return S(t.cells[i] & MaxSlot)
 		}
 	}
 	return 0
@@ -79,8 +79,8 @@ func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 const fillBatch = 64
 
 // Fill adds many rows at once. Rows whose key is already in the index are skipped, and their numbers are returned.
-func (x *Index) Fill(slots iter.Seq[uint32], hash func(slot uint32) uint64, same func(x, y uint32) bool) (duplicates []uint32) {
-	some := make([]uint32, 0, fillBatch)
+func (x *Index[S]) Fill(slots iter.Seq[S], hash func(slot S) uint64, same func(x, y S) bool) (duplicates []S) {
+	some := make([]S, 0, fillBatch)
 	for slot := range slots {
 		if some = append(some, slot); len(some) == fillBatch {
 			duplicates = append(duplicates, x.addAll(some, hash, same)...)
@@ -92,7 +92,7 @@ func (x *Index) Fill(slots iter.Seq[uint32], hash func(slot uint32) uint64, same
 
 // addAll adds a batch of rows. It first reads the target cell of every row, so that the CPU can handle the cache
 // misses in parallel.
-func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(x, y uint32) bool) (duplicates []uint32) {
+func (x *Index[S]) addAll(slots []S, hash func(slot S) uint64, same func(x, y S) bool) (duplicates []S) {
 	var hashes [fillBatch]uint64
 	for i, slot := range slots {
 		hashes[i] = hash(slot)
@@ -104,7 +104,7 @@ func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(
 	}
 	runtime.KeepAlive(touched) // stops the compiler from removing the reads above
 	for i, slot := range slots {
-		if x.Find(hashes[i], func(other uint32) bool { return same(slot, other) }) != 0 {
+		if x.Find(hashes[i], func(other S) bool { return same(slot, other) }) != 0 {
 			duplicates = append(duplicates, slot)
 			continue
 		}
@@ -114,17 +114,17 @@ func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(
 }
 
 // Add inserts a row that is not in the index yet. The callback must return the hash of any row that was added earlier.
-func (x *Index) Add(h uint64, slot uint32, hash func(slot uint32) uint64) {
+func (x *Index[S]) Add(h uint64, slot S, hash func(slot S) uint64) {
 	n := x.tableOf(h)
 	for x.used[n] >= indexFull {
 		x.split(n, h, hash)
 		n = x.tableOf(h)
 	}
-	x.put(n, uint32(uint8(h))<<homeShift|slot, uint16(h>>(64-markBits)))
+	x.put(n, uint32(uint8(h))<<homeShift|uint32(slot), uint16(h>>(64-markBits)))
 	x.n++
 }
 
-func (x *Index) put(n, cell uint32, mark uint16) {
+func (x *Index[S]) put(n, cell uint32, mark uint16) {
 	t := x.table[n]
 	i := uint8(cell >> homeShift)
 	for t.cells[i] != 0 {
@@ -136,7 +136,7 @@ func (x *Index) put(n, cell uint32, mark uint16) {
 
 // split divides the cells of the full table n between that table and a new one. The argument h is any hash that maps
 // to table n.
-func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
+func (x *Index[S]) split(n uint32, h uint64, hash func(slot S) uint64) {
 	if uint(x.local[n]) == x.depth {
 		wide := make([]uint32, 2*len(x.dir))
 		for i, t := range x.dir {
@@ -163,7 +163,7 @@ func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 		}
 		first := uint64(old.marks[i]) << (64 - markBits)
 		if bit < 64-markBits {
-			first = hash(cell & MaxSlot)
+			first = hash(S(cell & MaxSlot))
 		}
 		to := n
 		if first>>bit&1 == 1 {
@@ -174,11 +174,11 @@ func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 }
 
 // Remove deletes a slot with hash h and shifts later cells back to close the gap.
-func (x *Index) Remove(h uint64, slot uint32) {
+func (x *Index[S]) Remove(h uint64, slot S) {
 	n := x.tableOf(h)
 	t := x.table[n]
 	gap := uint8(h)
-	for t.cells[gap]&MaxSlot != slot {
+	for t.cells[gap]&MaxSlot != uint32(slot) {
 		if t.cells[gap] == 0 {
 			return
 		}

@@ -18,7 +18,7 @@ func TestIndexFindsWhatIsInIt(t *testing.T) {
 		"same first bits": func(slot uint32) uint64 { return good(slot)>>18 | 0xabcd<<48 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			x, in := NewIndex(), map[uint32]bool{}
+			x, in := NewIndex[uint32](), map[uint32]bool{}
 			r := rand.New(rand.NewPCG(1, 2))
 			const slots = 3000
 			for step := range 30_000 {

@@ -5,13 +5,13 @@ import "slices"
 // Numbers allocates the lowest free number, starting at 1. The result depends only on which numbers are taken, not on
 // the order of earlier calls. A ledger restored from a snapshot therefore allocates the same numbers as the original
 // ledger.
-type Numbers struct {
-	next uint32   // this number and all higher ones are free; the zero value is treated as 1
-	free []uint32 // a min-heap of free numbers below next
+type Numbers[S Slot] struct {
+	next S   // this number and all higher ones are free; the zero value is treated as 1
+	free []S // a min-heap of free numbers below next
 }
 
 // Take returns the lowest free number and marks it as taken.
-func (n *Numbers) Take() uint32 {
+func (n *Numbers[S]) Take() S {
 	if n.next == 0 {
 		n.next = 1
 	}
@@ -41,7 +41,7 @@ func (n *Numbers) Take() uint32 {
 }
 
 // Put frees a number.
-func (n *Numbers) Put(x uint32) {
+func (n *Numbers[S]) Put(x S) {
 	n.free = append(n.free, x)
 	for i := len(n.free) - 1; i > 0; {
 		up := (i - 1) / 2
@@ -56,9 +56,9 @@ func (n *Numbers) Put(x uint32) {
 // SetAside arranges for the next calls of Take to return the wanted numbers, if they are free. To do so, SetAside
 // temporarily takes all other free numbers below the highest wanted number. It returns the numbers that it took, and
 // the caller must free them again with Put.
-func (n *Numbers) SetAside(wanted []uint32) (others []uint32) {
-	var mine []uint32
-	for most := slices.Max(append([]uint32{0}, wanted...)); ; {
+func (n *Numbers[S]) SetAside(wanted []S) (others []S) {
+	var mine []S
+	for most := slices.Max(append([]S{0}, wanted...)); ; {
 		x := n.Take()
 		if slices.Contains(wanted, x) {
 			mine = append(mine, x)
@@ -77,7 +77,7 @@ func (n *Numbers) SetAside(wanted []uint32) (others []uint32) {
 
 // MarkTaken rebuilds the set when loading a snapshot. Call it for each taken number in ascending order. Numbers
 // that are skipped become free.
-func (n *Numbers) MarkTaken(x uint32) {
+func (n *Numbers[S]) MarkTaken(x S) {
 	for n.next = max(n.next, 1); n.next < x; n.next++ {
 		n.free = append(n.free, n.next) // an ascending slice is a valid min-heap
 	}
@@ -85,4 +85,4 @@ func (n *Numbers) MarkTaken(x uint32) {
 }
 
 // Unused reports whether no number was ever taken.
-func (n *Numbers) Unused() bool { return n.next == 0 }
+func (n *Numbers[S]) Unused() bool { return n.next == 0 }

@@ -1,5 +1,8 @@
 package table
 
+// Slot is the type of a row number. Each table has its own, so that the compiler rejects a slot of another table.
+type Slot interface{ ~uint32 }
+
 // pageSize is the number of rows in a page. The first write to a page after a snapshot copies the whole page. Row
 // sizes are chosen so that a page wastes no space in Go's memory allocator; see lease/DESIGN.md.
 const pageSize = 64
@@ -7,7 +10,7 @@ const pageSize = 64
 // Rows is a paged, copy-on-write vector. A copy of the struct is a read-only snapshot, provided that all later
 // writes to the original use a new generation number. Slices and pointers inside a row are shared with
 // snapshots, so replace them instead of modifying their contents.
-type Rows[T any] struct {
+type Rows[S Slot, T any] struct {
 	gen   uint64 // the copy-on-write generation that may modify the list of pages in place
 	pages []*[pageSize]T
 	// gens records the copy-on-write generation that created each page, and only the writer reads it. The generations
@@ -17,7 +20,7 @@ type Rows[T any] struct {
 }
 
 // At returns row i for reading, or nil if its page was never written.
-func (v *Rows[T]) At(i uint32) *T {
+func (v *Rows[S, T]) At(i S) *T {
 	p := i / pageSize
 	if int(p) >= len(v.pages) || v.pages[p] == nil {
 		return nil
@@ -26,7 +29,7 @@ func (v *Rows[T]) At(i uint32) *T {
 }
 
 // Edit returns row i for writing in the given copy-on-write generation.
-func (v *Rows[T]) Edit(gen uint64, i uint32) *T {
+func (v *Rows[S, T]) Edit(gen uint64, i S) *T {
 	p := int(i / pageSize)
 	if v.gen != gen {
 		own := make([]*[pageSize]T, len(v.pages), max(cap(v.pages), p+1))
@@ -48,14 +51,14 @@ func (v *Rows[T]) Edit(gen uint64, i uint32) *T {
 }
 
 // All calls yield for every row of every allocated page, in order, until yield returns false.
-func (v *Rows[T]) All(yield func(i uint32, r *T) bool) { v.From(0, yield) }
+func (v *Rows[S, T]) All(yield func(i S, r *T) bool) { v.From(0, yield) }
 
 // From is like All but starts at row i.
-func (v *Rows[T]) From(i uint32, yield func(i uint32, r *T) bool) {
+func (v *Rows[S, T]) From(i S, yield func(i S, r *T) bool) {
 	k := int(i % pageSize)
 	for p := int(i / pageSize); p < len(v.pages); p++ {
 		for ; v.pages[p] != nil && k < pageSize; k++ {
-			if !yield(uint32(p*pageSize+k), &v.pages[p][k]) {
+			if !yield(S(p*pageSize+k), &v.pages[p][k]) {
 				return
 			}
 		}

@@ -1,0 +1,195 @@
+package lease
+
+// A released rule changes only with a new log version. During a rolling upgrade, all nodes must keep producing the old
+// result, even a wrong one, until every node supports the new rule. A log entry then raises the version, so all nodes
+// switch at the same point in the log.
+
+// LatestLogVersion is the highest log version that this package implements. A new ledger uses it.
+const LatestLogVersion = 5
+
+// ruleChange names one change of the rules. Its value is the first log version that has the change.
+type ruleChange uint32
+
+// applies reports whether a rule change applies at the ledger's log version.
+func (h *Header) applies(change ruleChange) bool { return h.LogVersion >= uint32(change) }
+
+// This table lists every rule change. To change a rule, add a row for the new log version, and test it with applies
+// wherever the two rules differ. If an old rule needs more than a few lines, it is in one of the v4_*.go files.
+const (
+	// Log version 2.
+
+	// suitePoolsSortLast puts a suite's pool after a feature's pool if the two have the same name and terms. Before log
+	// version 2, the order depended on which pool was created first, which snapshots do not record.
+	suitePoolsSortLast ruleChange = 2
+	// reserveFeatureBeforeSuite applies when a feature and a suite have the same name. A RESERVE rule for the shared
+	// name reserves seats of the feature. The rule reserves suite seats only if it matches no seats of the feature.
+	// Before log version 2, the rule could hold suite seats, which were useless to users who requested the feature.
+	reserveFeatureBeforeSuite ruleChange = 2
+	// handleSequence numbers leases and queue entries from one sequence of handles. Before log version 2, a lease's
+	// handle was its table row number, which the next lease could reuse immediately.
+	handleSequence ruleChange = 2
+	// nextSeat is the rule for a shared seat that already has the maximum number of sessions. A new session replaces
+	// a session that has stopped sending heartbeats, or takes another seat. Before log version 2, the new session was
+	// refused.
+	nextSeat ruleChange = 2
+
+	// Log version 4.
+
+	// lingeringStaysBooked keeps a booked seat in its booking while the seat lingers, so only the booking's job can
+	// reuse it. Before log version 4, a reused seat was both leased and returned to the booking, so the booking held
+	// one seat too many.
+	lingeringStaysBooked ruleChange = 4
+	// rulesSelectLines lets a policy rule apply to the components of a package, select license lines by attribute, and
+	// name a feature that contains a colon. Before log version 4, a rule could match only the properties in a pool's
+	// key (PoolKey).
+	rulesSelectLines ruleChange = 4
+	// displayDefaultsToHost lets sessions without a display share seats by host instead. Before log version 4, sessions
+	// without a display could not share seats.
+	displayDefaultsToHost ruleChange = 4
+	// unknownBookingNotRecorded stops recording a booking_unknown refusal as a denial. A process can inherit the name
+	// of a booking that was never made. The process then retries without the booking, so it is not really denied a
+	// seat.
+	unknownBookingNotRecorded ruleChange = 4
+	// requestedVersionIsKept stores the version that the client requested with each lease. Before log
+	// version 4, only the pool's version was known.
+	requestedVersionIsKept ruleChange = 4
+
+	// Log version 5: checkouts.
+
+	// oneAdmissionPath plans checkouts, bookings and waiting requests with the same code, and lets admit decide all of
+	// them.
+	oneAdmissionPath ruleChange = 5
+	// duplicatesMustMatch refuses a checkout that repeats a sequence number but asks for other items.
+	duplicatesMustMatch ruleChange = 5
+	// boundLicensesComeFirst grants the seats of a bound license before those of an unbound one of the same version;
+	// see preferPools.
+	boundLicensesComeFirst ruleChange = 5
+	// overdraftOfPayers lets a feature use the overdraft of the license tokens or suite that pay for it.
+	overdraftOfPayers ruleChange = 5
+	// payersLimitUncountedPools looks for earlier waiters only in the paying pool if a feature has no limit of its own.
+	payersLimitUncountedPools ruleChange = 5
+	// lingeringPaymentsAreReused lets a user reuse a lingering seat together with the license tokens or suite seat that
+	// pay for it.
+	lingeringPaymentsAreReused ruleChange = 5
+	// oldestLingeringLeaseFirst reuses a user's lingering leases in the order of their grants instead of their slots.
+	oldestLingeringLeaseFirst ruleChange = 5
+	// requestedWaitIsKept stores how long the client was willing to wait with each lease, for capacity planning.
+	requestedWaitIsKept ruleChange = 5
+	// denialsNameCoveringVendor records a denial under a vendor whose license covers the request, instead of the
+	// feature's first vendor.
+	denialsNameCoveringVendor ruleChange = 5
+
+	// Log version 5: borrowing and the end of a lease.
+
+	// borrowingFitsEveryDate renews a borrowed lease only if the license covers it on every date of the new borrow
+	// period.
+	borrowingFitsEveryDate ruleChange = 5
+	// checkInFindsBorrowedByID recognizes a borrowed lease in a check-in that omits the fencing token, and leaves it
+	// borrowed.
+	checkInFindsBorrowedByID ruleChange = 5
+	// licenseTermsBindEveryEnd applies a license's linger and minimum checkout times to a kill, an idle timeout and an
+	// early return, and not only to a check-in.
+	licenseTermsBindEveryEnd ruleChange = 5
+	// termsOfPayersApply applies the terms of license tokens or a suite to the leases that they pay for.
+	termsOfPayersApply ruleChange = 5
+	// killedHoldersAreTracked records that the holder of a killed lease may still be running, for the alarm about
+	// reclaimed seats.
+	killedHoldersAreTracked ruleChange = 5
+
+	// Log version 5: the wait queue.
+
+	// queueHasOneOrder serves the waiters of all pools in one combined order, instead of one pool at a time.
+	queueHasOneOrder ruleChange = 5
+	// waitersCanBeOvertaken lets a request overtake a waiter that cannot be served before its deadline, or that needs
+	// the seats of the requesting session.
+	waitersCanBeOvertaken ruleChange = 5
+	// capsHaveWaiters serves the requests that wait for a MAX limit first in, first out.
+	capsHaveWaiters ruleChange = 5
+	// reservationsWakeWaiters retries the waiters of a feature's other pools when a reserved seat is released.
+	reservationsWakeWaiters ruleChange = 5
+	// waitersLearnOfReservations tells a waiting client if the free seats are reserved for others.
+	waitersLearnOfReservations ruleChange = 5
+
+	// Log version 5: bookings.
+
+	// bookingsCountTowardPolicy counts booked seats toward MAX limits and reservations.
+	bookingsCountTowardPolicy ruleChange = 5
+	// reservationsIgnoreBookedSeats leaves booked seats out when it decides whether a reservation is the reason for a
+	// refusal.
+	reservationsIgnoreBookedSeats ruleChange = 5
+	// jobsShareBookedSeats lets the processes of a job share booked seats according to the license's share rule.
+	jobsShareBookedSeats ruleChange = 5
+	// bookedTokensPay lets a job spend booked license tokens on any feature that costs them.
+	bookedTokensPay ruleChange = 5
+	// bookingsFollowLicenses moves a booking to another pool even if its job has leases, or if its pool only has too
+	// few seats.
+	bookingsFollowLicenses ruleChange = 5
+	// jobsWaitInsideBookings keeps a job that waits for its own booked seats from claiming other seats.
+	jobsWaitInsideBookings ruleChange = 5
+	// extendedBookingKeepsWaiting keeps a waiting booking in the queue if a command extends it without giving a wait
+	// time.
+	extendedBookingKeepsWaiting ruleChange = 5
+	// bookingUseIsKept stores when a job last used its booking, for the alarm about unused bookings.
+	bookingUseIsKept ruleChange = 5
+
+	// Log version 5: licenses, policies and mirrors.
+
+	// poolsHavePartitions keeps the seats of licenses apart if their keys or their binding differ.
+	poolsHavePartitions ruleChange = 5
+	// signaturesAreMerged adds the signature of a second key to an installed license, instead of treating the file as a
+	// replacement.
+	signaturesAreMerged ruleChange = 5
+	// renewalsCoverLeases lets a renewal in another pool cover the leases of a pool whose own license has ended.
+	renewalsCoverLeases ruleChange = 5
+	// expandedSizeIsLimited refuses licenses and policies that are too large once their packages are expanded.
+	expandedSizeIsLimited ruleChange = 5
+	// hostGroupsHaveOwnNames lets a group and a host group have the same name, as in FlexNet.
+	hostGroupsHaveOwnNames ruleChange = 5
+	// mirrorsHaveRecords stores mirrors in records of their own, instead of in hidden policy rules and notes.
+	mirrorsHaveRecords ruleChange = ExternalPoolsVersion
+
+	// Log version 5: tenants and restores.
+
+	// tenantsHaveOwnLimits applies the limits on queue entries, bookings and reclaimed borrowed leases to each tenant
+	// instead of the cluster.
+	tenantsHaveOwnLimits ruleChange = 5
+	// changesStayInTenant limits the effects of a license or policy change to the tenant's own waiters, bookings and
+	// pools.
+	changesStayInTenant ruleChange = 5
+	// fencesPerFeature blocks each feature for its own longest lease time after a restore, instead of the longest of
+	// all features.
+	fencesPerFeature ruleChange = 5
+	// restoreKeepsBorrowedIDs keeps the IDs of leases that were borrowed after the backup, so that they can be returned
+	// and renewed.
+	restoreKeepsBorrowedIDs ruleChange = 5
+	// restoreKeepsBookings replaces the backup's bookings with those of the later state, if that state is known.
+	restoreKeepsBookings ruleChange = 5
+)
+
+// SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a
+// snapshot does. All waiting requests are then retried under the new rules.
+func (ld *Ledger) SetLogVersion(v uint32) error {
+	if v == ld.LogVersion {
+		return nil
+	}
+	before := ld.Header
+	ld.LogVersion = v
+	begins := func(change ruleChange) bool { return ld.applies(change) && !before.applies(change) }
+	if begins(handleSequence) {
+		ld.assignAllHandles()
+	}
+	if err := ld.reindex(); err != nil {
+		return err
+	}
+	if !ld.applies(queueHasOneOrder) {
+		ld.markAllForService()
+		return nil
+	}
+	if begins(mirrorsHaveRecords) {
+		ld.migrateMirrors()
+	}
+	ld.rebook() // older rules may have left bookings in pools without a license
+	ld.rebuildWaitlists()
+	ld.settleReservations()
+	return nil
+}
