@@ -87,7 +87,7 @@ func (ld *Ledger) trusts(a Accept, pool poolSlot) bool {
 	if a.Keys == "" && !a.Bound {
 		return true
 	}
-	vendor, list := ld.pools.At(pool).Vendor, ld.poolStates[pool].provenances
+	vendor, list := ld.pools.At(pool).Vendor, ld.poolIndex.provenances(pool)
 	if len(list) == 0 {
 		return a.Allows(vendor, Provenance{})
 	}
@@ -141,10 +141,10 @@ func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
 // The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
 func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
 	bound := func(i poolSlot) bool {
-		return slices.ContainsFunc(ld.poolStates[i].provenances, func(p Provenance) bool { return p.Bound })
+		return slices.ContainsFunc(ld.poolIndex.provenances(i), func(p Provenance) bool { return p.Bound })
 	}
 	keys := func(i poolSlot) (n int) {
-		for _, p := range ld.poolStates[i].provenances {
+		for _, p := range ld.poolIndex.provenances(i) {
 			n = max(n, strings.Count(p.Keys, "+"))
 		}
 		return n
@@ -171,8 +171,8 @@ func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
 // the feature, it prefers one whose license covers the item, because a vendor can read the denials that name it.
 func (ld *Ledger) deniedVendor(tenant string, it Item) string {
 	var named, covering string
-	for _, i := range ld.poolsByFeature[featureKey{tenant, it.Feature}] {
-		vendor, st := ld.pools.At(i).Vendor, &ld.poolStates[i]
+	for _, i := range ld.poolIndex.ofFeature(featureKey{tenant, it.Feature}) {
+		vendor := ld.pools.At(i).Vendor
 		if !it.Accept.namesVendor(vendor) {
 			continue
 		}
@@ -180,10 +180,10 @@ func (ld *Ledger) deniedVendor(tenant string, it Item) string {
 			return vendor
 		}
 		named = cmp.Or(named, vendor)
-		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !st.licensed() || !ld.accepts(it.Accept, i) {
+		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !ld.poolIndex.licensed(i) || !ld.accepts(it.Accept, i) {
 			continue
 		}
-		if st.total > 0 {
+		if ld.poolIndex.total(i) > 0 {
 			return vendor
 		}
 		covering = cmp.Or(covering, vendor)

@@ -77,7 +77,7 @@ func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
 		for _, text := range ld.oversoldAlarms(i, p, reported) {
 			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
 		}
-		if st := &ld.poolStates[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
+		if st := &ld.poolIndex.states[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
 			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
 		}
 	}

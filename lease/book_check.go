@@ -73,14 +73,14 @@ func (ld *Ledger) checkLeases() (err error) {
 		case l.Token > ld.High || l.Granted > ld.Now():
 			err = fmt.Errorf("lease %d has a fencing token or grant time in the future", id)
 		default:
-			if key, ok := ld.dueLeases.KeyOf(g.Pool, i); !ok || key > ld.leaseDue(i) {
+			if key, ok := ld.leaseIndex.byDeadline().KeyOf(g.Pool, i); !ok || key > ld.leaseDue(i) {
 				err = fmt.Errorf("lease %d is missing from the expiry index, or is indexed too late", id)
 			}
 		}
 		return err == nil
 	})
-	if err == nil && (live != ld.liveLeases || live != ld.dueLeases.Len()) {
-		err = fmt.Errorf("lease counts differ: %d in the table, %d in the counter, %d in the expiry index", live, ld.liveLeases, ld.dueLeases.Len())
+	if err == nil && (live != ld.leaseIndex.liveCount() || live != ld.leaseIndex.byDeadline().Len()) {
+		err = fmt.Errorf("lease counts differ: %d in the table, %d in the counter, %d in the expiry index", live, ld.leaseIndex.liveCount(), ld.leaseIndex.byDeadline().Len())
 	}
 	return err
 }
@@ -131,8 +131,8 @@ func (ld *Ledger) checkCharges() (err error) {
 		}
 		return err == nil
 	})
-	if err == nil && members != ld.liveLeases {
-		err = fmt.Errorf("the seats in use belong to %d leases, but %d leases exist", members, ld.liveLeases)
+	if err == nil && members != ld.leaseIndex.liveCount() {
+		err = fmt.Errorf("the seats in use belong to %d leases, but %d leases exist", members, ld.leaseIndex.liveCount())
 	}
 	return err
 }
@@ -207,8 +207,8 @@ func (ld *Ledger) checkSessions() (err error) {
 		total += n
 		return err == nil
 	})
-	if err == nil && total != ld.liveLeases {
-		err = fmt.Errorf("the sessions hold %d leases, but %d leases exist", total, ld.liveLeases)
+	if err == nil && total != ld.leaseIndex.liveCount() {
+		err = fmt.Errorf("the sessions hold %d leases, but %d leases exist", total, ld.leaseIndex.liveCount())
 	}
 	return err
 }

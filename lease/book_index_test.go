@@ -60,7 +60,7 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 	const sessions, steps = 600, 6000
 	ledgers := []*Ledger{NewLedger(), NewLedger(), NewLedger()}
-	if ledgers[0].sessionByID.Seed() == ledgers[1].sessionByID.Seed() {
+	if ledgers[0].sessionIndex.byID.Seed() == ledgers[1].sessionIndex.byID.Seed() {
 		t.Fatal("two ledgers hash alike")
 	}
 	license := License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -109,7 +109,7 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 	if err := ledgers[1].Check(); err != nil {
 		t.Fatal(err)
 	}
-	if ledgers[0].sessionByID.Len() <= 256 { // one table of the index would hold them
+	if ledgers[0].sessionIndex.byID.Len() <= 256 { // one table of the index would hold them
 		t.Error("too few sessions to be placed differently")
 	}
 	for _, ld := range ledgers[1:] {

@@ -57,8 +57,8 @@ func (t *tables) extra(slot sessionSlot) sessionExtra {
 }
 
 func (ld *Ledger) setExtra(slot sessionSlot, x sessionExtra) {
-	if len(ld.reclaimed) > 0 && x.told == len(x.lost) {
-		delete(ld.reclaimed, slot)
+	if len(ld.sessionIndex.unaware) > 0 && x.told == len(x.lost) {
+		delete(ld.sessionIndex.unaware, slot)
 	}
 	if x.done != nil || len(x.lost) > 0 {
 		kept := x // copy here, so that x escapes to the heap only if it is stored

@@ -81,7 +81,7 @@ func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
 			}
 			return true
 		})
-		return n + len(ld.spanUse.at) + ld.sessionByID.Len() + ld.chargeByShare.Len() + ld.dueLeases.Len() + ld.dueSessions.Len()
+		return n + len(ld.spanUse.at) + ld.sessionIndex.byID.Len() + ld.shareIndex.charges.Len() + ld.leaseIndex.due.Len() + ld.sessionIndex.due.Len()
 	}
 	if used() < 20 {
 		t.Fatal("too little is there to begin with")

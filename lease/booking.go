@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -135,7 +136,7 @@ type BookedItem struct {
 // bookingIndex holds the data that is derived from the bookings.
 type bookingIndex struct {
 	slots table.Numbers[bookingSlot]
-	byID  map[featureKey]bookingSlot // by tenant and booking ID
+	byID  map[bookingKey]bookingSlot
 	due   table.Due[bookingSlot, Time]
 	kept  map[poolSlot]int // by pool: booked seats that are not checked out
 	// ofTenant holds the slots of each tenant's bookings.
@@ -145,8 +146,23 @@ type bookingIndex struct {
 }
 
 func newBookingIndex() bookingIndex {
-	return bookingIndex{byID: map[featureKey]bookingSlot{}, kept: map[poolSlot]int{}, ofTenant: slotsByTenant[bookingSlot]{}}
+	return bookingIndex{byID: map[bookingKey]bookingSlot{}, kept: map[poolSlot]int{}, ofTenant: slotsByTenant[bookingSlot]{}}
 }
+
+// bookingKey identifies a booking.
+type bookingKey struct{ tenant, id string }
+
+// find returns the slot of a booking, or 0. The booking may have expired.
+func (x *bookingIndex) find(k bookingKey) bookingSlot { return x.byID[k] }
+
+// all yields the bookings of a tenant in no particular order.
+func (x *bookingIndex) all(tenant string) iter.Seq[bookingSlot] { return maps.Keys(x.ofTenant[tenant]) }
+
+// keepsSeats reports whether any pool has booked seats that are not checked out.
+func (x *bookingIndex) keepsSeats() bool { return len(x.kept) > 0 }
+
+// byDeadline returns the index of the times at which bookings expire.
+func (x *bookingIndex) byDeadline() *table.Due[bookingSlot, Time] { return &x.due }
 
 func (t *tables) bookingAt(slot bookingSlot) *BookingRecord {
 	if x := t.bookings.At(slot); x != nil && *x != nil {
@@ -171,7 +187,7 @@ func (ld *Ledger) makeBooking(c MakeBooking) Reply {
 		x := ld.showBooking(slot)
 		return Reply{Booking: &x, Replayed: true}
 	}
-	if entry := ld.queue.ofBooking[c.key()]; entry != 0 {
+	if entry := ld.queue.waitingBooking(c.key()); entry != 0 {
 		return ld.bookOrWait(&HoldBooking{MakeBooking: c}, entry)
 	}
 	if r := ld.bookingsFull(c.Tenant); r != nil {
@@ -195,11 +211,11 @@ func (ld *Ledger) newBookingRequest(c *MakeBooking) request {
 	return req
 }
 
-func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
+func (c MakeBooking) key() bookingKey { return bookingKey{c.Tenant, c.ID} }
 
 // liveBooking returns the slot of a booking, or 0. If the booking has expired, liveBooking ends it, so that its
 // ID can be used again.
-func (ld *Ledger) liveBooking(k featureKey) bookingSlot {
+func (ld *Ledger) liveBooking(k bookingKey) bookingSlot {
 	slot := ld.booking.byID[k]
 	if slot != 0 && ld.bookingAt(slot).Until <= ld.Now() {
 		ld.endBooking(slot)
@@ -211,14 +227,14 @@ func (ld *Ledger) liveBooking(k featureKey) bookingSlot {
 // bookingsFull refuses a booking that would exceed the tenant's quota or the cluster's limit. Waiting bookings
 // count too, so that they can always be created once their seats are free.
 func (ld *Ledger) bookingsFull(tenant string) *Refusal {
-	all, limit := len(ld.booking.byID)+len(ld.queue.ofBooking), maxClusterBookings
+	all, limit := len(ld.booking.byID)+ld.queue.waitingBookings(), maxClusterBookings
 	if !ld.applies(tenantsHaveOwnLimits) {
 		limit = MaxBookings
 	}
 	switch {
 	case all >= limit:
 		return refuse(Overloaded, "the cluster has reached its limit of %d bookings; cancel some", limit)
-	case len(ld.booking.ofTenant[tenant])+len(ld.queue.bookingsOfTenant[tenant]) >= MaxBookings:
+	case len(ld.booking.ofTenant[tenant])+ld.queue.waitingBookingsOf(tenant) >= MaxBookings:
 		return refuse(Overloaded, "tenant %s has reached its quota of %d bookings; cancel some", tenant, MaxBookings)
 	}
 	return nil
@@ -233,20 +249,26 @@ func unknownBooking(id string) *Refusal {
 }
 
 func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot bookingSlot) {
-	slot = ld.booking.slots.Take()
 	ld.Bookings++
-	*ld.bookings.Edit(ld.gen, slot) = &BookingRecord{
+	slot = ld.storeBooking(&BookingRecord{
 		Number: ld.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By,
 		Made: ld.Now(), MadeDate: ld.Calendar(), Until: ld.Now().Add(c.For), Lines: lines,
-	}
-	ld.indexBooking(slot)
-	if ld.queue.n > 0 {
+	})
+	if !ld.queue.empty() {
 		who, own := ld.match(c.Tenant, c.booker()), func(x *QueueRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
 			ld.reviewCaps(l.pool(), who, own)
 			ld.reviewCaps(l.payer(), who, own)
 		}
 	}
+	return slot
+}
+
+// storeBooking puts a booking in a free slot and counts its seats as booked.
+func (ld *Ledger) storeBooking(r *BookingRecord) bookingSlot {
+	slot := ld.booking.slots.Take()
+	*ld.bookings.Edit(ld.gen, slot) = r
+	ld.indexBooking(slot)
 	return slot
 }
 
@@ -305,7 +327,7 @@ func (r *BookingRecord) items() (items []Item) {
 // indexBooking adds a booking to the indexes and counts its seats as booked.
 func (ld *Ledger) indexBooking(slot bookingSlot) {
 	x := ld.bookingAt(slot)
-	ld.booking.byID[featureKey{x.Tenant, x.ID}] = slot
+	ld.booking.byID[bookingKey{x.Tenant, x.ID}] = slot
 	ld.booking.due.Push(slot, x.Until)
 	ld.booking.ofTenant.add(x.Tenant, slot)
 	for k := range x.Lines {
@@ -317,10 +339,10 @@ func (ld *Ledger) cancelBooking(c CancelBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
-	if entry := ld.queue.ofBooking[featureKey{c.Tenant, c.ID}]; entry != 0 {
+	if entry := ld.queue.waitingBooking(bookingKey{c.Tenant, c.ID}); entry != 0 {
 		return ld.cancelWaitingBooking(entry)
 	}
-	slot := ld.booking.byID[featureKey{c.Tenant, c.ID}]
+	slot := ld.booking.byID[bookingKey{c.Tenant, c.ID}]
 	if slot == 0 {
 		return Reply{Refusal: unknownBooking(c.ID)}
 	}
@@ -346,7 +368,7 @@ func (ld *Ledger) expireBooking(c ExpireBooking) Reply {
 // endBooking removes a booking and frees the seats that its job has not checked out.
 func (ld *Ledger) endBooking(slot bookingSlot) {
 	x := ld.bookingAt(slot)
-	delete(ld.booking.byID, featureKey{x.Tenant, x.ID})
+	delete(ld.booking.byID, bookingKey{x.Tenant, x.ID})
 	ld.booking.due.Remove(slot)
 	ld.booking.ofTenant.remove(x.Tenant, slot)
 	ld.freeBookedSeats(x)
@@ -363,11 +385,11 @@ func (ld *Ledger) freeBookedSeats(x *BookingRecord) {
 		ld.markForService(l.payer())
 		ld.markOtherVersions(l.pool())
 		ld.markOtherVersions(l.payer())
-		if ld.applies(bookingsCountTowardPolicy) || len(ld.queue.ofBooking) > 0 { // the booked seats counted toward caps
+		if ld.applies(bookingsCountTowardPolicy) || ld.queue.waitingBookings() > 0 { // the booked seats counted toward caps
 			ld.markAfterReturn(l.pool())
 			ld.markAfterReturn(l.payer())
 		}
-		if l.Used > 0 && len(ld.compiled.lingering) > 0 && ld.applies(lingeringPaymentsAreReused) { // users outside the job can now reuse the job's lingering seats
+		if l.Used > 0 && !ld.lingering.empty() && ld.applies(lingeringPaymentsAreReused) { // users outside the job can now reuse the job's lingering seats
 			ld.markForReviewOf(l.pool())
 		}
 	}
@@ -390,8 +412,8 @@ func (ld *Ledger) endNextBooking() (pools []poolSlot) {
 }
 
 // booked returns how many seats of a pool are booked but not checked out.
-func (ld *Ledger) booked(pool poolSlot) int {
-	return ld.booking.kept[pool]
+func (x *bookingIndex) booked(pool poolSlot) int {
+	return x.kept[pool]
 }
 
 func (ld *Ledger) showBooking(slot bookingSlot) Booking {

@@ -53,7 +53,7 @@ func (j Job) check(only Principal) *Refusal {
 
 // JobOf returns the identity of a booking's job. The result is empty if the booking does not exist or describes no job.
 func (ld *Ledger) JobOf(tenant, booking string) Principal {
-	if r := ld.bookingAt(ld.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > ld.Now() {
+	if r := ld.bookingAt(ld.booking.byID[bookingKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > ld.Now() {
 		return r.Job.Identity
 	}
 	return Principal{}

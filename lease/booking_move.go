@@ -30,11 +30,11 @@ func (ld *Ledger) rebookTenant(tenant string) {
 }
 
 func (ld *Ledger) lostLicense(l BookedLine) bool {
-	return !ld.poolStates[l.pool()].valid || l.payer() != 0 && !ld.poolStates[l.payer()].valid
+	return !ld.poolIndex.valid(l.pool()) || l.payer() != 0 && !ld.poolIndex.valid(l.payer())
 }
 
 func (ld *Ledger) overbooked(pool poolSlot) bool {
-	return pool != 0 && ld.booked(pool) > ld.freeSeats(pool)
+	return pool != 0 && ld.booking.booked(pool) > ld.freeSeats(pool)
 }
 
 func (ld *Ledger) moveLine(slot bookingSlot, k int) {
@@ -62,7 +62,7 @@ func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer po
 			return 3
 		case ld.pools.At(i).Vendor != ld.pools.At(line.pool()).Vendor:
 			return 2
-		case line.Used > 0 && ld.poolStates[i].heldBack == 0:
+		case line.Used > 0 && ld.poolIndex.heldBack(i) == 0:
 			return 1
 		}
 		return 0

@@ -47,9 +47,9 @@ func (l *Loader) BookedLease(slot uint32, r BookedLease) {
 
 func (l *Loader) checkBookings() {
 	ld := l.ledger
-	names := map[featureKey]bool{}
+	names := map[bookingKey]bool{}
 	ld.eachBooking(func(i bookingSlot, r *BookingRecord) bool {
-		k := featureKey{r.Tenant, r.ID}
+		k := bookingKey{r.Tenant, r.ID}
 		if names[k] || r.ID == "" || r.Number > ld.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
 			l.fail("booking %d is in an invalid state", i)
 		}
@@ -97,7 +97,7 @@ func (ld *Ledger) checkBookings() (err error) {
 		}
 		n++
 		x := *r
-		if ld.booking.byID[featureKey{x.Tenant, x.ID}] != i || x.Number > ld.Bookings || !ld.booking.due.Has(i) {
+		if ld.booking.byID[bookingKey{x.Tenant, x.ID}] != i || x.Number > ld.Bookings || !ld.booking.due.Has(i) {
 			err = fmt.Errorf("booking %s cannot be found", x.ID)
 		}
 		for k, l := range x.Lines {

@@ -13,7 +13,7 @@ func (ld *Ledger) bookingOf(req *request) (slot bookingSlot, refusal *Refusal) {
 	if req.Booking == "" {
 		return 0, nil
 	}
-	slot = ld.booking.byID[featureKey{req.Tenant, req.Booking}]
+	slot = ld.booking.byID[bookingKey{req.Tenant, req.Booking}]
 	if slot == 0 || ld.bookingAt(slot).Until <= ld.Now() {
 		return 0, unknownBooking(req.Booking)
 	}
@@ -127,7 +127,7 @@ func (ld *Ledger) bookedPayerOf(p *plan) poolSlot {
 	case line == nil:
 	case ld.paysInTokens(line, p.pool):
 		return line.pool()
-	case line.payer() != 0 && ld.poolStates[line.payer()].valid:
+	case line.payer() != 0 && ld.poolIndex.valid(line.payer()):
 		return line.payer()
 	}
 	return 0
@@ -209,7 +209,7 @@ func (ld *Ledger) bookedPart(lease leaseSlot) BookedLease {
 // leases that depend on heartbeats are included. A lease that remains after the job has finished belongs to a process
 // that was killed before it could check in.
 func (ld *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
-	own := ld.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]
+	own := ld.booking.byID[bookingKey{cmp.Or(tenant, DefaultTenant), booking}]
 	if own == 0 {
 		return nil
 	}

@@ -31,7 +31,7 @@ type HoldBooking struct {
 
 func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 	c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
-	slot, entry := ld.liveBooking(c.key()), ld.queue.ofBooking[c.key()]
+	slot, entry := ld.liveBooking(c.key()), ld.queue.waitingBooking(c.key())
 	if len(c.Items) == 0 {
 		switch {
 		case slot != 0:
@@ -149,8 +149,8 @@ func (ld *Ledger) bookingRequest(c *MakeBooking, entry entrySlot) request {
 
 // unusedSessionID derives a session ID for a waiting booking. A client may already have chosen the same ID, so IDs that
 // are in use are skipped.
-func (ld *Ledger) unusedSessionID(k featureKey) SessionID {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.feature, ld.Places))
+func (ld *Ledger) unusedSessionID(k bookingKey) SessionID {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.id, ld.Places))
 	for ld.findSession(SessionID(sum[:])) != 0 {
 		sum = sha256.Sum256(sum[:])
 	}
@@ -205,6 +205,6 @@ func (ld *Ledger) cancelWaitingBooking(entry entrySlot) Reply {
 	return Reply{Booking: &shown}
 }
 
-func (ld *Ledger) bookingKeyOf(p *QueueRecord) featureKey {
-	return featureKey{ld.owner(p.session()).tenant(), p.Books}
+func (ld *Ledger) bookingKeyOf(p *QueueRecord) bookingKey {
+	return bookingKey{ld.owner(p.session()).tenant(), p.Books}
 }

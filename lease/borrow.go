@@ -127,7 +127,7 @@ func (ld *Ledger) lent(slot leaseSlot) *Lent {
 
 // licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
 // there are several, it returns the lowest ID.
-func (ld *Ledger) licenseOf(pool poolSlot) string { return ld.poolStates[pool].license }
+func (ld *Ledger) licenseOf(pool poolSlot) string { return ld.poolIndex.states[pool].license }
 
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait
 // out is the easiest. The next easiest is a refusal that the caller can avoid by borrowing for a shorter time.

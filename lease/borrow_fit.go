@@ -22,7 +22,7 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 		return refuse(Invalid, "a borrowed seat must be bound to a host or an instance ID; specify one of them")
 	case longest == 0:
 		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
-	case !ld.poolStates[u.pool].valid:
+	case !ld.poolIndex.valid(u.pool):
 		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
@@ -34,15 +34,15 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	}
 	// Seats that were borrowed under an earlier license also count against the pools of the license that
 	// replaced it.
-	if k := ld.poolStates[u.pool].siblings; k != nil {
-		if r := ld.refuseBorrowWithin(req, u, k.pools, 0); r != nil {
+	if siblings := ld.poolIndex.siblingsOf(u.pool); siblings != nil {
+		if r := ld.refuseBorrowWithin(req, u, siblings, 0); r != nil {
 			return r
 		}
 	}
 	if lowWater == nil || ld.uncounted(p) {
 		return nil
 	}
-	pools := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[p.feature()]), func(i poolSlot) bool {
+	pools := slices.DeleteFunc(slices.Clone(ld.poolIndex.ofFeature(p.feature())), func(i poolSlot) bool {
 		return ld.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
 	})
 	return ld.refuseBorrowWithin(req, u, pools, lowWater.Seats)
@@ -60,9 +60,7 @@ func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, on
 		dates = append(dates, Date(step.end))
 	}
 	for _, i := range pools {
-		for _, line := range ld.poolStates[i].expiring {
-			dates = append(dates, line.end)
-		}
+		dates = ld.poolIndex.expiryDates(dates, i)
 	}
 	slices.Sort(dates)
 	for _, date := range slices.Compact(dates) {
@@ -72,13 +70,13 @@ func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, on
 		}
 		licensed, borrowed := 0, 0
 		for _, i := range pools {
-			licensed, borrowed = licensed+ld.borrowableAt(i, date, online > 0), borrowed+ld.borrowedAt(i, date)
+			licensed, borrowed = licensed+ld.borrowableAt(i, date, online > 0), borrowed+ld.pinned.borrowedAt(i, date)
 		}
 		switch limit := max(0, licensed-online); {
 		case borrowed+more <= limit:
 		case licensed == 0:
-			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, ld.poolStates[u.pool].lastEnd().Time().Format(time.DateTime))
-		case date == now || !ld.someExpireBy(pools, date):
+			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, ld.poolIndex.lastEnd(u.pool).Time().Format(time.DateTime))
+		case date == now || !ld.poolIndex.someExpireBy(pools, date):
 			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", feature, borrowed, limit)
 		default:
 			return refuse(BorrowTooLong, "feature %s: from %s on, the limit on borrowing drops to %s, and %d %s already borrowed; choose a borrow period that ends by then",
@@ -91,20 +89,21 @@ func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, on
 // borrowableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
 // count, so the suite's seats determine the result.
 func (ld *Ledger) borrowableAt(pool poolSlot, date Date, payable bool) int {
-	seats := ld.poolStates[pool].licensedAt(date, payable)
+	seats := ld.poolIndex.licensedAt(pool, date, payable)
 	if p := ld.pools.At(pool); p.Draw.Suite {
 		covered := 0
 		for _, suite := range ld.payers(p) {
-			covered += ld.poolStates[suite].licensedAt(date, false) * p.Draw.Per
+			covered += ld.poolIndex.licensedAt(suite, date, false) * p.Draw.Per
 		}
 		return min(seats, covered)
 	}
 	return seats
 }
 
-func (ld *Ledger) someExpireBy(pools []poolSlot, date Date) bool {
+// someExpireBy reports whether a valid license line of one of the pools expires by a date.
+func (x *poolIndex) someExpireBy(pools []poolSlot, date Date) bool {
 	return slices.ContainsFunc(pools, func(i poolSlot) bool {
-		lines := ld.poolStates[i].expiring
+		lines := x.states[i].expiring
 		return len(lines) > 0 && lines[0].end <= date
 	})
 }
@@ -138,7 +137,8 @@ func (st *poolState) sortTerms() {
 // licensedAt returns how many seats the current licenses still provide on a date. Grace days and license lines that start
 // later do not count, because a borrow token carries no proof of them. If payable is true, the result is also limited
 // to what the license tokens or suite seats can pay for today.
-func (st *poolState) licensedAt(date Date, payable bool) int {
+func (x *poolIndex) licensedAt(pool poolSlot, date Date, payable bool) int {
+	st := &x.states[pool]
 	seats := st.signed
 	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Date) int { return int(x.end - d) }); ended > 0 {
 		seats -= st.expiring[ended-1].seats
@@ -150,7 +150,8 @@ func (st *poolState) licensedAt(date Date, payable bool) int {
 }
 
 // lastEnd returns the latest expiry among the pool's license lines, or 0 if none of them expires.
-func (st *poolState) lastEnd() Date {
+func (x *poolIndex) lastEnd(pool poolSlot) Date {
+	st := &x.states[pool]
 	if len(st.expiring) == 0 {
 		return 0
 	}

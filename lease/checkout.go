@@ -168,7 +168,7 @@ func (ld *Ledger) sessionOfCheckout(c *Checkout) (slot sessionSlot, replay bool,
 		if c.Session.Seq > 1 {
 			return 0, false, refuse(SessionUnknown, "session %s does not exist, because it was closed or has expired; check out again with a new session", c.Session.ID)
 		}
-		if ld.sessionByID.Len() >= MaxSessions {
+		if ld.sessionIndex.full() {
 			return 0, false, refuse(Overloaded, "the cluster has reached its limit of %d sessions; try again later", MaxSessions)
 		}
 		return 0, false, nil

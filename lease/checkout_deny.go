@@ -96,8 +96,8 @@ func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 	for _, i := range pools {
 		p := ld.pools.At(i)
 		used += int(p.Charged)
-		total = min(total+ld.poolStates[i].total, MaxSeats)
-		booked, claimed, waiting = booked+ld.booked(i), claimed+ld.heldForWaiters(i, req), max(waiting, ld.waiting(i))
+		total = min(total+ld.poolIndex.total(i), MaxSeats)
+		booked, claimed, waiting = booked+ld.booking.booked(i), claimed+ld.heldForWaiters(i, req), max(waiting, ld.queue.waiting(i))
 		if p.Draw.Of != "" && paid == "" {
 			paid = ld.paymentText(req, p)
 		}
@@ -120,7 +120,7 @@ func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 func (ld *Ledger) paymentText(req *request, p *PoolRecord) string {
 	total, free, claimed := 0, 0, 0
 	for _, i := range ld.payers(p) {
-		total, free, claimed = total+ld.poolStates[i].total, free+ld.freeSeats(i), claimed+ld.heldForWaiters(i, req)
+		total, free, claimed = total+ld.poolIndex.total(i), free+ld.freeSeats(i), claimed+ld.heldForWaiters(i, req)
 	}
 	text := fmt.Sprintf("; %s, which has %d of %d free", p.Draw.costText(), free, total)
 	if claimed > 0 {
@@ -141,7 +141,7 @@ func (d *Draw) costText() string {
 // ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
 // caused the refusal.
 func (ld *Ledger) heldForWaiters(pool poolSlot, req *request) int {
-	if ld.waiting(pool) == 0 || ld.unbooked(pool) == 0 || len(ld.queue.changed) > 0 || ld.limitedByPayer(pool) {
+	if ld.queue.waiting(pool) == 0 || ld.unbooked(pool) == 0 || ld.queue.claimsOutdated() || ld.limitedByPayer(pool) {
 		return 0
 	}
 	claimed, _ := ld.claimsAhead(pool, req)
@@ -153,7 +153,7 @@ func (ld *Ledger) heldForWaiters(pool poolSlot, req *request) int {
 func (ld *Ledger) heldBackText(pools []poolSlot) string {
 	n := 0
 	for _, i := range pools {
-		n += ld.poolStates[i].heldBack
+		n += ld.poolIndex.heldBack(i)
 	}
 	if n == 0 {
 		return ""

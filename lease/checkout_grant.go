@@ -14,17 +14,16 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	for _, slot := range ld.leasesOn(p.draw.takesOver) {
 		ld.release(slot, ReleasedLingerOver)
 	}
-	slot, s := ld.leaseSlots.Take(), ld.sessions.Edit(ld.gen, session)
+	slot, s := ld.leaseIndex.freeSlots().Take(), ld.sessions.Edit(ld.gen, session)
 	ld.Grants++
 	if s.Rev == unleasedRev {
-		ld.countSession(ld.owner(session).tenant(), 0, -1)
+		ld.tenants.countSession(ld.owner(session).tenant(), 0, -1)
 		s.Rev++
 	}
 	charge := p.charge
 	if charge == 0 {
-		charge = ld.chargeSlots.Take()
 		shared := (p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats)) && !p.alone && ld.shares(ld.pools.At(p.pool).Share.By, who.Principal)
-		*ld.charges.Edit(ld.gen, charge) = chargeRow{Pool: p.pool, Shared: shared}
+		charge = ld.newCharge(p.pool, shared)
 	} else {
 		ld.postCharge(charge, -1, who)
 	}
@@ -53,22 +52,18 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		ld.postCharge(charge, 1, who)
 		ld.setProfile(slot, p.pool, who)
 	}
-	if s.Leases == 0 {
-		ld.dueSessions.Remove(session) // a session with leases does not expire
-	}
 	ld.link(s, slot, l)
 	ld.pools.Edit(ld.gen, p.pool).Grants++
 	ld.extendSpan(s, ld.profileOf(slot))
-	ld.dueLeases.Push(p.pool, slot, ld.leaseDue(slot))
-	ld.liveLeases++
+	ld.leaseIndex.add(p.pool, slot, ld.leaseDue(slot))
 	ld.postMirrored(p.pool, who.Principal, p.item.Count)
-	if len(ld.crowds.of) > 0 {
+	if ld.shareIndex.hasHeaps() {
 		ld.reindexGroup(ld.groupOf(slot))
 	}
 	ld.events = append(ld.events, ld.leaseEvent(Granted, slot))
 	// A grant can let waiting requests proceed in two ways. If the granted seats count toward a reservation, the
 	// reservation holds back fewer free seats. A waiting session may also be able to share the granted seats.
-	if ld.queue.n > 0 && (p.booked.Seats != 0 || p.seats > 0 && ld.charges.At(charge).Shared) {
+	if !ld.queue.empty() && (p.booked.Seats != 0 || p.seats > 0 && ld.charges.At(charge).Shared) {
 		ld.markForService(p.pool)
 		ld.markForService(ld.payerOf(charge))
 	}
@@ -92,17 +87,11 @@ func (ld *Ledger) chargeSeats(charge chargeSlot, n int) {
 	if n == 0 {
 		return
 	}
-	g := ld.charges.Edit(ld.gen, charge)
-	p := ld.pools.Edit(ld.gen, g.Pool)
+	pool := ld.charges.At(charge).Pool
 	seats := append(make([]uint32, 0, len(ld.seats(charge))+n), ld.seats(charge)...)
-	for range n {
-		number := ld.poolStates[g.Pool].seats.Take()
-		p.Seats.Edit(ld.gen, number).Group = uint32(charge)
-		seats = append(seats, number)
-	}
+	seats = ld.takeSeats(seats, pool, n, seatGroup(charge))
 	ld.setCharge(charge, ld.members(charge), seats)
-	p.Charged += uint32(n)
-	ld.updateHeldBack(g.Pool)
+	ld.updateHeldBack(pool)
 }
 
 // issueToken returns the fencing token for a new lease on the first n seats of a group. The token is
@@ -113,7 +102,7 @@ func (ld *Ledger) issueToken(index uint64, charge chargeSlot, n uint32) Token {
 		pool  poolSlot
 		seats []uint32
 	}{{ld.charges.At(charge).Pool, ld.seats(charge)[:n]}}
-	if draw := ld.drawOf[charge]; draw != 0 {
+	if draw := ld.drawOf(charge); draw != 0 {
 		used[1].pool, used[1].seats = ld.draws.At(draw).Pool, ld.draws.At(draw).Seats
 	}
 	t := max(Token(index), ld.Floor+1)
@@ -131,7 +120,11 @@ func (ld *Ledger) issueToken(index uint64, charge chargeSlot, n uint32) Token {
 	return t
 }
 
+// link appends a lease to the list of its session.
 func (ld *Ledger) link(s *sessionRow, slot leaseSlot, l *leaseRow) {
+	if s.Leases == 0 {
+		ld.sessionIndex.due.Remove(l.Session) // a session with leases does not expire
+	}
 	if s.Tail == 0 {
 		s.First = slot
 	} else {
@@ -159,7 +152,6 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 	l := ld.leases.At(slot)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
 	s := ld.sessions.At(l.Session)
-	st := &ld.poolStates[ld.poolAt(slot)]
 	end, grace := ld.deadlineOf(slot), ld.profileOf(slot).Grace
 	x := Lease{
 		Ref: Ref{l.id(slot), l.Token}, Handle: ld.handleOf(slot),
@@ -174,16 +166,16 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 		x.Seats[i] = int(n)
 	}
 	if p.Draw.Of != "" {
-		x.Drawn = ld.showDraw(ld.drawOf[l.Charge])
+		x.Drawn = ld.showDraw(ld.drawOf(l.Charge))
 	}
 	if end <= ld.Now() {
 		x.State = Expiring
 		x.Grace = max(0, end.Add(grace).Sub(ld.Now()))
 	}
-	x.Overdraft = st.overdrawn(ld.seats(l.Charge))
-	if draw := ld.drawOf[l.Charge]; draw != 0 && ld.applies(overdraftOfPayers) {
+	x.Overdraft = ld.poolIndex.overdrawn(ld.poolAt(slot), ld.seats(l.Charge))
+	if draw := ld.drawOf(l.Charge); draw != 0 && ld.applies(overdraftOfPayers) {
 		d := ld.draws.At(draw)
-		x.Overdraft = x.Overdraft || ld.poolStates[d.Pool].overdrawn(d.Seats)
+		x.Overdraft = x.Overdraft || ld.poolIndex.overdrawn(d.Pool, d.Seats)
 	}
 	if pin := ld.pinAt(slot); pin != nil {
 		x.State, x.Deadline, x.Until = ld.stateOf(slot), pin.End, pin.Until
@@ -197,6 +189,7 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 
 // overdrawn reports whether one of the seats is beyond the licensed count. The lowest free seat is always
 // granted first, so it is enough to compare seat numbers.
-func (st *poolState) overdrawn(seats []uint32) bool {
+func (x *poolIndex) overdrawn(pool poolSlot, seats []uint32) bool {
+	st := &x.states[pool]
 	return st.total > 0 && slices.Max(seats) > uint32(st.total)
 }

@@ -79,9 +79,9 @@ func (ld *Ledger) reusedDraw(p *plan) drawSlot {
 	case ld.pools.At(p.pool).Draw.Suite:
 		return p.draw.takesOver
 	case p.charge != 0:
-		return ld.drawOf[p.charge]
+		return ld.drawOf(p.charge)
 	case p.lingers != 0:
-		return ld.drawOf[ld.leases.At(p.lingers).Charge]
+		return ld.drawOf(ld.leases.At(p.lingers).Charge)
 	}
 	return 0
 }

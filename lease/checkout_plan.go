@@ -64,7 +64,7 @@ func (ld *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if req.row != nil && int(req.row.Leases)+fresh > MaxLeasesPerSession {
 		return plans, refuse(Overloaded, "a session can hold at most %d leases; open another session", MaxLeasesPerSession)
 	}
-	if ld.liveLeases+fresh > MaxLeases {
+	if ld.leaseIndex.liveCount()+fresh > MaxLeases {
 		return plans, refuse(Overloaded, "the cluster has reached its limit of %d leases; try again later", MaxLeases)
 	}
 	return plans, nil
@@ -120,7 +120,7 @@ func (ld *Ledger) admitHeld(req *request, slot leaseSlot) *Refusal {
 		until = pin.Until
 	}
 	d := ld.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Charge), held: true, borrowedUntil: until}, nil)
-	if draw := ld.drawOf[l.Charge]; draw != 0 && d.Refusal == nil {
+	if draw := ld.drawOf(l.Charge); draw != 0 && d.Refusal == nil {
 		cost := ld.pools.At(pool).Draw.cost(int(l.Count))
 		d = ld.admit(req, usage{pool: ld.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true, borrowedUntil: until}, nil)
 	}
@@ -269,13 +269,12 @@ func (ld *Ledger) heldBy(s *sessionRow, it Item) (held leaseSlot) {
 // fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
 // result is a refusal if no pool could grant the item even with all of its seats free.
 func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
-	all := ld.poolsByFeature[featureKey{tenant, it.Feature}]
+	all := ld.poolIndex.ofFeature(featureKey{tenant, it.Feature})
 	var fit, unaccepted []poolSlot
 	var expired, early bool
 	highest, largest := "", 0
 	for _, i := range all {
-		st := &ld.poolStates[i]
-		if !st.licensed() || ld.pools.At(i).Suite {
+		if !ld.poolIndex.licensed(i) || ld.pools.At(i).Suite {
 			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
 		}
 		if !ld.accepts(it.Accept, i) {
@@ -286,8 +285,10 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 			highest = v
 			continue
 		}
-		expired, early = expired || st.expired, early || st.early
-		if st.total > 0 || st.paidOverdraft > 0 && ld.applies(overdraftOfPayers) {
+		hasExpired, hasEarly := ld.poolIndex.invalidLines(i)
+		expired = expired || hasExpired
+		early = early || hasEarly
+		if ld.hasSeats(i) {
 			fit = append(fit, i)
 			largest = max(largest, ld.largestCheckout(i))
 		}
@@ -325,13 +326,13 @@ func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Ref
 	feature := it.Feature
 	if parts := ld.componentsOf(tenant, feature); parts != "" {
 		kind := "package"
-		if ld.catalogs[tenant].packages[feature].Package.Suite {
+		if ld.poolIndex.packageNamed(tenant, feature).Package.Suite {
 			kind = "suite"
 		}
 		return refuse(NoFeature, "%s is a %s and cannot be checked out directly; check out its components: %s", feature, kind, parts)
 	}
 	for _, i := range pools {
-		if p := ld.pools.At(i); ld.poolStates[i].valid && p.Draw.Of != "" && ld.accepts(it.Accept, i) {
+		if p := ld.pools.At(i); ld.poolIndex.valid(i) && p.Draw.Of != "" && ld.accepts(it.Accept, i) {
 			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
 		}
 	}
@@ -340,7 +341,7 @@ func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Ref
 
 // largestCheckout returns the most seats that one checkout can get from the pool.
 func (ld *Ledger) largestCheckout(i poolSlot) int {
-	st := &ld.poolStates[i]
+	st := &ld.poolIndex.states[i]
 	switch {
 	case st.mostOverdrawn > 0 && ld.applies(overdraftOfPayers):
 		return min(ld.seatsOf(i), st.mostOverdrawn)
@@ -350,6 +351,12 @@ func (ld *Ledger) largestCheckout(i poolSlot) int {
 		return MaxUncounted
 	}
 	return ld.seatsOf(i) - ld.headroomOf(i)
+}
+
+// hasSeats reports whether a pool has any seat, whether it is free or not.
+func (ld *Ledger) hasSeats(pool poolSlot) bool {
+	st := &ld.poolIndex.states[pool]
+	return st.total > 0 || st.paidOverdraft > 0 && ld.applies(overdraftOfPayers)
 }
 
 // MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger tracks each uncounted seat in order

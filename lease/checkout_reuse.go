@@ -54,12 +54,12 @@ func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 // lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Only a booking's job can reuse the
 // lingering seats of that booking. A job reuses its booked lingering seats before any others.
 func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
-	if len(ld.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
+	if ld.lingering.empty() || req.who.Principal == (Principal{}) {
 		return 0
 	}
 	own, _ := ld.bookingOf(req)
-	for _, slot := range ld.compiled.lingering[lingerKey{pool, req.who.Principal}] {
-		if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.poolStates[payer].valid {
+	for _, slot := range ld.lingering.of(pool, req.who.Principal) {
+		if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.poolIndex.valid(payer) {
 			continue
 		}
 		switch booking := ld.bookedPart(slot).booking(); {
@@ -75,7 +75,7 @@ func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
 // planSuiteLingering looks for lingering seats to reuse when a session requests a component of a suite that does not
 // allow sharing. If the session has no suite seat yet, it takes over a suite seat that is lingering for the same user.
 func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
-	if len(ld.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
+	if ld.lingering.empty() || req.who.Principal == (Principal{}) {
 		return
 	}
 	payers := ld.payers(ld.pools.At(p.pool))
@@ -91,8 +91,8 @@ func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
 		}
 	}
 	for _, payer := range payers {
-		for _, slot := range ld.compiled.lingering[lingerKey{payer, req.who.Principal}] {
-			if draw := ld.drawOf[ld.leases.At(slot).Charge]; !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) {
+		for _, slot := range ld.lingering.of(payer, req.who.Principal) {
+			if draw := ld.drawOf(ld.leases.At(slot).Charge); !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) {
 				p.draw.takesOver, p.draw.freed = draw, ld.lingeringOn(draw, p.pool)
 				return
 			}

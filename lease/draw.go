@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"slices"
-
-	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // Some features are paid for with license tokens, and the components of a suite are paid for with suite seats. The code
@@ -36,8 +34,8 @@ func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 // payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
 // listed in order of preference, and all have a valid license.
 func (ld *Ledger) payers(p *PoolRecord) (pools []poolSlot) {
-	for _, i := range ld.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
-		if ld.poolStates[i].valid && p.paidBy(ld.pools.At(i)) {
+	for _, i := range ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Draw.Of}) {
+		if ld.poolIndex.valid(i) && p.paidBy(ld.pools.At(i)) {
 			pools = append(pools, i)
 		}
 	}
@@ -85,14 +83,14 @@ func (ld *Ledger) holderHash(k holderKey) uint64 {
 	for _, field := range [...]string{k.share.user, k.share.host, k.share.display, k.share.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}
-	return maphash.Bytes(ld.drawByHolder.Seed(), key)
+	return maphash.Bytes(ld.shareIndex.draws.Seed(), key)
 }
 
 func (ld *Ledger) drawHash(slot drawSlot) uint64 { return ld.holderHash(ld.holderKeyAt(slot)) }
 
 // findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
 func (ld *Ledger) findDraw(k holderKey) drawSlot {
-	return ld.drawByHolder.Find(ld.holderHash(k), func(slot drawSlot) bool { return ld.holderKeyAt(slot) == k })
+	return ld.shareIndex.draws.Find(ld.holderHash(k), func(slot drawSlot) bool { return ld.holderKeyAt(slot) == k })
 }
 
 func (t *tables) eachDraw(yield func(slot drawSlot, d *drawRow) bool) {
@@ -134,20 +132,20 @@ func (ld *Ledger) coveredFirst(pools []poolSlot, it Item, req *request, earlier 
 // joins or enlarges a DrawRecord. The caller must already have added the new lease to the group.
 func (ld *Ledger) payForCharge(charge chargeSlot, session sessionSlot, who matched, plan drawPlan) {
 	suite := ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite
-	slot := ld.drawOf[charge]
+	slot := ld.drawOf(charge)
 	if slot == 0 && suite {
 		slot = ld.drawToJoin(session, plan)
 	}
 	fresh := slot == 0
 	if fresh {
-		slot = ld.drawSlots.Take()
+		slot = ld.drawIndex.slots.Take()
 		*ld.draws.Edit(ld.gen, slot) = drawRow{Pool: plan.pool}
 	}
 	ld.postDraw(slot, -1, who)
 	d := ld.draws.Edit(ld.gen, slot)
 	if !slices.Contains(d.Charges, charge) {
 		d.Charges = append(slices.Clone(d.Charges), charge)
-		ld.drawOf[charge] = slot
+		ld.drawIndex.ofCharge[charge] = slot
 	}
 	ld.fitDraw(slot)
 	ld.postDraw(slot, 1, who)
@@ -171,9 +169,17 @@ func (ld *Ledger) drawToJoin(session sessionSlot, plan drawPlan) drawSlot {
 
 func (ld *Ledger) indexDraw(slot drawSlot) {
 	if k := ld.holderKeyAt(slot); k.session != 0 {
-		ld.drawByHolder.Add(ld.holderHash(k), slot, ld.drawHash)
+		ld.shareIndex.draws.Add(ld.holderHash(k), slot, ld.drawHash)
 	} else {
 		ld.indexGroup(k.share, groupOfDraw(slot))
+	}
+}
+
+func (ld *Ledger) unindexDraw(slot drawSlot, k holderKey) {
+	if k.session != 0 {
+		ld.shareIndex.draws.Remove(ld.holderHash(k), slot)
+	} else {
+		ld.unindexGroup(k.share, groupOfDraw(slot), ld.draws.At(slot).Seats[0])
 	}
 }
 
@@ -181,27 +187,23 @@ func (ld *Ledger) indexDraw(slot drawSlot) {
 // once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
 // group. Free the lease's seats only after shrinkDraw returns.
 func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched) {
-	slot := ld.drawOf[charge]
+	slot := ld.drawOf(charge)
 	if slot == 0 {
 		return
 	}
 	d := ld.draws.Edit(ld.gen, slot)
 	if len(ld.members(charge)) == 0 {
 		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g chargeSlot) bool { return g == charge })
-		delete(ld.drawOf, charge)
+		delete(ld.drawIndex.ofCharge, charge)
 	}
 	if len(d.Charges) == 0 && ld.pools.At(d.Pool).Suite {
-		if k := ld.holderKeyOf(d.Pool, session, who.Principal); k.session != 0 {
-			ld.drawByHolder.Remove(ld.holderHash(k), slot)
-		} else {
-			ld.unindexGroup(k.share, groupOfDraw(slot), d.Seats[0])
-		}
+		ld.unindexDraw(slot, ld.holderKeyOf(d.Pool, session, who.Principal))
 	}
 	ld.fitDraw(slot)
 	ld.postDraw(slot, 1, who)
 	if len(d.Charges) == 0 {
 		*d = drawRow{}
-		ld.drawSlots.Put(slot)
+		ld.drawIndex.slots.Put(slot)
 	}
 }
 
@@ -224,34 +226,27 @@ func (ld *Ledger) drawNeed(d *drawRow) (n int) {
 // fitDraw takes or frees license tokens or suite seats until a payment has exactly as many as it needs.
 func (ld *Ledger) fitDraw(slot drawSlot) {
 	d := ld.draws.Edit(ld.gen, slot)
-	p := ld.pools.Edit(ld.gen, d.Pool)
-	need, have := ld.drawNeed(d), len(d.Seats)
+	need := ld.drawNeed(d)
+	have := len(d.Seats)
 	if need == have {
 		return
 	}
 	seats := append(make([]uint32, 0, max(need, have)), d.Seats...)
-	for len(seats) < need {
-		number := ld.poolStates[d.Pool].seats.Take()
-		p.Seats.Edit(ld.gen, number).Group = uint32(groupOfDraw(slot))
-		seats = append(seats, number)
-		p.Charged++
-	}
-	for _, number := range seats[need:] {
-		p.Seats.Edit(ld.gen, number).Group = 0
-		ld.poolStates[d.Pool].seats.Put(number)
-		p.Charged--
+	if need > have {
+		seats = ld.takeSeats(seats, d.Pool, need-have, groupOfDraw(slot))
+	} else {
+		ld.returnSeats(d.Pool, seats[need:])
 	}
 	d.Seats = seats[:need]
 	ld.updateHeldBack(d.Pool)
 }
 
 func (ld *Ledger) indexDraws() {
-	ld.drawByHolder, ld.drawOf = table.NewIndex[drawSlot](), map[chargeSlot]drawSlot{}
-	ld.drawSlots = table.Numbers[drawSlot]{}
+	ld.drawIndex = drawIndex{ofCharge: map[chargeSlot]drawSlot{}}
 	ld.eachDraw(func(i drawSlot, d *drawRow) bool {
-		ld.drawSlots.MarkTaken(i)
+		ld.drawIndex.slots.MarkTaken(i)
 		for _, g := range d.Charges {
-			ld.drawOf[g] = i
+			ld.drawIndex.ofCharge[g] = i
 		}
 		if ld.pools.At(d.Pool).Suite {
 			ld.indexDraw(i)
@@ -276,7 +271,7 @@ func (ld *Ledger) uncounted(p *PoolRecord) bool {
 
 // payerOf returns the pool that pays for a group of seats, or 0 if the seats cost nothing.
 func (ld *Ledger) payerOf(charge chargeSlot) poolSlot {
-	if slot := ld.drawOf[charge]; slot != 0 {
+	if slot := ld.drawOf(charge); slot != 0 {
 		return ld.draws.At(slot).Pool
 	}
 	return 0

@@ -16,7 +16,7 @@ func (ld *Ledger) checkDraws() (err error) {
 		for n, g := range d.Charges {
 			paid++
 			of := ld.pools.At(ld.charges.At(g).Pool)
-			if ld.drawOf[g] != i || !of.paidBy(p) || !p.Suite && n > 0 {
+			if ld.drawOf(g) != i || !of.paidBy(p) || !p.Suite && n > 0 {
 				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, g)
 				return false
 			}
@@ -48,13 +48,13 @@ func (ld *Ledger) checkDraws() (err error) {
 	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
 		if ld.pools.At(g.Pool).Draw.Of != "" {
 			paid--
-			if ld.drawOf[i] == 0 {
+			if ld.drawOf(i) == 0 {
 				err = fmt.Errorf("seat allocation %d is not paid for", i)
 			}
 		}
 		return err == nil
 	})
-	if err == nil && (paid != 0 || len(ld.drawOf) != 0 && ld.drawSlots.Unused()) {
+	if err == nil && (paid != 0 || len(ld.drawIndex.ofCharge) != 0 && ld.drawIndex.slots.Unused()) {
 		err = fmt.Errorf("the number of seat allocations that license token allocations pay for is off by %d", paid)
 	}
 	return err

@@ -52,7 +52,7 @@ func (ld *Ledger) Due(limit int) []Command {
 // DueStep is like Due, but does a bounded amount of work. If done is false, DueStep has not finished looking for
 // expired items, and the caller should call it again.
 func (ld *Ledger) DueStep(limit int) (due []Command, done bool) {
-	leases, done := ld.dueLeases.DueBy(ld.Now(), limit, dueStep, ld.leaseDue)
+	leases, done := ld.leaseIndex.byDeadline().DueBy(ld.Now(), limit, dueStep, ld.leaseDue)
 	for _, slot := range leases {
 		l := ld.leases.At(slot)
 		due = append(due, Expire{Ref: Ref{l.id(slot), l.Token}, Rev: ld.sessions.At(l.Session).Rev})
@@ -60,7 +60,7 @@ func (ld *Ledger) DueStep(limit int) (due []Command, done bool) {
 	if !done || len(due) == limit {
 		return due, done
 	}
-	sessions, done := ld.dueSessions.DueBy(ld.Now(), limit-len(due), dueStep, ld.sessionDue)
+	sessions, done := ld.sessionIndex.byDeadline().DueBy(ld.Now(), limit-len(due), dueStep, ld.sessionDue)
 	for _, slot := range sessions {
 		s := ld.sessions.At(slot)
 		due = append(due, ExpireSession{ID: s.ID, Rev: s.Rev})
@@ -73,14 +73,14 @@ func (ld *Ledger) DueStep(limit int) (due []Command, done bool) {
 
 // dueOthers appends the commands for expired queue entries and bookings.
 func (ld *Ledger) dueOthers(due []Command, limit int) ([]Command, bool) {
-	entries, done := ld.queue.due.DueBy(ld.Now(), limit-len(due), dueStep, ld.entryDue)
+	entries, done := ld.queue.byDeadline().DueBy(ld.Now(), limit-len(due), dueStep, ld.entryDue)
 	for _, slot := range entries {
 		due = append(due, Dequeue{Slot: uint32(slot), Ticket: ld.entryAt(slot).Ticket})
 	}
 	if !done || len(due) == limit {
 		return due, done
 	}
-	bookings, done := ld.booking.due.DueBy(ld.Now(), limit-len(due), dueStep, ld.bookingDue)
+	bookings, done := ld.booking.byDeadline().DueBy(ld.Now(), limit-len(due), dueStep, ld.bookingDue)
 	for _, slot := range bookings {
 		due = append(due, ExpireBooking{Slot: uint32(slot), Number: ld.bookingAt(slot).Number})
 	}

@@ -36,8 +36,8 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 		ld.Apply(3, Renew{Session: one(i)})
 	}
 	stale := func() (stale int) {
-		ld.dueLeases.Walk(1<<62, func(slot leaseSlot) bool {
-			if key, ok := ld.dueLeases.KeyOf(ld.poolAt(slot), slot); !ok || key != ld.leaseDue(slot) {
+		ld.leaseIndex.due.Walk(1<<62, func(slot leaseSlot) bool {
+			if key, ok := ld.leaseIndex.due.KeyOf(ld.poolAt(slot), slot); !ok || key != ld.leaseDue(slot) {
 				stale++
 			}
 			return true

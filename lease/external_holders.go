@@ -200,7 +200,7 @@ type jobIndex struct {
 func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jobIndex {
 	jobs := jobIndex{map[jobKey][]*job{}, map[string][]*mirrorGroup{}}
 	add := func(who Principal, x *job) {
-		k := jobKey{jobNameOf(who, m.AnyHost), ld.poolStates[x.pool].mirrored}
+		k := jobKey{jobNameOf(who, m.AnyHost), ld.mirroredIn(x.pool)}
 		jobs.open[k] = append(jobs.open[k], x)
 	}
 	booked := map[poolSlot]bool{}
@@ -209,18 +209,18 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 		if jobs.groups[k.feature] != nil {
 			continue
 		}
-		for _, pool := range ld.poolsByFeature[k] {
-			g := ld.poolStates[pool].mirrored
+		for _, pool := range ld.poolIndex.ofFeature(k) {
+			g := ld.mirroredIn(pool)
 			if g == nil {
 				continue
 			}
 			if g.pools[0] == pool {
 				jobs.groups[k.feature] = append(jobs.groups[k.feature], g)
 			}
-			if ld.booked(pool) > 0 {
+			if ld.booking.booked(pool) > 0 {
 				booked[pool] = true
 			}
-			for _, lease := range slices.Sorted(ld.dueLeases.SlotsOf(pool)) {
+			for _, lease := range slices.Sorted(ld.leaseIndex.inPool(pool)) {
 				if l := ld.leases.At(lease); int(l.Count) > ld.external.confirmed[lease] {
 					add(ld.principalOf(l.Session), &job{lease: lease, pool: pool, left: int(l.Count) - ld.external.confirmed[lease]})
 				}
@@ -301,7 +301,7 @@ func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) poolSlot {
 	version := cmp.Or(h.PoolVersion, ld.externalPoolAt(h.pool()).Version)
 	rank := func(i poolSlot) int {
 		switch p := ld.pools.At(i); {
-		case !ld.poolStates[i].valid:
+		case !ld.poolIndex.valid(i):
 			return 4
 		case version != "" && CompareVersions(p.Version, version) == 0:
 			return 0

@@ -189,17 +189,17 @@ func (ld *Ledger) checkExternal() (err error) {
 		return err
 	}
 	fresh := *ld
-	fresh.poolStates = slices.Clone(ld.poolStates)
+	fresh.poolIndex = ld.poolIndex.withOwnStates()
 	fresh.reindexExternal()
 	fresh.external.poolSlots, fresh.external.checkoutSlots, fresh.external.nextStale = ld.external.poolSlots, ld.external.checkoutSlots, ld.external.nextStale
 	if !reflect.DeepEqual(fresh.external, ld.external) {
 		return errors.New("the index of external pools and checkouts does not match their records")
 	}
-	for tenant := range ld.catalogs {
+	for _, tenant := range ld.tenantsMatching("") {
 		fresh.groupMirrored(tenant)
 	}
-	for i := range ld.poolStates {
-		if have, want := ld.poolStates[i].mirrored, fresh.poolStates[i].mirrored; !reflect.DeepEqual(have, want) {
+	for i := range ld.eachPool {
+		if have, want := ld.mirroredIn(i), fresh.mirroredIn(i); !reflect.DeepEqual(have, want) {
 			return fmt.Errorf("pool %d: the counters of mirrored seats are %+v, expected %+v", i, have, want)
 		}
 	}

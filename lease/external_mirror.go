@@ -300,7 +300,7 @@ func (ld *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refu
 		return refuse(Invalid, "the mirrors of a tenant can have at most %d pools and %d checkouts with %d seats in use; list fewer features in mirror.features",
 			MaxExternalPools, MaxExternalCheckouts, MaxExternalSeats)
 	}
-	if u.checkouts > before.checkouts && ld.liveLeases+u.checkouts-before.checkouts > MaxLeases {
+	if u.checkouts > before.checkouts && ld.leaseIndex.liveCount()+u.checkouts-before.checkouts > MaxLeases {
 		return refuse(Overloaded, "the cluster has reached its limit of %d leases", MaxLeases)
 	}
 	return nil

@@ -53,22 +53,14 @@ func (ld *Ledger) versionLimit(pool poolSlot) (version string, known bool) {
 // countExternalTotal sets the total and the expiry of a pool from its report. The seats stay valid past their expiry
 // date for as long as the server lists them.
 func (ld *Ledger) countExternalTotal(pool poolSlot) {
-	p, st := ld.externalPoolOf(pool), &ld.poolStates[pool]
-	if p == nil {
-		return
+	if p := ld.externalPoolOf(pool); p != nil {
+		ld.poolIndex.setReported(pool, p.Total, p.Ends)
 	}
-	st.valid, st.total, st.signed, st.expiry, st.zone, st.ends = true, p.Total, p.Total, 0, 0, nil
-	for _, end := range p.Ends {
-		if st.expiry, st.zone = end.At, end.Zone; end.At != 0 {
-			st.ends = append(st.ends, End{Seats: end.Seats, At: end.At, Zone: end.Zone})
-		}
-	}
-	st.origin = &Origin{End: st.expiry}
 }
 
 // installedPools returns the pools of installed licenses that can count a feature's external seats.
 func (ld *Ledger) installedPools(k featureKey) (pools []poolSlot) {
-	for _, i := range ld.poolsByFeature[k] {
+	for _, i := range ld.poolIndex.ofFeature(k) {
 		if ld.pools.At(i).canMirror() {
 			pools = append(pools, i)
 		}
@@ -77,7 +69,7 @@ func (ld *Ledger) installedPools(k featureKey) (pools []poolSlot) {
 }
 
 func (ld *Ledger) usesLicense(p *ExternalPoolRecord) bool {
-	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), func(i poolSlot) bool { return ld.poolStates[i].valid }))
+	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), func(i poolSlot) bool { return ld.poolIndex.valid(i) }))
 }
 
 func (ld *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) externalPoolSlot {
@@ -169,8 +161,8 @@ func (ld *Ledger) setExternalPool(slot externalPoolSlot, p *ExternalPoolRecord, 
 	if !p.Listed {
 		ld.watchAge(ld.findMirror(p.mirror()), p.LastListed)
 	}
-	if hadPool && hasPool {
-		ld.renamePool(old.ownKey(), p.ownKey(), u)
+	if hadPool && hasPool && ld.renamePool(old.ownKey(), p.ownKey()) {
+		u.renamed = true
 	}
 	if hasPool && ld.ensurePool(p.ownKey()) {
 		u.added = append(u.added, ld.findPool(p.ownKey()))
@@ -178,28 +170,28 @@ func (ld *Ledger) setExternalPool(slot externalPoolSlot, p *ExternalPoolRecord, 
 }
 
 // renamePool gives a pool another key of the same feature, unless a pool with that key exists.
-func (ld *Ledger) renamePool(from, to PoolKey, u *poolUpdate) {
+func (ld *Ledger) renamePool(from, to PoolKey) (renamed bool) {
 	pool := ld.findPool(from)
 	if pool == 0 || ld.findPool(to) != 0 {
-		return
+		return false
 	}
-	list := slices.DeleteFunc(ld.poolsByFeature[from.feature()], func(i poolSlot) bool { return i == pool })
+	list := slices.DeleteFunc(ld.poolIndex.ofFeature(from.feature()), func(i poolSlot) bool { return i == pool })
 	ld.pools.Edit(ld.gen, pool).PoolKey = to
 	at, _ := ld.searchPools(list, &to)
-	ld.poolsByFeature[to.feature()] = slices.Insert(list, at, pool)
-	u.renamed = true
+	ld.poolIndex.byFeature[to.feature()] = slices.Insert(list, at, pool)
+	return true
 }
 
 // finishPoolUpdate recomputes the derived data. It recounts the whole tenant only if a number of seats has changed.
 func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
-	if len(u.features) == 0 || ld.catalogs[tenant] == nil {
+	if len(u.features) == 0 || !ld.poolIndex.hasPools(tenant) {
 		return
 	}
 	ld.noteRecounted(tenant)
 	ld.fenceNewPools(u.added)
-	if t := ld.compiled.tenants[tenant]; t != nil && u.renamed { // other rules may apply to the new vendor or version
+	if at, found := ld.findPolicy(tenant); found && u.renamed { // other rules may apply to the new vendor or version
 		ld.countTotals(tenant)
-		ld.compilePolicy(t.policy)
+		ld.compilePolicy(ld.policies[at])
 	}
 	if u.resized || u.renamed {
 		ld.licensesChanged(tenant)
@@ -207,13 +199,13 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 	}
 	var pools []poolSlot
 	for feature := range u.features { // the order does not affect the result
-		pools = append(pools, ld.poolsByFeature[featureKey{tenant, feature}]...)
+		pools = append(pools, ld.poolIndex.ofFeature(featureKey{tenant, feature})...)
 	}
 	for _, i := range pools {
 		ld.countExternalTotal(i)
 	}
 	ld.groupMirroredPools(tenant, pools)
-	if slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.waiting(i) > 0 }) {
+	if slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.queue.waiting(i) > 0 }) {
 		ld.rebuildWaitlistsOf(tenant)
 	}
 }

@@ -142,6 +142,18 @@ func (ld *Ledger) reservedExternally(pool poolSlot) (list []Reservation) {
 	return list
 }
 
+// externalReservationOwners returns the owners of all reservations in a tenant's mirrors, in no particular order.
+func (ld *Ledger) externalReservationOwners(tenant string) (owners []Subject) {
+	for _, m := range ld.Mirrors(tenant) {
+		for _, slot := range ld.external.pools[mirrorKey{tenant, m.Name}] {
+			for _, r := range ld.externalPoolAt(slot).Reservations {
+				owners = append(owners, r.For)
+			}
+		}
+	}
+	return owners
+}
+
 // ExternalLease describes the listed checkout that a lease was created for.
 type ExternalLease struct {
 	ExternalSource
@@ -169,7 +181,7 @@ func (ld *Ledger) sourceOf(pool poolSlot) ExternalSource {
 
 // sourceOfFeature returns the third-party server of the feature's first pool that can grant seats.
 func (ld *Ledger) sourceOfFeature(tenant, feature string) ExternalSource {
-	for _, i := range ld.poolsByFeature[featureKey{tenant, feature}] {
+	for _, i := range ld.poolIndex.ofFeature(featureKey{tenant, feature}) {
 		if g := ld.mirroredIn(i); g != nil && !g.conflict {
 			return ld.sourceOf(i)
 		}
@@ -247,15 +259,15 @@ func (ld *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) 
 func (ld *Ledger) displacers(g *mirrorGroup) (users []string) {
 	excess, promised := 0, 0
 	for _, i := range g.pools {
-		excess += int(ld.pools.At(i).Charged) + ld.booked(i) - ld.seatsOf(i)
+		excess += int(ld.pools.At(i).Charged) + ld.booking.booked(i) - ld.seatsOf(i)
 	}
 	if excess <= 0 {
 		return nil
 	}
 	var direct []*leaseRow
 	for _, i := range g.pools {
-		promised += ld.booked(i)
-		for slot := range ld.dueLeases.SlotsOf(i) {
+		promised += ld.booking.booked(i)
+		for slot := range ld.leaseIndex.inPool(i) {
 			l := ld.leases.At(slot)
 			if promised += int(l.Count) - ld.external.confirmed[slot]; ld.isExternal(slot) && ld.pinAt(slot).Kind == PinExternal {
 				direct = append(direct, l)
@@ -271,7 +283,7 @@ func (ld *Ledger) displacers(g *mirrorGroup) (users []string) {
 
 // listedSeats returns how many seats of a mirrored pool the report shows in use.
 func (ld *Ledger) listedSeats(pool poolSlot) (n int) {
-	for slot := range ld.dueLeases.SlotsOf(pool) {
+	for slot := range ld.leaseIndex.inPool(pool) {
 		n += ld.external.confirmed[slot]
 	}
 	return n

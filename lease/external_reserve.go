@@ -34,22 +34,22 @@ func (ld *Ledger) groupOfRecord(slot externalPoolSlot) *mirrorGroup {
 		return ld.mirroredIn(ld.findPool(p.ownKey()))
 	}
 	for _, i := range ld.installedPools(p.feature()) {
-		return ld.poolStates[i].mirrored
+		return ld.mirroredIn(i)
 	}
 	return nil
 }
 
 // mirroredIn returns the group of a pool, or nil if the pool is not mirrored or is 0.
 func (ld *Ledger) mirroredIn(pool poolSlot) *mirrorGroup {
-	if int(pool) >= len(ld.poolStates) {
+	if int(pool) >= len(ld.poolIndex.states) {
 		return nil
 	}
-	return ld.poolStates[pool].mirrored
+	return ld.poolIndex.states[pool].mirrored
 }
 
 func (ld *Ledger) groupMirrored(tenant string) {
 	for _, i := range ld.poolsOf(tenant) {
-		ld.poolStates[i].mirrored = nil
+		ld.poolIndex.setMirrored(i, nil)
 	}
 	if ld.external.use[tenant].pools > 0 {
 		ld.groupMirroredPools(tenant, ld.poolsOf(tenant))
@@ -60,10 +60,10 @@ func (ld *Ledger) groupMirrored(tenant string) {
 func (ld *Ledger) groupMirroredPools(tenant string, pools []poolSlot) {
 	booked := map[poolSlot]bool{}
 	for _, i := range pools {
-		ld.poolStates[i].mirrored = nil
+		ld.poolIndex.setMirrored(i, nil)
 	}
 	for _, i := range pools {
-		if k := ld.pools.At(i).feature(); ld.poolsByFeature[k][0] == i {
+		if k := ld.pools.At(i).feature(); ld.poolIndex.ofFeature(k)[0] == i {
 			for _, g := range ld.newGroups(k) {
 				ld.countGroup(g, booked)
 			}
@@ -72,7 +72,7 @@ func (ld *Ledger) groupMirroredPools(tenant string, pools []poolSlot) {
 	if len(booked) == 0 {
 		return
 	}
-	for slot := range ld.booking.ofTenant[tenant] { // the order does not affect the sums
+	for slot := range ld.booking.all(tenant) { // the order does not affect the sums
 		r := ld.bookingAt(slot)
 		for _, l := range r.Lines {
 			if booked[l.pool()] {
@@ -85,13 +85,13 @@ func (ld *Ledger) groupMirroredPools(tenant string, pools []poolSlot) {
 func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 	licensed := &mirrorGroup{}
 	native := func(i poolSlot) bool {
-		return !ld.pools.At(i).mirrored() && !ld.pools.At(i).Suite && ld.poolStates[i].valid
+		return !ld.pools.At(i).mirrored() && !ld.pools.At(i).Suite && ld.poolIndex.valid(i)
 	}
 	for _, slot := range ld.external.ofFeature[k] {
 		if p := ld.externalPoolAt(slot); p.Licensed {
 			licensed.records = append(licensed.records, slot)
 		} else if pool := ld.findPool(p.ownKey()); pool != 0 && p.hasOwnPool() {
-			groups = append(groups, &mirrorGroup{pools: []poolSlot{pool}, records: []externalPoolSlot{slot}, conflict: slices.ContainsFunc(ld.poolsByFeature[k], native)})
+			groups = append(groups, &mirrorGroup{pools: []poolSlot{pool}, records: []externalPoolSlot{slot}, conflict: slices.ContainsFunc(ld.poolIndex.ofFeature(k), native)})
 		}
 	}
 	if len(licensed.records) > 0 {
@@ -106,7 +106,8 @@ func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
 	surplus, known := 0, true // the seats that an installed license has beyond those of the server
 	for _, i := range g.pools {
-		ld.poolStates[i].mirrored, surplus = g, surplus+ld.seatsOf(i)
+		ld.poolIndex.setMirrored(i, g)
+		surplus += ld.seatsOf(i)
 	}
 	for _, slot := range g.records {
 		p := ld.externalPoolAt(slot)
@@ -130,11 +131,11 @@ func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
 	}
 	g.pending, g.returned = map[class]int{}, make([]int, len(g.reservations))
 	for _, i := range g.pools {
-		for slot := range ld.dueLeases.SlotsOf(i) {
+		for slot := range ld.leaseIndex.inPool(i) {
 			l := ld.leases.At(slot)
 			ld.countPending(i, ld.principalOf(l.Session), int(l.Count)-ld.external.confirmed[slot])
 		}
-		if ld.booked(i) > 0 {
+		if ld.booking.booked(i) > 0 {
 			booked[i] = true
 		}
 	}
@@ -147,8 +148,8 @@ func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
 
 // reservationsOwnedBy returns the reservations of a group that a client owns. The tenant's policy defines the groups.
 func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
-	t := ld.compiled.tenants[ld.pools.At(g.pools[0]).Tenant]
-	var is *subjects
+	tenant := ld.pools.At(g.pools[0]).Tenant
+	var client matched // matching is slow, so it is done only if a group owns a reservation
 	for n, r := range g.reservations {
 		var owns bool
 		switch r.For.Type {
@@ -163,14 +164,10 @@ func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
 		case SubjectProject:
 			owns = who.Project == r.For.Name
 		case SubjectGroup, SubjectHostGroup:
-			if t == nil {
-				break
+			if client.is == nil {
+				client = ld.match(tenant, who)
 			}
-			if is == nil {
-				is = t.match.of(who)
-			}
-			number, defined := t.match.number[t.policy.keyOf(r.For, "")]
-			owns = defined && is.has(number)
+			owns = ld.inGroup(tenant, client, r.For)
 		}
 		if owns {
 			c.add(n)
@@ -241,14 +238,19 @@ func (ld *Ledger) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
 	if x == nil || x.shortfall() == 0 {
 		return unused
 	}
-	kept := slices.Clone(x.unfilled)
+	kept := x.unfilledReservations()
 	for _, unknown := range [...]bool{false, true} {
 		for n, r := range g.reservations {
-			for own := range x.keeps.each {
-				who := x.tenant.policy.Rules[x.reserve[own]].Who
-				if unknown && r.For.Type == Everybody || !unknown && who.Type == r.For.Type && strings.EqualFold(who.Name, r.For.Name) {
-					both := min(unused[n], kept[own])
-					unused[n], kept[own] = unused[n]-both, kept[own]-both
+			for i := range kept {
+				own := &kept[i]
+				same := own.For.Type == r.For.Type && strings.EqualFold(own.For.Name, r.For.Name)
+				if unknown {
+					same = r.For.Type == Everybody
+				}
+				if same {
+					both := min(unused[n], own.Seats)
+					unused[n] -= both
+					own.Seats -= both
 				}
 			}
 		}

@@ -111,7 +111,7 @@ func (ld *Ledger) liftedAll(tenant string) bool {
 
 // featuresOf returns the features of a tenant in no particular order. An empty tenant means all tenants.
 func (ld *Ledger) featuresOf(tenant string) (list []featureKey) {
-	for k := range ld.poolsByFeature {
+	for k := range ld.poolIndex.byFeature {
 		if tenant == "" || k.tenant == tenant {
 			list = append(list, k)
 		}
@@ -130,7 +130,7 @@ func (ld *Ledger) fencesOf(tenant string) []FenceRecord {
 
 // mayHaveLostLeases reports whether a session's client may still be using leases that were lost in a restore.
 func (ld *Ledger) mayHaveLostLeases(session sessionSlot) bool {
-	return ld.Now() < ld.FenceUntil || len(ld.fences) > 0 && ld.Now() < max(ld.fenceEnds[""], ld.fenceEnds[ld.owner(session).tenant()])
+	return ld.Now() < ld.FenceUntil || len(ld.fences) > 0 && ld.Now() < max(ld.fenceIndex.ends[""], ld.fenceIndex.ends[ld.owner(session).tenant()])
 }
 
 // setFences adds or replaces the given fences, and removes those that have expired.
@@ -145,10 +145,25 @@ func (ld *Ledger) setFences(changed []FenceRecord) {
 	ld.indexFences()
 }
 
+// fenceIndex holds the times at which the fences end, including lifted ones.
+type fenceIndex struct {
+	ends map[string]Time // by tenant
+	last Time
+}
+
 func (ld *Ledger) indexFences() {
-	ld.fenceEnds, ld.lastFenceEnd = map[string]Time{}, 0
+	x := fenceIndex{ends: map[string]Time{}}
 	for _, f := range ld.fences {
-		ld.fenceEnds[f.Tenant], ld.lastFenceEnd = max(ld.fenceEnds[f.Tenant], f.Until), max(ld.lastFenceEnd, f.Until)
+		x.ends[f.Tenant] = max(x.ends[f.Tenant], f.Until)
+		x.last = max(x.last, f.Until)
+	}
+	ld.fenceIndex = x
+}
+
+// dropEndedFences removes the fences once the last of them has ended.
+func (ld *Ledger) dropEndedFences() {
+	if len(ld.fences) > 0 && ld.Now() >= ld.fenceIndex.last {
+		ld.setFences(nil)
 	}
 }
 
@@ -171,8 +186,8 @@ func (t leaseTimes) coverLedger(ld *Ledger) {
 	ld.eachPool(func(i poolSlot, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
 		if x := ld.rulesOf(i); x != nil {
-			for _, rule := range x.rules[RuleProfile] {
-				t.cover(p, p.boundProfile(&x.tenant.policy.Rules[rule]))
+			for rule := range x.ofKind(RuleProfile) {
+				t.cover(p, p.boundProfile(rule))
 			}
 		}
 		return true
@@ -258,7 +273,7 @@ func (ld *Ledger) liftFence(c LiftFence) Reply {
 func (ld *Ledger) fencedFeatures(c LiftFence) (list []featureKey) {
 	if c.Feature != "" {
 		times := leaseTimes{}
-		for _, i := range ld.poolsByFeature[featureKey{c.Tenant, c.Feature}] {
+		for _, i := range ld.poolIndex.ofFeature(featureKey{c.Tenant, c.Feature}) {
 			times.cover(ld.pools.At(i), Profile{})
 		}
 		return slices.Collect(maps.Keys(times))

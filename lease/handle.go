@@ -28,7 +28,7 @@ func (ld *Ledger) nextHandle() Handle {
 		return 0
 	}
 	last := uint64(lastHandle)
-	for last < handlesPerUse*uint64(ld.liveLeases+ld.queue.n) {
+	for last < handlesPerUse*uint64(ld.leaseIndex.liveCount()+ld.queue.len()) {
 		last = 10*last + 9
 	}
 	length := last - firstHandle + 1
@@ -36,7 +36,7 @@ func (ld *Ledger) nextHandle() Handle {
 	// quickly. The steps are powers of two and the length of the sequence is odd, so the loop can reach every handle.
 	for step := uint64(1); ; step = min(2*step, maxHandleStep) {
 		ld.Handles += step
-		if h := Handle(firstHandle + (ld.Handles-1)%length); ld.leaseByHandle(h) == 0 && ld.queue.byHandle[h] == 0 {
+		if h := Handle(firstHandle + (ld.Handles-1)%length); ld.leaseByHandle(h) == 0 && ld.queue.withHandle(h) == 0 {
 			return h
 		}
 	}
@@ -135,7 +135,7 @@ func (ld *Ledger) hashOf(h Handle) uint64 { return maphash.Comparable(ld.handleI
 
 // QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
 func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool) {
-	slot := ld.queue.byHandle[h]
+	slot := ld.queue.withHandle(h)
 	if slot == 0 || ld.entryAt(slot).Cancelled || tenant != "" && tenant != ld.owner(ld.entryAt(slot).session()).tenant() {
 		return QueueEntry{}, false
 	}

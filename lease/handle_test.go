@@ -139,7 +139,7 @@ func TestTheSeriesPassesHandlesInSight(t *testing.T) {
 
 func TestManyLeasesHaveALongerSeries(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1)
-	n.Handles, n.liveLeases = lastHandle, MaxLeases
+	n.Handles, n.leaseIndex.live = lastHandle, MaxLeases
 	if h := n.nextHandle(); h <= lastHandle {
 		t.Errorf("with %d leases handle %d follows %d", MaxLeases, h, lastHandle)
 	}

@@ -108,12 +108,19 @@ func (ld *Ledger) reclaim(slot leaseSlot, c cause, r *Reply) {
 		r.Leases = append(r.Leases, ld.showLease(slot))
 	}
 	if running && (alone || !freed) {
-		extra := ld.extra(l.Session)
-		lost := slices.Clone(extra.lost)
-		lost[len(lost)-1].Count, lost[len(lost)-1].Until = out.Count, due
-		ld.setLost(l.Session, lost, extra.told)
-		ld.reclaimed[l.Session] = true
+		ld.noteUnaware(l.Session, out.Count, due)
 	}
+}
+
+// noteUnaware records that a session may keep using the seats of the lease that it lost last, until the given time.
+func (ld *Ledger) noteUnaware(session sessionSlot, seats int, until Time) {
+	extra := ld.extra(session)
+	lost := slices.Clone(extra.lost)
+	last := &lost[len(lost)-1]
+	last.Count = seats
+	last.Until = until
+	ld.setLost(session, lost, extra.told)
+	ld.sessionIndex.unaware[session] = true
 }
 
 func (ld *Ledger) matchHolder(slot leaseSlot) matched {
@@ -128,11 +135,11 @@ func (extra sessionExtra) unaware() []Lost {
 	return slices.DeleteFunc(slices.Clone(extra.lost[extra.told:]), func(x Lost) bool { return x.Count == 0 })
 }
 
-func (ld *Ledger) indexReclaimed() {
-	ld.reclaimed = map[sessionSlot]bool{}
+func (ld *Ledger) indexUnaware() {
+	ld.sessionIndex.unaware = map[sessionSlot]bool{}
 	ld.extras.All(func(session sessionSlot, extra **sessionExtra) bool {
 		if *extra != nil && len((*extra).unaware()) > 0 {
-			ld.reclaimed[session] = true
+			ld.sessionIndex.unaware[session] = true
 		}
 		return true
 	})
@@ -143,7 +150,7 @@ func (ld *Ledger) indexReclaimed() {
 // expired.
 func (ld *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 	running := map[featureKey]int{}
-	for session := range ld.reclaimed {
+	for session := range ld.sessionIndex.unaware {
 		owner := ld.owner(session).tenant()
 		for _, x := range ld.extra(session).unaware() {
 			if (tenant == "" || tenant == owner) && x.Until > ld.Now() && ld.findLease(x.ID) == 0 {

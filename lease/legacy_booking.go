@@ -131,9 +131,9 @@ func (ld *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 // bookedUnderCap counts a feature's booked seats that are not checked out yet. A booking is included only if it counts
 // toward the same MAX limit as the given user or host.
 func (ld *Ledger) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
-	for _, pool := range ld.poolsByFeature[feature] {
+	for _, pool := range ld.poolIndex.ofFeature(feature) {
 		x := ld.rulesOf(pool)
-		if x == nil || ld.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
+		if x == nil || ld.booking.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
 			continue
 		}
 		counts := func(who Principal) bool {
@@ -181,7 +181,7 @@ func (ld *Ledger) rebookV4() {
 // needsNewPool reports whether an unused item of a booking has lost the license for its seats or for its license
 // tokens.
 func (ld *Ledger) needsNewPool(l BookedLine) bool {
-	return l.Used == 0 && (!ld.poolStates[l.pool()].valid || l.payer() != 0 && !ld.poolStates[l.payer()].valid)
+	return l.Used == 0 && (!ld.poolIndex.valid(l.pool()) || l.payer() != 0 && !ld.poolIndex.valid(l.payer()))
 }
 
 // rebookItem moves one item of a booking to another pool. If no pool has room, the item stays where it is.
@@ -190,7 +190,7 @@ func (ld *Ledger) rebookItem(r *BookingRecord, k int) {
 	fit, _ := ld.bookable(r.Tenant, l.Item)
 	ld.postBookedLine(r, l, -1)
 	fits := func(pool poolSlot, n int) bool {
-		return n <= ld.freeSeats(pool)-ld.booked(pool)-ld.keptByReservations(pool)
+		return n <= ld.freeSeats(pool)-ld.booking.booked(pool)-ld.keptByReservations(pool)
 	}
 	for _, i := range fit {
 		p := ld.pools.At(i)

@@ -56,7 +56,7 @@ func (ld *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal)
 	if req.row != nil && int(req.row.Leases)+fresh > MaxLeasesPerSession {
 		return plans, refuse(Overloaded, "a session can hold at most %d leases; open another session", MaxLeasesPerSession)
 	}
-	if ld.liveLeases+fresh > MaxLeases {
+	if ld.leaseIndex.liveCount()+fresh > MaxLeases {
 		return plans, refuse(Overloaded, "the cluster has reached its limit of %d leases; try again later", MaxLeases)
 	}
 	return plans, nil
@@ -272,10 +272,10 @@ func (ld *Ledger) drawFullV1(slot drawSlot, session sessionSlot) bool {
 // lingeringForV4 returns a lingering lease in the pool that the principal can reuse, or 0. Leases that cost
 // license tokens or suite seats are never reused, because each of them pays separately.
 func (ld *Ledger) lingeringForV4(pool poolSlot, who Principal) leaseSlot {
-	if len(ld.compiled.lingering) == 0 || who == (Principal{}) || ld.pools.At(pool).Draw.Of != "" {
+	if ld.lingering.empty() || who == (Principal{}) || ld.pools.At(pool).Draw.Of != "" {
 		return 0
 	}
-	if list := ld.compiled.lingering[lingerKey{pool, who}]; len(list) > 0 {
+	if list := ld.lingering.of(pool, who); len(list) > 0 {
 		return list[0]
 	}
 	return 0
@@ -295,7 +295,7 @@ func (ld *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	}
 	want := x.Draw.cost(after)
 	if p.charge != 0 && !x.Draw.Suite {
-		d := ld.draws.At(ld.drawOf[p.charge])
+		d := ld.draws.At(ld.drawOf(p.charge))
 		return ld.drawFromV4(p, d.Pool, want, len(d.Seats), req, earlier)
 	}
 	payers := ld.payers(x)
@@ -367,7 +367,7 @@ func (ld *Ledger) bookedPayer(x BookedLease) (pool poolSlot, tokens int) {
 		return 0, 0
 	}
 	l := &ld.bookingAt(x.booking()).Lines[x.Line]
-	if l.payer() == 0 || !ld.poolStates[l.payer()].valid { // the booked tokens ended with their license
+	if l.payer() == 0 || !ld.poolIndex.valid(l.payer()) { // the booked tokens ended with their license
 		return 0, 0
 	}
 	after := *l
@@ -381,7 +381,7 @@ func (ld *Ledger) bookedPayer(x BookedLease) (pool poolSlot, tokens int) {
 func (ld *Ledger) planBookedLingering(p *plan, req *request) {
 	own, _ := ld.bookingOf(req)
 	p.lingers = 0
-	for _, slot := range ld.compiled.lingering[lingerKey{p.pool, req.who.Principal}] {
+	for _, slot := range ld.lingering.of(p.pool, req.who.Principal) {
 		switch x := ld.bookedPart(slot); x.booking() {
 		case 0:
 			p.lingers = cmp.Or(p.lingers, slot)

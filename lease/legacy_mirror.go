@@ -225,7 +225,7 @@ func (ld *Ledger) legacyLicenses(k mirrorKey) []*License {
 // their leases, bookings and places in the queue.
 func (ld *Ledger) adoptLegacyMirror(k mirrorKey) {
 	for _, pool := range ld.poolsOf(k.tenant) {
-		for _, slot := range slices.Sorted(ld.dueLeases.SlotsOf(pool)) {
+		for _, slot := range slices.Sorted(ld.leaseIndex.inPool(pool)) {
 			if own := ld.owner(ld.leases.At(slot).Session); own.instance() == MirrorProjectPrefix+k.name && own.principal().Project == own.instance() {
 				ld.release(slot, ReleasedNormal)
 			}
@@ -236,8 +236,9 @@ func (ld *Ledger) adoptLegacyMirror(k mirrorKey) {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			p := &ExternalPoolRecord{Tenant: k.tenant, Mirror: k.name, ExternalKey: legacyPool(k, ReservedSeats{Feature: e.Feature}).ExternalKey, ExternalFacts: ExternalFacts{Total: e.Count}, Listed: true}
-			if e.Profile == DefaultProfile && e.Share.By == 0 && e.Terms == (Terms{}) && ld.poolStates[ld.findPool(x.poolKey(e))].allLines == 1 {
-				ld.renamePool(x.poolKey(e), p.ownKey(), &u)
+			plain := e.Profile == DefaultProfile && e.Share.By == 0 && e.Terms == (Terms{})
+			if plain && ld.poolIndex.lineCount(ld.findPool(x.poolKey(e))) == 1 && ld.renamePool(x.poolKey(e), p.ownKey()) {
+				u.renamed = true
 			}
 			slot := ld.external.pools[k][p.ExternalKey]
 			if slot == 0 {
@@ -245,7 +246,7 @@ func (ld *Ledger) adoptLegacyMirror(k mirrorKey) {
 			}
 			ld.setExternalPool(slot, p, &u)
 		}
-		ld.removeSerials(x)
+		ld.serials.remove(x)
 		ld.licenses = slices.DeleteFunc(slices.Clone(ld.licenses), func(other *License) bool { return other == x })
 	}
 	ld.finishPoolUpdate(k.tenant, &u)

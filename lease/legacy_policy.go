@@ -148,7 +148,8 @@ func (ld *Ledger) checkGroupNamesV4(p *Policy) *Refusal {
 
 // borrowRefusalV4 returns a refusal if a request may not borrow n more seats of the pool.
 func (ld *Ledger) borrowRefusalV4(pool poolSlot, req *request, n int) *Refusal {
-	p, st := ld.pools.At(pool), &ld.poolStates[pool]
+	p := ld.pools.At(pool)
+	expiry := ld.poolIndex.expiry(pool)
 	hours, home, refusal := ld.borrowAllowed(pool, req.who, false)
 	most := time.Duration(p.Terms.BorrowHours) * time.Hour
 	if hours > 0 {
@@ -159,17 +160,17 @@ func (ld *Ledger) borrowRefusalV4(pool poolSlot, req *request, n int) *Refusal {
 		return refuse(Invalid, "a borrowed seat must be bound to a host or an instance ID; specify one of them")
 	case most == 0:
 		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
-	case !st.valid: // the lease was granted before its license ended
+	case !ld.poolIndex.valid(pool): // the lease was granted before its license ended
 		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
 	case req.borrow > most:
 		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(most/time.Hour), "hour"))
-	case st.expiry != 0 && ld.Calendar()+Date(req.borrow.Milliseconds()) > st.expiry:
-		return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", p.Feature, st.expiry.Time().Format(time.DateTime))
+	case expiry != 0 && ld.Calendar()+Date(req.borrow.Milliseconds()) > expiry:
+		return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", p.Feature, expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:
 		seats, lent := ld.borrowableV4(pool, req.who, home)
-		if lent+n <= seats && ld.borrowedInPool(pool)+n <= st.total {
+		if lent+n <= seats && ld.pinned.borrowedInPool(pool)+n <= ld.poolIndex.total(pool) {
 			return nil
 		}
 		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", p.Feature, lent, max(0, seats))
@@ -181,12 +182,12 @@ func (ld *Ledger) borrowRefusalV4(pool poolSlot, req *request, n int) *Refusal {
 // all pools that the borrow_low_water rule applies to.
 func (ld *Ledger) borrowableV4(pool poolSlot, who matched, lowWater *Rule) (most, lent int) {
 	if lowWater == nil {
-		return ld.poolStates[pool].total, ld.borrowedInPool(pool)
+		return ld.poolIndex.total(pool), ld.pinned.borrowedInPool(pool)
 	}
 	p := ld.pools.At(pool)
-	for _, i := range ld.poolsByFeature[p.feature()] {
+	for _, i := range ld.poolIndex.ofFeature(p.feature()) {
 		if x := ld.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
-			most, lent = most+ld.poolStates[i].total, lent+ld.borrowedInPool(i)
+			most, lent = most+ld.poolIndex.total(i), lent+ld.pinned.borrowedInPool(i)
 		}
 	}
 	return most - lowWater.Seats, lent
@@ -200,8 +201,8 @@ type newSeats struct {
 
 // borrowedInPool returns how many seats of a pool are borrowed. License tokens and suite seats that pay for borrowed
 // seats are not counted.
-func (ld *Ledger) borrowedInPool(pool poolSlot) int {
-	if p := ld.pinned[pool]; p != nil {
+func (x *pinIndex) borrowedInPool(pool poolSlot) int {
+	if p := x.byPool[pool]; p != nil {
 		return p.borrowedCharges
 	}
 	return 0

@@ -15,7 +15,7 @@ const (
 )
 
 func (ld *Ledger) markAllForService() {
-	if ld.queue.n == 0 {
+	if ld.queue.empty() {
 		return
 	}
 	all := []queueMark{unfitEntries}
@@ -56,11 +56,11 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 		if l == nil {
 			return work
 		}
-		kept := ld.keptByReservations(pool) + ld.booked(pool)
+		kept := ld.keptByReservations(pool) + ld.booking.booked(pool)
 		free := ld.freeSeats(pool) - kept
 		at := -1
 		for i, x := range l.claims {
-			if free <= 0 && kept == 0 && len(ld.compiled.lingering) == 0 && ld.pools.At(pool).Share.By == 0 {
+			if free <= 0 && kept == 0 && ld.lingering.empty() && ld.pools.At(pool).Share.By == 0 {
 				return work
 			}
 			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && ld.keepsFor(pool, x.entry) || ld.reuses(pool, ld.entryAt(x.entry).session())) {

@@ -87,13 +87,13 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	}
 	list := slices.Clone(ld.licenses)
 	if found {
-		ld.removeSerials(list[at])
+		ld.serials.remove(list[at])
 		list[at] = &x
 	} else {
 		list = slices.Insert(list, at, &x)
 	}
 	ld.licenses, ld.cutoffs = list, cutoffs
-	ld.addSerials(&x)
+	ld.serials.add(&x)
 	var added []poolSlot
 	x.eachLine(func(e *Entitlement, _ string) {
 		if k := x.poolKey(e); ld.ensurePool(k) {
@@ -129,22 +129,25 @@ func (ld *Ledger) checkLicense(x *License) *Refusal {
 // tenants.
 type vendorSerial struct{ vendor, serial string }
 
+// serialIndex finds the installed license that has a serial.
+type serialIndex map[vendorSerial]*License
+
 func (ld *Ledger) indexSerials() {
-	ld.serials = map[vendorSerial]*License{}
+	ld.serials = serialIndex{}
 	for _, x := range ld.licenses {
-		ld.addSerials(x)
+		ld.serials.add(x)
 	}
 }
 
-func (ld *Ledger) addSerials(x *License) {
+func (s serialIndex) add(x *License) {
 	for i := range x.Entitlements {
-		ld.serials[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
+		s[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
 	}
 }
 
-func (ld *Ledger) removeSerials(x *License) {
+func (s serialIndex) remove(x *License) {
 	for i := range x.Entitlements {
-		delete(ld.serials, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
+		delete(s, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
 	}
 }
 
@@ -190,7 +193,7 @@ func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
 
 func (ld *Ledger) uninstall(at int) {
 	x := ld.licenses[at]
-	ld.removeSerials(x)
+	ld.serials.remove(x)
 	ld.licenses = slices.Delete(slices.Clone(ld.licenses), at, at+1)
 	ld.licensesChanged(x.Tenant)
 }

@@ -64,7 +64,7 @@ func (ld *Ledger) countEnds(lines []termSeats) {
 	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
 	for i := range lines {
 		line := &lines[i]
-		if st := &ld.poolStates[line.pool]; st.allLines == 1 && len(ld.poolsByFeature[line.key.feature()]) == 1 { // no other line can renew it
+		if st := &ld.poolIndex.states[line.pool]; st.allLines == 1 && len(ld.poolIndex.ofFeature(line.key.feature())) == 1 { // no other line can renew it
 			if line.end != 0 && line.standing != Superseded {
 				st.addEnd(line, line.seats)
 			}
@@ -96,7 +96,7 @@ func (ld *Ledger) countEnds(lines []termSeats) {
 			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
 			// mistaken for the renewal of another line.
 			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
-				ld.poolStates[old.pool].addEnd(old, seats)
+				ld.poolIndex.states[old.pool].addEnd(old, seats)
 			}
 		}
 	}

@@ -140,7 +140,7 @@ func (ld *Ledger) Standings(l *License) []Standing {
 	if !found {
 		return nil
 	}
-	return ld.licenses[at].standings(ld.catalogs[l.Tenant].superseded, ld.Header.Calendar)
+	return ld.licenses[at].standings(ld.poolIndex.catalogs[l.Tenant].superseded, ld.Header.Calendar)
 }
 
 func (x *License) standings(before map[vendorFeature]Date, now Date) []Standing {

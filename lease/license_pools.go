@@ -43,7 +43,7 @@ func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
 // findPool returns the slot of the pool with the given key, or 0 if there is none.
 func (ld *Ledger) findPool(k PoolKey) poolSlot {
 	const short = 8 // up to this length, a linear scan is faster than a binary search
-	list := ld.poolsByFeature[k.feature()]
+	list := ld.poolIndex.ofFeature(k.feature())
 	if len(list) > short && ld.applies(suitePoolsSortLast) {
 		at, _ := ld.searchPools(list, &k)
 		list = list[at:min(at+1, len(list))]
@@ -65,7 +65,7 @@ func (ld *Ledger) ensurePool(k PoolKey) (added bool) {
 	if ld.findPool(k) != 0 {
 		return false
 	}
-	i := ld.poolSlots.Take()
+	i := ld.poolIndex.slots.Take()
 	p := ld.pools.Edit(ld.gen, i)
 	*p = PoolRecord{PoolKey: k}
 	ld.indexPool(i, p)

@@ -109,7 +109,7 @@ func (ld *Ledger) Backings(ref Ref) []Backing {
 	}
 	l := ld.leases.At(slot)
 	list := []Backing{ld.backing(ld.poolAt(slot), ld.seats(l.Charge)[:l.Count], ld.pinAt(slot))}
-	if draw := ld.drawOf[l.Charge]; draw != 0 {
+	if draw := ld.drawOf(l.Charge); draw != 0 {
 		d := ld.draws.At(draw)
 		list = append(list, ld.backing(d.Pool, d.Seats, ld.pinAt(slot)))
 	}
@@ -117,12 +117,12 @@ func (ld *Ledger) Backings(ref Ref) []Backing {
 }
 
 func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
-	p, st, highest := ld.pools.At(pool), &ld.poolStates[pool], int(slices.Max(seats))
+	p, st, highest := ld.pools.At(pool), &ld.poolIndex.states[pool], int(slices.Max(seats))
 	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: ld.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
 	if x.LeftOver || ld.lapsed(pool) {
 		for _, i := range ld.renewalsOf(pool) {
-			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolStates[i].sources})
+			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolIndex.states[i].sources})
 		}
 	}
 	return x
@@ -132,10 +132,10 @@ func (ld *Ledger) borrowedDuring(pool poolSlot, pin *Pin) []BorrowedSeats {
 	if pin == nil || pin.Kind != PinBorrowed {
 		return nil
 	}
-	list := []BorrowedSeats{{ld.Calendar(), ld.borrowedAt(pool, ld.Calendar())}}
-	for _, line := range ld.poolStates[pool].expiring {
+	list := []BorrowedSeats{{ld.Calendar(), ld.pinned.borrowedAt(pool, ld.Calendar())}}
+	for _, line := range ld.poolIndex.states[pool].expiring {
 		if line.end > list[len(list)-1].At && line.end < pin.Until {
-			list = append(list, BorrowedSeats{line.end, ld.borrowedAt(pool, line.end)})
+			list = append(list, BorrowedSeats{line.end, ld.pinned.borrowedAt(pool, line.end)})
 		}
 	}
 	return list

@@ -7,12 +7,12 @@ import "slices"
 
 // renewalsOf returns the other pools whose valid licenses could cover the leases of a pool.
 func (ld *Ledger) renewalsOf(pool poolSlot) (list []poolSlot) {
-	p, k := ld.pools.At(pool), ld.poolStates[pool].siblings
+	p, k := ld.pools.At(pool), ld.poolIndex.states[pool].siblings
 	if k == nil || !ld.applies(renewalsCoverLeases) {
 		return nil
 	}
 	for _, i := range k.pools {
-		if q := ld.pools.At(i); i != pool && ld.poolStates[i].valid && q.Variant == p.Variant && q.covers(p.Version) {
+		if q := ld.pools.At(i); i != pool && ld.poolIndex.states[i].valid && q.Variant == p.Variant && q.covers(p.Version) {
 			list = append(list, i)
 		}
 	}
@@ -21,18 +21,18 @@ func (ld *Ledger) renewalsOf(pool poolSlot) (list []poolSlot) {
 
 // lapsed reports whether all of a pool's license lines have been removed or have passed their expiry date.
 func (ld *Ledger) lapsed(pool poolSlot) bool {
-	st := &ld.poolStates[pool]
+	st := &ld.poolIndex.states[pool]
 	return !st.valid || st.expiry != 0 && st.expiry <= ld.Calendar()
 }
 
 // originOf returns the license that a pool's leases show. That is a renewal if the pool's own licenses have lapsed.
 func (ld *Ledger) originOf(pool poolSlot) *Origin {
-	origin := ld.poolStates[pool].origin
-	if ld.poolStates[pool].siblings == nil || !ld.lapsed(pool) {
+	origin := ld.poolIndex.states[pool].origin
+	if ld.poolIndex.states[pool].siblings == nil || !ld.lapsed(pool) {
 		return origin
 	}
 	for _, i := range ld.renewalsOf(pool) {
-		if other := ld.poolStates[i].origin; origin.EndsBefore(other.End) {
+		if other := ld.poolIndex.states[i].origin; origin.EndsBefore(other.End) {
 			origin = other
 		}
 	}
@@ -42,13 +42,13 @@ func (ld *Ledger) originOf(pool poolSlot) *Origin {
 // beyondLicense reports whether some of the given seats are beyond what the vendor licenses now. The seats of a renewal count
 // as far as it holds them back for this pool's leases.
 func (ld *Ledger) beyondLicense(pool poolSlot, seats []uint32) bool {
-	licensed := ld.poolStates[pool].signed + ld.poolStates[pool].overdraft
+	licensed := ld.poolIndex.states[pool].signed + ld.poolIndex.states[pool].overdraft
 	excess := int(ld.pools.At(pool).Charged) - licensed
 	if excess <= 0 || int(slices.Max(seats)) <= licensed {
 		return false
 	}
 	for _, i := range ld.renewalsOf(pool) {
-		excess -= ld.poolStates[i].heldBack
+		excess -= ld.poolIndex.states[i].heldBack
 	}
 	return excess > 0
 }
@@ -59,7 +59,7 @@ func (ld *Ledger) mustEnd(slot leaseSlot) bool {
 	if p := ld.pools.At(pool); !p.EndAtExpiry && (p.Draw.Of == "" || !ld.termsOf(slot).EndAtExpiry) || ld.pinAt(slot) != nil {
 		return false
 	}
-	draw := ld.drawOf[l.Charge]
+	draw := ld.drawOf(l.Charge)
 	return ld.beyondLicense(pool, ld.seats(l.Charge)[:l.Count]) || draw != 0 && ld.beyondLicense(ld.draws.At(draw).Pool, ld.draws.At(draw).Seats)
 }
 

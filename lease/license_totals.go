@@ -20,13 +20,13 @@ func (ld *Ledger) recount() {
 
 // licensesChanged updates a tenant's derived data after one of its licenses was installed or removed.
 func (ld *Ledger) licensesChanged(tenant string) {
-	c := ld.catalogs[tenant]
+	c := ld.poolIndex.catalogs[tenant]
 	before := c.nextDate
 	ld.recountTenant(tenant)
-	if before != 0 && before == ld.nextDate && before != c.nextDate { // another tenant may now have the earliest start or expiry date
+	if before != 0 && before == ld.poolIndex.nextDate && before != c.nextDate { // another tenant may now have the earliest start or expiry date
 		ld.findNextDate()
 	}
-	ld.nextDate = earlierDate(ld.nextDate, c.nextDate)
+	ld.poolIndex.nextDate = earlierDate(ld.poolIndex.nextDate, c.nextDate)
 	ld.adjustToTotals(tenant)
 	if !ld.applies(changesStayInTenant) {
 		tenant = "" // before log version 5, the unused pools of all tenants are removed
@@ -38,8 +38,11 @@ func (ld *Ledger) licensesChanged(tenant string) {
 
 // recountDueTenants recomputes the seat totals of each tenant whose license has just started or expired.
 func (ld *Ledger) recountDueTenants() {
+	if ld.poolIndex.nextDate == 0 || ld.Header.Calendar < ld.poolIndex.nextDate {
+		return
+	}
 	var due []string
-	for tenant, c := range ld.catalogs {
+	for tenant, c := range ld.poolIndex.catalogs {
 		if c.nextDate != 0 && c.nextDate <= ld.Header.Calendar {
 			due = append(due, tenant)
 		}
@@ -54,9 +57,9 @@ func (ld *Ledger) recountDueTenants() {
 }
 
 func (ld *Ledger) findNextDate() {
-	ld.nextDate = 0
-	for _, c := range ld.catalogs {
-		ld.nextDate = earlierDate(ld.nextDate, c.nextDate)
+	ld.poolIndex.nextDate = 0
+	for _, c := range ld.poolIndex.catalogs {
+		ld.poolIndex.nextDate = earlierDate(ld.poolIndex.nextDate, c.nextDate)
 	}
 }
 
@@ -85,11 +88,7 @@ func earlierDate(x, y Date) Date {
 func (ld *Ledger) recountTenant(tenant string) {
 	ld.noteRecounted(tenant)
 	ld.countTotals(tenant)
-	if t := ld.compiled.tenants[tenant]; t != nil && ld.rulesDependOnLines(t) {
-		ld.compilePolicy(t.policy)
-	} else {
-		ld.compilePools(tenant)
-	}
+	ld.recompilePolicy(tenant)
 	ld.groupSiblings(tenant)
 }
 
@@ -97,11 +96,11 @@ func (ld *Ledger) recountTenant(tenant string) {
 // more seats in use than its new total, the existing leases stay valid, and the pool grants no seats until enough have
 // been released.
 func (ld *Ledger) countTotals(tenant string) {
-	c, licenses, now := ld.catalogs[tenant], ld.licensesOf(tenant), ld.Header.Calendar
+	c, licenses, now := ld.poolIndex.catalogs[tenant], ld.licensesOf(tenant), ld.Header.Calendar
 	origins := make([]Origin, len(c.pools))
 	for n, i := range c.pools {
 		origins[n].Variant = ld.pools.At(i).Variant
-		ld.poolStates[i] = poolState{seats: ld.poolStates[i].seats, origin: &origins[n]}
+		ld.poolIndex.states[i] = poolState{seats: ld.poolIndex.states[i].seats, origin: &origins[n]}
 	}
 	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, ld.superseded(tenant, licenses)
 	for _, x := range ld.cutoffsOf(tenant) {
@@ -132,7 +131,7 @@ func (ld *Ledger) countTotals(tenant string) {
 					seats = MaxSeats
 				}
 				terms = append(terms, termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats})
-				st := &ld.poolStates[t.pool]
+				st := &ld.poolIndex.states[t.pool]
 				st.license, st.allLines = cmp.Or(st.license, x.ID), st.allLines+1
 				if !slices.Contains(st.provenances, provenance) {
 					st.provenances = append(st.provenances, provenance)
@@ -147,7 +146,7 @@ func (ld *Ledger) countTotals(tenant string) {
 		}
 	}
 	for _, i := range c.pools {
-		ld.poolStates[i].sortTerms()
+		ld.poolIndex.states[i].sortTerms()
 		ld.boundByPayers(i)
 	}
 	ld.countEnds(terms)
@@ -193,13 +192,13 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 // boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
 // for.
 func (ld *Ledger) boundByPayers(pool poolSlot) {
-	p, st := ld.pools.At(pool), &ld.poolStates[pool]
+	p, st := ld.pools.At(pool), &ld.poolIndex.states[pool]
 	if p.Draw.Of == "" || !st.valid {
 		return
 	}
 	sum, most := 0, 0
 	for _, t := range ld.payers(p) {
-		seats := ld.poolStates[t].total * p.Draw.Per / p.Draw.Cost
+		seats := ld.poolIndex.states[t].total * p.Draw.Per / p.Draw.Cost
 		sum, most = min(sum+seats, MaxSeats), max(most, seats)
 	}
 	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
@@ -208,7 +207,7 @@ func (ld *Ledger) boundByPayers(pool poolSlot) {
 // countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
 // overdraft of those tokens or suite seats into account.
 func (ld *Ledger) countPaidOverdraft(pool poolSlot, p *PoolRecord) {
-	st := &ld.poolStates[pool]
+	st := &ld.poolIndex.states[pool]
 	sum, most := 0, 0
 	for _, payer := range ld.payers(p) {
 		seats := ld.seatsOf(payer) * p.Draw.Per / p.Draw.Cost
@@ -220,12 +219,12 @@ func (ld *Ledger) countPaidOverdraft(pool poolSlot, p *PoolRecord) {
 
 // componentsOf lists the components of a package for a message. It returns "" for any other name.
 func (ld *Ledger) componentsOf(tenant, name string) string {
-	c := ld.catalogs[tenant]
-	if c == nil || c.packages[name] == nil {
+	pkg := ld.poolIndex.packageNamed(tenant, name)
+	if pkg == nil {
 		return ""
 	}
 	var parts []string
-	for _, part := range c.packages[name].Package.Components {
+	for _, part := range pkg.Package.Components {
 		parts = append(parts, part.Feature)
 	}
 	return strings.Join(parts, ", ")
@@ -237,11 +236,11 @@ func (ld *Ledger) componentsOf(tenant, name string) string {
 func (ld *Ledger) dropUnusedPools(tenant string) {
 	drop := map[poolSlot]bool{}
 	for _, i := range ld.poolsOf(tenant) {
-		if ld.poolStates[i].license == "" && !ld.poolStates[i].valid && ld.pools.At(i).Charged == 0 {
+		if ld.poolIndex.states[i].license == "" && !ld.poolIndex.states[i].valid && ld.pools.At(i).Charged == 0 {
 			drop[i] = true
 		}
 	}
-	for slot := range ld.booking.ofTenant[tenant] {
+	for slot := range ld.booking.all(tenant) {
 		for _, l := range ld.bookingAt(slot).Lines {
 			delete(drop, l.pool())
 			delete(drop, l.payer())
@@ -254,12 +253,10 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 	for _, i := range slices.Sorted(maps.Keys(drop)) {
 		p := ld.pools.Edit(ld.gen, i)
 		features[p.feature()], payers[featureKey{tenant, p.Draw.Of}] = true, true
-		ld.countPool(tenant, -1)
-		*p, ld.poolStates[i] = PoolRecord{}, poolState{}
-		if ld.rulesOf(i) != nil {
-			ld.compiled.pools[i] = nil
-		}
-		ld.poolSlots.Put(i)
+		ld.tenants.countPool(tenant, -1)
+		*p, ld.poolIndex.states[i] = PoolRecord{}, poolState{}
+		ld.compiled.setRules(i, nil)
+		ld.poolIndex.slots.Put(i)
 	}
 	dropped := func(i poolSlot) bool { return drop[i] }
 	prune := func(index map[featureKey][]poolSlot, keys map[featureKey]bool) {
@@ -269,11 +266,11 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 			}
 		}
 	}
-	prune(ld.poolsByFeature, features)
-	prune(ld.paidFrom, payers)
-	c := ld.catalogs[tenant]
+	prune(ld.poolIndex.byFeature, features)
+	prune(ld.poolIndex.byPayer, payers)
+	c := ld.poolIndex.catalogs[tenant]
 	if c.pools = slices.DeleteFunc(c.pools, dropped); len(c.pools) == 0 {
-		delete(ld.catalogs, tenant)
+		delete(ld.poolIndex.catalogs, tenant)
 	}
 	ld.Floor = max(ld.Floor, ld.High)
 	ld.compilePools(tenant)

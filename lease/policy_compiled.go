@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 )
@@ -11,10 +12,16 @@ import (
 type compiledPolicies struct {
 	tenants map[string]*tenantRules
 	pools   []*poolRules // by pool slot; nil if no rule applies to the pool
-	// lingering indexes the lingering leases by the pool and principal that may reuse them.
-	lingering map[lingerKey][]leaseSlot
 	// stale lists the reservations that settleReservations must recompute.
 	stale []*reservations
+}
+
+// setRules stores the rules that apply to a pool, which are nil if there are none.
+func (c *compiledPolicies) setRules(pool poolSlot, x *poolRules) {
+	for int(pool) >= len(c.pools) {
+		c.pools = append(c.pools, nil)
+	}
+	c.pools[pool] = x
 }
 
 // tenantRules is the compiled policy of one tenant.
@@ -94,7 +101,6 @@ func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
 // compilePolicies compiles the policies of all tenants. It is needed only when loading or checking a ledger.
 func (ld *Ledger) compilePolicies() {
 	ld.compiled = compiledPolicies{}
-	ld.reindexLingering()
 	for _, p := range ld.policies {
 		ld.compilePolicy(p)
 		ld.groupSiblings(p.Tenant)
@@ -121,7 +127,7 @@ func (ld *Ledger) compilePolicy(p *Policy) {
 	}
 	if counted {
 		ld.eachDrawOf(p.Tenant, func(draw drawSlot) { ld.postDraw(draw, 1, matched{}) })
-		for slot := range ld.booking.ofTenant[p.Tenant] { // the map order does not affect the sums
+		for slot := range ld.booking.all(p.Tenant) { // the map order does not affect the sums
 			r := ld.bookingAt(slot)
 			for k := range r.Lines {
 				ld.postBooker(r, &r.Lines[k], 1)
@@ -147,16 +153,22 @@ func (ld *Ledger) compilePools(tenant string) {
 	if t == nil {
 		return
 	}
-	if missing := len(ld.poolStates) - len(ld.compiled.pools); missing > 0 {
-		ld.compiled.pools = append(ld.compiled.pools, make([]*poolRules, missing)...)
-	}
 	c := ld.newPoolCompiler(t)
 	for _, i := range ld.poolsOf(tenant) {
-		if x := ld.compiled.pools[i]; x == nil || x.tenant != t {
-			ld.compiled.pools[i] = c.compile(i)
+		if x := ld.rulesOf(i); x == nil || x.tenant != t {
+			ld.compiled.setRules(i, c.compile(i))
 		}
 	}
 	ld.sizeReservations(t)
+}
+
+// recompilePolicy updates a tenant's compiled policy after its license lines have changed.
+func (ld *Ledger) recompilePolicy(tenant string) {
+	if t := ld.compiled.tenants[tenant]; t != nil && ld.rulesDependOnLines(t) {
+		ld.compilePolicy(t.policy)
+	} else {
+		ld.compilePools(tenant)
+	}
 }
 
 // rulesOf returns the policy rules that apply to a pool, or nil if there are none.
@@ -199,6 +211,69 @@ func (x *poolRules) firstRule(k RuleKind, is *subjects) int {
 		}
 	}
 	return -1
+}
+
+// ofKind yields the rules of one kind that apply to the pool, in order of precedence.
+func (x *poolRules) ofKind(k RuleKind) iter.Seq[*Rule] {
+	return func(yield func(*Rule) bool) {
+		for _, i := range x.rules[k] {
+			if !yield(&x.tenant.policy.Rules[i]) {
+				return
+			}
+		}
+	}
+}
+
+// hasCaps reports whether any MAX rule applies to the pool. The receiver may be nil.
+func (x *poolRules) hasCaps() bool { return x != nil && len(x.rules[RuleMax]) > 0 }
+
+// hasCap reports whether a MAX rule applies to the pool. The receiver may be nil.
+func (x *poolRules) hasCap(rule uint16) bool {
+	return x != nil && slices.Contains(x.rules[RuleMax], rule)
+}
+
+// capsOf yields the counter of each MAX rule that applies to a client in the pool.
+func (x *poolRules) capsOf(who matched) iter.Seq[capShare] {
+	return func(yield func(capShare) bool) {
+		for _, rule := range x.rules[RuleMax] {
+			if who.is.has(x.tenant.who[rule]) && !yield(x.capShareOf(rule, &who.Principal)) {
+				return
+			}
+		}
+	}
+}
+
+// capShareOf returns the counter of a MAX rule that a client's seats count toward.
+func (x *poolRules) capShareOf(rule uint16, who *Principal) capShare {
+	return x.tenant.capShareOf(rule, who)
+}
+
+// capLimit returns how many seats a MAX rule allows.
+func (x *poolRules) capLimit(rule uint16) int { return x.tenant.policy.Rules[rule].Seats }
+
+// capRoom returns how many more seats fit under a counter of a MAX rule. The result is negative if the limit is exceeded.
+func (x *poolRules) capRoom(share capShare) int { return x.capLimit(share.rule) - x.underCaps[share] }
+
+// costOfPlanning estimates the CPU cost of planning one item in the pool. The cost is 1 unless the pool has overlapping
+// reservations or thousands of MAX rules.
+func (x *poolRules) costOfPlanning() int { return 1 + len(x.held)/4 + len(x.rules[RuleMax])/512 }
+
+// unfilledReservations returns the owner and the unused seats of each reservation that can get seats from the pool.
+func (x *poolRules) unfilledReservations() (list []Reservation) {
+	for n := range x.keeps.each {
+		list = append(list, Reservation{x.tenant.policy.Rules[x.reserve[n]].Who, x.settled().unfilled[n], x.want[n]})
+	}
+	return list
+}
+
+// inGroup reports whether the tenant's policy defines a group or host group that contains a client.
+func (ld *Ledger) inGroup(tenant string, who matched, group Subject) bool {
+	t := ld.compiled.tenants[tenant]
+	if t == nil {
+		return false
+	}
+	number, defined := t.match.number[t.policy.keyOf(group, "")]
+	return defined && who.is.has(number)
 }
 
 // matched holds a client's identity together with the names in the policy that match this client. Matching may compare
@@ -286,7 +361,7 @@ func nameOf(who Principal) string {
 }
 
 // checkPolicies compiles the policies from scratch and compares the result with the incrementally updated counters. The
-// comparison covers MAX limits, reservations and the index of lingering leases.
+// comparison covers MAX limits and reservations.
 func (ld *Ledger) checkPolicies() error {
 	fresh := *ld // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()
@@ -303,9 +378,6 @@ func (ld *Ledger) checkPolicies() error {
 		if err := comparePoolRules(ld.rulesOf(poolSlot(i)), fresh.rulesOf(poolSlot(i))); err != nil {
 			return fmt.Errorf("pool %d: %w", i, err)
 		}
-	}
-	if !maps.EqualFunc(was.lingering, is.lingering, slices.Equal) {
-		return fmt.Errorf("the index of lingering leases is wrong (principals: %d expected, %d indexed)", len(is.lingering), len(was.lingering))
 	}
 	return nil
 }

@@ -133,12 +133,8 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 			e.used[w.Type.String()+p.fold(w.Name)] = true
 		}
 	}
-	for _, m := range ld.Mirrors(p.Tenant) {
-		for _, slot := range ld.external.pools[mirrorKey{p.Tenant, m.Name}] { // the order does not affect the result
-			for _, r := range ld.externalPoolAt(slot).Reservations {
-				e.used[r.For.Type.String()+p.fold(r.For.Name)] = true
-			}
-		}
+	for _, owner := range ld.externalReservationOwners(p.Tenant) {
+		e.used[owner.Type.String()+p.fold(owner.Name)] = true
 	}
 	for i := range list {
 		switch f := &list[i]; {
@@ -253,12 +249,12 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 	}
 	for _, name := range e.t.featuresOf(rule) {
 		x := reach{feature: name}
-		for _, i := range e.ld.poolsByFeature[featureKey{e.p.Tenant, name}] {
-			p, st := e.ld.pools.At(i), &e.ld.poolStates[i]
-			licensed = licensed || st.licensed()
-			if reached, others := e.ld.ruleApplies(e.t, uint16(rule), i); reached && st.licensed() {
+		for _, i := range e.ld.poolIndex.ofFeature(featureKey{e.p.Tenant, name}) {
+			p := e.ld.pools.At(i)
+			licensed = licensed || e.ld.poolIndex.licensed(i)
+			if reached, others := e.ld.ruleApplies(e.t, uint16(rule), i); reached && e.ld.poolIndex.licensed(i) {
 				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
-				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
+				x.total, x.overdraft, x.charged = x.total+e.ld.poolIndex.total(i), x.overdraft+e.ld.poolIndex.licensedOverdraft(i), x.charged+int(p.Charged)
 				x.draw = cmp.Or(x.draw, p.Draw)
 				x.linger, x.minCheckout = max(x.linger, p.LingerMin), max(x.minCheckout, p.MinCheckout)
 				x.maxLeaseTime = StricterBound(x.maxLeaseTime, p.MaxLeaseTime)

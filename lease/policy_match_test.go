@@ -61,7 +61,7 @@ func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 			}
 		}, "the seats that fill reservations are miscounted"},
 		{"an unfilled reservation", func(ld *Ledger) { ld.compiled.pools[1].short++ }, "unfilled"},
-		{"a lingering seat", func(ld *Ledger) { ld.compiled.lingering = nil }, "linger"},
+		{"a lingering seat", func(ld *Ledger) { ld.lingering = nil }, "linger"},
 		{"a policy", func(ld *Ledger) { delete(ld.compiled.tenants, DefaultTenant) }, "compiled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

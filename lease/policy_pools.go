@@ -53,7 +53,7 @@ func (c *poolCompiler) compile(pool poolSlot) *poolRules {
 		}
 	}
 	inherited := *c.rulesOfVendor(p.Vendor)
-	for _, line := range ld.poolStates[pool].lines {
+	for _, line := range ld.poolIndex.validLines(pool) {
 		if len(t.packages) > 0 && line.Feature != p.Feature && t.packages[line.Feature] != nil {
 			inherited.addAll(c.rulesOfPackage(p.Vendor, line))
 		}

@@ -286,7 +286,7 @@ func (ld *Ledger) sizeReservations(t *tenantRules) {
 // cost license tokens or suite seats come after all pools that cost nothing, because the tokens or suite seats may run
 // out. A suite with the same name as the feature comes last, because its seats cannot serve requests for the feature.
 func (ld *Ledger) reservationOrder(k featureKey) []poolSlot {
-	list := slices.DeleteFunc(slices.Clone(ld.poolsByFeature[k]), func(i poolSlot) bool { return ld.rulesOf(i) == nil })
+	list := slices.DeleteFunc(slices.Clone(ld.poolIndex.ofFeature(k)), func(i poolSlot) bool { return ld.rulesOf(i) == nil })
 	slices.SortStableFunc(list, func(i, j poolSlot) int {
 		p, q := ld.pools.At(i), ld.pools.At(j)
 		if ld.applies(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
@@ -312,7 +312,7 @@ func (ld *Ledger) sizeReservationsIn(pools []poolSlot, met class) class {
 	seats, meets := map[class]int{}, met
 	for _, i := range x.pools {
 		keeps := ld.rulesOf(i).keeps
-		if seats[keeps] += ld.poolStates[i].total; ld.poolStates[i].total > 0 {
+		if seats[keeps] += ld.poolIndex.total(i); ld.poolIndex.total(i) > 0 {
 			for w := range meets {
 				meets[w] |= keeps[w]
 			}
@@ -340,7 +340,7 @@ func (x *reservations) hasOtherPools(pool poolSlot) bool {
 // one pool have changed. A reservation may no longer need to hold back seats in those pools.
 func (ld *Ledger) markOtherVersions(pool poolSlot) {
 	x := ld.rulesOf(pool)
-	if x == nil || ld.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
+	if x == nil || ld.queue.empty() || !x.hasOtherPools(pool) || x.shortfall() == 0 {
 		return
 	}
 	for _, i := range x.pools {

@@ -218,9 +218,13 @@ func countedReservations(rules []uint16) []uint16 { return rules[:min(len(rules)
 // rulesDependOnLines reports whether a tenant's rules may apply to different pools after a license is installed, is
 // removed, starts or expires.
 func (ld *Ledger) rulesDependOnLines(t *tenantRules) bool {
-	packages := ld.catalogs[t.policy.Tenant].packages
-	return ld.applies(rulesSelectLines) && (len(t.packages) > 0 ||
-		slices.ContainsFunc(t.selectors, func(s selector) bool { return s.needsLines() || packages[s.name] != nil }))
+	if !ld.applies(rulesSelectLines) {
+		return false
+	}
+	dependsOnLines := func(s selector) bool {
+		return s.needsLines() || ld.poolIndex.packageNamed(t.policy.Tenant, s.name) != nil
+	}
+	return len(t.packages) > 0 || slices.ContainsFunc(t.selectors, dependsOnLines)
 }
 
 // ruleApplies reports whether a rule applies to a pool. otherLines counts the license lines in the pool that the
@@ -235,7 +239,7 @@ func (ld *Ledger) ruleApplies(t *tenantRules, rule uint16, pool poolSlot) (reach
 	case !ld.applies(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():
 		return false, 0
 	}
-	for _, line := range ld.poolStates[pool].lines {
+	for _, line := range ld.poolIndex.validLines(pool) {
 		if s.selectsLine(p.Vendor, line, p.Feature) {
 			reached = true
 		} else {

@@ -19,7 +19,7 @@ func (ld *Ledger) setProfile(slot leaseSlot, pool poolSlot, who matched) {
 
 // noteGrace records that the policy gave a lease in the pool this grace period; see catalog.policyGrace.
 func (ld *Ledger) noteGrace(pool poolSlot, grace time.Duration) {
-	c := ld.catalogs[ld.pools.At(pool).Tenant]
+	c := ld.poolIndex.catalogs[ld.pools.At(pool).Tenant]
 	c.policyGrace = max(c.policyGrace, graceBound(grace))
 }
 
@@ -110,7 +110,7 @@ func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {
 // overdraft returns how many seats beyond its total a pool may grant.
 func (ld *Ledger) overdraft(pool poolSlot) int {
 	if ld.pools.At(pool).Draw.Of != "" && ld.applies(overdraftOfPayers) {
-		return ld.poolStates[pool].paidOverdraft
+		return ld.poolIndex.states[pool].paidOverdraft
 	}
 	return ld.policyOverdraft(pool)
 }
@@ -138,7 +138,7 @@ func (ld *Ledger) distributeOverdraft(pools []poolSlot) {
 		if _, begun := left[at]; !begun {
 			left[at] = x.tenant.policy.Rules[at].Seats
 		}
-		x.overdraft = min(ld.poolStates[i].overdraft, left[at])
+		x.overdraft = min(ld.poolIndex.licensedOverdraft(i), left[at])
 		left[at] -= x.overdraft
 	}
 }
@@ -180,7 +180,7 @@ type featureUse struct {
 func (ld *Ledger) usedUnder(t *tenantRules, rule int) (list []featureUse) {
 	for _, name := range t.featuresOf(rule) {
 		used := 0
-		for _, at := range ld.poolsByFeature[featureKey{t.policy.Tenant, name}] {
+		for _, at := range ld.poolIndex.ofFeature(featureKey{t.policy.Tenant, name}) {
 			if reached, _ := ld.ruleApplies(t, uint16(rule), at); reached {
 				used += int(ld.pools.At(at).Charged)
 			}

@@ -3,6 +3,8 @@ package lease
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -20,6 +22,38 @@ type pinnedSeats struct {
 	// borrowedCharges counts the borrowed seats, without license tokens or suite seats that pay for other features.
 	// Only log versions 1 to 4 use this count.
 	borrowedCharges int
+}
+
+// pinIndex counts the seats of pinned leases.
+type pinIndex struct {
+	byPool map[poolSlot]*pinnedSeats // only for pools that have such seats
+	offers int                       // leases that were granted from the queue but not yet accepted
+}
+
+// empty reports whether no seat of any pool stays in use until a fixed time.
+func (x *pinIndex) empty() bool { return len(x.byPool) == 0 }
+
+// has reports whether some seats of a pool stay in use until a fixed time.
+func (x *pinIndex) has(pool poolSlot) bool { return x.byPool[pool] != nil }
+
+// offerCount returns the number of leases that were granted from the queue but not yet accepted.
+func (x *pinIndex) offerCount() int { return x.offers }
+
+// seatsPast returns how many seats of a pool cannot become free by a deadline.
+func (x *pinIndex) seatsPast(pool poolSlot, by deadline) int {
+	switch p := x.byPool[pool]; {
+	case p == nil || by.at == 0:
+		return 0
+	case by.rolling:
+		return p.borrowed.After(int64(by.at))
+	default:
+		return p.all.After(int64(by.at))
+	}
+}
+
+// groupsIn yields the charges and draws that have pinned seats of a pool, in no particular order. The pool must have some.
+func (x *pinIndex) groupsIn(pool poolSlot) iter.Seq[seatGroup] {
+	return maps.Keys(x.byPool[pool].groups)
 }
 
 // pinEnd is a filter for leases that end at a fixed time. The function returns a lease's end time and whether to count
@@ -91,7 +125,7 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 // postPins, because a lease never has a fixed end time when it joins or leaves a group.
 func (ld *Ledger) postPins(charge chargeSlot, sign int) {
 	ld.postPinsOf(ld.charges.At(charge).Pool, seatGroup(charge), sign)
-	if draw := ld.drawOf[charge]; draw != 0 {
+	if draw := ld.drawOf(charge); draw != 0 {
 		ld.postPinsOf(ld.draws.At(draw).Pool, groupOfDraw(draw), sign)
 	}
 }
@@ -101,10 +135,10 @@ func (ld *Ledger) postPinsOf(pool poolSlot, g seatGroup, sign int) {
 	if len(all) == 0 {
 		return
 	}
-	p := ld.pinned[pool]
+	p := ld.pinned.byPool[pool]
 	if p == nil {
 		p = &pinnedSeats{groups: map[seatGroup]bool{}}
-		ld.pinned[pool] = p
+		ld.pinned.byPool[pool] = p
 	}
 	for _, step := range all {
 		p.all.Add(step.end, sign*step.seats)
@@ -120,13 +154,13 @@ func (ld *Ledger) postPinsOf(pool poolSlot, g seatGroup, sign int) {
 	if sign > 0 {
 		p.groups[g] = true
 	} else if delete(p.groups, g); len(p.groups) == 0 {
-		delete(ld.pinned, pool)
+		delete(ld.pinned.byPool, pool)
 	}
 }
 
 // borrowedAt returns how many seats of a pool are still borrowed on a date.
-func (ld *Ledger) borrowedAt(pool poolSlot, date Date) int {
-	if p := ld.pinned[pool]; p != nil {
+func (x *pinIndex) borrowedAt(pool poolSlot, date Date) int {
+	if p := x.byPool[pool]; p != nil {
 		return p.borrowedUntil.After(int64(date))
 	}
 	return 0
@@ -134,34 +168,42 @@ func (ld *Ledger) borrowedAt(pool poolSlot, date Date) int {
 
 // indexPins rebuilds the counters of seats that stay in use until a fixed time.
 func (ld *Ledger) indexPins() {
-	ld.pinned = map[poolSlot]*pinnedSeats{}
+	ld.pinned = pinIndex{byPool: map[poolSlot]*pinnedSeats{}}
 	ld.pins.All(func(slot leaseSlot, pin **Pin) bool {
 		if *pin == nil {
 			return true
 		}
+		if (*pin).Kind == PinOffered {
+			ld.pinned.offers++
+		}
 		post := func(pool poolSlot, g seatGroup) {
-			if p := ld.pinned[pool]; p == nil || !p.groups[g] {
+			if p := ld.pinned.byPool[pool]; p == nil || !p.groups[g] {
 				ld.postPinsOf(pool, g, 1)
 			}
 		}
 		charge := ld.leases.At(slot).Charge
 		post(ld.poolAt(slot), seatGroup(charge))
-		if draw := ld.drawOf[charge]; draw != 0 {
+		if draw := ld.drawOf(charge); draw != 0 {
 			post(ld.draws.At(draw).Pool, groupOfDraw(draw))
 		}
 		return true
 	})
 }
 
-// checkPinned verifies the counters of seats that stay in use until a fixed time, by recounting them.
+// checkPinned verifies the counters of pinned seats and the index of lingering leases, by rebuilding them.
 func (ld *Ledger) checkPinned() error {
 	fresh := *ld
 	fresh.indexPins()
-	if !maps.EqualFunc(ld.pinned, fresh.pinned, func(x, y *pinnedSeats) bool {
-		return x.all.Equal(&y.all) && x.borrowed.Equal(&y.borrowed) && x.borrowedUntil.Equal(&y.borrowedUntil) &&
-			x.borrowedCharges == y.borrowedCharges && maps.Equal(x.groups, y.groups)
-	}) {
+	same := func(x, y *pinnedSeats) bool {
+		sameSums := x.all.Equal(&y.all) && x.borrowed.Equal(&y.borrowed) && x.borrowedUntil.Equal(&y.borrowedUntil)
+		return sameSums && x.borrowedCharges == y.borrowedCharges && maps.Equal(x.groups, y.groups)
+	}
+	if !maps.EqualFunc(ld.pinned.byPool, fresh.pinned.byPool, same) {
 		return errors.New("the counters of borrowed and lingering seats do not match the leases")
+	}
+	fresh.reindexLingering()
+	if !maps.EqualFunc(ld.lingering, fresh.lingering, slices.Equal) {
+		return fmt.Errorf("the index of lingering leases is wrong (principals: %d expected, %d indexed)", len(fresh.lingering), len(ld.lingering))
 	}
 	return nil
 }

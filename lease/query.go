@@ -99,12 +99,12 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 			drawn[d.Pool] += len(d.Seats)
 		})
 		for _, i := range ld.listedPools(name) {
-			p, st := ld.pools.At(i), &ld.poolStates[i]
+			p, st := ld.pools.At(i), &ld.poolIndex.states[i]
 			out = append(out, PoolStatus{
 				Terms: p.Terms, Share: p.Share, Uncounted: ld.uncounted(p), OverUse: ld.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, Free: ld.freeForAnybody(i), InUse: int(p.Charged), Reserved: ld.keptByReservations(i) + ld.booked(i), Booked: ld.booked(i), Queued: ld.waiting(i),
+				Total: st.total, Free: ld.freeForAnybody(i), InUse: int(p.Charged), Reserved: ld.keptByReservations(i) + ld.booking.booked(i), Booked: ld.booking.booked(i), Queued: ld.queue.waiting(i),
 				ReservedFor: append(ld.reserved(i), ld.reservedExternally(i)...), OverdraftAllowed: ld.overdraft(i), Expiring: ld.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
 			})
 			if x := ld.showExternal(i); x != nil {
@@ -142,7 +142,7 @@ func (ld *Ledger) slotsOfPools(tenant string) (slots []poolSlot) {
 
 // obsolete reports whether a pool has no license line left and no seat that is in use or booked.
 func (ld *Ledger) obsolete(i poolSlot) bool {
-	return !ld.poolStates[i].licensed() && ld.pools.At(i).Charged == 0 && ld.booking.kept[i] == 0
+	return !ld.poolIndex.licensed(i) && ld.pools.At(i).Charged == 0 && ld.booking.booked(i) == 0
 }
 
 // expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
@@ -152,7 +152,7 @@ func (ld *Ledger) expiringIn(pool poolSlot) (n int) {
 	if p.Charged == 0 {
 		return 0
 	}
-	ld.dueLeases.WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.catalogs[p.Tenant].policyGrace))), func(slot leaseSlot) bool {
+	ld.leaseIndex.byDeadline().WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.poolIndex.catalogs[p.Tenant].policyGrace))), func(slot leaseSlot) bool {
 		if ld.stateOf(slot) == Expiring {
 			n++
 		}

@@ -22,7 +22,7 @@ func (f *View) ExplainPolicy(p Policy) []Finding {
 		}
 		return true
 	})
-	if ld.catalogs[p.Tenant] != nil {
+	if ld.poolIndex.hasPools(p.Tenant) {
 		ld.countTotals(p.Tenant)
 	}
 	return ld.ExplainPolicy(p)

@@ -24,7 +24,8 @@ func (ld *Ledger) usageEvent(slot leaseSlot, draw drawSlot) Event {
 }
 
 // licenseID returns the ID of the license that provides the pool's seats, or "" if it has been removed.
-func (st *poolState) licenseID() string {
+func (x *poolIndex) licenseID(pool poolSlot) string {
+	st := &x.states[pool]
 	if st.origin == nil {
 		return st.license
 	}
@@ -35,14 +36,14 @@ func (st *poolState) licenseID() string {
 // or the feature has no limit of its own.
 func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
 	vendor := ld.deniedVendor(tenant, it)
-	for _, i := range ld.poolsByFeature[featureKey{tenant, it.Feature}] {
+	for _, i := range ld.poolIndex.ofFeature(featureKey{tenant, it.Feature}) {
 		p := ld.pools.At(i)
 		if p.Draw.Of == "" || ld.applies(denialsNameCoveringVendor) && p.Vendor != vendor {
 			continue
 		}
 		cost := min(p.Draw.cost(it.Count), MaxSeats)
 		enough := func(payer poolSlot) bool { return ld.freeSeats(payer) >= cost }
-		if p.Uncounted || !slices.ContainsFunc(ld.poolsByFeature[featureKey{tenant, p.Draw.Of}], enough) {
+		if p.Uncounted || !slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{tenant, p.Draw.Of}), enough) {
 			return Payment{Feature: p.Draw.Of, Version: p.Draw.Version, Count: int32(cost)}
 		}
 		break
@@ -113,7 +114,7 @@ func (c Capacity) Compare(o Capacity) int {
 func (ld *Ledger) Capacities(tenant string) []Capacity {
 	var list []Capacity
 	for _, i := range ld.slotsOfPools(tenant) {
-		p, st := ld.pools.At(i), &ld.poolStates[i]
+		p, st := ld.pools.At(i), &ld.poolIndex.states[i]
 		if !st.licensed() {
 			continue
 		}

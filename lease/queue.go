@@ -133,7 +133,7 @@ type queueIndex struct {
 	// The "named" map finds a queue entry by its handle.
 	byHandle map[Handle]entrySlot
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
-	ofBooking map[featureKey]entrySlot
+	ofBooking map[bookingKey]entrySlot
 	// The "unfit" set holds the queue entries that no pool can serve. Such an entry requests more seats than any
 	// license provides, or its session already holds everything that it requests.
 	unfit map[entrySlot]bool
@@ -155,11 +155,42 @@ type queueIndex struct {
 func newQueueIndex() queueIndex {
 	return queueIndex{
 		ofSession: map[sessionSlot][]entrySlot{}, poolsOf: map[entrySlot][]poolSlot{}, byHandle: map[Handle]entrySlot{},
-		ofBooking: map[featureKey]entrySlot{}, unfit: map[entrySlot]bool{}, waitlists: map[poolSlot]*waitlist{},
+		ofBooking: map[bookingKey]entrySlot{}, unfit: map[entrySlot]bool{}, waitlists: map[poolSlot]*waitlist{},
 		ofTenant: slotsByTenant[entrySlot]{}, bookingsOfTenant: slotsByTenant[entrySlot]{}, capWaiters: map[capKey][]claim{}, capOf: map[entrySlot]capKey{},
 		heldByWaiters: map[poolSlot]int{}, holdings: map[sessionSlot]map[poolSlot]int{},
 	}
 }
+
+// len returns the number of queue entries, including cancelled ones.
+func (q *queueIndex) len() int { return q.n }
+
+func (q *queueIndex) empty() bool { return q.n == 0 }
+
+// claimsOn returns the claims on a pool in queue order. The caller must not change them.
+func (q *queueIndex) claimsOn(pool poolSlot) []claim {
+	if l := q.waitlists[pool]; l != nil {
+		return l.claims
+	}
+	return nil
+}
+
+// claimsOutdated reports whether updateClaims has work to do.
+func (q *queueIndex) claimsOutdated() bool { return len(q.changed) > 0 }
+
+// withHandle returns the queue entry that has a handle, or 0.
+func (q *queueIndex) withHandle(h Handle) entrySlot { return q.byHandle[h] }
+
+// waitingBooking returns the queue entry of a waiting booking, or 0.
+func (q *queueIndex) waitingBooking(k bookingKey) entrySlot { return q.ofBooking[k] }
+
+// waitingBookings returns the number of waiting bookings of all tenants.
+func (q *queueIndex) waitingBookings() int { return len(q.ofBooking) }
+
+// waitingBookingsOf returns the number of a tenant's waiting bookings.
+func (q *queueIndex) waitingBookingsOf(tenant string) int { return len(q.bookingsOfTenant[tenant]) }
+
+// byDeadline returns the index of the times at which queue entries expire.
+func (q *queueIndex) byDeadline() *table.Due[entrySlot, Time] { return &q.due }
 
 func (t *tables) entryAt(slot entrySlot) *QueueRecord {
 	if p := t.entries.At(slot); p != nil && *p != nil {
@@ -215,7 +246,7 @@ func (ld *Ledger) mayWaitForCap(req *request, plans []plan) bool {
 		return false
 	}
 	pools, _ := ld.poolsToWaitFor(req)
-	return ld.entryFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.waiting(i) >= MaxQueue/2 })
+	return ld.entryFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.queue.waiting(i) >= MaxQueue/2 })
 }
 
 // waitReason is the reason why a request waits, together with the index of the blocked item.

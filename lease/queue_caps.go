@@ -11,20 +11,14 @@ type capKey struct {
 	capShare
 }
 
-// capped reports whether a MAX rule applies to a pool.
-func (ld *Ledger) capped(pool poolSlot, rule uint16) bool {
-	x := ld.rulesOf(pool)
-	return x != nil && slices.Contains(x.rules[RuleMax], rule)
-}
-
 // claimCap adds a queue entry to the waiters for its MAX rule, if that rule applies to the
 // pool.
 func (ld *Ledger) claimCap(p *QueueRecord, pool poolSlot, x *claim) {
-	if p.Cap == 0 || !ld.capped(pool, p.Cap-1) {
+	if p.Cap == 0 || !ld.rulesOf(pool).hasCap(p.Cap-1) {
 		return
 	}
 	who := ld.principalOf(p.session())
-	key := capKey{ld.pools.At(pool).feature(), ld.rulesOf(pool).tenant.capShareOf(p.Cap-1, &who)}
+	key := capKey{ld.pools.At(pool).feature(), ld.rulesOf(pool).capShareOf(p.Cap-1, &who)}
 	if claimed, found := ld.queue.capOf[x.entry]; found {
 		x.capped = claimed == key
 		return
@@ -66,10 +60,10 @@ func (ld *Ledger) capClaimsAhead(req *request, pool poolSlot, share capShare) (s
 	if len(waiters) == 0 || req.moves {
 		return 0
 	}
-	own, room := ld.turnOf(req), ld.rulesOf(pool).tenant.policy.Rules[share.rule].Seats
+	own, room := ld.turnOf(req), ld.rulesOf(pool).capLimit(share.rule)
 	holds := false
 	for i, held := range ld.holdingsOf(req.slot) {
-		if ld.pools.At(i).feature() == feature && ld.capped(i, share.rule) {
+		if ld.pools.At(i).feature() == feature && ld.rulesOf(i).hasCap(share.rule) {
 			holds, room = true, room-ld.stuckSeats(i, req.slot, held)
 		}
 	}
@@ -87,16 +81,12 @@ func (ld *Ledger) capClaimsAhead(req *request, pool poolSlot, share capShare) (s
 // seats. The "served" callback identifies the request that just got the seats, so that reviewCaps can skip it.
 func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecord) bool) {
 	x := ld.rulesOf(pool)
-	if ld.queue.n == 0 || x == nil || !ld.applies(capsHaveWaiters) {
+	if ld.queue.empty() || x == nil || !ld.applies(capsHaveWaiters) {
 		return
 	}
 	feature := ld.pools.At(pool).feature()
-	for _, rule := range x.rules[RuleMax] {
-		if !who.is.has(x.tenant.who[rule]) {
-			continue
-		}
-		share := x.tenant.capShareOf(rule, &who.Principal)
-		room := x.tenant.policy.Rules[rule].Seats - x.underCaps[share]
+	for share := range x.capsOf(who) {
+		room := x.capRoom(share)
 		for _, c := range ld.queue.capWaiters[capKey{feature, share}] {
 			room -= c.need
 		}
@@ -105,10 +95,10 @@ func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecor
 				return false
 			}
 			p := ld.entryAt(c.entry)
-			return x.tenant.countsUnder(share, ld.principalOf(p.session())) && !served(p)
+			return x.countsUnder(share, ld.principalOf(p.session())) && !served(p)
 		}
-		for _, i := range ld.poolsByFeature[feature] {
-			if l := ld.queue.waitlists[i]; l != nil && ld.capped(i, rule) && slices.ContainsFunc(l.claims, exceeds) {
+		for _, i := range ld.poolIndex.ofFeature(feature) {
+			if l := ld.queue.waitlists[i]; l != nil && ld.rulesOf(i).hasCap(share.rule) && slices.ContainsFunc(l.claims, exceeds) {
 				ld.markForReviewOf(i)
 			}
 		}
@@ -116,7 +106,8 @@ func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecor
 }
 
 // countsUnder reports whether a MAX rule counts a client's seats in the given counter.
-func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
+func (x *poolRules) countsUnder(share capShare, who Principal) bool {
+	t := x.tenant
 	// Matching every waiter against the policy is slow, so compare the user names first.
 	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) &&
 		t.policy.foldFor(r.Vendor, r.Who.Name) != t.policy.foldFor(r.Vendor, who.User) {
@@ -127,8 +118,8 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 
 // capMayAdmit reports whether a queue entry that a MAX limit has blocked is worth retrying now.
 func (ld *Ledger) capMayAdmit(pool poolSlot, x *claim) bool {
-	key, rules := ld.queue.capOf[x.entry], ld.rulesOf(pool)
-	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && ld.pinned[pool] == nil {
+	key := ld.queue.capOf[x.entry]
+	if ld.rulesOf(pool).capRoom(key.capShare) <= 0 && !ld.pinned.has(pool) {
 		return false
 	}
 	return ld.queue.capWaiters[key][0].entry == x.entry || ld.queue.holdings[ld.entryAt(x.entry).session()] != nil
@@ -138,17 +129,17 @@ func (ld *Ledger) capMayAdmit(pool poolSlot, x *claim) bool {
 // seats are released in time, except those that are borrowed or lingering past the deadline.
 func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
 	for pool, need := range ld.claimsOf(req.Tenant, it, req.books != nil) {
-		if !ld.capped(pool, rule) {
+		if !ld.rulesOf(pool).hasCap(rule) {
 			continue
 		}
-		t := ld.rulesOf(pool).tenant
-		share, room := t.capShareOf(rule, &req.who.Principal), t.policy.Rules[rule].Seats
-		for _, i := range ld.poolsByFeature[ld.pools.At(pool).feature()] {
-			if ld.capped(i, rule) {
+		x := ld.rulesOf(pool)
+		share, room := x.capShareOf(rule, &req.who.Principal), x.capLimit(rule)
+		for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
+			if ld.rulesOf(i).hasCap(rule) {
 				room -= ld.pinnedUnderCap(i, share, by)
 			}
 		}
-		return need <= room || room == t.policy.Rules[rule].Seats
+		return need <= room || room == x.capLimit(rule)
 	}
 	return false
 }
@@ -163,12 +154,12 @@ func (ld *Ledger) pinnedUnderCap(pool poolSlot, share capShare, by deadline) (se
 	if by.rolling {
 		endOf = borrowedEnd
 	}
-	for g := range ld.pinned[pool].groups {
+	for g := range ld.pinned.groupsIn(pool) {
 		charge := g.charge()
 		if g.draw() != 0 {
 			charge = ld.draws.At(g.draw()).Charges[0]
 		}
-		if who := ld.holderOfCharge(x, charge, matched{}); who.is.has(x.tenant.who[share.rule]) && x.tenant.capShareOf(share.rule, &who.Principal) == share {
+		if who := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session); x.countsUnder(share, who) {
 			seats += seatsAfter(ld.pinnedSteps(g, endOf), int64(by.at))
 		}
 	}

@@ -27,21 +27,28 @@ func (ld *Ledger) deadlineOfEntry(p *QueueRecord) deadline {
 
 // seatsBy returns how many seats of a pool could be free by a deadline.
 func (ld *Ledger) seatsBy(pool poolSlot, by deadline) int {
-	seats, pinned := ld.seatsOf(pool), ld.pinned[pool]
-	switch {
-	case pinned == nil || by.at == 0:
-		return seats
-	case by.rolling:
-		return max(0, seats-pinned.borrowed.After(int64(by.at)))
+	seats := ld.seatsOf(pool)
+	if pinned := ld.pinned.seatsPast(pool, by); pinned > 0 {
+		return max(0, seats-pinned)
 	}
-	return max(0, seats-pinned.all.After(int64(by.at)))
+	return seats
 }
 
 // claimCounts reports whether later requests must leave free seats of a pool for the given waiter.
 func (ld *Ledger) claimCounts(pool poolSlot, x *claim) bool { return !x.aside && ld.inReach(pool, x) }
 
 func (ld *Ledger) inReach(pool poolSlot, x *claim) bool {
-	return ld.pinned[pool] == nil || x.by.at == 0 || x.need <= ld.seatsBy(pool, x.by)
+	return !ld.pinned.has(pool) || x.by.at == 0 || x.need <= ld.seatsBy(pool, x.by)
+}
+
+// claimedSeats returns how many seats of a pool all waiters together keep from new requests.
+func (ld *Ledger) claimedSeats(pool poolSlot) (seats int) {
+	for _, x := range ld.queue.claimsOn(pool) {
+		if ld.claimCounts(pool, &x) {
+			seats += x.need
+		}
+	}
+	return seats
 }
 
 // decideClaims updates a queue entry after a failed attempt to serve it. It records which item is blocked, and whether
@@ -57,7 +64,7 @@ func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 
 // claimsLess reports whether a change to a queue entry may unblock other requests.
 func (ld *Ledger) claimsLess(old, p *QueueRecord) bool {
-	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || ld.applies(waitersCanBeOvertaken) && p.Until < old.Until && len(ld.pinned) > 0
+	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || ld.applies(waitersCanBeOvertaken) && p.Until < old.Until && !ld.pinned.empty()
 }
 
 // waitsInsideBooking reports whether the request's booking is large enough for all requested items. If so, the request

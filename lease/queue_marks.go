@@ -26,7 +26,7 @@ const unfitEntries queueMark = 0
 
 // markForService schedules a retry of a pool's waiters, because seats may have become available.
 func (ld *Ledger) markForService(pool poolSlot) {
-	if pool != 0 && ld.queue.n > 0 && ld.queue.waitlists[pool] != nil {
+	if pool != 0 && !ld.queue.empty() && ld.queue.waitlists[pool] != nil {
 		ld.addMark(markOf(pool))
 	}
 }
@@ -49,9 +49,9 @@ func (ld *Ledger) addMark(mark queueMark) {
 // retried too.
 func (ld *Ledger) markAfterReturn(pool poolSlot) {
 	ld.markForService(pool)
-	if x := ld.rulesOf(pool); ld.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
+	if !ld.queue.empty() && ld.rulesOf(pool).hasCaps() {
 		p := ld.pools.At(pool)
-		for _, i := range ld.poolsByFeature[p.feature()] {
+		for _, i := range ld.poolIndex.ofFeature(p.feature()) {
 			ld.markForService(i)
 		}
 	}
@@ -90,10 +90,10 @@ func (ld *Ledger) markForReview(entries []entrySlot) {
 // borrowed. If the seats now stay in use past a request's deadline, the request may be impossible to serve. An
 // impossible request must stop blocking free seats.
 func (ld *Ledger) reviewDeadlines(pool poolSlot, pin *Pin) {
-	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || ld.queue.n == 0 || !ld.applies(waitersCanBeOvertaken) {
+	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || ld.queue.empty() || !ld.applies(waitersCanBeOvertaken) {
 		return
 	}
-	for _, i := range ld.poolsByFeature[ld.pools.At(pool).feature()] {
+	for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
 		l := ld.queue.waitlists[i]
 		if l != nil && slices.ContainsFunc(l.claims, func(x claim) bool { return x.by.at < pin.End }) {
 			ld.markForReviewOf(i)

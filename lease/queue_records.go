@@ -15,7 +15,7 @@ const Left Reason = "left"
 // reindexQueue rebuilds the indexes of queue entries. The waitlists are rebuilt later, because they depend on
 // the pool totals.
 func (ld *Ledger) reindexQueue() {
-	ld.queue, ld.offers = newQueueIndex(), 0
+	ld.queue = newQueueIndex()
 	ld.entries.All(func(i entrySlot, p **QueueRecord) bool {
 		if *p != nil {
 			ld.queue.slots.MarkTaken(i)
@@ -27,12 +27,6 @@ func (ld *Ledger) reindexQueue() {
 	for _, of := range ld.queue.ofSession {
 		slices.SortFunc(of, func(x, y entrySlot) int { return cmp.Compare(ld.entryAt(x).Ticket, ld.entryAt(y).Ticket) })
 	}
-	ld.pins.All(func(_ leaseSlot, p **Pin) bool {
-		if *p != nil && (*p).Kind == PinOffered {
-			ld.offers++
-		}
-		return true
-	})
 }
 
 func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
@@ -159,7 +153,7 @@ func (ld *Ledger) checkQueue() (err error) {
 			err = fmt.Errorf("queue entry %d is missing from the expiry index, or the index has too late a deadline for it", p.Ticket)
 		case len(ld.queue.ofSession[p.session()]) > MaxQueueEntriesPerSession:
 			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(ld.queue.ofSession[p.session()]))
-		case p.Books != "" && (ld.queue.ofBooking[ld.bookingKeyOf(p)] != i || ld.booking.byID[ld.bookingKeyOf(p)] != 0):
+		case p.Books != "" && (ld.queue.ofBooking[ld.bookingKeyOf(p)] != i || ld.booking.find(ld.bookingKeyOf(p)) != 0):
 			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
 		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(ld.queue.ofSession[p.session()]) > 1):
 			err = fmt.Errorf("waiting booking %s uses a client's session", p.Books)
@@ -172,7 +166,7 @@ func (ld *Ledger) checkQueue() (err error) {
 	})
 	for k, slot := range ld.queue.ofBooking {
 		if p := ld.entryAt(slot); err == nil && (p == nil || ld.bookingKeyOf(p) != k) {
-			err = fmt.Errorf("waiting booking %s has no queue entry", k.feature)
+			err = fmt.Errorf("waiting booking %s has no queue entry", k.id)
 		}
 	}
 	for _, l := range ld.queue.waitlists {
@@ -190,8 +184,8 @@ func (ld *Ledger) checkQueue() (err error) {
 	if err == nil {
 		err = ld.checkHoldings()
 	}
-	if err == nil && (n != ld.queue.n || n > maxClusterEntries || claims != 0 || offers != ld.offers) {
-		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, -claims, offers, ld.offers)
+	if err == nil && (n != ld.queue.n || n > maxClusterEntries || claims != 0 || offers != ld.pinned.offerCount()) {
+		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, -claims, offers, ld.pinned.offerCount())
 	}
 	return err
 }

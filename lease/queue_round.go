@@ -130,7 +130,7 @@ func (ld *Ledger) workToTry(entry entrySlot) int {
 	perItem := 1
 	for _, pool := range ld.queue.poolsOf[entry] {
 		if x := ld.rulesOf(pool); x != nil {
-			perItem = max(perItem, 1+len(x.held)/4+len(x.rules[RuleMax])/512)
+			perItem = max(perItem, x.costOfPlanning())
 		}
 	}
 	return perItem * len(ld.entryAt(entry).Items)

@@ -21,9 +21,9 @@ func (ld *Ledger) nextToTry(pool poolSlot, after claim, review bool) (claim, boo
 	if review && start < len(l.claims) {
 		return l.claims[start], true
 	}
-	kept := ld.keptByReservations(pool) + ld.booked(pool)
+	kept := ld.keptByReservations(pool) + ld.booking.booked(pool)
 	free := ld.freeSeats(pool) - kept
-	reusable := len(ld.compiled.lingering) > 0 || ld.pools.At(pool).Share.By != 0
+	reusable := !ld.lingering.empty() || ld.pools.At(pool).Share.By != 0
 	unclaimed := free
 	worthTrying := func(x *claim) bool {
 		p := ld.entryAt(x.entry)
@@ -73,7 +73,7 @@ func (ld *Ledger) serveUnfit(index uint64) {
 // keepsFor reports whether a booking or reservation may be holding seats of the pool for a queue entry.
 func (ld *Ledger) keepsFor(pool poolSlot, entry entrySlot) bool {
 	p := ld.entryAt(entry)
-	if p.Booking != "" && ld.booked(pool) > 0 {
+	if p.Booking != "" && ld.booking.booked(pool) > 0 {
 		return true
 	}
 	if ld.ownExternal(pool, ld.principalOf(p.session()), ld.keptByMirror(pool)) > 0 {
@@ -108,7 +108,7 @@ func (ld *Ledger) reuses(pool poolSlot, session sessionSlot) bool {
 	if !ld.applies(lingeringPaymentsAreReused) {
 		return ld.lingeringForV4(pool, who) != 0
 	}
-	return len(ld.compiled.lingering[lingerKey{pool, who}]) > 0
+	return len(ld.lingering.of(pool, who)) > 0
 }
 
 // serveEntry grants all items of a queue entry if they are available now. It reports whether the entry was
@@ -203,7 +203,7 @@ func (ld *Ledger) acceptOffer(slot leaseSlot) {
 
 // offersOf lists the leases that a session was granted from the queue but has not accepted yet.
 func (ld *Ledger) offersOf(s *sessionRow) (slots []leaseSlot) {
-	if ld.offers == 0 {
+	if ld.pinned.offerCount() == 0 {
 		return nil
 	}
 	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {

@@ -212,9 +212,5 @@ func (ld *Ledger) position(slot entrySlot) int {
 	return most + 1
 }
 
-func (ld *Ledger) waiting(pool poolSlot) int {
-	if l := ld.queue.waitlists[pool]; l != nil {
-		return len(l.claims)
-	}
-	return 0
-}
+// waiting returns the number of requests that wait for a pool.
+func (q *queueIndex) waiting(pool poolSlot) int { return len(q.claimsOn(pool)) }

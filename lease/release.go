@@ -134,27 +134,23 @@ func (ld *Ledger) release(slot leaseSlot, why Release) Released {
 
 // releaseMatched is like release, but the caller passes in the policy rules that match the lease's holder.
 func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Released {
-	e := ld.usageEvent(slot, ld.drawOf[ld.leases.At(slot).Charge])
-	st := &ld.poolStates[ld.poolAt(slot)]
-	e.Release, e.Licence, e.Overdraft = why, st.licenseID(), st.overdrawn(ld.seats(chargeSlot(e.Charge))[:e.Count])
+	e := ld.usageEvent(slot, ld.drawOf(ld.leases.At(slot).Charge))
+	e.Release = why
+	e.Licence = ld.poolIndex.licenseID(ld.poolAt(slot))
+	e.Overdraft = ld.poolIndex.overdrawn(ld.poolAt(slot), ld.seats(ld.leases.At(slot).Charge)[:e.Count])
 	ld.events = append(ld.events, e)
-	if len(ld.external.checkoutsOf) > 0 {
-		ld.detachCheckouts(slot)
-	}
+	ld.detachCheckouts(slot)
 	ld.postMirrored(ld.poolAt(slot), e.Principal, -e.Count)
 	l := ld.leases.Edit(ld.gen, slot)
 	s := ld.sessions.Edit(ld.gen, l.Session)
 	ld.unlink(s, l)
-	if s.Leases == 0 {
-		ld.dueSessions.Push(l.Session, ld.sessionDue(l.Session))
-	}
-	ld.dueLeases.Remove(ld.charges.At(l.Charge).Pool, slot)
+	ld.leaseIndex.byDeadline().Remove(ld.charges.At(l.Charge).Pool, slot)
 	held, shared := ld.stillHeld(slot), ld.groupOf(slot)
 	ld.forgetPin(slot)
 	ld.dropProfile(slot)
 	charge := l.Charge
 	ld.postCharge(charge, -1, who)
-	ld.postDraw(ld.drawOf[charge], -1, who)
+	ld.postDraw(ld.drawOf(charge), -1, who)
 	ld.removeMember(charge, slot)
 	pool, payer := ld.charges.At(charge).Pool, ld.payerOf(charge)
 	ld.shrinkDraw(charge, l.Session, who)
@@ -177,14 +173,14 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	session := l.Session
 	*l = leaseRow{}
 	ld.freeHandle(slot)
-	ld.leaseSlots.Put(slot)
-	ld.liveLeases--
+	ld.leaseIndex.remove(slot)
 	ld.outdateClaims(session)
 	ld.markAfterReturn(pool)
 	ld.markAfterReturn(payer)
 	return out
 }
 
+// unlink removes a lease from the list of its session.
 func (ld *Ledger) unlink(s *sessionRow, l *leaseRow) {
 	if l.Prev == 0 {
 		s.First = l.next()
@@ -197,6 +193,9 @@ func (ld *Ledger) unlink(s *sessionRow, l *leaseRow) {
 		ld.leases.Edit(ld.gen, l.next()).Prev = l.Prev
 	}
 	s.Leases--
+	if s.Leases == 0 {
+		ld.sessionIndex.due.Push(l.Session, ld.sessionDue(l.Session))
+	}
 }
 
 // shrinkCharge runs after a lease has left a group of seats. It frees the seats that the remaining leases do not need,
@@ -204,23 +203,16 @@ func (ld *Ledger) unlink(s *sessionRow, l *leaseRow) {
 // that left.
 func (ld *Ledger) shrinkCharge(charge chargeSlot, who Principal, job uint64) {
 	g := ld.charges.Edit(ld.gen, charge)
-	p := ld.pools.Edit(ld.gen, g.Pool)
-	need, first := uint32(0), ld.seats(charge)[0]
-	for _, m := range ld.members(charge) {
-		need = max(need, ld.leases.At(m).Count)
-	}
-	for _, number := range ld.seats(charge)[need:] {
-		p.Seats.Edit(ld.gen, number).Group = 0
-		ld.poolStates[g.Pool].seats.Put(number)
-		p.Charged--
-	}
+	first := ld.seats(charge)[0]
+	need := ld.need(charge)
+	ld.returnSeats(g.Pool, ld.seats(charge)[need:])
 	ld.setCharge(charge, ld.members(charge), ld.seats(charge)[:need])
 	ld.updateHeldBack(g.Pool)
 	if len(ld.members(charge)) > 0 {
 		return
 	}
 	if g.Shared && !ld.sharedByDraw(g.Pool) {
-		k := shareKeyOf(g.Pool, p.Share.By, who)
+		k := shareKeyOf(g.Pool, ld.pools.At(g.Pool).Share.By, who)
 		k.job = job
 		ld.unindexGroup(k, seatGroup(charge), first)
 	}

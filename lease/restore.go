@@ -98,7 +98,7 @@ func (ld *Ledger) Recover(fence time.Duration) { ld.resume(NewLedger(), false, m
 // change in cluster time, so that no booking expires early.
 func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 	ld.eachBooking(func(slot bookingSlot, r *BookingRecord) bool {
-		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
+		switch now := later.bookingAt(later.booking.find(bookingKey{r.Tenant, r.ID})); {
 		case !known:
 			ld.setBookingEnd(slot, r.Until+moved)
 		case now == nil || now.Number != r.Number:
@@ -120,7 +120,7 @@ func (ld *Ledger) copyBookings(later *Ledger) {
 	var missing []BookingRecord
 	var pools []poolSlot
 	later.eachBooking(func(_ bookingSlot, r *BookingRecord) bool {
-		if ld.booking.byID[featureKey{r.Tenant, r.ID}] == 0 {
+		if ld.booking.find(bookingKey{r.Tenant, r.ID}) == 0 {
 			missing = append(missing, *r)
 			for _, l := range r.Lines {
 				pools = append(pools, l.pool(), l.payer())
@@ -134,9 +134,7 @@ func (ld *Ledger) copyBookings(later *Ledger) {
 		for k, l := range r.Lines {
 			r.Lines[k] = BookedLine{Item: l.Item, Pool: uint32(ld.samePool(later, l.pool())), Payer: uint32(ld.samePool(later, l.payer()))}
 		}
-		slot := ld.booking.slots.Take()
-		*ld.bookings.Edit(ld.gen, slot) = &r
-		ld.indexBooking(slot)
+		ld.storeBooking(&r)
 	}
 }
 

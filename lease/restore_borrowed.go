@@ -61,7 +61,7 @@ func (ld *Ledger) copyBorrowed(old *Ledger, slots []leaseSlot) {
 		if session == 0 {
 			session = ld.addSession(record)
 		}
-		skipped = append(skipped, ld.leaseSlots.SetAside([]leaseSlot{slot})...)
+		skipped = append(skipped, ld.leaseIndex.freeSlots().SetAside([]leaseSlot{slot})...)
 		events := len(ld.events)
 		ld.regrantBorrowed(old, slot, session)
 		ld.events = ld.events[:events] // the original checkout was already recorded
@@ -78,7 +78,7 @@ func (ld *Ledger) copyBorrowed(old *Ledger, slots []leaseSlot) {
 		ld.pin(slot, *old.pinAt(slot))
 	}
 	for _, slot := range skipped {
-		ld.leaseSlots.Put(slot)
+		ld.leaseIndex.freeSlots().Put(slot)
 	}
 }
 
@@ -107,7 +107,7 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSl
 			}
 		}
 	}
-	seats := &ld.poolStates[pool].seats
+	seats := ld.poolIndex.seatNumbers(pool)
 	others := seats.SetAside(old.seats(l.Charge)) // grant the same seat numbers that the borrower was given
 	kept = ld.grant(0, session, ld.matchSession(session), &p, old.requestedWait(slot))
 	for _, n := range others {

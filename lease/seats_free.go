@@ -12,7 +12,7 @@ func (ld *Ledger) available(pool poolSlot, req *request) int {
 // availableWith is like available, for a request whose booking holds seats of the pool.
 func (ld *Ledger) availableWith(pool poolSlot, req *request, booked int) int {
 	free := ld.freeSeats(pool)
-	if req.who.is == nil && ld.queue.n == 0 && len(ld.booking.kept) == 0 && ld.poolStates[pool].mirrored == nil {
+	if req.who.is == nil && ld.queue.empty() && !ld.booking.keepsSeats() && ld.mirroredIn(pool) == nil {
 		return free // there are no reservations, waiters or bookings
 	}
 	unbooked := ld.unbooked(pool)
@@ -40,13 +40,7 @@ func (ld *Ledger) freeForAnybody(pool poolSlot) int {
 		return 0
 	}
 	free := ld.unbooked(pool) - ld.keptByReservations(pool) - ld.overdraft(pool)
-	if l := ld.queue.waitlists[pool]; l != nil {
-		for _, x := range l.claims {
-			if ld.claimCounts(pool, &x) {
-				free -= x.need
-			}
-		}
-	}
+	free -= ld.claimedSeats(pool)
 	if p := ld.pools.At(pool); p.Draw.Of != "" {
 		paid := 0
 		for _, payer := range ld.payers(p) {
@@ -58,7 +52,9 @@ func (ld *Ledger) freeForAnybody(pool poolSlot) int {
 }
 
 // unbooked returns how many free seats of the pool are not booked.
-func (ld *Ledger) unbooked(pool poolSlot) int { return max(0, ld.freeSeats(pool)-ld.booked(pool)) }
+func (ld *Ledger) unbooked(pool poolSlot) int {
+	return max(0, ld.freeSeats(pool)-ld.booking.booked(pool))
+}
 
 // mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
 // that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
@@ -98,7 +94,7 @@ func (ld *Ledger) mostFor(who matched, by deadline, pools ...poolSlot) (most int
 // serving returns the pools that can serve requests for a feature. If a suite has the same name as the feature, the
 // suite's pool is left out.
 func (ld *Ledger) serving(k featureKey) []poolSlot {
-	pools := ld.poolsByFeature[k]
+	pools := ld.poolIndex.ofFeature(k)
 	if ld.applies(reserveFeatureBeforeSuite) {
 		pools = slices.DeleteFunc(slices.Clone(pools), func(i poolSlot) bool { return ld.pools.At(i).Suite })
 	}
@@ -107,9 +103,9 @@ func (ld *Ledger) serving(k featureKey) []poolSlot {
 
 // freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
 func (ld *Ledger) freeSeats(i poolSlot) int {
-	return max(0, ld.seatsOf(i)-int(ld.pools.At(i).Charged)-ld.poolStates[i].heldBack)
+	return max(0, ld.seatsOf(i)-int(ld.pools.At(i).Charged)-ld.poolIndex.heldBack(i))
 }
 
 // seatsOf returns the capacity of a pool, which is its licensed seats plus the overdraft that the policy
 // allows.
-func (ld *Ledger) seatsOf(pool poolSlot) int { return ld.poolStates[pool].total + ld.overdraft(pool) }
+func (ld *Ledger) seatsOf(pool poolSlot) int { return ld.poolIndex.total(pool) + ld.overdraft(pool) }

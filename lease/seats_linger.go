@@ -11,6 +11,14 @@ type lingerKey struct {
 	who  Principal
 }
 
+// lingerIndex lists the lingering leases by the pool and the client that may reuse them.
+type lingerIndex map[lingerKey][]leaseSlot
+
+func (x lingerIndex) empty() bool { return len(x) == 0 }
+
+// of returns the lingering leases that a client may reuse in a pool, oldest first.
+func (x lingerIndex) of(pool poolSlot, who Principal) []leaseSlot { return x[lingerKey{pool, who}] }
+
 // lingerKeysOf returns the index keys of a lingering lease. Every lease has a key for its pool. A lease of a suite
 // component has a second key for the suite's pool.
 func (ld *Ledger) lingerKeysOf(slot leaseSlot) []lingerKey {
@@ -25,16 +33,13 @@ func (ld *Ledger) lingerKeysOf(slot leaseSlot) []lingerKey {
 // indexLingering adds a lease to the index of lingering leases. The index lists each client's leases from oldest to
 // newest.
 func (ld *Ledger) indexLingering(slot leaseSlot) {
-	if ld.compiled.lingering == nil {
-		ld.compiled.lingering = map[lingerKey][]leaseSlot{}
-	}
 	order := func(x, y leaseSlot) int { return cmp.Compare(ld.leases.At(x).id(x), ld.leases.At(y).id(y)) }
 	if !ld.applies(oldestLingeringLeaseFirst) {
 		order = cmp.Compare
 	}
 	for _, k := range ld.lingerKeysOf(slot) {
-		at, _ := slices.BinarySearchFunc(ld.compiled.lingering[k], slot, order)
-		ld.compiled.lingering[k] = slices.Insert(ld.compiled.lingering[k], at, slot)
+		at, _ := slices.BinarySearchFunc(ld.lingering[k], slot, order)
+		ld.lingering[k] = slices.Insert(ld.lingering[k], at, slot)
 	}
 }
 
@@ -43,15 +48,15 @@ func (ld *Ledger) unindexLingering(slot leaseSlot) {
 		return
 	}
 	for _, k := range ld.lingerKeysOf(slot) {
-		list := slices.DeleteFunc(ld.compiled.lingering[k], func(x leaseSlot) bool { return x == slot })
-		if ld.compiled.lingering[k] = list; len(list) == 0 {
-			delete(ld.compiled.lingering, k)
+		list := slices.DeleteFunc(ld.lingering[k], func(x leaseSlot) bool { return x == slot })
+		if ld.lingering[k] = list; len(list) == 0 {
+			delete(ld.lingering, k)
 		}
 	}
 }
 
 func (ld *Ledger) reindexLingering() {
-	ld.compiled.lingering = nil
+	ld.lingering = lingerIndex{}
 	ld.pins.All(func(slot leaseSlot, p **Pin) bool {
 		if *p != nil && (*p).Kind == PinLingering {
 			ld.indexLingering(slot)

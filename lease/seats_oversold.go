@@ -20,7 +20,7 @@ type siblings struct {
 // to offset overuse in the other pools. Call groupSiblings after pools, seat counts or overdrafts have changed.
 func (ld *Ledger) groupSiblings(tenant string) {
 	for _, i := range ld.poolsOf(tenant) {
-		st := &ld.poolStates[i]
+		st := &ld.poolIndex.states[i]
 		st.siblings, st.over, st.heldBack = nil, 0, 0
 		if p := ld.pools.At(i); st.valid && p.Draw.Of != "" {
 			ld.countPaidOverdraft(i, p)
@@ -28,8 +28,8 @@ func (ld *Ledger) groupSiblings(tenant string) {
 	}
 	for _, i := range ld.poolsOf(tenant) {
 		p := ld.pools.At(i)
-		list := ld.poolsByFeature[p.feature()]
-		if ld.poolStates[i].siblings != nil || len(list) < 2 || p.mirrored() {
+		list := ld.poolIndex.ofFeature(p.feature())
+		if ld.poolIndex.states[i].siblings != nil || len(list) < 2 || p.mirrored() {
 			continue
 		}
 		k := &siblings{}
@@ -42,7 +42,7 @@ func (ld *Ledger) groupSiblings(tenant string) {
 			continue
 		}
 		for _, other := range k.pools {
-			st := &ld.poolStates[other]
+			st := &ld.poolIndex.states[other]
 			st.siblings, st.over = k, ld.overUse(other)
 			k.over += st.over
 		}
@@ -63,7 +63,7 @@ func (ld *Ledger) spare(pool poolSlot) int {
 // updateHeldBack runs after a grant or release, and recomputes how many seats the feature's pools withhold to offset
 // overuse.
 func (ld *Ledger) updateHeldBack(pool poolSlot) {
-	st := &ld.poolStates[pool]
+	st := &ld.poolIndex.states[pool]
 	if st.siblings == nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (ld *Ledger) holdBack(k *siblings) {
 	for at := 0; at < len(k.pools) && k.over > 0; {
 		end, version := at, ld.pools.At(k.pools[at]).Version
 		for ; end < len(k.pools) && CompareVersions(ld.pools.At(k.pools[end]).Version, version) == 0; end++ {
-			debt += ld.poolStates[k.pools[end]].over
+			debt += ld.poolIndex.states[k.pools[end]].over
 		}
 		for ; at < end; at++ {
 			share[at] = min(debt, ld.spare(k.pools[at]))
@@ -97,8 +97,8 @@ func (ld *Ledger) holdBack(k *siblings) {
 		debt -= more
 	}
 	for at, i := range k.pools {
-		less := share[at] < ld.poolStates[i].heldBack
-		ld.poolStates[i].heldBack = share[at]
+		less := share[at] < ld.poolIndex.states[i].heldBack
+		ld.poolIndex.states[i].heldBack = share[at]
 		if less {
 			ld.markForService(i)
 		}
@@ -116,7 +116,7 @@ func (ld *Ledger) checkHeldBack() (err error) {
 		if p.Feature == "" || p.mirrored() {
 			return true
 		}
-		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, ld.poolStates[i].heldBack
+		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, ld.poolIndex.states[i].heldBack
 		over[k], spare[k], heldBack[k], n[k] = over[k]+ld.overUse(i), spare[k]+ld.spare(i), heldBack[k]+held, n[k]+1
 		if held > 0 && held > ld.spare(i) {
 			err = fmt.Errorf("feature %s: a pool withholds more seats (%d) than it has unused (%d)", p.Feature, held, ld.spare(i))
@@ -138,14 +138,14 @@ func (ld *Ledger) checkHeldBack() (err error) {
 // withhold seats to offset the excess, those seats get a separate message. The map argument counts the withheld seats
 // that earlier calls have reported, so that no seat is reported twice.
 func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*siblings]int) (list []string) {
-	st := &ld.poolStates[pool]
+	st := &ld.poolIndex.states[pool]
 	over, heldBack := int(p.Charged)-st.total, 0
 	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs
 		over = ld.listedSeats(pool) - st.total
 	}
 	if st.siblings != nil {
 		for _, i := range st.siblings.pools {
-			heldBack += ld.poolStates[i].heldBack
+			heldBack += ld.poolIndex.states[i].heldBack
 		}
 		heldBack = min(st.over, heldBack-reported[st.siblings])
 		reported[st.siblings] += heldBack

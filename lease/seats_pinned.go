@@ -99,10 +99,10 @@ func (ld *Ledger) setPin(slot leaseSlot, p *Pin) {
 		ld.reviewDeadlines(pool, p)
 	}
 	if was != nil && was.Kind == PinOffered {
-		ld.offers--
+		ld.pinned.offers--
 	}
 	if p != nil && p.Kind == PinOffered {
-		ld.offers++
+		ld.pinned.offers++
 	}
 }
 
@@ -110,8 +110,8 @@ func (ld *Ledger) setPin(slot leaseSlot, p *Pin) {
 // deadline moves later, but a new fixed end time can be earlier than the old deadline.
 func (ld *Ledger) reindexDue(slot leaseSlot) {
 	pool := ld.poolAt(slot)
-	ld.dueLeases.Remove(pool, slot)
-	ld.dueLeases.Push(pool, slot, ld.leaseDue(slot))
+	ld.leaseIndex.byDeadline().Remove(pool, slot)
+	ld.leaseIndex.byDeadline().Push(pool, slot, ld.leaseDue(slot))
 	ld.reindexGroup(ld.groupOf(slot))
 }
 

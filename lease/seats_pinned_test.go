@@ -106,8 +106,8 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 			}
 			ld.pass(1)
 			ld.pass(time.Hour)
-			if sessions, leases := check(t, ld).Counts(); sessions+leases != 0 || ld.sessionByID.Len() != 0 {
-				t.Errorf("%d sessions and %d leases are left, %d remembered", sessions, leases, ld.sessionByID.Len())
+			if sessions, leases := check(t, ld).Counts(); sessions+leases != 0 || ld.sessionIndex.byID.Len() != 0 {
+				t.Errorf("%d sessions and %d leases are left, %d remembered", sessions, leases, ld.sessionIndex.byID.Len())
 			}
 		})
 	}

@@ -31,7 +31,7 @@ func reclaimBacklog() *Refusal {
 func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 	pools := ld.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
-		slot, _, ok := ld.dueLeases.Top(ld.Now(), pools, ld.leaseDue)
+		slot, _, ok := ld.leaseIndex.byDeadline().Top(ld.Now(), pools, ld.leaseDue)
 		gained := ok
 		if ok {
 			ld.release(slot, ld.dueReason(slot))
@@ -61,15 +61,11 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 // endOverdueEntry removes the first expired queue entry that waits for one of the given pools, and reports whether it
 // found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
 func (ld *Ledger) endOverdueEntry(pools []poolSlot, asks SessionID) bool {
-	if _, due := ld.queue.due.Top(ld.Now(), ld.entryDue); !due {
+	if _, due := ld.queue.byDeadline().Top(ld.Now(), ld.entryDue); !due {
 		return false
 	}
 	for _, pool := range pools {
-		l := ld.queue.waitlists[pool]
-		if l == nil {
-			continue
-		}
-		for _, x := range l.claims {
+		for _, x := range ld.queue.claimsOn(pool) {
 			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).session()).ID != asks {
 				ld.expireEntry(x.entry)
 				return true
@@ -85,11 +81,11 @@ func (ld *Ledger) endOverdueEntry(pools []poolSlot, asks SessionID) bool {
 func (ld *Ledger) poolsToReclaim(req *request) (pools []poolSlot) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}
-		pools = append(append(pools, ld.poolsByFeature[k]...), ld.paidFrom[k]...)
+		pools = append(append(pools, ld.poolIndex.ofFeature(k)...), ld.poolIndex.paidFrom(k)...)
 	}
 	for _, it := range req.Items {
 		add(it.Feature)
-		for _, i := range ld.poolsByFeature[featureKey{req.Tenant, it.Feature}] {
+		for _, i := range ld.poolIndex.ofFeature(featureKey{req.Tenant, it.Feature}) {
 			if of := ld.pools.At(i).Draw.Of; of != "" {
 				add(of)
 			}

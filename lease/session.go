@@ -96,13 +96,13 @@ func (ld *Ledger) openSession(req *request) sessionSlot {
 // addSession stores a session that has no leases yet.
 func (ld *Ledger) addSession(r SessionRecord) sessionSlot {
 	r.Renewed, r.Rev, r.First, r.Tail, r.Leases, r.Lost, r.Told = ld.Now(), unleasedRev, 0, 0, 0, nil, 0
-	slot := ld.sessionSlots.Take()
+	slot := ld.sessionIndex.slots.Take()
 	ld.putSession(slot, &r)
-	ld.sessionByID.Add(ld.sessionHash(slot), slot, ld.sessionHash)
-	ld.dueSessions.Push(slot, ld.sessionDue(slot))
+	ld.sessionIndex.byID.Add(ld.sessionHash(slot), slot, ld.sessionHash)
+	ld.sessionIndex.due.Push(slot, ld.sessionDue(slot))
 	live := ld.sessions.At(slot).liveCount()
-	ld.liveSessions += live
-	ld.countSession(r.Tenant, live, 1)
+	ld.sessionIndex.live += live
+	ld.tenants.countSession(r.Tenant, live, 1)
 	return slot
 }
 
@@ -117,8 +117,8 @@ func (ld *Ledger) closeSession(slot sessionSlot) {
 		return
 	}
 	ld.endEntriesOf(slot, Left)
-	ld.liveSessions--
-	ld.countSession(ld.owner(slot).tenant(), -1, 0)
+	ld.sessionIndex.live--
+	ld.tenants.countSession(ld.owner(slot).tenant(), -1, 0)
 	ld.setLastResult(slot, Done{})
 	ld.setLost(slot, nil, 0)
 	s.flags |= closed
@@ -127,12 +127,12 @@ func (ld *Ledger) closeSession(slot sessionSlot) {
 func (ld *Ledger) forgetSession(slot sessionSlot) {
 	ld.endEntriesOf(slot, Left)
 	s := ld.sessions.At(slot)
-	ld.liveSessions -= s.liveCount()
-	ld.countSession(ld.owner(slot).tenant(), -s.liveCount(), -s.unleasedCount())
-	ld.sessionByID.Remove(ld.sessionHash(slot), slot)
-	ld.dueSessions.Remove(slot)
+	ld.sessionIndex.live -= s.liveCount()
+	ld.tenants.countSession(ld.owner(slot).tenant(), -s.liveCount(), -s.unleasedCount())
+	ld.sessionIndex.byID.Remove(ld.sessionHash(slot), slot)
+	ld.sessionIndex.due.Remove(slot)
 	ld.clearSession(slot)
-	ld.sessionSlots.Put(slot)
+	ld.sessionIndex.slots.Put(slot)
 }
 
 // heartbeat extends the deadlines of all the session's leases. The heartbeat counter (Rev) stays at unleasedRev until
@@ -251,10 +251,10 @@ func (ld *Ledger) TenantOf(id SessionID) string {
 
 // findSession returns the table row of a live or closed session, or 0 if the session is unknown.
 func (ld *Ledger) findSession(id SessionID) sessionSlot {
-	h := maphash.Bytes(ld.sessionByID.Seed(), id[:])
-	return ld.sessionByID.Find(h, func(slot sessionSlot) bool { return ld.sessions.At(slot).ID == id })
+	h := maphash.Bytes(ld.sessionIndex.byID.Seed(), id[:])
+	return ld.sessionIndex.byID.Find(h, func(slot sessionSlot) bool { return ld.sessions.At(slot).ID == id })
 }
 
 func (ld *Ledger) sessionHash(slot sessionSlot) uint64 {
-	return maphash.Bytes(ld.sessionByID.Seed(), ld.sessions.At(slot).ID[:])
+	return maphash.Bytes(ld.sessionIndex.byID.Seed(), ld.sessions.At(slot).ID[:])
 }

@@ -39,7 +39,7 @@ func (g seatGroup) draw() drawSlot {
 func (ld *Ledger) groupOf(lease leaseSlot) seatGroup {
 	charge := ld.leases.At(lease).Charge
 	if ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite {
-		return groupOfDraw(ld.drawOf[charge])
+		return groupOfDraw(ld.drawOf(charge))
 	}
 	return seatGroup(charge)
 }

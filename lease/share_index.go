@@ -7,26 +7,39 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// This file finds the groups of sessions that share seats, by share key (usually the user and host). Nearly every key
-// has only one group, which is stored in a hash index (chargeByShare, or drawByHolder for suites). Some keys have many
-// groups, for example thousands on a build server. The groups of such a key are kept in a heap, ordered by when each
-// group has room for another session. The heap is updated lazily, so heartbeats do not need to modify it.
-
-// crowds holds one heap for each share key that has several groups of seats. A heap identifies each group by its first
-// seat number.
-type crowds struct {
-	of map[shareKey]*table.Due[uint32, Time]
-	// The "seats" map holds one table of heap positions for each pool. All heaps of a pool share its table.
-	seats map[poolSlot]*table.Positions
-	// The "jobs" map counts how many share groups a user has in each booking. Only pools that limit a user's total
-	// sessions are counted. In the keys of the outer map, the job field is always 0.
+// shareIndex finds the share groups of a share key. Nearly every key has only one group, which is stored in a hash
+// index. Some keys have many groups, for example thousands on a build server. The groups of such a key are kept in a
+// heap, ordered by when each group has room for another session. The heap is updated lazily, so heartbeats do not need
+// to modify it.
+type shareIndex struct {
+	charges table.Index[chargeSlot] // by share key
+	draws   table.Index[drawSlot]   // the draws of suite seats, by holder
+	// heaps has a heap for each share key with several groups. A heap identifies each group by its first seat number.
+	heaps map[shareKey]*table.Due[uint32, Time]
+	// positions has one table of heap positions for each pool. All heaps of a pool share its table.
+	positions map[poolSlot]*table.Positions
+	// jobs counts how many share groups a user has in each booking. Only pools that limit a user's total sessions are
+	// counted. In the keys of the outer map, the job field is always 0.
 	jobs map[shareKey]map[uint64]int
 }
+
+func newShareIndex() shareIndex {
+	return shareIndex{
+		charges:   table.NewIndex[chargeSlot](),
+		draws:     table.NewIndex[drawSlot](),
+		heaps:     map[shareKey]*table.Due[uint32, Time]{},
+		positions: map[poolSlot]*table.Positions{},
+		jobs:      map[shareKey]map[uint64]int{},
+	}
+}
+
+// hasHeaps reports whether any share key has several groups.
+func (x *shareIndex) hasHeaps() bool { return len(x.heaps) > 0 }
 
 // firstOpen returns the group with the given share key that will be the first to have room for another session. It
 // returns 0 if there is no such group.
 func (ld *Ledger) firstOpen(k shareKey) seatGroup {
-	c := ld.crowds.of[k]
+	c := ld.shareIndex.heaps[k]
 	if c == nil {
 		return ld.findOnly(k)
 	}
@@ -46,7 +59,7 @@ func (ld *Ledger) openFromSeat(pool poolSlot) func(seat uint32) Time {
 
 // eachGroupOf visits the groups of a share key in no particular order.
 func (ld *Ledger) eachGroupOf(k shareKey, visit func(g seatGroup)) {
-	c := ld.crowds.of[k]
+	c := ld.shareIndex.heaps[k]
 	if c == nil {
 		if g := ld.findOnly(k); g != 0 {
 			visit(g)
@@ -71,17 +84,17 @@ func (ld *Ledger) findOnly(k shareKey) seatGroup {
 
 func (ld *Ledger) addOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
-		ld.drawByHolder.Add(ld.holderHash(holderKey{share: k}), slot, ld.drawHash)
+		ld.shareIndex.draws.Add(ld.holderHash(holderKey{share: k}), slot, ld.drawHash)
 	} else {
-		ld.chargeByShare.Add(ld.shareHash(k), g.charge(), ld.chargeHash)
+		ld.shareIndex.charges.Add(ld.shareHash(k), g.charge(), ld.chargeHash)
 	}
 }
 
 func (ld *Ledger) dropOnly(k shareKey, g seatGroup) {
 	if slot := g.draw(); slot != 0 {
-		ld.drawByHolder.Remove(ld.holderHash(holderKey{share: k}), slot)
+		ld.shareIndex.draws.Remove(ld.holderHash(holderKey{share: k}), slot)
 	} else {
-		ld.chargeByShare.Remove(ld.shareHash(k), g.charge())
+		ld.shareIndex.charges.Remove(ld.shareHash(k), g.charge())
 	}
 }
 
@@ -96,13 +109,13 @@ func (ld *Ledger) countJobGroups(k shareKey, n int) {
 		return
 	}
 	k.job = 0
-	if ld.crowds.jobs[k] == nil {
-		ld.crowds.jobs[k] = map[uint64]int{}
+	if ld.shareIndex.jobs[k] == nil {
+		ld.shareIndex.jobs[k] = map[uint64]int{}
 	}
-	jobs := ld.crowds.jobs[k]
+	jobs := ld.shareIndex.jobs[k]
 	if jobs[job] += n; jobs[job] == 0 {
 		if delete(jobs, job); len(jobs) == 0 {
-			delete(ld.crowds.jobs, k)
+			delete(ld.shareIndex.jobs, k)
 		}
 	}
 }
@@ -123,7 +136,7 @@ func (ld *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	if k.job = 0; own != 0 {
 		visit(k)
 	}
-	for job := range ld.crowds.jobs[k] {
+	for job := range ld.shareIndex.jobs[k] {
 		if other := k; job != own {
 			other.job = job
 			visit(other)
@@ -132,7 +145,7 @@ func (ld *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
 }
 
 func (ld *Ledger) addGroup(k shareKey, g seatGroup) {
-	c := ld.crowds.of[k]
+	c := ld.shareIndex.heaps[k]
 	if c == nil {
 		only := ld.findOnly(k)
 		if only == 0 {
@@ -140,11 +153,11 @@ func (ld *Ledger) addGroup(k shareKey, g seatGroup) {
 			return
 		}
 		ld.dropOnly(k, only)
-		if ld.crowds.seats[k.pool] == nil {
-			ld.crowds.seats[k.pool] = new(table.Positions)
+		if ld.shareIndex.positions[k.pool] == nil {
+			ld.shareIndex.positions[k.pool] = new(table.Positions)
 		}
-		c = table.NewDue[uint32, Time](ld.crowds.seats[k.pool])
-		ld.crowds.of[k] = c
+		c = table.NewDue[uint32, Time](ld.shareIndex.positions[k.pool])
+		ld.shareIndex.heaps[k] = c
 		from, _ := ld.openFrom(k.pool, only)
 		c.Push(ld.seatsAt(only)[0], from)
 	}
@@ -156,7 +169,7 @@ func (ld *Ledger) addGroup(k shareKey, g seatGroup) {
 // first seat number.
 func (ld *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	ld.countJobGroups(k, -1)
-	c := ld.crowds.of[k]
+	c := ld.shareIndex.heaps[k]
 	if c == nil {
 		ld.dropOnly(k, g)
 		return
@@ -164,7 +177,7 @@ func (ld *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	if c.Remove(seat); c.Len() == 1 {
 		last := c.SlotAt(0)
 		c.Remove(last)
-		delete(ld.crowds.of, k)
+		delete(ld.shareIndex.heaps, k)
 		ld.addOnly(k, ld.groupOn(k.pool, last))
 	}
 }
@@ -172,7 +185,7 @@ func (ld *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 // reindexGroup updates a share group's position in its heap after the group's leases or seats have changed. Calling it
 // for a group that no longer exists is safe.
 func (ld *Ledger) reindexGroup(g seatGroup) {
-	if len(ld.crowds.of) == 0 {
+	if len(ld.shareIndex.heaps) == 0 {
 		return
 	}
 	pool, charge := poolSlot(0), g.charge()
@@ -184,7 +197,7 @@ func (ld *Ledger) reindexGroup(g seatGroup) {
 	if pool == 0 {
 		return
 	}
-	c := ld.crowds.of[ld.shareKeyOfLease(pool, ld.members(charge)[0])]
+	c := ld.shareIndex.heaps[ld.shareKeyOfLease(pool, ld.members(charge)[0])]
 	if seat := ld.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared group is not in the heap
 		from, _ := ld.openFrom(pool, g)
 		c.Move(seat, from)
@@ -197,7 +210,7 @@ const heapsPerEntry = 32
 // correctShareHeapKeys updates a limited number of heap entries whose deadlines have been extended by heartbeats.
 func (ld *Ledger) correctShareHeapKeys() {
 	heaps, left := heapsPerEntry, correctStep
-	for k, c := range ld.crowds.of { // no result depends on the map order
+	for k, c := range ld.shareIndex.heaps { // no result depends on the map order
 		if left = c.CorrectKeys(ld.Now(), left, ld.openFromSeat(k.pool)); left == 0 || heaps == 0 {
 			return
 		}
@@ -214,7 +227,7 @@ func (ld *Ledger) sharedByDraw(pool poolSlot) bool {
 // groupIndexed reports whether a share group is correctly indexed. If the group is in a heap, its stored time must not
 // be later than the real time when a session can join.
 func (ld *Ledger) groupIndexed(k shareKey, g seatGroup) bool {
-	c := ld.crowds.of[k]
+	c := ld.shareIndex.heaps[k]
 	if c == nil {
 		return ld.findOnly(k) == g
 	}
@@ -233,7 +246,7 @@ func (ld *Ledger) drawIndexed(k holderKey, slot drawSlot) bool {
 // findCharge returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
 // group.
 func (ld *Ledger) findCharge(k shareKey) chargeSlot {
-	return ld.chargeByShare.Find(ld.shareHash(k), func(slot chargeSlot) bool { return ld.shareKeyAt(slot) == k })
+	return ld.shareIndex.charges.Find(ld.shareHash(k), func(slot chargeSlot) bool { return ld.shareKeyAt(slot) == k })
 }
 
 // shareKeyAt returns the share key of a shared group of seats. All leases of the group have the
@@ -258,5 +271,5 @@ func (ld *Ledger) shareHash(k shareKey) uint64 {
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}
-	return maphash.Bytes(ld.chargeByShare.Seed(), key)
+	return maphash.Bytes(ld.shareIndex.charges.Seed(), key)
 }

@@ -89,7 +89,7 @@ func (ld *Ledger) drawHeld(pool poolSlot, session sessionSlot) (slot drawSlot) {
 		return 0
 	}
 	ld.eachLeaseOf(ld.sessions.At(session), func(m leaseSlot, l *leaseRow) {
-		if d := ld.drawOf[l.Charge]; d != 0 && ld.draws.At(d).Pool == pool && !ld.lingers(m) && !ld.replaced(m) {
+		if d := ld.drawOf(l.Charge); d != 0 && ld.draws.At(d).Pool == pool && !ld.lingers(m) && !ld.replaced(m) {
 			slot = d
 		}
 	})

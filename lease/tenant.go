@@ -39,6 +39,15 @@ type tenantUse struct {
 	pools    int
 }
 
+// tenantIndex counts the sessions and pools of all tenants.
+type tenantIndex struct {
+	use map[string]*tenantUse
+	// unleased counts the sessions that never had a lease, and unlicensed counts those of tenants without a license.
+	unleased, unlicensed int
+}
+
+func newTenantIndex() tenantIndex { return tenantIndex{use: map[string]*tenantUse{}} }
+
 // TenantStatus describes a tenant in responses and listings.
 type TenantStatus struct {
 	Name string
@@ -60,13 +69,13 @@ type TenantStatus struct {
 // Licensed reports whether a tenant has a license or still has seats in use. A tenant with neither is only a name that
 // has appeared in requests.
 func (ld *Ledger) Licensed(tenant string) bool {
-	u := ld.tenants[tenant]
+	u := ld.tenants.use[tenant]
 	return u != nil && u.pools > 0
 }
 
 // LicensedTenants returns the tenants that have a license or still have seats in use, in no particular order.
 func (ld *Ledger) LicensedTenants() (names []string) {
-	for name, u := range ld.tenants {
+	for name, u := range ld.tenants.use {
 		if u.pools > 0 {
 			names = append(names, name)
 		}
@@ -76,7 +85,7 @@ func (ld *Ledger) LicensedTenants() (names []string) {
 
 // Unleased returns the number of stored sessions that never had a lease, and how many of those belong to
 // tenants without a license.
-func (ld *Ledger) Unleased() (all, unlicensed int) { return ld.unleased, ld.unlicensed }
+func (ld *Ledger) Unleased() (all, unlicensed int) { return ld.tenants.unleased, ld.tenants.unlicensed }
 
 // CountsOf returns how many live sessions and leases a tenant has. An empty tenant means all tenants. The running time
 // depends on the number of pools, not on the number of leases.
@@ -84,7 +93,7 @@ func (ld *Ledger) CountsOf(tenant string) (sessions, leases int) {
 	if tenant == "" {
 		return ld.Counts()
 	}
-	if u := ld.tenants[tenant]; u != nil {
+	if u := ld.tenants.use[tenant]; u != nil {
 		sessions = u.sessions
 	}
 	for _, i := range ld.poolsOf(tenant) {
@@ -133,13 +142,13 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 		if ld.uncounted(p) {
 			t.Uncounted = true
 		} else {
-			t.Seats = min(t.Seats+ld.poolStates[i].total, MaxSeats)
+			t.Seats = min(t.Seats+ld.poolIndex.total(i), MaxSeats)
 		}
 		t.Leases += int(p.Grants - p.Releases)
-		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+ld.keptByReservations(i)+ld.booked(i), t.Queued+ld.waiting(i)
+		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+ld.keptByReservations(i)+ld.booking.booked(i), t.Queued+ld.queue.waiting(i)
 		return true
 	})
-	for name, u := range ld.tenants {
+	for name, u := range ld.tenants.use {
 		t := by[name]
 		if t == nil {
 			unlicensed.Tenants++
@@ -160,41 +169,41 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 type UnknownTenants struct{ Tenants, Sessions, Unleased int }
 
 // countSession adjusts a tenant's counts of live sessions and of sessions that never had a lease.
-func (ld *Ledger) countSession(tenant string, live, unleased int) {
-	u := ld.useOf(tenant)
+func (x *tenantIndex) countSession(tenant string, live, unleased int) {
+	u := x.useOf(tenant)
 	u.sessions += live
 	u.unleased += unleased
-	ld.unleased += unleased
+	x.unleased += unleased
 	if u.pools == 0 {
-		ld.unlicensed += unleased
+		x.unlicensed += unleased
 	}
-	ld.dropTenantIfUnused(tenant, u)
+	x.dropTenantIfUnused(tenant, u)
 }
 
 // countPool adds n to a tenant's count of pools. A tenant without pools counts as unlicensed.
-func (ld *Ledger) countPool(tenant string, n int) {
-	u := ld.useOf(tenant)
+func (x *tenantIndex) countPool(tenant string, n int) {
+	u := x.useOf(tenant)
 	if u.pools == 0 {
-		ld.unlicensed -= u.unleased
+		x.unlicensed -= u.unleased
 	}
 	if u.pools += n; u.pools == 0 {
-		ld.unlicensed += u.unleased
+		x.unlicensed += u.unleased
 	}
-	ld.dropTenantIfUnused(tenant, u)
+	x.dropTenantIfUnused(tenant, u)
 }
 
-func (ld *Ledger) useOf(tenant string) *tenantUse {
-	u := ld.tenants[tenant]
+func (x *tenantIndex) useOf(tenant string) *tenantUse {
+	u := x.use[tenant]
 	if u == nil {
 		u = &tenantUse{}
-		ld.tenants[strings.Clone(tenant)] = u // do not keep a larger string alive
+		x.use[strings.Clone(tenant)] = u // do not keep a larger string alive
 	}
 	return u
 }
 
-func (ld *Ledger) dropTenantIfUnused(tenant string, u *tenantUse) {
+func (x *tenantIndex) dropTenantIfUnused(tenant string, u *tenantUse) {
 	if *u == (tenantUse{}) {
-		delete(ld.tenants, tenant)
+		delete(x.use, tenant)
 	}
 }
 
@@ -202,9 +211,9 @@ func (ld *Ledger) dropTenantIfUnused(tenant string, u *tenantUse) {
 // calls it before opening a session for a request that got no seat. The refusal is not stored, so the request has no
 // effect.
 func (ld *Ledger) refuseUnleased(tenant string) *Refusal {
-	n, whose := ld.unlicensed, "tenants without a license have"
+	n, whose := ld.tenants.unlicensed, "tenants without a license have"
 	if ld.Licensed(tenant) {
-		n, whose = ld.tenants[tenant].unleased, "tenant "+tenant+" has"
+		n, whose = ld.tenants.use[tenant].unleased, "tenant "+tenant+" has"
 	}
 	if n < MaxUnleased {
 		return nil
@@ -216,29 +225,26 @@ func (ld *Ledger) refuseUnleased(tenant string) *Refusal {
 
 // checkTenants verifies the counters of each tenant by recounting them.
 func (ld *Ledger) checkTenants() error {
-	again := Ledger{tenants: map[string]*tenantUse{}}
-	ld.pools.All(func(_ poolSlot, p *PoolRecord) bool {
-		if p.Feature != "" {
-			again.countPool(p.Tenant, 1)
-		}
-		return true
-	})
-	ld.eachSession(func(i sessionSlot, s *sessionRow) bool {
-		again.countSession(ld.owner(i).tenant(), s.liveCount(), s.unleasedCount())
-		return true
-	})
-	if ld.unleased != again.unleased || ld.unlicensed != again.unlicensed || len(ld.tenants) != len(again.tenants) {
+	have, want := &ld.tenants, newTenantIndex()
+	for _, p := range ld.eachPool {
+		want.countPool(p.Tenant, 1)
+	}
+	for i, s := range ld.eachSession {
+		want.countSession(ld.owner(i).tenant(), s.liveCount(), s.unleasedCount())
+	}
+	if have.unleased != want.unleased || have.unlicensed != want.unlicensed || len(have.use) != len(want.use) {
 		return fmt.Errorf("the tenant counters are wrong (sessions without a lease: %d and %d unlicensed, expected %d and %d; tenants: %d, expected %d)",
-			ld.unleased, ld.unlicensed, again.unleased, again.unlicensed, len(ld.tenants), len(again.tenants))
+			have.unleased, have.unlicensed, want.unleased, want.unlicensed, len(have.use), len(want.use))
 	}
-	for name, c := range ld.catalogs {
-		if u := again.tenants[name]; u == nil || u.pools == 0 || u.pools != len(c.pools) {
-			return fmt.Errorf("tenant %s: the number of pools in the index (%d) does not match the pool table", name, len(c.pools))
+	for _, name := range ld.tenantsMatching("") {
+		indexed := len(ld.poolsOf(name))
+		if u := want.use[name]; u == nil || u.pools == 0 || u.pools != indexed {
+			return fmt.Errorf("tenant %s: the number of pools in the index (%d) does not match the pool table", name, indexed)
 		}
 	}
-	for name, u := range again.tenants {
-		if have := ld.tenants[name]; have == nil || *have != *u {
-			return fmt.Errorf("tenant %s: the counters are %+v, expected %+v", name, have, *u)
+	for name, u := range want.use {
+		if counted := have.use[name]; counted == nil || *counted != *u {
+			return fmt.Errorf("tenant %s: the counters are %+v, expected %+v", name, counted, *u)
 		}
 	}
 	return nil
@@ -292,7 +298,7 @@ type graceBound time.Duration
 
 // poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
 func (ld *Ledger) poolsOf(tenant string) []poolSlot {
-	if c := ld.catalogs[tenant]; c != nil {
+	if c := ld.poolIndex.catalogs[tenant]; c != nil {
 		return c.pools
 	}
 	return nil
@@ -304,7 +310,7 @@ func (ld *Ledger) tenantsMatching(tenant string) []string {
 	if tenant != "" {
 		return []string{tenant}
 	}
-	return slices.Sorted(maps.Keys(ld.catalogs))
+	return slices.Sorted(maps.Keys(ld.poolIndex.catalogs))
 }
 
 // licensesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
@@ -316,7 +322,7 @@ func (t *tables) licensesOf(tenant string) []*License {
 
 // eachChargeIn visits each ChargeRecord that holds seats of a pool, in no particular order.
 func (ld *Ledger) eachChargeIn(pool poolSlot, visit func(charge chargeSlot)) {
-	for slot := range ld.dueLeases.SlotsOf(pool) {
+	for slot := range ld.leaseIndex.inPool(pool) {
 		if charge := ld.leases.At(slot).Charge; ld.members(charge)[0] == slot {
 			visit(charge)
 		}
@@ -330,7 +336,7 @@ func (ld *Ledger) eachDrawOf(tenant string, visit func(draw drawSlot)) {
 			continue
 		}
 		ld.eachChargeIn(pool, func(charge chargeSlot) {
-			if draw := ld.drawOf[charge]; draw != 0 && ld.draws.At(draw).Charges[0] == charge {
+			if draw := ld.drawOf(charge); draw != 0 && ld.draws.At(draw).Charges[0] == charge {
 				visit(draw)
 			}
 		})
@@ -339,7 +345,7 @@ func (ld *Ledger) eachDrawOf(tenant string, visit func(draw drawSlot)) {
 
 // TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy.
 func (ld *Ledger) TenantNames() []string {
-	names := slices.Collect(maps.Keys(ld.catalogs))
+	names := ld.tenantsMatching("")
 	for _, p := range ld.policies {
 		names = append(names, p.Tenant)
 	}

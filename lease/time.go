@@ -39,17 +39,13 @@ func (c Date) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
 func (ld *Ledger) Advance(t Time, wall Date) {
 	passed := max(0, t.Sub(ld.Now()))
 	ld.Header.Now = max(ld.Header.Now, t)
-	ld.dueLeases.CorrectKeys(ld.Now(), correctStep, ld.leaseDue)
-	ld.dueSessions.CorrectKeys(ld.Now(), correctStep, ld.sessionDue)
+	ld.leaseIndex.byDeadline().CorrectKeys(ld.Now(), correctStep, ld.leaseDue)
+	ld.sessionIndex.byDeadline().CorrectKeys(ld.Now(), correctStep, ld.sessionDue)
 	ld.correctShareHeapKeys()
 	ld.advanceCalendar(passed, wall)
-	if ld.nextDate != 0 && ld.Header.Calendar >= ld.nextDate {
-		ld.recountDueTenants()
-	}
+	ld.recountDueTenants()
 	ld.noteStaleReports()
-	if len(ld.fences) > 0 && ld.Now() >= ld.lastFenceEnd {
-		ld.setFences(nil)
-	}
+	ld.dropEndedFences()
 }
 
 // These limits control how the cluster's calendar date follows the leader's wall clock.
