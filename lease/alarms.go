@@ -65,21 +65,3 @@ func (ld *Ledger) calendarAlarms() (out []Alarm) {
 	}
 	return out
 }
-
-// poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
-func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
-	reported := map[*siblings]int{}
-	for _, i := range ld.slotsOfPools(tenant) {
-		p := ld.pools.At(i)
-		if vendor != "" && p.Vendor != vendor {
-			continue
-		}
-		for _, text := range ld.oversoldAlarms(i, p, reported) {
-			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
-		}
-		if st := &ld.poolIndex.states[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
-			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
-		}
-	}
-	return out
-}

@@ -2,12 +2,12 @@ package lease
 
 import (
 	"cmp"
-	"iter"
+	"fmt"
 	"maps"
 	"slices"
+	"sort"
+	"strings"
 	"time"
-
-	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // A booking holds seats for a job until a fixed time. A scheduler creates a booking when it decides to start the job.
@@ -93,9 +93,8 @@ type BookedLine struct {
 	Payer uint32
 }
 
-func (l *BookedLine) pool() poolSlot  { return poolSlot(l.Pool) }
-func (l *BookedLine) payer() poolSlot { return poolSlot(l.Payer) }
-
+func (l *BookedLine) pool() poolSlot              { return poolSlot(l.Pool) }
+func (l *BookedLine) payer() poolSlot             { return poolSlot(l.Payer) }
 func (l *BookedLine) moveTo(pool, payer poolSlot) { l.Pool, l.Payer = uint32(pool), uint32(payer) }
 
 func (l *BookedLine) digest(booking uint64) uint64 {
@@ -132,37 +131,6 @@ type BookedItem struct {
 	Item
 	Used int // seats that the job has currently checked out
 }
-
-// bookingIndex holds the data that is derived from the bookings.
-type bookingIndex struct {
-	slots table.Numbers[bookingSlot]
-	byID  map[bookingKey]bookingSlot
-	due   table.Due[bookingSlot, Time]
-	kept  map[poolSlot]int // by pool: booked seats that are not checked out
-	// ofTenant holds the slots of each tenant's bookings.
-	ofTenant slotsByTenant[bookingSlot]
-	// digest is the sum of the hashes of all entries in all bookings.
-	digest uint64
-}
-
-func newBookingIndex() bookingIndex {
-	return bookingIndex{byID: map[bookingKey]bookingSlot{}, kept: map[poolSlot]int{}, ofTenant: slotsByTenant[bookingSlot]{}}
-}
-
-// bookingKey identifies a booking.
-type bookingKey struct{ tenant, id string }
-
-// find returns the slot of a booking, or 0. The booking may have expired.
-func (x *bookingIndex) find(k bookingKey) bookingSlot { return x.byID[k] }
-
-// all yields the bookings of a tenant in no particular order.
-func (x *bookingIndex) all(tenant string) iter.Seq[bookingSlot] { return maps.Keys(x.ofTenant[tenant]) }
-
-// keepsSeats reports whether any pool has booked seats that are not checked out.
-func (x *bookingIndex) keepsSeats() bool { return len(x.kept) > 0 }
-
-// byDeadline returns the index of the times at which bookings expire.
-func (x *bookingIndex) byDeadline() *table.Due[bookingSlot, Time] { return &x.due }
 
 func (t *tables) bookingAt(slot bookingSlot) *BookingRecord {
 	if x := t.bookings.At(slot); x != nil && *x != nil {
@@ -264,14 +232,6 @@ func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot bookingSl
 	return slot
 }
 
-// storeBooking puts a booking in a free slot and counts its seats as booked.
-func (ld *Ledger) storeBooking(r *BookingRecord) bookingSlot {
-	slot := ld.booking.slots.Take()
-	*ld.bookings.Edit(ld.gen, slot) = r
-	ld.indexBooking(slot)
-	return slot
-}
-
 func checkBooking(c *MakeBooking) *Refusal {
 	for _, n := range []struct {
 		what, s string
@@ -322,17 +282,6 @@ func (r *BookingRecord) items() (items []Item) {
 		items = append(items, l.Item)
 	}
 	return items
-}
-
-// indexBooking adds a booking to the indexes and counts its seats as booked.
-func (ld *Ledger) indexBooking(slot bookingSlot) {
-	x := ld.bookingAt(slot)
-	ld.booking.byID[bookingKey{x.Tenant, x.ID}] = slot
-	ld.booking.due.Push(slot, x.Until)
-	ld.booking.ofTenant.add(x.Tenant, slot)
-	for k := range x.Lines {
-		ld.postBookedLine(x, &x.Lines[k], 1)
-	}
 }
 
 func (ld *Ledger) cancelBooking(c CancelBooking) Reply {
@@ -411,11 +360,6 @@ func (ld *Ledger) endNextBooking() (pools []poolSlot) {
 	return pools
 }
 
-// booked returns how many seats of a pool are booked but not checked out.
-func (x *bookingIndex) booked(pool poolSlot) int {
-	return x.kept[pool]
-}
-
 func (ld *Ledger) showBooking(slot bookingSlot) Booking {
 	r := ld.bookingAt(slot)
 	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(ld.Now()))}
@@ -468,3 +412,159 @@ func (ld *Ledger) bookingsOf(tenant string) []bookingSlot {
 
 // BookingCounts returns the number of bookings.
 func (ld *Ledger) BookingCounts() int { return len(ld.booking.byID) }
+
+// shrinkBooking lowers the counts of a booking to those of the items, so that a job can return the seats that it no
+// longer needs without losing the others. A count never grows, and never drops below the seats that are checked out.
+func (ld *Ledger) shrinkBooking(slot bookingSlot, items []Item) *Refusal {
+	record := *ld.bookingAt(slot)
+	record.Lines = slices.Clone(record.Lines)
+	for _, it := range items {
+		k := slices.IndexFunc(record.Lines, func(l BookedLine) bool { return l.Item.Feature == it.Feature })
+		if k < 0 {
+			return refuse(Invalid, "booking %s has no seats of %s; a booking can shrink only in its own features", record.ID, it.Feature)
+		}
+		l := &record.Lines[k]
+		l.Item.Count = max(l.Used, min(l.Item.Count, it.Count))
+	}
+	ld.freeBookedSeats(ld.bookingAt(slot))
+	*ld.bookings.Edit(ld.gen, slot) = &record
+	for k := range record.Lines {
+		ld.postBookedLine(&record, &record.Lines[k], 1)
+	}
+	return nil
+}
+
+func (ld *Ledger) setBookingEnd(slot bookingSlot, until Time) {
+	record := *ld.bookingAt(slot)
+	record.Until = until
+	*ld.bookings.Edit(ld.gen, slot) = &record
+	ld.booking.due.Remove(slot)
+	ld.booking.due.Push(slot, until)
+}
+
+// JobsVersion is the first log version in which a booking can describe its job.
+const JobsVersion = 5
+
+// Job describes the job that a booking is for.
+type Job struct {
+	// Identity holds the user, host, IP address and project that the policy evaluates. Unlike MakeBooking.Only, it does
+	// not restrict who may use the booking, because a job can run on several hosts, and the user name inside a container
+	// says nothing about the job's owner.
+	Identity Principal
+	// Label is a name for the job that is shown to people.
+	Label string
+}
+
+// with returns the identity that the policy evaluates for a booking with the given restriction.
+func (j Job) with(only Principal) Principal {
+	p := j.Identity
+	return Principal{User: cmp.Or(p.User, only.User), Host: cmp.Or(p.Host, only.Host), IP: p.IP, Project: cmp.Or(p.Project, only.Project)}
+}
+
+func (c *MakeBooking) booker() Principal { return c.Job.with(c.Only) }
+
+func (r *BookingRecord) booker() Principal { return r.Job.with(r.Only) }
+
+// check validates the job of a booking with the given restriction.
+func (j Job) check(only Principal) *Refusal {
+	p := j.Identity
+	for _, f := range [...]struct{ what, value, restricted string }{
+		{"job's user", p.User, only.User}, {"job's host", p.Host, only.Host}, {"job's project", p.Project, only.Project},
+		{"job's IP address", p.IP, ""}, {"label", j.Label, ""},
+	} {
+		if r := checkName(f.what, f.value, true); r != nil {
+			return r
+		}
+		if f.value != "" && f.restricted != "" && f.value != f.restricted {
+			return refuse(Invalid, "the %s is %q, but the booking is restricted to %q; use the same name for both", f.what, f.value, f.restricted)
+		}
+	}
+	if p.Display != "" || p.VendorDefined != "" {
+		return refuse(Invalid, "a job is identified only by user, host, IP address and project")
+	}
+	return nil
+}
+
+// JobOf returns the identity of a booking's job. The result is empty if the booking does not exist or describes no job.
+func (ld *Ledger) JobOf(tenant, booking string) Principal {
+	if r := ld.bookingAt(ld.booking.byID[bookingKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > ld.Now() {
+		return r.Job.Identity
+	}
+	return Principal{}
+}
+
+// FreeFor returns the most seats of a feature that a booking for one of the given jobs would get now. Item.Count is
+// ignored. A refusal means that the request is invalid, or that no license has the feature.
+func (ld *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, refusal *Refusal) {
+	it.Count = 1
+	c := MakeBooking{Tenant: cmp.Or(tenant, DefaultTenant), ID: "free", Items: []Item{it}, For: MinBooking}
+	for _, job := range jobs {
+		c.Job.Identity, c.Items[0].Count = job, 1
+		if r := checkBooking(&c); r != nil {
+			return 0, r
+		}
+		req := ld.newBookingRequest(&c)
+		refused := func(count int) bool {
+			req.Items[0].Count = count
+			_, refusal = ld.planBooking(&req)
+			return refusal != nil
+		}
+		if !refused(free + 1) {
+			free += 1 + sort.Search(MaxCount-free-1, func(more int) bool { return refused(free + 2 + more) })
+		} else if refusal.Reason == NoFeature || refusal.Reason == Invalid {
+			return 0, refusal
+		}
+	}
+	return free, nil
+}
+
+const (
+	// AlarmBookingUnused is the kind of the alarm about bookings whose seats stay unused.
+	AlarmBookingUnused = "booking_unused"
+	// UnusedBookingLimit is how long a booking may have no seat checked out before it raises an alarm. The limit leaves a
+	// job enough time to pull an image or to stage its input.
+	UnusedBookingLimit = 30 * time.Minute
+	// namedBookings is how many bookings the alarm names.
+	namedBookings = 3
+)
+
+func (r *BookingRecord) unused() bool {
+	return !slices.ContainsFunc(r.Lines, func(l BookedLine) bool { return l.Used > 0 })
+}
+
+// bookingAlarms returns one alarm for each tenant that has unused bookings. An empty tenant means all tenants.
+func (ld *Ledger) bookingAlarms(tenant string) (list []Alarm) {
+	for name, slots := range ld.booking.ofTenant {
+		if tenant != "" && name != tenant {
+			continue
+		}
+		var oldest []*BookingRecord
+		count := 0
+		for slot := range slots {
+			if r := ld.bookingAt(slot); ld.Now().Sub(max(r.Made, r.LastUsed)) >= UnusedBookingLimit && r.unused() {
+				at, _ := slices.BinarySearchFunc(oldest, r.Number, func(x *BookingRecord, n uint64) int { return cmp.Compare(x.Number, n) })
+				count, oldest = count+1, slices.Insert(oldest, at, r)[:min(count+1, namedBookings)]
+			}
+		}
+		if count > 0 {
+			list = append(list, Alarm{AlarmBookingUnused, name, unusedBookingsText(name, oldest, count)})
+		}
+	}
+	slices.SortFunc(list, func(x, y Alarm) int { return cmp.Compare(x.Subject, y.Subject) })
+	return list
+}
+
+func unusedBookingsText(tenant string, oldest []*BookingRecord, count int) string {
+	var names []string
+	for _, r := range oldest {
+		names = append(names, cmp.Or(r.Job.Label, r.ID))
+	}
+	text := strings.Join(names, ", ")
+	if more := count - len(oldest); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	if tenant != DefaultTenant {
+		text += " (tenant " + tenant + ")"
+	}
+	return fmt.Sprintf("seats have been booked but unused for more than %.0f minutes by %s; see seatkeeper booking list", UnusedBookingLimit.Minutes(), text)
+}

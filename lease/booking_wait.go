@@ -65,14 +65,6 @@ func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 	return Reply{Booking: &shown, Replayed: true}
 }
 
-func (ld *Ledger) setBookingEnd(slot bookingSlot, until Time) {
-	record := *ld.bookingAt(slot)
-	record.Until = until
-	*ld.bookings.Edit(ld.gen, slot) = &record
-	ld.booking.due.Remove(slot)
-	ld.booking.due.Push(slot, until)
-}
-
 func checkHold(c *HoldBooking) *Refusal {
 	if r := checkBooking(&c.MakeBooking); r != nil {
 		return r

@@ -125,10 +125,6 @@ func (ld *Ledger) lent(slot leaseSlot) *Lent {
 	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(g.Pool).Vendor, Licence: ld.licenseOf(g.Pool), Issued: ld.Calendar()}
 }
 
-// licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
-// there are several, it returns the lowest ID.
-func (ld *Ledger) licenseOf(pool poolSlot) string { return ld.poolIndex.states[pool].license }
-
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait
 // out is the easiest. The next easiest is a refusal that the caller can avoid by borrowing for a shorter time.
 func milderBorrowRefusal(r, s *Refusal) *Refusal {
@@ -257,3 +253,231 @@ func (ld *Ledger) Overdrawn(tenant string) (out []Overdrawn) {
 	}
 	return out
 }
+
+// refuseBorrow checks the borrowing limits for a request that borrows seats or extends a borrowed lease. Only admit
+// calls it.
+func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
+	p := ld.pools.At(u.pool)
+	hours, lowWater, refusal := ld.borrowAllowed(u.pool, req.who, u.pays)
+	longest := time.Duration(p.BorrowHours) * time.Hour
+	if u.pays { // the license for the tokens or the suite does not limit the borrow period
+		longest = MaxBorrowHours * time.Hour
+	}
+	if hours > 0 {
+		longest = min(longest, time.Duration(hours)*time.Hour)
+	}
+	switch {
+	case req.who.Host == "" && req.InstanceID == "":
+		return refuse(Invalid, "a borrowed seat must be bound to a host or an instance ID; specify one of them")
+	case longest == 0:
+		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
+	case !ld.poolIndex.valid(u.pool):
+		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
+	case refusal != nil:
+		return refusal
+	case req.borrow > longest:
+		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
+	}
+	if r := ld.refuseBorrowWithin(req, u, []poolSlot{u.pool}, 0); r != nil {
+		return r
+	}
+	// Seats that were borrowed under an earlier license also count against the pools of the license that
+	// replaced it.
+	if siblings := ld.poolIndex.siblingsOf(u.pool); siblings != nil {
+		if r := ld.refuseBorrowWithin(req, u, siblings, 0); r != nil {
+			return r
+		}
+	}
+	if lowWater == nil || ld.uncounted(p) {
+		return nil
+	}
+	pools := slices.DeleteFunc(slices.Clone(ld.poolIndex.ofFeature(p.feature())), func(i poolSlot) bool {
+		return ld.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
+	})
+	return ld.refuseBorrowWithin(req, u, pools, lowWater.Seats)
+}
+
+// refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
+// requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
+func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, online int) *Refusal {
+	now, want, feature := ld.Calendar(), u.seats+u.reused, ld.pools.At(u.pool).Feature
+	// The number of seats left to borrow can change only when a license line expires or an earlier borrow period for
+	// the same seats ends. Only those dates are checked.
+	already := ld.pinnedSteps(u.group, borrowedUntil)
+	dates := []Date{now, u.borrowedUntil}
+	for _, step := range already {
+		dates = append(dates, Date(step.end))
+	}
+	for _, i := range pools {
+		dates = ld.poolIndex.expiryDates(dates, i)
+	}
+	slices.Sort(dates)
+	for _, date := range slices.Compact(dates) {
+		more := max(0, want-seatsAfter(already, int64(date)))
+		if date < now || date >= now+Date(req.borrow.Milliseconds()) || date < u.borrowedUntil {
+			continue
+		}
+		licensed, borrowed := 0, 0
+		for _, i := range pools {
+			licensed, borrowed = licensed+ld.borrowableAt(i, date, online > 0), borrowed+ld.pinned.borrowedAt(i, date)
+		}
+		switch limit := max(0, licensed-online); {
+		case borrowed+more <= limit:
+		case licensed == 0:
+			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, ld.poolIndex.lastEnd(u.pool).Time().Format(time.DateTime))
+		case date == now || !ld.poolIndex.someExpireBy(pools, date):
+			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", feature, borrowed, limit)
+		default:
+			return refuse(BorrowTooLong, "feature %s: from %s on, the limit on borrowing drops to %s, and %d %s already borrowed; choose a borrow period that ends by then",
+				feature, date.Time().Format(time.DateTime), seatsText(limit), borrowed, isOrAre(borrowed))
+		}
+	}
+	return nil
+}
+
+// borrowableAt returns how many seats of a pool are licensed on a date. A component of a suite has no separate seat
+// count, so the suite's seats determine the result.
+func (ld *Ledger) borrowableAt(pool poolSlot, date Date, payable bool) int {
+	seats := ld.poolIndex.licensedAt(pool, date, payable)
+	if p := ld.pools.At(pool); p.Draw.Suite {
+		covered := 0
+		for _, suite := range ld.payers(p) {
+			covered += ld.poolIndex.licensedAt(suite, date, false) * p.Draw.Per
+		}
+		return min(seats, covered)
+	}
+	return seats
+}
+
+// The keys that sign borrow tokens are part of the replicated state, so they survive leader changes, restarts and
+// restores. A new key is generated outside the ledger and passed in a command, because the ledger must be
+// deterministic. The last key in the list signs new borrow tokens, unless its private part is missing.
+
+// MaxBorrowKeys limits how many old keys are kept to verify borrow tokens that are still valid. The limit is enough for
+// weekly key rotation with borrow periods of several months.
+const MaxBorrowKeys = 32
+
+// BorrowKey is the current signing key for borrow tokens, or an older key whose tokens are still valid.
+type BorrowKey struct {
+	Kid    string
+	Public [32]byte
+	// Seed is the private key. It is zero once the key has been rotated out.
+	Seed    [32]byte
+	Created Date
+	// Last is the latest expiry of any borrow token that the key has signed.
+	Last Date
+}
+
+// String omits the private key, so that it cannot leak into logs.
+func (k BorrowKey) String() string { return "borrow key " + k.Kid }
+
+// GoString omits the private key from %#v output.
+func (k BorrowKey) GoString() string { return k.String() }
+
+// RotateBorrowKey installs a new signing key for borrow tokens. The previous public key is kept until the last
+// token that it signed has expired.
+type RotateBorrowKey struct {
+	Kid          string
+	Public, Seed [32]byte
+	// IfNone installs the key only if the cluster has no signing key yet.
+	IfNone bool
+	By     string // who asked, for the audit trail
+}
+
+func (RotateBorrowKey) isCommand() {}
+
+// String omits the private key, so that it cannot leak into logs.
+func (c RotateBorrowKey) String() string { return "new borrow key " + c.Kid }
+
+// GoString omits the private key from %#v output.
+func (c RotateBorrowKey) GoString() string { return c.String() }
+
+// signingKey returns the key that signs borrow tokens, or nil if there is none. If a restored backup had no keys, the
+// list may hold only public keys from before the restore. A public key can verify borrow tokens but cannot sign them.
+func (t *tables) signingKey() *BorrowKey {
+	if n := len(t.keys); n > 0 && t.keys[n-1].Seed != [32]byte{} {
+		return t.keys[n-1]
+	}
+	return nil
+}
+
+// signingKeyUntil returns the signing key, and records that its public key must be kept until the given date.
+func (ld *Ledger) signingKeyUntil(until Date) *BorrowKey {
+	key := ld.signingKey()
+	if until > key.Last {
+		longer := *key
+		longer.Last = until
+		ld.keys = append(slices.Clone(ld.keys[:len(ld.keys)-1]), &longer)
+	}
+	return ld.signingKey()
+}
+
+func (ld *Ledger) rotateBorrowKey(c RotateBorrowKey) Reply {
+	if r := checkName("key ID", c.Kid, false); r != nil {
+		return Reply{Refusal: r}
+	}
+	old := ld.signingKey()
+	if old != nil && c.IfNone {
+		return Reply{}
+	}
+	var kept []*BorrowKey
+	for _, k := range ld.keys {
+		if k.Kid == c.Kid {
+			return Reply{Refusal: refuse(Invalid, "key %s already exists; nothing changed", c.Kid)}
+		}
+		if k.Last > ld.Calendar() {
+			public := *k
+			public.Seed = [32]byte{}
+			kept = append(kept, &public)
+		}
+	}
+	if len(kept) >= MaxBorrowKeys {
+		return Reply{Refusal: refuse(Overloaded, "cannot rotate the key, because %d older keys still have valid borrow tokens; try again when the oldest tokens have expired", len(kept))}
+	}
+	ld.keys = append(kept, &BorrowKey{Kid: c.Kid, Public: c.Public, Seed: c.Seed, Created: ld.Calendar()})
+	return Reply{}
+}
+
+// BorrowKeys returns the public keys that can verify borrow tokens. The current signing key comes last.
+func (ld *Ledger) BorrowKeys() []BorrowKey {
+	var out []BorrowKey
+	for _, k := range ld.keys {
+		if public := *k; public.Last > ld.Calendar() || k == ld.signingKey() {
+			public.Seed = [32]byte{}
+			out = append(out, public)
+		}
+	}
+	return out
+}
+
+// BorrowSeed returns the private key of the current signing key if that key has the given ID. Use the
+// private key only for signing, and do not log or store it.
+func (ld *Ledger) BorrowSeed(kid string) (seed [32]byte, ok bool) {
+	if k := ld.signingKey(); k != nil && k.Kid == kid {
+		return k.Seed, true
+	}
+	return seed, false
+}
+
+// keepKeys preserves the keys for borrow tokens when a backup is restored. The known argument is true if the current
+// ledger is a later state of the cluster in the backup. If known is true, the current keys and records of reclaimed
+// borrowed seats replace those in the backup. Otherwise only the current public keys are added, so that borrow tokens
+// issued before the restore can still be verified.
+func (ld *Ledger) keepKeys(old *Ledger, known bool) {
+	if known {
+		ld.keys, ld.overdrawn = old.keys, old.overdrawn
+		return
+	}
+	var kept []*BorrowKey
+	for _, k := range old.keys {
+		if !slices.ContainsFunc(ld.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid }) && k.Last > ld.Calendar() {
+			public := *k
+			public.Seed = [32]byte{}
+			kept = append(kept, &public)
+		}
+	}
+	ld.keys = append(kept, ld.keys...)
+}
+
+// CanSign reports whether the cluster has a key for signing borrow tokens.
+func (ld *Ledger) CanSign() bool { return ld.signingKey() != nil }

@@ -2,14 +2,49 @@ package lease
 
 import (
 	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
+	"time"
 )
 
-// A checkout has three steps. The ledger authenticates the session (session.go), chooses the seats for each requested
-// feature (checkout_plan.go), and grants those seats (checkout_grant.go). Nothing is granted until all seats have been
-// chosen, so a request gets either all of its features or none.
+// A checkout has three steps. The ledger authenticates the session (session.go), plans the seats for each requested
+// feature (checkout_plan.go), and grants those seats. Planning asks admit (admit.go) whether the request may have the
+// seats. Nothing is granted until all seats have been planned, so a request gets either all of its features or none.
+
+// Checkout requests seats for all of its items, and gets either all or none. If the session does not exist and Seq is
+// at most 1, Checkout opens it. If the session does not exist and Seq is higher, the session must have ended, so the
+// request is refused with session_unknown.
+type Checkout struct {
+	Tenant     string
+	Session    SessionRef
+	Principal  Principal
+	InstanceID string
+	Items      []Item
+	// Ephemeral is true if the server generated the session ID for this one request. The client cannot repeat a request
+	// with a generated ID, so the ledger forgets the session as soon as it is closed.
+	Ephemeral bool
+	// Tentative is true if the client will retry this request when seats become free. After a temporary refusal, the
+	// client can then retry with the same sequence number.
+	Tentative bool
+	// Wait is how long the request waits in the queue if no seats are free, at most MaxWait. Setting Wait implies
+	// Tentative. If the session is already waiting for the same items, a request with Wait keeps its position in the
+	// queue. A request without Wait removes the session's queue entry for those items, even if the request is refused.
+	Wait time.Duration
+	// Booking is the ID of the booking whose seats the checkout uses.
+	Booking string
+	// Partial grants the items that are available instead of all or none. It cannot be combined with Wait.
+	Partial bool
+	// borrow is the requested borrow period. Only the Borrow command sets it.
+	borrow time.Duration
+}
+
+func (Checkout) isCommand() {}
+
+// Item is one part of a checkout. An Item requests a number of seats of one feature, licensed for the given version or
+// a later one.
+type Item struct {
+	Feature, Version string
+	Count            int
+	Accept           Accept
+}
 
 // request holds a checkout and the details of its caller, which every step of the checkout needs.
 type request struct {
@@ -110,6 +145,109 @@ func (ld *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Repl
 	ld.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Granted: granted, Refused: reply.Refused})
 	reply.Session = ld.sessionInfo(s)
 	return reply
+}
+
+// grant creates a lease on the seats that were chosen for an item, and returns the lease's slot. The wait argument
+// is how long the request was willing to wait.
+func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan, wait time.Duration) leaseSlot {
+	if p.lingers != 0 && p.charge == 0 { // free the lingering seats, so that the new lease can take them
+		ld.release(p.lingers, ReleasedLingerOver)
+	}
+	for _, slot := range ld.leasesOn(p.draw.takesOver) {
+		ld.release(slot, ReleasedLingerOver)
+	}
+	slot, s := ld.leaseIndex.freeSlots().Take(), ld.sessions.Edit(ld.gen, session)
+	ld.Grants++
+	if s.Rev == unleasedRev {
+		ld.tenants.countSession(ld.owner(session).tenant(), 0, -1)
+		s.Rev++
+	}
+	charge := p.charge
+	if charge == 0 {
+		shared := (p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats)) && !p.alone && ld.shares(ld.pools.At(p.pool).Share.By, who.Principal)
+		charge = ld.newCharge(p.pool, shared)
+	} else {
+		ld.postCharge(charge, -1, who)
+	}
+	p.seats = max(0, p.item.Count-len(ld.seats(charge)))
+	ld.chargeSeats(charge, p.seats)
+	if p.booked.Seats != 0 {
+		ld.useBooked(slot, charge, p.booked)
+	}
+	ld.addMember(charge, slot)
+	l := ld.leases.Edit(ld.gen, slot)
+	*l = leaseRow{
+		grantAndNext: ld.Grants << slotBits, Session: session, Charge: charge,
+		Count: uint32(p.item.Count), Granted: ld.Now(), Since: ld.Calendar(),
+	}
+	ld.assignHandle(slot)
+	ld.setRequestedVersion(slot, p.item.Version)
+	ld.setRequestedWait(slot, wait)
+	if p.draw.pool != 0 {
+		ld.payForCharge(charge, session, who, p.draw)
+	}
+	if g := ld.charges.At(charge); p.charge == 0 && g.Shared && !ld.sharedByDraw(p.pool) {
+		ld.indexGroup(ld.shareKeyAt(charge), seatGroup(charge))
+	}
+	l.Token = ld.issueToken(index, charge, l.Count)
+	if who.is != nil {
+		ld.postCharge(charge, 1, who)
+		ld.setProfile(slot, p.pool, who)
+	}
+	ld.link(s, slot, l)
+	ld.pools.Edit(ld.gen, p.pool).Grants++
+	ld.extendSpan(s, ld.profileOf(slot))
+	ld.leaseIndex.add(p.pool, slot, ld.leaseDue(slot))
+	ld.postMirrored(p.pool, who.Principal, p.item.Count)
+	if ld.shareIndex.hasHeaps() {
+		ld.reindexGroup(ld.groupOf(slot))
+	}
+	ld.events = append(ld.events, ld.leaseEvent(Granted, slot))
+	// A grant can let waiting requests proceed in two ways. If the granted seats count toward a reservation, the
+	// reservation holds back fewer free seats. A waiting session may also be able to share the granted seats.
+	if !ld.queue.empty() && (p.booked.Seats != 0 || p.seats > 0 && ld.charges.At(charge).Shared) {
+		ld.markForService(p.pool)
+		ld.markForService(ld.payerOf(charge))
+	}
+	if p.lingers != 0 && p.charge != 0 { // the new lease has joined the group, so the seats stay in use
+		ld.release(p.lingers, ReleasedLingerOver)
+	}
+	if p.replaces != 0 {
+		ld.evictSharer(p.replaces)
+	}
+	if who.is != nil {
+		own := func(x *QueueRecord) bool { return x.session() == session && slices.Contains(x.Items, p.item) }
+		ld.reviewCaps(p.pool, who, own)
+		ld.reviewCaps(ld.payerOf(charge), who, own)
+	}
+	ld.outdateClaims(session)
+	return slot
+}
+
+// issueToken returns the fencing token for a new lease on the first n seats of a group. The token is
+// the Raft index, raised if necessary to exceed every earlier token of those seats. The token is
+// stored on those seats, and on the license tokens or suite seats that pay for them.
+func (ld *Ledger) issueToken(index uint64, charge chargeSlot, n uint32) Token {
+	used := [2]struct {
+		pool  poolSlot
+		seats []uint32
+	}{{ld.charges.At(charge).Pool, ld.seats(charge)[:n]}}
+	if draw := ld.drawOf(charge); draw != 0 {
+		used[1].pool, used[1].seats = ld.draws.At(draw).Pool, ld.draws.At(draw).Seats
+	}
+	t := max(Token(index), ld.Floor+1)
+	for _, u := range used {
+		for _, number := range u.seats {
+			t = max(t, ld.pools.At(u.pool).Seats.At(number).Last+1)
+		}
+	}
+	for _, u := range used {
+		for _, number := range u.seats {
+			ld.pools.Edit(ld.gen, u.pool).Seats.Edit(ld.gen, number).Last = t
+		}
+	}
+	ld.High = max(ld.High, t)
+	return t
 }
 
 // normalize fills in the defaults of a checkout and validates its fields.
@@ -234,27 +372,4 @@ func (ld *Ledger) replayCheckout(slot sessionSlot) Reply {
 		r.Lost = append(r.Lost, lost)
 	}
 	return r
-}
-
-// checkName refuses a name that is too long, is not valid UTF-8 or contains control characters. An empty name is
-// refused too, unless the empty argument is true.
-func checkName(what, s string, empty bool) *Refusal {
-	switch {
-	case s == "" && !empty:
-		return refuse(Invalid, "%s is missing", what)
-	case len(s) > MaxNameLen:
-		return refuse(Invalid, "%s is longer than %d bytes", what, MaxNameLen)
-	case !printable(s):
-		return refuse(Invalid, "%s contains control characters or invalid UTF-8", what)
-	}
-	return nil
-}
-
-func printable(s string) bool {
-	for i := range len(s) {
-		if s[i] < ' ' || s[i] > '~' {
-			return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
-		}
-	}
-	return true
 }

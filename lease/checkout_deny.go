@@ -1,6 +1,14 @@
 package lease
 
-import "fmt"
+import (
+	"fmt"
+)
+
+// Refused is an item that a partial checkout did not get, together with the reason.
+type Refused struct {
+	Item    Item
+	Refusal *Refusal
+}
 
 // deny responds to a refused checkout. If the request has a sequence number, the refusal is stored, so that a
 // late duplicate cannot take a seat without the client's knowledge. A temporary refusal is not stored if the
@@ -129,13 +137,6 @@ func (ld *Ledger) paymentText(req *request, p *PoolRecord) string {
 	return text
 }
 
-func (d *Draw) costText() string {
-	if d.Suite {
-		return "it needs a seat of the suite " + d.Of
-	}
-	return fmt.Sprintf("a seat costs %s from %s", countText(d.Cost, "license token"), d.Of)
-}
-
 // heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests are waiting for
 // them. The number of seats held for waiting requests may be out of date, and building a message must not update the
 // ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
@@ -159,4 +160,48 @@ func (ld *Ledger) heldBackText(pools []poolSlot) string {
 		return ""
 	}
 	return fmt.Sprintf(", %d held back for seats still in use under an earlier license", n)
+}
+
+// obstacles collects the reasons why each pool refused an item.
+type obstacles struct {
+	policy, borrowing, sharing *Refusal
+	full                       bool   // at least one pool has too few free seats
+	most                       int    // the largest count that some pool could serve
+	cap                        uint16 // the MAX rule behind the policy refusal; see denial.cap
+}
+
+func (met *obstacles) add(d denial) {
+	met.most = max(met.most, d.most)
+	switch d.Reason {
+	case NoSeats:
+		met.full = true
+	case SessionsExceeded:
+		met.sharing = d.Refusal
+	case Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft:
+		met.borrowing = milderBorrowRefusal(met.borrowing, d.Refusal)
+	default:
+		if met.policy = preferTemporary(met.policy, d.Refusal); met.policy == d.Refusal {
+			met.cap = d.cap
+		}
+	}
+}
+
+// refuseItem chooses the refusal for an item that none of its pools can serve.
+func (ld *Ledger) refuseItem(req *request, it Item, pools []poolSlot, met *obstacles) *Refusal {
+	switch stale := ld.refuseStale(pools); {
+	case met.policy != nil && !met.full && met.sharing == nil:
+		return met.policy
+	case met.sharing != nil && ld.applies(nextSeat):
+		return met.sharing
+	case met.sharing != nil:
+		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
+	case stale != nil:
+		return stale
+	case req.books != nil:
+		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
+	case met.most > 0:
+		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or try again later",
+			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), ld.usageText(req, pools))
+	}
+	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, ld.usageText(req, pools))
 }

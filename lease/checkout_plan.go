@@ -208,50 +208,6 @@ func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []p
 	return d
 }
 
-// obstacles collects the reasons why each pool refused an item.
-type obstacles struct {
-	policy, borrowing, sharing *Refusal
-	full                       bool   // at least one pool has too few free seats
-	most                       int    // the largest count that some pool could serve
-	cap                        uint16 // the MAX rule behind the policy refusal; see denial.cap
-}
-
-func (met *obstacles) add(d denial) {
-	met.most = max(met.most, d.most)
-	switch d.Reason {
-	case NoSeats:
-		met.full = true
-	case SessionsExceeded:
-		met.sharing = d.Refusal
-	case Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft:
-		met.borrowing = milderBorrowRefusal(met.borrowing, d.Refusal)
-	default:
-		if met.policy = preferTemporary(met.policy, d.Refusal); met.policy == d.Refusal {
-			met.cap = d.cap
-		}
-	}
-}
-
-// refuseItem chooses the refusal for an item that none of its pools can serve.
-func (ld *Ledger) refuseItem(req *request, it Item, pools []poolSlot, met *obstacles) *Refusal {
-	switch stale := ld.refuseStale(pools); {
-	case met.policy != nil && !met.full && met.sharing == nil:
-		return met.policy
-	case met.sharing != nil && ld.applies(nextSeat):
-		return met.sharing
-	case met.sharing != nil:
-		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
-	case stale != nil:
-		return stale
-	case req.books != nil:
-		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
-	case met.most > 0:
-		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or try again later",
-			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), ld.usageText(req, pools))
-	}
-	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, ld.usageText(req, pools))
-}
-
 // heldBy returns the slot of the session's lease for an item, or 0 if it has none.
 func (ld *Ledger) heldBy(s *sessionRow, it Item) (held leaseSlot) {
 	if s == nil {
@@ -266,99 +222,230 @@ func (ld *Ledger) heldBy(s *sessionRow, it Item) (held leaseSlot) {
 	return held
 }
 
-// fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
-// result is a refusal if no pool could grant the item even with all of its seats free.
-func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
-	all := ld.poolIndex.ofFeature(featureKey{tenant, it.Feature})
-	var fit, unaccepted []poolSlot
-	var expired, early bool
-	highest, largest := "", 0
-	for _, i := range all {
-		if !ld.poolIndex.licensed(i) || ld.pools.At(i).Suite {
-			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
-		}
-		if !ld.accepts(it.Accept, i) {
-			unaccepted = append(unaccepted, i)
-			continue
-		}
-		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
-			highest = v
-			continue
-		}
-		hasExpired, hasEarly := ld.poolIndex.invalidLines(i)
-		expired = expired || hasExpired
-		early = early || hasEarly
-		if ld.hasSeats(i) {
-			fit = append(fit, i)
-			largest = max(largest, ld.largestCheckout(i))
-		}
-	}
-	switch {
-	case len(fit) > 0 && it.Count > largest && ld.headroomOf(fit[0]) > 0:
-		return nil, refuse(TooManyRequested, "feature %s: requested %s, but jobs can get at most %d, because the mirror leaves the rest as headroom", it.Feature, seatsText(it.Count), largest)
-	case len(fit) > 0 && it.Count > largest:
-		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
-	case len(fit) > 0:
-		if len(fit) > 1 && ld.applies(boundLicensesComeFirst) {
-			ld.preferPools(fit, it.Accept)
-		}
-		return fit, nil
-	case early:
-		return nil, refuse(NotStarted, "feature %s: its license is not valid yet", it.Feature)
-	case expired:
-		return nil, refuse(LicenseExpired, "feature %s: its license has expired; install a new one", it.Feature)
-	case highest != "":
-		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
-	}
-	if r := ld.refuseKnownName(tenant, it, all); r != nil {
-		return nil, r
-	}
-	if len(unaccepted) > 0 {
-		return nil, ld.refuseUnaccepted(it, unaccepted)
-	}
-	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
+// drawPlan describes the license tokens or suite seats that will pay for one requested feature.
+type drawPlan struct {
+	pool  poolSlot // the paying pool, or 0 if the item costs nothing
+	slot  drawSlot // the shared suite seats to use; if 0, they are looked up or taken when the lease is granted
+	want  int      // the number of seats that the payment needs in total
+	extra int      // the number of free seats to add to the payment
+	// takesOver identifies lingering suite seats that the item reuses. Reusing the suite seats ends all lingering
+	// leases that they pay for. freed is the lingering lease of the requested feature that ends when this item or an
+	// earlier one reuses suite seats.
+	takesOver drawSlot
+	freed     leaseSlot
 }
 
-// refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
-// package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
-// all other cases.
-func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Refusal {
-	feature := it.Feature
-	if parts := ld.componentsOf(tenant, feature); parts != "" {
-		kind := "package"
-		if ld.poolIndex.packageNamed(tenant, feature).Package.Suite {
-			kind = "suite"
+// planPayment chooses the pool of license tokens or suite seats that pays for an item, and checks that the request may
+// take them. The left argument is how many seats or tokens the item may still take from its booking.
+func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) denial {
+	x := ld.pools.At(p.pool)
+	pay := func(payer poolSlot, draw drawSlot, have int) denial {
+		cost := x.Draw.cost(p.item.Count)
+		u := usage{pool: payer, seats: max(0, cost-have), reused: min(cost, have), pays: true}
+		if draw != 0 {
+			u.group = groupOfDraw(draw)
 		}
-		return refuse(NoFeature, "%s is a %s and cannot be checked out directly; check out its components: %s", feature, kind, parts)
+		switch line := ld.bookedLine(p.booked); {
+		case line == nil:
+		case ld.paysInTokens(line, p.pool):
+			if line.pool() != payer {
+				left = 0
+			}
+			u.booked = p.takeBooked(left, u)
+		case line.payer() == payer:
+			u.booked = min(u.seats, x.Draw.cost(p.taken))
+		}
+		p.draw.pool, p.draw.want, p.draw.extra, p.uses[1] = payer, cost, u.seats, u
+		return ld.admit(req, u, earlier)
 	}
-	for _, i := range pools {
-		if p := ld.pools.At(i); ld.poolIndex.valid(i) && p.Draw.Of != "" && ld.accepts(it.Accept, i) {
-			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
+	if draw := ld.reusedDraw(p); draw != 0 {
+		d := ld.draws.At(draw)
+		return pay(d.Pool, draw, len(d.Seats))
+	}
+	if payer := ld.bookedPayerOf(p); payer != 0 {
+		return pay(payer, 0, 0)
+	}
+	payers := ld.acceptedPayers(x, p.item.Accept)
+	for i := 0; x.Draw.Suite && i < len(payers); i++ {
+		found, refusal := ld.findDrawFor(payers[i], req.slot, req.who.Principal, earlier)
+		if refusal != nil {
+			return denial{Refusal: refusal}
 		}
+		if have := ld.covered(found.group.draw(), payers[i], earlier); have > 0 {
+			if ld.shares(x.Share.By, req.who.Principal) { // unshared suite seats may be freed when the lingering lease ends
+				p.draw.slot, p.replaces = found.group.draw(), found.replaces
+			}
+			return pay(payers[i], found.group.draw(), have)
+		}
+	}
+	var best denial
+	for _, payer := range payers {
+		d := pay(payer, 0, 0)
+		if d.Refusal == nil {
+			return d
+		}
+		if preferTemporary(best.Refusal, d.Refusal) == d.Refusal {
+			best = d
+		}
+	}
+	if best.Refusal == nil {
+		best.Refusal = notFree
+	}
+	return best
+}
+
+// reusedDraw returns the license tokens or suite seats that already pay for the seats that an item reuses, or 0. To
+// find suite seats that the session already has or can share, use findDrawFor.
+func (ld *Ledger) reusedDraw(p *plan) drawSlot {
+	switch {
+	case ld.pools.At(p.pool).Draw.Suite:
+		return p.draw.takesOver
+	case p.charge != 0:
+		return ld.drawOf(p.charge)
+	case p.lingers != 0:
+		return ld.drawOf(ld.leases.At(p.lingers).Charge)
+	}
+	return 0
+}
+
+// coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
+// that pool. The item then costs nothing extra.
+func (ld *Ledger) coveredFirst(pools []poolSlot, it Item, req *request, earlier []plan) []poolSlot {
+	at := slices.IndexFunc(pools, func(i poolSlot) bool {
+		p := ld.pools.At(i)
+		return p.Draw.Suite && slices.ContainsFunc(ld.payers(p), func(t poolSlot) bool {
+			x, _ := ld.findDrawFor(t, req.slot, req.who.Principal, earlier)
+			return ld.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
+		})
+	})
+	if at > 0 {
+		first := pools[at]
+		copy(pools[1:], pools[:at])
+		pools[0] = first
+	}
+	return pools
+}
+
+// planReuse looks for shared or lingering seats that an item can use instead of free seats. The booked argument is true
+// if the request's booking has seats for the item. planReuse returns a refusal if the user has reached the license's
+// limit on sessions.
+func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
+	x, who := ld.pools.At(p.pool), req.who.Principal
+	shares := ld.shares(x.Share.By, who)
+	switch {
+	case x.Draw.Suite && shares:
+		return ld.planSuiteSharing(p, req.slot, who, earlier)
+	case x.Draw.Suite:
+		ld.planSuiteLingering(p, req, earlier)
+		return nil
+	}
+	lingers := ld.lingeringFor(p.pool, req)
+	if lingers != 0 && (!booked || ld.bookedPart(lingers).Number != 0) {
+		if p.lingers = lingers; ld.charges.At(ld.leases.At(lingers).Charge).Shared {
+			p.charge = ld.leases.At(lingers).Charge
+		}
+		return nil
+	}
+	if shares {
+		if refusal := ld.planSharing(p, req, booked); refusal != nil {
+			return refusal
+		}
+	}
+	if p.charge == 0 && lingers != 0 && ld.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job uses its booked seats instead
+		p.lingers = lingers
 	}
 	return nil
 }
 
-// largestCheckout returns the most seats that one checkout can get from the pool.
-func (ld *Ledger) largestCheckout(i poolSlot) int {
-	st := &ld.poolIndex.states[i]
-	switch {
-	case st.mostOverdrawn > 0 && ld.applies(overdraftOfPayers):
-		return min(ld.seatsOf(i), st.mostOverdrawn)
-	case st.most > 0:
-		return min(st.total+ld.overdraft(i), st.most)
-	case ld.pools.At(i).Uncounted:
-		return MaxUncounted
+// planSharing finds the seats in use that an item can share, if any. A process of a job first tries to share seats with
+// the job's other processes. Otherwise the process takes the job's booked seats, and shares seats outside the job only
+// if none are left. Sessions outside the job cannot share booked seats.
+func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
+	who := req.who.Principal
+	key := shareKeyOf(p.pool, ld.pools.At(p.pool).Share.By, who)
+	if slot, _ := ld.bookingOf(req); slot != 0 {
+		key.job = ld.bookingAt(slot).Number
 	}
-	return ld.seatsOf(i) - ld.headroomOf(i)
+	found, refusal := ld.findOpening(key, who)
+	if found.group == 0 && key.job != 0 && !booked {
+		key.job = 0
+		found, refusal = ld.findOpening(key, who)
+	}
+	p.charge, p.replaces = found.group.charge(), found.replaces
+	return refusal
 }
 
-// hasSeats reports whether a pool has any seat, whether it is free or not.
-func (ld *Ledger) hasSeats(pool poolSlot) bool {
-	st := &ld.poolIndex.states[pool]
-	return st.total > 0 || st.paidOverdraft > 0 && ld.applies(overdraftOfPayers)
+// lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Only a booking's job can reuse the
+// lingering seats of that booking. A job reuses its booked lingering seats before any others.
+func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
+	if ld.lingering.empty() || req.who.Principal == (Principal{}) {
+		return 0
+	}
+	own, _ := ld.bookingOf(req)
+	for _, slot := range ld.lingering.of(pool, req.who.Principal) {
+		if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.poolIndex.valid(payer) {
+			continue
+		}
+		switch booking := ld.bookedPart(slot).booking(); {
+		case booking != 0 && booking == own:
+			return slot
+		case booking == 0 && found == 0:
+			found = slot
+		}
+	}
+	return found
 }
 
-// MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger tracks each uncounted seat in order
-// to report usage, so an unlimited checkout could exhaust the server's memory.
-const MaxUncounted = 10_000
+// planSuiteLingering looks for lingering seats to reuse when a session requests a component of a suite that does not
+// allow sharing. If the session has no suite seat yet, it takes over a suite seat that is lingering for the same user.
+func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
+	if ld.lingering.empty() || req.who.Principal == (Principal{}) {
+		return
+	}
+	payers := ld.payers(ld.pools.At(p.pool))
+	for _, payer := range payers {
+		draw := ld.findDraw(ld.holderKeyOf(payer, req.slot, req.who.Principal))
+		if draw != 0 {
+			p.lingers = ld.lingeringOn(draw, p.pool)
+			return
+		}
+		if at := slices.IndexFunc(earlier, func(e plan) bool { return e.draw.pool == payer }); at >= 0 {
+			p.draw.freed = ld.lingeringOn(earlier[at].draw.takesOver, p.pool)
+			return
+		}
+	}
+	for _, payer := range payers {
+		for _, slot := range ld.lingering.of(payer, req.who.Principal) {
+			if draw := ld.drawOf(ld.leases.At(slot).Charge); !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) {
+				p.draw.takesOver, p.draw.freed = draw, ld.lingeringOn(draw, p.pool)
+				return
+			}
+		}
+	}
+}
+
+func (ld *Ledger) inUse(slot leaseSlot) bool { return !ld.lingers(slot) }
+
+// lingeringOn looks among the leases that the given suite seats pay for, and returns one that is lingering in the given
+// pool, or 0.
+func (ld *Ledger) lingeringOn(draw drawSlot, pool poolSlot) leaseSlot {
+	for _, slot := range ld.leasesOn(draw) {
+		if ld.poolAt(slot) == pool && ld.lingers(slot) {
+			return slot
+		}
+	}
+	return 0
+}
+
+// reusedSeats returns how many shared or lingering seats were chosen for an item.
+func (ld *Ledger) reusedSeats(p *plan) int {
+	switch {
+	case p.charge != 0:
+		return len(ld.seats(p.charge))
+	case p.lingers != 0:
+		return ld.lingerSeats(p.lingers)
+	case p.draw.freed != 0:
+		return ld.lingerSeats(p.draw.freed)
+	}
+	return 0
+}

@@ -1,14 +1,66 @@
 package lease
 
 import (
-	"encoding/binary"
-	"hash/maphash"
+	"fmt"
 	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // Some features are paid for with license tokens, and the components of a suite are paid for with suite seats. The code
 // calls this payment a draw. License tokens and suite seats count as in use like any other seats, so their pool does
 // not need to know what they pay for.
+
+// Draw is the price of a feature in license tokens or suite seats. The Of field names the token pool or suite, which
+// must belong to the same tenant and vendor. Cost is the number of tokens or suite seats to pay, and Per is how many
+// seats of the feature they buy.
+//
+// With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For example, with Cost 5
+// and Per 1, a checkout of two seats takes ten tokens. With a suite, the same suite seats pay for all components that
+// one session or share group holds. The component that needs the most suite seats determines how many are taken.
+type Draw struct {
+	Of        string
+	Cost, Per int
+	Suite     bool
+	// Version is the version of the suite. It is empty for license tokens, because tokens of any version can
+	// pay.
+	Version string
+}
+
+func (d *Draw) costText() string {
+	if d.Suite {
+		return "it needs a seat of the suite " + d.Of
+	}
+	return fmt.Sprintf("a seat costs %s from %s", countText(d.Cost, "license token"), d.Of)
+}
+
+// cost returns how many license tokens or suite seats pay for n seats of the feature.
+func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
+
+// possible reports whether a valid license could specify this cost.
+func (d *Draw) possible() bool {
+	if d.Of == "" {
+		return *d == Draw{}
+	}
+	return d.Cost >= 1 && d.Cost <= MaxCost && d.Per >= 1 && d.Per <= MaxCount
+}
+
+// Drawn describes the license tokens or suite seats that pay for a lease. If two leases have the same Drawn.ID, the
+// same tokens or suite seats pay for both.
+type Drawn struct {
+	ID               uint32
+	Feature, Version string
+	Seats            int
+}
+
+// drawIndex holds the data that is derived from the draws.
+type drawIndex struct {
+	slots    table.Numbers[drawSlot]
+	ofCharge map[chargeSlot]drawSlot // never iterated
+}
+
+// drawOf returns the draw that pays for a charge, or 0 if its seats cost nothing.
+func (ld *Ledger) drawOf(charge chargeSlot) drawSlot { return ld.drawIndex.ofCharge[charge] }
 
 // DrawRecord holds the license tokens or suite seats that pay for one or more groups of seats.
 type DrawRecord struct {
@@ -27,9 +79,6 @@ type drawRow struct {
 // drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer
 // to a DrawRecord instead of a ChargeRecord.
 const drawMark = 1 << 31
-
-// cost returns how many license tokens or suite seats pay for n seats of the feature.
-func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
 // payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
 // listed in order of preference, and all have a valid license.
@@ -76,27 +125,6 @@ func (ld *Ledger) holderKeyAt(slot drawSlot) holderKey {
 	return ld.holderKeyOf(d.Pool, session, ld.principalOf(session))
 }
 
-func (ld *Ledger) holderHash(k holderKey) uint64 {
-	var buf [8 + 4*(MaxNameLen+1)]byte
-	key := binary.LittleEndian.AppendUint32(buf[:0], uint32(k.share.pool))
-	key = binary.LittleEndian.AppendUint32(key, uint32(k.session))
-	for _, field := range [...]string{k.share.user, k.share.host, k.share.display, k.share.vendor} {
-		key = append(append(key, field...), ownerEnd...)
-	}
-	return maphash.Bytes(ld.shareIndex.draws.Seed(), key)
-}
-
-func (ld *Ledger) drawHash(slot drawSlot) uint64 { return ld.holderHash(ld.holderKeyAt(slot)) }
-
-// findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
-func (ld *Ledger) findDraw(k holderKey) drawSlot {
-	return ld.shareIndex.draws.Find(ld.holderHash(k), func(slot drawSlot) bool { return ld.holderKeyAt(slot) == k })
-}
-
-func (t *tables) eachDraw(yield func(slot drawSlot, d *drawRow) bool) {
-	t.draws.All(func(i drawSlot, d *drawRow) bool { return d.Pool == 0 || yield(i, d) })
-}
-
 // covered returns how many suite seats the holder has, including those chosen for the request's earlier items.
 func (ld *Ledger) covered(slot drawSlot, pool poolSlot, earlier []plan) (have int) {
 	if slot != 0 {
@@ -108,24 +136,6 @@ func (ld *Ledger) covered(slot drawSlot, pool poolSlot, earlier []plan) (have in
 		}
 	}
 	return have
-}
-
-// coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
-// that pool. The item then costs nothing extra.
-func (ld *Ledger) coveredFirst(pools []poolSlot, it Item, req *request, earlier []plan) []poolSlot {
-	at := slices.IndexFunc(pools, func(i poolSlot) bool {
-		p := ld.pools.At(i)
-		return p.Draw.Suite && slices.ContainsFunc(ld.payers(p), func(t poolSlot) bool {
-			x, _ := ld.findDrawFor(t, req.slot, req.who.Principal, earlier)
-			return ld.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
-		})
-	})
-	if at > 0 {
-		first := pools[at]
-		copy(pools[1:], pools[:at])
-		pools[0] = first
-	}
-	return pools
 }
 
 // payForCharge takes the license tokens or suite seats that pay for a group of seats. It creates,
@@ -167,22 +177,6 @@ func (ld *Ledger) drawToJoin(session sessionSlot, plan drawPlan) drawSlot {
 	return ld.findDraw(ld.holderKeyOf(plan.pool, session, who))
 }
 
-func (ld *Ledger) indexDraw(slot drawSlot) {
-	if k := ld.holderKeyAt(slot); k.session != 0 {
-		ld.shareIndex.draws.Add(ld.holderHash(k), slot, ld.drawHash)
-	} else {
-		ld.indexGroup(k.share, groupOfDraw(slot))
-	}
-}
-
-func (ld *Ledger) unindexDraw(slot drawSlot, k holderKey) {
-	if k.session != 0 {
-		ld.shareIndex.draws.Remove(ld.holderHash(k), slot)
-	} else {
-		ld.unindexGroup(k.share, groupOfDraw(slot), ld.draws.At(slot).Seats[0])
-	}
-}
-
 // shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. The DrawRecord is removed
 // once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
 // group. Free the lease's seats only after shrinkDraw returns.
@@ -205,14 +199,6 @@ func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched
 		*d = drawRow{}
 		ld.drawIndex.slots.Put(slot)
 	}
-}
-
-// need returns how many seats a group of sharing leases needs, which is the seat count of the largest lease.
-func (ld *Ledger) need(charge chargeSlot) (n int) {
-	for _, m := range ld.members(charge) {
-		n = max(n, int(ld.leases.At(m).Count))
-	}
-	return n
 }
 
 // drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a DrawRecord.
@@ -292,4 +278,86 @@ func (ld *Ledger) costOf(slot leaseSlot) int {
 		return d.cost(int(ld.leases.At(slot).Count))
 	}
 	return 0
+}
+
+// eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
+func (ld *Ledger) eachDrawOf(tenant string, visit func(draw drawSlot)) {
+	for _, pool := range ld.poolsOf(tenant) {
+		if ld.pools.At(pool).Draw.Of == "" {
+			continue
+		}
+		ld.eachChargeIn(pool, func(charge chargeSlot) {
+			if draw := ld.drawOf(charge); draw != 0 && ld.draws.At(draw).Charges[0] == charge {
+				visit(draw)
+			}
+		})
+	}
+}
+
+// leasesOn lists the leases that are paid for by the given license tokens or suite seats.
+func (ld *Ledger) leasesOn(draw drawSlot) (slots []leaseSlot) {
+	if draw != 0 {
+		for _, charge := range ld.draws.At(draw).Charges {
+			slots = append(slots, ld.members(charge)...)
+		}
+	}
+	return slots
+}
+
+// checkDraws verifies that every seat with a cost is paid for, and that a suite seat covers only one
+// holder.
+func (ld *Ledger) checkDraws() (err error) {
+	paid := 0
+	ld.eachDraw(func(i drawSlot, d *drawRow) bool {
+		p := ld.pools.At(d.Pool)
+		if p == nil || p.Feature == "" || len(d.Charges) == 0 {
+			err = fmt.Errorf("record %d of spent license tokens names no pool or pays for no seat", i)
+			return false
+		}
+		var key holderKey
+		for n, g := range d.Charges {
+			paid++
+			of := ld.pools.At(ld.charges.At(g).Pool)
+			if ld.drawOf(g) != i || !of.paidBy(p) || !p.Suite && n > 0 {
+				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, g)
+				return false
+			}
+			for _, m := range ld.members(g) {
+				session := ld.leases.At(m).Session
+				k := ld.holderKeyOf(d.Pool, session, ld.principalOf(session))
+				if p.Suite && key != (holderKey{}) && k != key {
+					err = fmt.Errorf("suite %s: one seat covers different holders", p.Feature)
+				}
+				key = k
+			}
+		}
+		if p.Suite && !ld.drawIndexed(key, i) {
+			err = fmt.Errorf("record %d of spent license tokens is missing from the index", i)
+		}
+		if need := ld.drawNeed(d); need != len(d.Seats) {
+			err = fmt.Errorf("feature %s: a license token allocation has a size of %d, but needs %d", p.Feature, len(d.Seats), need)
+		}
+		for _, n := range d.Seats {
+			if seat := p.Seats.At(n); seat == nil || seat.group() != groupOfDraw(i) {
+				err = fmt.Errorf("feature %s: seat %d does not point to the license token allocation that holds it", p.Feature, n)
+			}
+		}
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
+		if ld.pools.At(g.Pool).Draw.Of != "" {
+			paid--
+			if ld.drawOf(i) == 0 {
+				err = fmt.Errorf("seat allocation %d is not paid for", i)
+			}
+		}
+		return err == nil
+	})
+	if err == nil && (paid != 0 || len(ld.drawIndex.ofCharge) != 0 && ld.drawIndex.slots.Unused()) {
+		err = fmt.Errorf("the number of seat allocations that license token allocations pay for is off by %d", paid)
+	}
+	return err
 }

@@ -1,9 +1,13 @@
 package lease
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
+
+// Events and usage records hold the facts for the usage history. None of them affects who gets a seat.
 
 // EventKind is the type of an Event.
 type EventKind uint8
@@ -116,4 +120,143 @@ func (ld *Ledger) TakeEvents() []Event {
 func (ld *Ledger) SwapEvents(used []Event) (taken []Event) {
 	taken, ld.events = ld.events, used[:0]
 	return taken
+}
+
+func (ld *Ledger) leaseEvent(k EventKind, slot leaseSlot) Event {
+	l := ld.leases.At(slot)
+	s := ld.sessions.At(l.Session)
+	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
+	return Event{
+		InstanceID: ld.owner(l.Session).instance(), Wait: ld.requestedWait(slot),
+		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: l.Granted, StartDate: l.Since,
+		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
+		Count: int(l.Count), Session: s.ID, Principal: ld.principalOf(l.Session), Vendor: p.Vendor, Charge: uint32(l.Charge),
+		External: ld.sourceOf(ld.charges.At(l.Charge).Pool),
+	}
+}
+
+// UsageRecord describes how one lease used its seats, from checkout to release. Every lease that ends produces exactly
+// one record.
+type UsageRecord struct {
+	Lease            ID
+	Tenant           string
+	Feature, Version string
+	Count            int
+	Session          SessionID
+	Principal        Principal
+	// Start and End are in cluster time. StartDate and EndDate are the same moments as calendar dates.
+	Start, End         Time
+	StartDate, EndDate Date
+	Reason             Release
+	// Vendor is the vendor that signed the license. Charge identifies the lease's seats; see Event.Charge.
+	Vendor string
+	Charge uint32
+	// InstanceID identifies the workload, and Wait is how long its request was willing to wait in the queue.
+	InstanceID string
+	Wait       time.Duration
+}
+
+// SeatMillis returns the usage of the record, in seats × milliseconds of cluster time.
+func (r *UsageRecord) SeatMillis() uint64 {
+	return uint64(r.Count) * uint64(r.End.Sub(r.Start).Milliseconds())
+}
+
+// Usage returns the usage record for an Ended event.
+func (e Event) Usage() UsageRecord {
+	return UsageRecord{
+		Lease: e.Lease.ID, Tenant: e.Tenant, Feature: e.Feature, Version: e.Version, Count: e.Count,
+		Session: e.Session, Principal: e.Principal, Start: e.Start, End: e.At,
+		StartDate: e.StartDate, EndDate: e.Date, Reason: e.Release, Vendor: e.Vendor, Charge: e.Charge,
+		InstanceID: e.InstanceID, Wait: e.Wait,
+	}
+}
+
+// LiveUsage returns usage records for the live leases of a tenant, as if the leases ended now. Usage reports combine
+// these records with the records of finished leases. An empty tenant means all tenants.
+func (ld *Ledger) LiveUsage(tenant string) []UsageRecord {
+	var out []UsageRecord
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
+		if tenant == "" || tenant == ld.pools.At(ld.poolAt(slot)).Tenant {
+			out = append(out, ld.leaseEvent(Ended, slot).Usage())
+		}
+		return true
+	})
+	return out
+}
+
+// usageEvent returns an Ended event for a lease. The draw argument is the slot of the lease's payment, or 0. The method
+// needs no index, so it also works on a frozen view.
+func (ld *Ledger) usageEvent(slot leaseSlot, draw drawSlot) Event {
+	e := ld.leaseEvent(Ended, slot)
+	e.Shareable = ld.charges.At(chargeSlot(e.Charge)).Shared
+	if draw != 0 {
+		payer := ld.pools.At(ld.draws.At(draw).Pool)
+		e.Payment = Payment{Feature: payer.Feature, Version: payer.Version, Count: int32(ld.costOf(slot))}
+		if e.Shareable || payer.Suite {
+			e.Payment.Draw = uint32(draw)
+		}
+	}
+	return e
+}
+
+// lackingPayment returns what an item costs, if license tokens or suite seats limit it: either too few of them are free,
+// or the feature has no limit of its own.
+func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
+	vendor := ld.deniedVendor(tenant, it)
+	for _, i := range ld.poolIndex.ofFeature(featureKey{tenant, it.Feature}) {
+		p := ld.pools.At(i)
+		if p.Draw.Of == "" || ld.applies(denialsNameCoveringVendor) && p.Vendor != vendor {
+			continue
+		}
+		cost := min(p.Draw.cost(it.Count), MaxSeats)
+		enough := func(payer poolSlot) bool { return ld.freeSeats(payer) >= cost }
+		if p.Uncounted || !slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{tenant, p.Draw.Of}), enough) {
+			return Payment{Feature: p.Draw.Of, Version: p.Draw.Version, Count: int32(cost)}
+		}
+		break
+	}
+	return Payment{}
+}
+
+// LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
+// license or overdraft. Each event is valid only until yield returns.
+func (f *View) LiveLeases(yield func(*Event) bool) {
+	ld, drawOf := f.withoutIndexes(), map[chargeSlot]drawSlot{}
+	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {
+		for _, charge := range d.Charges {
+			drawOf[charge] = slot
+		}
+		return true
+	})
+	licensed := map[featureKey]ExternalSource{}
+	for _, p := range f.t.eachExternalPool {
+		if p.Licensed {
+			licensed[p.feature()] = cmp.Or(licensed[p.feature()], p.source())
+		}
+	}
+	var e Event
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
+		e = ld.usageEvent(slot, drawOf[l.Charge])
+		if p := ld.pools.At(ld.poolAt(slot)); len(licensed) > 0 && p.canMirror() {
+			e.External = licensed[p.feature()]
+		}
+		return yield(&e)
+	})
+}
+
+func (ld *Ledger) noteRecounted(tenant string) {
+	if ld.recounted == nil {
+		ld.recounted = map[string]bool{}
+	}
+	ld.recounted[tenant] = true
+}
+
+// TakeRecounted returns the tenants whose capacities may have changed since the last call, sorted.
+func (ld *Ledger) TakeRecounted() []string {
+	if len(ld.recounted) == 0 {
+		return nil
+	}
+	tenants := slices.Sorted(maps.Keys(ld.recounted))
+	ld.recounted = nil
+	return tenants
 }

@@ -5,12 +5,32 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
 // A restored ledger does not know about leases that were granted after the backup. Each feature is therefore
 // fenced, which means that it grants no seats until the longest possible lease of that feature has expired.
+
+// Fence blocks checkouts after a restore, until every lease that may have been granted since the backup has expired.
+// The command also ensures that new fencing tokens are higher than any that were issued since the backup.
+type Fence struct{}
+
+func (Fence) isCommand() {}
+
+// fence applies a Fence command. It blocks checkouts for as long as clients may hold leases that the ledger
+// does not know about.
+func (ld *Ledger) fence() Reply {
+	minimum, times := max(unknownFence, ld.FenceUntil.Sub(ld.Now())), leaseTimes{}
+	if !ld.applies(fencesPerFeature) {
+		minimum = max(minimum, ld.longestLeaseTime())
+	} else {
+		times.coverLedger(ld)
+	}
+	ld.startFences(times, minimum)
+	ld.High = max(ld.High, ld.Floor) + generation
+	ld.Floor = ld.High
+	return Reply{}
+}
 
 // unknownFence is the minimum time for which a restore blocks checkouts if the state after the backup is unknown. The
 // minimum is needed because the original cluster may have had licenses that are not in the backup.
@@ -107,16 +127,6 @@ func (ld *Ledger) liftedAll(tenant string) bool {
 		return false
 	}
 	return !slices.ContainsFunc(ld.featuresOf(tenant), func(k featureKey) bool { return ld.fenceOf(k) > ld.Now() })
-}
-
-// featuresOf returns the features of a tenant in no particular order. An empty tenant means all tenants.
-func (ld *Ledger) featuresOf(tenant string) (list []featureKey) {
-	for k := range ld.poolIndex.byFeature {
-		if tenant == "" || k.tenant == tenant {
-			list = append(list, k)
-		}
-	}
-	return list
 }
 
 func (ld *Ledger) fencesOf(tenant string) []FenceRecord {
@@ -329,26 +339,4 @@ func (ld *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
 	}
 	return Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence for %s after a restore or recovery, so seats may be in use twice for another %v",
 		namesText(admins), scope, end.Sub(ld.Now()).Round(time.Second))}
-}
-
-// namesText lists the first few distinct names in sorted order, for use in a message.
-func namesText(names []string) string {
-	const shown = 3
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	text := strings.Join(names[:min(shown, len(names))], ", ")
-	if len(names) > shown {
-		text += fmt.Sprintf(" and %d more", len(names)-shown)
-	}
-	return text
-}
-
-// Fences returns the fences of individual features, sorted by tenant and feature.
-func (f *View) Fences() []FenceRecord { return f.t.fences }
-
-// Fence adds the fence of a feature. Fences must be added in sorted order.
-func (l *Loader) Fence(f FenceRecord) {
-	if n := len(l.ledger.fences); n > 0 && compareFeatures(l.ledger.fences[n-1].key(), f.key()) >= 0 {
-		l.fail("the fence of feature %q is out of order", f.Feature)
-	}
-	l.ledger.fences = append(l.ledger.fences, f)
 }

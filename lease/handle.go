@@ -11,6 +11,10 @@ import (
 // handles from one increasing sequence, which wraps around only after a long time. A handle copied from a recent
 // listing may have become invalid, but will not refer to someone else's lease.
 
+// Handle is a short decimal number that people use to refer to a live lease or a queue entry. Handles are
+// unique among live leases and queue entries, and a freed handle is not reused for a long time.
+type Handle uint32
+
 const (
 	firstHandle = 101
 	// lastHandle is where the sequence wraps around. At 100 checkouts per second, the sequence lasts more than a day.
@@ -104,13 +108,6 @@ func (ld *Ledger) indexHandles() error {
 	return nil
 }
 
-// name adds a queue entry to the index by handle, if it has a handle.
-func (q *queueIndex) name(h Handle, entry entrySlot) {
-	if h != 0 {
-		q.byHandle[h] = entry
-	}
-}
-
 func (ld *Ledger) handleOf(slot leaseSlot) Handle {
 	if !ld.applies(handleSequence) {
 		return Handle(slot)
@@ -130,14 +127,4 @@ func (ld *Ledger) leaseByHandle(h Handle) leaseSlot {
 }
 
 func (ld *Ledger) handleHash(slot leaseSlot) uint64 { return ld.hashOf(*ld.handles.At(slot)) }
-
-func (ld *Ledger) hashOf(h Handle) uint64 { return maphash.Comparable(ld.handleIndex.Seed(), h) }
-
-// QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
-func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool) {
-	slot := ld.queue.withHandle(h)
-	if slot == 0 || ld.entryAt(slot).Cancelled || tenant != "" && tenant != ld.owner(ld.entryAt(slot).session()).tenant() {
-		return QueueEntry{}, false
-	}
-	return ld.showEntry(slot), true
-}
+func (ld *Ledger) hashOf(h Handle) uint64           { return maphash.Comparable(ld.handleIndex.Seed(), h) }

@@ -141,55 +141,15 @@ func (ld *Ledger) borrowedDuring(pool poolSlot, pin *Pin) []BorrowedSeats {
 	return list
 }
 
-// Lines returns the expanded lines of the license. A package has one line for each component. A suite has one more line
-// for the suite seats.
-func (x *License) Lines() (lines []Entitlement) {
-	x.eachLine(func(line *Entitlement, _ string) { lines = append(lines, *line) })
-	return lines
-}
+// licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
+// there are several, it returns the lowest ID.
+func (ld *Ledger) licenseOf(pool poolSlot) string { return ld.poolIndex.states[pool].license }
 
-// ClusterSeed is the cluster's private key. Vendors bind licenses to the matching public key. The seed is part
-// of the replicated state, so it survives the replacement of nodes and is included in backups. It is zero until
-// the key has been generated.
-type ClusterSeed [32]byte
-
-// String omits the private key, so that it cannot leak into logs.
-func (ClusterSeed) String() string { return "cluster key" }
-
-// GoString omits the private key from %#v output.
-func (s ClusterSeed) GoString() string { return s.String() }
-
-// SetClusterKey sets the cluster key, which is generated outside the ledger because the ledger must be deterministic.
-// The command never replaces an existing key, because licenses may be bound to that key.
-type SetClusterKey struct{ Seed ClusterSeed }
-
-func (SetClusterKey) isCommand() {}
-
-func (ld *Ledger) offerClusterKey(seed ClusterSeed) {
-	if ld.clusterSeed == (ClusterSeed{}) {
-		ld.clusterSeed = seed
+// licenseID returns the ID of the license that provides the pool's seats, or "" if it has been removed.
+func (x *poolIndex) licenseID(pool poolSlot) string {
+	st := &x.states[pool]
+	if st.origin == nil {
+		return st.license
 	}
+	return cmp.Or(st.origin.Licence, st.license)
 }
-
-// ClusterSeed returns the cluster's private key, which must be used only for signing. ok is false if the
-// cluster has no key yet.
-func (ld *Ledger) ClusterSeed() (seed ClusterSeed, ok bool) {
-	return ld.clusterSeed, ld.clusterSeed != ClusterSeed{}
-}
-
-// ClusterSeed returns the cluster's private key. ok is false if the cluster has no key yet.
-func (f *View) ClusterSeed() (seed ClusterSeed, ok bool) {
-	return f.t.clusterSeed, f.t.clusterSeed != ClusterSeed{}
-}
-
-// ClusterSeed sets the cluster key.
-func (l *Loader) ClusterSeed(seed ClusterSeed) {
-	if _, twice := l.ledger.ClusterSeed(); twice || seed == (ClusterSeed{}) {
-		l.fail("the cluster key is empty or duplicated")
-	}
-	l.ledger.clusterSeed = seed
-}
-
-// Generation returns a number that increases with each restore or recovery. The number is derived from the minimum
-// fencing token, which every restore or recovery raises.
-func (ld *Ledger) Generation() uint64 { return uint64(ld.Floor) / generation }

@@ -119,14 +119,3 @@ func (ld *Ledger) moveNotes(by Time) {
 		ld.notes[i] = &NoteRecord{n.Note, n.Until + by}
 	}
 }
-
-// Notes returns all notes, sorted by tenant and key.
-func (f *View) Notes() []*NoteRecord { return f.t.notes }
-
-// Note adds a note. Notes must be added in sorted order.
-func (l *Loader) Note(n NoteRecord) {
-	if last := len(l.ledger.notes) - 1; last >= 0 && compareNotes(l.ledger.notes[last], n.Note) >= 0 {
-		l.fail("note %q is out of order", n.Key)
-	}
-	l.ledger.notes = append(l.ledger.notes, &n)
-}

@@ -3,6 +3,8 @@ package lease
 import (
 	"cmp"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 )
@@ -385,4 +387,129 @@ func checkAmounts(r *Rule, form *ruleForm) string {
 		return fmt.Sprintf("%s: grace %v is not between 0 and %v", r.Kind, r.Grace, time.Duration(MaxGrace))
 	}
 	return ""
+}
+
+// AnyVersion is the value of ApplyPolicy.Expected that replaces the active policy regardless of its version.
+const AnyVersion = ^uint64(0)
+
+// ApplyPolicy atomically replaces a tenant's policy. If the new policy equals the active one, nothing changes
+// and the version stays the same.
+type ApplyPolicy struct {
+	Policy Policy
+	// Expected is the policy version that the sender expects to replace, or 0 if the sender expects no policy.
+	// AnyVersion skips this check.
+	Expected uint64
+	By       string // who asked, for the audit trail
+}
+
+func (ApplyPolicy) isCommand() {}
+
+func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
+	p := c.Policy
+	if p.Tenant == "" {
+		p.Tenant = DefaultTenant
+	}
+	if r := checkName("tenant", p.Tenant, false); r != nil {
+		return Reply{Refusal: r}
+	}
+	at, found := ld.findPolicy(p.Tenant)
+	p.Version = 0
+	if found {
+		p.Version = ld.policies[at].Version
+	}
+	if c.Expected != AnyVersion && c.Expected != p.Version {
+		return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because the active policy of tenant %s has version %d, not %d; review it with `seatkeeper policy show` and apply again", p.Tenant, p.Version, c.Expected)}
+	}
+	if found && reflect.DeepEqual(*ld.policies[at], p) {
+		return Reply{PolicyVersion: p.Version, PolicySame: true}
+	}
+	if r := cmp.Or(p.Check(), ld.checkNamesV3(&p), ld.checkGroupNamesV4(&p)); r != nil {
+		r.Message += "; nothing changed"
+		return Reply{Refusal: r}
+	}
+	if !found && len(ld.policies) >= MaxPolicies {
+		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d policies", MaxPolicies)}
+	}
+	if ld.applies(mirrorsHaveRecords) {
+		if _, _, hidden := SplitHiddenRules(p); hidden { // the command was prepared just before the log version was raised
+			return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because group names that begin with %s are reserved", versionGroup)}
+		}
+	}
+	if ld.applies(expandedSizeIsLimited) {
+		if r := ld.checkPolicySize(&p); r != nil {
+			r.Message += "; nothing changed"
+			return Reply{Refusal: r}
+		}
+	}
+	p.Version++
+	list := slices.Clone(ld.policies)
+	if found {
+		list[at] = &p
+	} else {
+		list = slices.Insert(list, at, &p)
+	}
+	ld.policies = list
+	ld.compilePolicy(&p)
+	ld.groupSiblings(p.Tenant)
+	// The policy's overdraft affects which pools a request can wait for, so the waitlists must be rebuilt.
+	if !ld.applies(changesStayInTenant) {
+		ld.rebuildWaitlists()
+	} else {
+		ld.rebuildWaitlistsOf(p.Tenant)
+	}
+	return Reply{PolicyVersion: p.Version}
+}
+
+// MaxPolicies bounds the number of tenants that have a policy, because each policy is compiled and kept in
+// memory.
+const MaxPolicies = 1000
+
+func (t *tables) findPolicy(tenant string) (int, bool) {
+	return slices.BinarySearchFunc(t.policies, tenant, func(p *Policy, tenant string) int { return cmp.Compare(p.Tenant, tenant) })
+}
+
+// Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. If the tenant has no
+// policy, the result has version 0. The caller must not modify the slices in the result.
+func (ld *Ledger) Policy(tenant string) Policy {
+	if tenant == "" {
+		tenant = DefaultTenant
+	}
+	if at, found := ld.findPolicy(tenant); found {
+		return *ld.policies[at]
+	}
+	return Policy{Tenant: tenant}
+}
+
+// Policies is an immutable set of the policies of all tenants.
+type Policies struct{ list []*Policy }
+
+// Of returns a tenant's policy, or nil if it has none. The caller must not modify the policy.
+func (p Policies) Of(tenant string) *Policy {
+	if i, found := slices.BinarySearchFunc(p.list, tenant, func(x *Policy, t string) int { return cmp.Compare(x.Tenant, t) }); found {
+		return p.list[i]
+	}
+	return nil
+}
+
+// Regroups reports whether a client can have other groups, or another spelling of its name, than under the earlier
+// policies. It takes constant time if no policy was applied in between.
+func (p Policies) Regroups(earlier Policies) bool {
+	if len(p.list) == len(earlier.list) && (len(p.list) == 0 || &p.list[0] == &earlier.list[0]) {
+		return false
+	}
+	differs := func(x *Policy) bool { return !sameGroups(p.Of(x.Tenant), earlier.Of(x.Tenant)) }
+	return slices.ContainsFunc(p.list, differs) || slices.ContainsFunc(earlier.list, differs)
+}
+
+// AllPolicies returns the current policies in constant time.
+func (ld *Ledger) AllPolicies() Policies { return Policies{ld.policies} }
+
+func sameGroups(a, b *Policy) bool {
+	if a == b {
+		return true
+	}
+	a, b = cmp.Or(a, &Policy{}), cmp.Or(b, &Policy{})
+	return a.FoldCase == b.FoldCase && slices.Equal(a.FoldCaseOf, b.FoldCaseOf) && slices.EqualFunc(a.Groups, b.Groups, func(x, y PolicyGroup) bool {
+		return x.Name == y.Name && x.Vendor == y.Vendor && x.Hosts == y.Hosts && slices.Equal(x.Members, y.Members)
+	})
 }

@@ -71,23 +71,6 @@ func (r *Rule) ofVendor() string {
 	return " of vendor " + r.Vendor
 }
 
-func isOrAre(n int) string {
-	if n == 1 {
-		return "is"
-	}
-	return "are"
-}
-
-func seatsText(n int) string { return countText(n, "seat") }
-
-// countText formats a count with a noun whose plural ends in "s".
-func countText(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // Severity is the severity of a Finding.
 type Severity string
 

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"math/bits"
 	"net/netip"
 	"slices"
@@ -291,4 +292,90 @@ func glob(pattern, text string) bool {
 		p++
 	}
 	return p == len(pattern)
+}
+
+// matched holds a client's identity together with the names in the policy that match this client. Matching may compare
+// many patterns, so a command matches the client once and passes the result along.
+type matched struct {
+	Principal
+	is *subjects // nil if the tenant has no policy
+}
+
+func (ld *Ledger) match(tenant string, who Principal) matched {
+	if t := ld.compiled.tenants[tenant]; t != nil {
+		return matched{who, t.match.of(who)}
+	}
+	return matched{Principal: who}
+}
+
+func (ld *Ledger) matchSession(session sessionSlot) matched {
+	own := ld.owner(session)
+	return ld.match(own.tenant(), own.principal())
+}
+
+func (ld *Ledger) matchHolder(slot leaseSlot) matched {
+	return ld.matchSession(ld.leases.At(slot).Session)
+}
+
+// holderOfCharge returns the holder of the first lease in a group of seats. The whole group counts toward the MAX
+// limits and reservations of this holder. The holder is usually the client that sent the command, so the function
+// reuses that client's policy match if it can.
+func (ld *Ledger) holderOfCharge(x *poolRules, charge chargeSlot, who matched) matched {
+	first := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session)
+	if who.is != nil && first == who.Principal {
+		return who
+	}
+	return matched{first, x.tenant.match.of(first)}
+}
+
+// inGroup reports whether the tenant's policy defines a group or host group that contains a client.
+func (ld *Ledger) inGroup(tenant string, who matched, group Subject) bool {
+	t := ld.compiled.tenants[tenant]
+	if t == nil {
+		return false
+	}
+	number, defined := t.match.number[t.policy.keyOf(group, "")]
+	return defined && who.is.has(number)
+}
+
+// Grouping finds the groups of a client according to one policy. It is safe for concurrent use.
+type Grouping struct {
+	policy *Policy
+	match  *matcher
+	number []uint16 // the subject number of each group
+}
+
+// Of returns the user groups and the host groups of a client, in the order in which the policy defines them.
+func (g *Grouping) Of(who Principal) (groups, hostGroups []string) {
+	if len(g.number) == 0 {
+		return nil, nil
+	}
+	is := g.match.of(who)
+	for i, n := range g.number {
+		x, list := &g.policy.Groups[i], &groups
+		if x.Hosts {
+			list = &hostGroups
+		}
+		if is.has(n) && !slices.Contains(*list, x.Name) {
+			*list = append(*list, x.Name)
+		}
+	}
+	return groups, hostGroups
+}
+
+// IgnoresCase reports whether the policy ignores the case of names for the features of a vendor.
+func (g *Grouping) IgnoresCase(vendor string) bool { return g.policy.foldsFor(vendor) }
+
+// NewGrouping compiles the groups of a policy. The policy may be nil.
+func NewGrouping(p *Policy) *Grouping {
+	p = cmp.Or(p, &Policy{})
+	g := &Grouping{policy: p, match: newMatcher(p)}
+	for _, x := range p.Groups {
+		kind := SubjectGroup
+		if x.Hosts {
+			kind = SubjectHostGroup
+		}
+		g.number = append(g.number, g.match.number[p.keyOf(Subject{kind, x.Name}, x.Vendor)])
+	}
+	return g
 }

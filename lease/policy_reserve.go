@@ -23,6 +23,7 @@ func (c *class) add(n int)      { c[n/64] |= 1 << (n % 64) }
 func (c *class) has(n int) bool { return c[n/64]>>(n%64)&1 != 0 }
 func (c *class) drop(n int)     { c[n/64] &^= 1 << (n % 64) }
 func (c *class) empty() bool    { return *c == class{} }
+
 func (c *class) size() (n int) {
 	for _, w := range c {
 		n += bits.OnesCount64(w)
@@ -439,4 +440,127 @@ func (ld *Ledger) ownReserved(x *poolRules, who matched, n int) int {
 		return 0
 	}
 	return x.short - x.shortWith(c, n)
+}
+
+// unfilledReservations returns the owner and the unused seats of each reservation that can get seats from the pool.
+func (x *poolRules) unfilledReservations() (list []Reservation) {
+	for n := range x.keeps.each {
+		list = append(list, Reservation{x.tenant.policy.Rules[x.reserve[n]].Who, x.settled().unfilled[n], x.want[n]})
+	}
+	return list
+}
+
+// mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
+// that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
+// pool's INCLUDE rules do not match the client, the pool is left out, because the client can use only reserved seats
+// there.
+func (ld *Ledger) mostFor(who matched, by deadline, pools ...poolSlot) (most int) {
+	var rules *poolRules
+	seats := map[class]int{}
+	for _, i := range pools {
+		x, n := ld.rulesOf(i), ld.seatsBy(i, by)
+		if g := ld.mirroredIn(i); g != nil {
+			n = min(n, ld.mostMirrored(g, who.Principal, by))
+		}
+		if x == nil {
+			most += n
+			continue
+		}
+		rules = x
+		if !x.notIncluded(who.is) {
+			most += n
+			seats[x.classOf(who.is)] += n
+		} else {
+			seats[x.keeps] += n
+		}
+	}
+	if rules == nil || len(rules.reserve) == 0 {
+		return most
+	}
+	for _, i := range rules.pools {
+		if !slices.Contains(pools, i) {
+			seats[ld.rulesOf(i).keeps] += ld.seatsOf(i)
+		}
+	}
+	return max(0, most-rules.shortOf(seats))
+}
+
+// couldFill returns how many of n seats a client could get from its reservations if none of the reserved seats were in
+// use.
+func (x *poolRules) couldFill(is *subjects, n int) (own int) {
+	for r, left := range fill(x.want, map[class]int{x.classOf(is): n}) {
+		own += x.want[r] - left
+	}
+	return own
+}
+
+// refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they are
+// reserved for others. Otherwise it returns nil. The booked argument is how many of the requested seats come from the
+// request's booking.
+func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, available int) *Refusal {
+	free := ld.freeSeats(pool)
+	if ld.applies(reservationsIgnoreBookedSeats) {
+		free, n, available = ld.unbooked(pool), n-booked, available-booked
+	}
+	others := free - ld.unreservedFor(pool, who, free)
+	if n > free || n <= free-others || others == 0 {
+		return nil
+	}
+	if kept := ld.keptByMirror(pool); kept > 0 && (ld.keptByPolicy(pool) == 0 || n > free-kept) {
+		return ld.refuseMirrored(pool)
+	}
+	x := ld.rulesOf(pool)
+	if available > 0 {
+		return refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
+			x.feature, countText(n, "free seat"), available, isOrAre(available), others, x.reservedForText())
+	}
+	return refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later", x.feature, free, x.reservedForText())
+}
+
+// Reservation describes the unused part of a reservation.
+type Reservation struct {
+	For Subject
+	// Seats is how many free seats the reservation currently holds. The Of field is the full size of the reservation.
+	Seats, Of int
+}
+
+// reserved returns the reservations that are holding free seats of a pool, in policy order.
+func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
+	left := ld.keptByPolicy(pool)
+	if left == 0 {
+		return nil
+	}
+	x := ld.rulesOf(pool)
+	seats := ld.fillersBefore(x, pool)
+	lack := fill(x.want, seats)
+	seats[x.keeps] += left
+	for n, still := range fill(x.want, seats) {
+		if seatsKept := min(left, lack[n]-still); seatsKept > 0 {
+			list = append(list, Reservation{x.tenant.policy.Rules[x.reserve[n]].Who, seatsKept, x.want[n]})
+			left -= seatsKept
+		}
+	}
+	return list
+}
+
+// reservedForText lists whom the free seats are reserved for, for use in a message. Only the first few names are
+// included.
+func (x *poolRules) reservedForText() (names string) {
+	const shown = 3
+	var list []string
+	for n := range x.keeps.each {
+		if name := x.tenant.policy.Rules[x.reserve[n]].Who.String(); x.settled().unfilled[n] > 0 && !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	for n, name := range list {
+		switch {
+		case n == shown:
+			return names + " and more"
+		case n > 0:
+			names += ", "
+		}
+		names += name
+	}
+	return names
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// This file implements the policy rules that do not restrict access: lease TTLs, idle timeouts, the minimum
-// time before a kill, overdrafts and soft limits.
+// This file implements the policy rules that do not restrict access: lease TTLs, idle timeouts, the minimum time before
+// a kill, queue priorities, overdrafts and soft limits.
 
 // setProfile gives a new lease the TTL and grace period that the policy sets for it, if any.
 func (ld *Ledger) setProfile(slot leaseSlot, pool poolSlot, who matched) {
@@ -15,12 +15,6 @@ func (ld *Ledger) setProfile(slot leaseSlot, pool poolSlot, who matched) {
 		*ld.profiles.Edit(ld.gen, slot) = terms.boundProfile(r)
 		ld.noteGrace(pool, r.Grace)
 	}
-}
-
-// noteGrace records that the policy gave a lease in the pool this grace period; see catalog.policyGrace.
-func (ld *Ledger) noteGrace(pool poolSlot, grace time.Duration) {
-	c := ld.poolIndex.catalogs[ld.pools.At(pool).Tenant]
-	c.policyGrace = max(c.policyGrace, graceBound(grace))
 }
 
 func (ld *Ledger) indexProfiles() {
@@ -46,18 +40,6 @@ func (ld *Ledger) dropProfile(slot leaseSlot) {
 	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		*ld.profiles.Edit(ld.gen, slot) = Profile{}
 	}
-}
-
-// profile stores the TTL and grace period that a policy set for the lease at slot.
-func (l *Loader) profile(slot leaseSlot, p Profile) {
-	if p == (Profile{}) {
-		return
-	}
-	if p.Lifespan < MinTTL || p.Lifespan > MaxTTL || p.Grace < 0 || p.Grace > MaxGrace {
-		l.fail("lease slot %d has an invalid profile", slot)
-		return
-	}
-	*l.ledger.profiles.Edit(l.ledger.gen, slot) = p
 }
 
 // reclaimIdle ends those leases of a session whose idle timeout has passed. The timeout comes from the policy,
@@ -105,14 +87,6 @@ func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {
 		return refusal
 	}
 	return nil
-}
-
-// overdraft returns how many seats beyond its total a pool may grant.
-func (ld *Ledger) overdraft(pool poolSlot) int {
-	if ld.pools.At(pool).Draw.Of != "" && ld.applies(overdraftOfPayers) {
-		return ld.poolIndex.states[pool].paidOverdraft
-	}
-	return ld.policyOverdraft(pool)
 }
 
 // policyOverdraft returns how many seats above the licensed count both the license and the policy allow in a pool. The
@@ -193,4 +167,20 @@ func (ld *Ledger) usedUnder(t *tenantRules, rule int) (list []featureUse) {
 		}
 	}
 	return list
+}
+
+// priority returns a client's priority in the wait queue. The result is the highest priority among the client's groups,
+// or 0 if none of them has a priority.
+func (ld *Ledger) priority(tenant string, who matched) int {
+	t := ld.compiled.tenants[tenant]
+	if t == nil || len(t.priorities) == 0 {
+		return 0
+	}
+	found, most := false, 0
+	for _, g := range t.priorities {
+		if who.is.has(g.subject) && (!found || g.priority > most) {
+			found, most = true, g.priority
+		}
+	}
+	return most
 }

@@ -139,14 +139,3 @@ func (ld *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64,
 	}
 	return 0, false
 }
-
-// Prices returns all prices, sorted by tenant, vendor, feature and version.
-func (f *View) Prices() []*Price { return f.t.prices }
-
-// Price adds a price. Prices must be added in sorted order.
-func (l *Loader) Price(p Price) {
-	if last := len(l.ledger.prices) - 1; last >= 0 && comparePrices(l.ledger.prices[last], p) >= 0 {
-		l.fail("the price of %q is out of order", p.Feature)
-	}
-	l.ledger.prices = append(l.ledger.prices, &p)
-}

@@ -5,61 +5,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
-// PoolStatus describes a pool in responses and listings.
-type PoolStatus struct {
-	Tenant, Vendor, Feature, Version string
-	Total, InUse, Reserved, Queued   int
-	// Booked is the part of Reserved that is booked for jobs and not checked out.
-	Booked int
-	// Free is how many of the licensed seats any user could check out now. Free excludes seats that are in use,
-	// reserved, booked or held for waiting requests. If a seat costs license tokens or suite seats, Free is also
-	// limited by how many of those are available.
-	Free int
-	// Provenances says who signed the pool's licenses, and whether they are bound. Callers must not change it.
-	Provenances []Provenance
-	// Expiring counts the pool's leases that are in their grace period.
-	Expiring int
-	// OverdraftAllowed is how many seats beyond Total the policy allows.
-	OverdraftAllowed int
-	// ReservedFor lists the reservations that are holding free seats.
-	ReservedFor []Reservation
-	// Expiry is the latest expiry date among the pool's valid license lines, or 0 if a valid line never expires. If no
-	// line is valid, Expiry is the date when the last line expired.
-	Expiry Date
-	// Zone is the UTC offset in which to display Expiry; see Entitlement.Zone.
-	Zone int
-	Terms
-	Share ShareRule
-	// Uncounted is true if the feature has unlimited seats, and so does any feature that pays for it. Total is
-	// then only the ledger's technical limit.
-	Uncounted bool
-	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. The leases on these extra seats
-	// stay valid until they are released.
-	OverUse int
-	// HeldBack is how many seats this pool withholds because other pools of the feature have too many seats in use.
-	// Seats are withheld after a license is replaced while its seats are in use.
-	HeldBack int
-	// Drawn is how many of the pool's seats are being spent on other features, as license tokens or suite seats.
-	Drawn int
-	// InGrace is how many seats come from licenses that have expired but are still in their grace days. GraceEnd is
-	// when the first of these licenses stops working.
-	InGrace  int
-	GraceEnd Date
-	// LicensedOverdraft is how many extra seats the license permits beyond Total. A policy cannot allow more.
-	LicensedOverdraft int
-	// Packages lists the packages that provide seats to the pool.
-	Packages []string
-	// Ends lists the next dates when seats expire unless the license is renewed, earliest first. A past date is listed
-	// if the seats are still in their grace days, or if this version has no other licensed seats.
-	Ends []End
-	// External is nil unless the seats belong to a third-party license server. Reserved then includes the seats that the
-	// mirror keeps free, and Queued includes that server's own queue.
-	External *ExternalStatus
-}
+// This file lists leases and previews checkouts. None of its functions changes the ledger.
 
 // Filter selects the leases in a listing. An empty field matches every lease.
 type Filter struct {
@@ -72,93 +21,6 @@ type Filter struct {
 	Vendor                      string
 	// IncludeDrawn makes Feature also match the leases that its license tokens or suite seats pay for.
 	IncludeDrawn bool
-}
-
-// PreviewItem is the predicted result for one item of a checkout.
-type PreviewItem struct {
-	Item    Item
-	Refusal *Refusal // nil if the item would be granted
-	Free    int      // the seats available to the request in all matching pools
-	// Position is the position that the request would get in the wait queue, or 0 if it would not wait there.
-	Position int
-}
-
-// Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
-// tenants.
-func (ld *Ledger) Pools(tenant string) []PoolStatus {
-	var out []PoolStatus
-	tenants, n := ld.tenantsMatching(tenant), 0
-	for _, name := range tenants {
-		n += len(ld.poolsOf(name))
-	}
-	out = slices.Grow(out, n)
-	for _, name := range tenants {
-		drawn := map[poolSlot]int{}
-		ld.eachDrawOf(name, func(draw drawSlot) {
-			d := ld.draws.At(draw)
-			drawn[d.Pool] += len(d.Seats)
-		})
-		for _, i := range ld.listedPools(name) {
-			p, st := ld.pools.At(i), &ld.poolIndex.states[i]
-			out = append(out, PoolStatus{
-				Terms: p.Terms, Share: p.Share, Uncounted: ld.uncounted(p), OverUse: ld.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
-				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
-				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, Free: ld.freeForAnybody(i), InUse: int(p.Charged), Reserved: ld.keptByReservations(i) + ld.booking.booked(i), Booked: ld.booking.booked(i), Queued: ld.queue.waiting(i),
-				ReservedFor: append(ld.reserved(i), ld.reservedExternally(i)...), OverdraftAllowed: ld.overdraft(i), Expiring: ld.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
-			})
-			if x := ld.showExternal(i); x != nil {
-				out[len(out)-1].External = x
-				out[len(out)-1].Queued += len(x.Queue)
-			}
-		}
-	}
-	if len(out) == 0 {
-		return nil
-	}
-	return out
-}
-
-func (ld *Ledger) listedPools(tenant string) []poolSlot {
-	list := slices.DeleteFunc(slices.Clone(ld.poolsOf(tenant)), ld.obsolete)
-	slices.SortFunc(list, func(i, j poolSlot) int {
-		x, y := ld.pools.At(i), ld.pools.At(j)
-		if x.Feature != y.Feature {
-			return strings.Compare(x.Feature, y.Feature)
-		}
-		return cmp.Or(CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(x.Source.Server, y.Source.Server), cmp.Compare(i, j))
-	})
-	return list
-}
-
-// slotsOfPools returns the row numbers of a tenant's pools in ascending order. An empty tenant means all tenants.
-func (ld *Ledger) slotsOfPools(tenant string) (slots []poolSlot) {
-	for _, name := range ld.tenantsMatching(tenant) {
-		slots = append(slots, ld.poolsOf(name)...)
-	}
-	slices.Sort(slots)
-	return slots
-}
-
-// obsolete reports whether a pool has no license line left and no seat that is in use or booked.
-func (ld *Ledger) obsolete(i poolSlot) bool {
-	return !ld.poolIndex.licensed(i) && ld.pools.At(i).Charged == 0 && ld.booking.booked(i) == 0
-}
-
-// expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
-// other leases.
-func (ld *Ledger) expiringIn(pool poolSlot) (n int) {
-	p := ld.pools.At(pool)
-	if p.Charged == 0 {
-		return 0
-	}
-	ld.leaseIndex.byDeadline().WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.poolIndex.catalogs[p.Tenant].policyGrace))), func(slot leaseSlot) bool {
-		if ld.stateOf(slot) == Expiring {
-			n++
-		}
-		return true
-	})
-	return n
 }
 
 // Leases returns one page of the live leases that match the filter, in table order. The page has at most limit leases,
@@ -225,6 +87,35 @@ func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
 		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == ld.handleOf(slot)) && (f.Search == "" || ld.matchesSearch(slot, f.Search))
 }
 
+// matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,
+// instance ID or feature. The search is case-insensitive.
+func (ld *Ledger) matchesSearch(slot leaseSlot, text string) bool {
+	l := ld.leases.At(slot)
+	if strconv.FormatUint(uint64(ld.handleOf(slot)), 10) == text {
+		return true
+	}
+	who := ld.principalOf(l.Session)
+	for _, field := range [...]string{who.User, who.Host, who.Display, ld.owner(l.Session).instance(), ld.pools.At(ld.charges.At(l.Charge).Pool).Feature} {
+		if containsFold(field, text) {
+			return true
+		}
+	}
+	return false
+}
+
+// containsFold is a case-insensitive strings.Contains that does not allocate. It does not fold letters whose
+// upper and lower case have different lengths in UTF-8.
+func containsFold(s, part string) bool {
+	for i := 0; len(s)-i >= len(part); {
+		if strings.EqualFold(s[i:i+len(part)], part) {
+			return true
+		}
+		_, size := utf8.DecodeRuneInString(s[i:])
+		i += size
+	}
+	return part == ""
+}
+
 // Verify returns the live lease with the given reference, provided that the fencing token matches and
 // the grace period is not over.
 func (ld *Ledger) Verify(r Ref) (Lease, bool) {
@@ -233,6 +124,15 @@ func (ld *Ledger) Verify(r Ref) (Lease, bool) {
 		return Lease{}, false
 	}
 	return ld.showLease(slot), true
+}
+
+// PreviewItem is the predicted result for one item of a checkout.
+type PreviewItem struct {
+	Item    Item
+	Refusal *Refusal // nil if the item would be granted
+	Free    int      // the seats available to the request in all matching pools
+	// Position is the position that the request would get in the wait queue, or 0 if it would not wait there.
+	Position int
 }
 
 // Preview predicts the result of a checkout without changing anything. The second result reports whether all items
@@ -283,47 +183,4 @@ func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 	for i := range items {
 		items[i].Refusal = refusal
 	}
-}
-
-// Licenses returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
-// tenants.
-func (ld *Ledger) Licenses(tenant string) []License {
-	var out []License
-	list := ld.licenses
-	if tenant != "" {
-		list = ld.licensesOf(tenant)
-	}
-	for _, x := range list {
-		out = append(out, *x)
-	}
-	return out
-}
-
-// matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,
-// instance ID or feature. The search is case-insensitive.
-func (ld *Ledger) matchesSearch(slot leaseSlot, text string) bool {
-	l := ld.leases.At(slot)
-	if strconv.FormatUint(uint64(ld.handleOf(slot)), 10) == text {
-		return true
-	}
-	who := ld.principalOf(l.Session)
-	for _, field := range [...]string{who.User, who.Host, who.Display, ld.owner(l.Session).instance(), ld.pools.At(ld.charges.At(l.Charge).Pool).Feature} {
-		if containsFold(field, text) {
-			return true
-		}
-	}
-	return false
-}
-
-// containsFold is a case-insensitive strings.Contains that does not allocate. It does not fold letters whose
-// upper and lower case have different lengths in UTF-8.
-func containsFold(s, part string) bool {
-	for i := 0; len(s)-i >= len(part); {
-		if strings.EqualFold(s[i:i+len(part)], part) {
-			return true
-		}
-		_, size := utf8.DecodeRuneInString(s[i:])
-		i += size
-	}
-	return part == ""
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // This file implements the wait queue. A session creates a queue entry for a list of items. A queue entry
@@ -119,78 +117,6 @@ type Dequeue struct {
 
 func (Leave) isCommand()   {}
 func (Dequeue) isCommand() {}
-
-// queueIndex holds the data that is derived from the queue entries.
-type queueIndex struct {
-	slots table.Numbers[entrySlot]
-	due   table.Due[entrySlot, Time]
-	n     int
-	// The "of" map lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry
-	// waits for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
-	ofSession map[sessionSlot][]entrySlot
-	poolsOf   map[entrySlot][]poolSlot
-	waitlists map[poolSlot]*waitlist
-	// The "named" map finds a queue entry by its handle.
-	byHandle map[Handle]entrySlot
-	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
-	ofBooking map[bookingKey]entrySlot
-	// The "unfit" set holds the queue entries that no pool can serve. Such an entry requests more seats than any
-	// license provides, or its session already holds everything that it requests.
-	unfit map[entrySlot]bool
-	// The "changed" list holds the sessions that gained or lost leases, and whose waitlist entries must be recomputed.
-	changed []sessionSlot
-	// ofTenant holds all queue entries of each tenant. bookingsOfTenant holds only each tenant's waiting bookings.
-	ofTenant, bookingsOfTenant slotsByTenant[entrySlot]
-	cancelled                  int // the number of cancelled queue entries, which are included in n
-	// capWaiters lists the requests that wait for each MAX limit, in queue order. capOf maps each queue entry to the
-	// MAX limit that blocks it.
-	capWaiters map[capKey][]claim
-	capOf      map[entrySlot]capKey
-	// heldByWaiters counts the seats of each pool that waiting sessions already hold. The holdings map breaks these
-	// counts down by session.
-	heldByWaiters map[poolSlot]int
-	holdings      map[sessionSlot]map[poolSlot]int
-}
-
-func newQueueIndex() queueIndex {
-	return queueIndex{
-		ofSession: map[sessionSlot][]entrySlot{}, poolsOf: map[entrySlot][]poolSlot{}, byHandle: map[Handle]entrySlot{},
-		ofBooking: map[bookingKey]entrySlot{}, unfit: map[entrySlot]bool{}, waitlists: map[poolSlot]*waitlist{},
-		ofTenant: slotsByTenant[entrySlot]{}, bookingsOfTenant: slotsByTenant[entrySlot]{}, capWaiters: map[capKey][]claim{}, capOf: map[entrySlot]capKey{},
-		heldByWaiters: map[poolSlot]int{}, holdings: map[sessionSlot]map[poolSlot]int{},
-	}
-}
-
-// len returns the number of queue entries, including cancelled ones.
-func (q *queueIndex) len() int { return q.n }
-
-func (q *queueIndex) empty() bool { return q.n == 0 }
-
-// claimsOn returns the claims on a pool in queue order. The caller must not change them.
-func (q *queueIndex) claimsOn(pool poolSlot) []claim {
-	if l := q.waitlists[pool]; l != nil {
-		return l.claims
-	}
-	return nil
-}
-
-// claimsOutdated reports whether updateClaims has work to do.
-func (q *queueIndex) claimsOutdated() bool { return len(q.changed) > 0 }
-
-// withHandle returns the queue entry that has a handle, or 0.
-func (q *queueIndex) withHandle(h Handle) entrySlot { return q.byHandle[h] }
-
-// waitingBooking returns the queue entry of a waiting booking, or 0.
-func (q *queueIndex) waitingBooking(k bookingKey) entrySlot { return q.ofBooking[k] }
-
-// waitingBookings returns the number of waiting bookings of all tenants.
-func (q *queueIndex) waitingBookings() int { return len(q.ofBooking) }
-
-// waitingBookingsOf returns the number of a tenant's waiting bookings.
-func (q *queueIndex) waitingBookingsOf(tenant string) int { return len(q.bookingsOfTenant[tenant]) }
-
-// byDeadline returns the index of the times at which queue entries expire.
-func (q *queueIndex) byDeadline() *table.Due[entrySlot, Time] { return &q.due }
 
 func (t *tables) entryAt(slot entrySlot) *QueueRecord {
 	if p := t.entries.At(slot); p != nil && *p != nil {
@@ -527,3 +453,104 @@ func compareEntries(p, q *QueueRecord) int {
 
 // QueueCounts returns the number of waiting requests.
 func (ld *Ledger) QueueCounts() int { return ld.queue.n - ld.queue.cancelled }
+
+// Left is the reason in a Dequeued event if the client left the queue or its session ended.
+const Left Reason = "left"
+
+// CancelWaiter removes a request from the wait queue on behalf of an operator. If Tenant is set, the request
+// must belong to that tenant.
+type CancelWaiter struct {
+	Tenant string
+	Handle Handle
+	By     string // who asked, for the audit trail
+}
+
+func (CancelWaiter) isCommand() {}
+
+// cancelWaiter applies a CancelWaiter command. A waiting client keeps repeating its checkout, and would rejoin the
+// queue if its entry were deleted. The cancelled entry therefore stays until the client has been refused, but the
+// entry no longer blocks any seats.
+func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
+	shown, found := ld.QueueEntryByHandle(c.Tenant, c.Handle)
+	if !found {
+		return Reply{Refusal: refuse(Invalid, "no waiting request has the handle %d; `seatkeeper queue` lists the requests that are waiting", c.Handle)}
+	}
+	slot := ld.queue.byHandle[c.Handle]
+	p := *ld.entryAt(slot)
+	if p.Books != "" {
+		ld.denyEntry(slot, NoSeats)
+		ld.dropEphemeral(p.session())
+		return Reply{Place: &shown}
+	}
+	ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, NoSeats), ld.entryEvent(Denied, slot, NoSeats))
+	ld.leaveWaitlists(slot, true)
+	p.Cancelled, p.Aside, p.Cap, p.Until = true, true, 0, ld.Now().Add(p.Profile.Lifespan)
+	ld.setEntry(slot, p)
+	ld.queue.cancelled++
+	ld.queue.due.Remove(slot)
+	ld.queue.due.Push(slot, ld.entryDue(slot))
+	ld.countHoldings(p.session())
+	return Reply{Place: &shown}
+}
+
+// refuseCancelled refuses a repeated request after an operator has cancelled its queue entry. While the SDK waits, it
+// sends requests without a sequence number. The SDK's final request has a sequence number, and only that request
+// removes the cancelled entry.
+func (ld *Ledger) refuseCancelled(req *request) *Refusal {
+	slot := ld.entryFor(req.slot, req)
+	if slot == 0 || !ld.entryAt(slot).Cancelled || req.Wait == 0 {
+		return nil
+	}
+	r := refuse(NoSeats, "feature %s: an operator removed this request from the queue", req.Items[ld.entryAt(slot).Short].Feature)
+	r.Final = true
+	if req.Session.Seq != 0 || req.Ephemeral {
+		ld.endEntry(slot, NoSeats)
+		ld.storeResult(req.slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: r})
+		ld.dropEphemeral(req.slot)
+	}
+	return r
+}
+
+// endOverdueEntry removes the first expired queue entry that waits for one of the given pools, and reports whether it
+// found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
+func (ld *Ledger) endOverdueEntry(pools []poolSlot, asks SessionID) bool {
+	if _, due := ld.queue.byDeadline().Top(ld.Now(), ld.entryDue); !due {
+		return false
+	}
+	for _, pool := range pools {
+		for _, x := range ld.queue.claimsOn(pool) {
+			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).session()).ID != asks {
+				ld.expireEntry(x.entry)
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
+func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool) {
+	slot := ld.queue.withHandle(h)
+	if slot == 0 || ld.entryAt(slot).Cancelled || tenant != "" && tenant != ld.owner(ld.entryAt(slot).session()).tenant() {
+		return QueueEntry{}, false
+	}
+	return ld.showEntry(slot), true
+}
+
+// emptyQueue removes all queue entries from a ledger that was loaded from a backup. Waiting clients will repeat their
+// requests. emptyQueue emits no events, because the ledger from before the restore reports the removal of its queue
+// entries.
+func (ld *Ledger) emptyQueue() {
+	events := ld.events
+	ld.endAllEntries()
+	ld.toServe, ld.ServedTo, ld.events = nil, Turn{}, events
+}
+
+func (ld *Ledger) endAllEntries() {
+	ld.entries.All(func(i entrySlot, p **QueueRecord) bool {
+		if *p != nil {
+			ld.endEntry(i, Left)
+		}
+		return true
+	})
+}

@@ -2,7 +2,11 @@ package lease
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
@@ -79,4 +83,74 @@ func (r Reason) FlexNetNumber() int {
 		return e.Code
 	}
 	return 0
+}
+
+// checkName refuses a name that is too long, is not valid UTF-8 or contains control characters. An empty name is
+// refused too, unless the empty argument is true.
+func checkName(what, s string, empty bool) *Refusal {
+	switch {
+	case s == "" && !empty:
+		return refuse(Invalid, "%s is missing", what)
+	case len(s) > MaxNameLen:
+		return refuse(Invalid, "%s is longer than %d bytes", what, MaxNameLen)
+	case !printable(s):
+		return refuse(Invalid, "%s contains control characters or invalid UTF-8", what)
+	}
+	return nil
+}
+
+func printable(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
+		}
+	}
+	return true
+}
+
+func nameOf(who Principal) string {
+	switch {
+	case who.User == "" && who.Host == "":
+		return "an anonymous client"
+	case who.Host == "":
+		return who.User
+	}
+	return who.User + "@" + who.Host
+}
+
+func seatsText(n int) string { return countText(n, "seat") }
+
+// countText formats a count with a noun whose plural ends in "s".
+func countText(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func isOrAre(n int) string {
+	if n == 1 {
+		return "is"
+	}
+	return "are"
+}
+
+// namesText lists the first few distinct names in sorted order, for use in a message.
+func namesText(names []string) string {
+	const shown = 3
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	text := strings.Join(names[:min(shown, len(names))], ", ")
+	if len(names) > shown {
+		text += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return text
+}
+
+// nameList sorts names, and lists the first few for a message.
+func nameList(names []string) string {
+	const shown = 5
+	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
 }

@@ -1,5 +1,77 @@
 package lease
 
+import (
+	"cmp"
+	"strconv"
+	"time"
+)
+
+// CheckIn releases the leases in Refs, or all leases of the session if Refs is empty. A Ref without a fencing
+// token is matched by its ID alone. Close also closes the session. A zero Reason means ReleasedNormal.
+type CheckIn struct {
+	Session SessionRef
+	Refs    []Ref
+	Close   bool
+	Reason  Release
+}
+
+func (CheckIn) isCommand() {}
+
+// Kill revokes leases immediately at an operator's request. A client finds out that its lease was revoked at its next
+// heartbeat. Until that heartbeat, a resource can reject the client only by checking its fencing token.
+type Kill struct {
+	Refs []Ref
+	By   string // who asked, for the audit trail
+}
+
+func (Kill) isCommand() {}
+
+// Release is the reason why a lease ended. The numbers match those in RLM's report log, so that
+// existing log analyzers understand these reasons.
+type Release uint8
+
+func (r Release) String() string {
+	switch r {
+	case ReleasedNormal:
+		return "normal"
+	case ReleasedClientExit:
+		return "client_exit"
+	case ReleasedByAdmin:
+		return "removed_by_admin"
+	case ReleasedTimeout:
+		return "timeout"
+	case ReleasedLingerOver:
+		return "linger_over"
+	case ReleasedDequeued:
+		return "dequeued"
+	case ReleasedMissedHeartbeat:
+		return "missed_heartbeat"
+	case ReleasedLicenseExpired:
+		return string(LicenseExpired)
+	}
+	return "release_" + strconv.Itoa(int(r))
+}
+
+// Release reasons. Every lease that has ended has exactly one reason.
+const (
+	ReleasedNormal          Release = 1
+	ReleasedClientExit      Release = 2
+	ReleasedByAdmin         Release = 3
+	ReleasedTimeout         Release = 4
+	ReleasedLingerOver      Release = 5
+	ReleasedDequeued        Release = 6
+	ReleasedMissedHeartbeat Release = 11
+	ReleasedLicenseExpired  Release = 12
+)
+
+// Released describes a lease that a command has ended.
+type Released struct {
+	Ref
+	Feature string
+	Count   int
+	Reason  Release
+}
+
 func (ld *Ledger) checkIn(c CheckIn) Reply {
 	if len(c.Refs) > MaxLeasesPerSession {
 		return Reply{Refusal: refuse(Invalid, "the check-in lists %d leases, but a session holds at most %d", len(c.Refs), MaxLeasesPerSession)}
@@ -76,38 +148,6 @@ func (ld *Ledger) borrowedBy(session sessionSlot, r Ref) bool {
 	return slot != 0 && ld.leases.At(slot).Session == session
 }
 
-// expire reclaims a lease whose grace period is over. The lease is kept if its session sent a heartbeat after the
-// leader proposed the Expire command. Heartbeats do not protect a lease with a fixed end time, such as a borrowed
-// lease, because a client could otherwise keep the seats forever.
-func (ld *Ledger) expire(c Expire) Reply {
-	slot := ld.findLease(c.ID)
-	if slot == 0 {
-		return Reply{Refusal: refuse(Fenced, "lease %d no longer exists", c.ID)}
-	}
-	l := ld.leases.At(slot)
-	switch {
-	case l.Token != c.Token:
-		return Reply{Refusal: refuse(Fenced, "lease %d has fencing token %d, not %d", c.ID, l.Token, c.Token)}
-	case ld.sessions.At(l.Session).Rev != c.Rev && ld.pinAt(slot) == nil:
-		return Reply{Refusal: refuse(Fenced, "lease %d was renewed in the meantime", c.ID)}
-	case ld.leaseDue(slot) > ld.Now():
-		return Reply{Refusal: refuse(Fenced, "lease %d has not expired yet", c.ID)}
-	}
-	return Reply{Released: []Released{ld.release(slot, ld.dueReason(slot))}}
-}
-
-func (ld *Ledger) expireSession(c ExpireSession) Reply {
-	slot := ld.findSession(c.ID)
-	if slot == 0 {
-		return Reply{Refusal: refuse(SessionUnknown, "session %s no longer exists", c.ID)}
-	}
-	if s := ld.sessions.At(slot); s.Rev != c.Rev || s.Leases > 0 || ld.sessionDue(slot) > ld.Now() {
-		return Reply{Refusal: refuse(Fenced, "session %s has not expired yet", c.ID)}
-	}
-	ld.forgetSession(slot)
-	return Reply{}
-}
-
 func (ld *Ledger) kill(c Kill) Reply {
 	for _, ref := range c.Refs {
 		if slot := ld.findLease(ref.ID); slot != 0 && (ref.Token == 0 || ref.Token == ld.leases.At(slot).Token) {
@@ -125,6 +165,123 @@ func (ld *Ledger) kill(c Kill) Reply {
 		ld.reclaim(slot, killed, &r)
 	}
 	return r
+}
+
+// cause is the reason why a lease ends before it expires.
+type cause uint8
+
+const (
+	checkedIn        cause = iota
+	returned               // the holder of the borrow token returned it
+	idled                  // the policy's idle timeout passed
+	killed                 // an operator killed it
+	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
+	licenseEnded           // its license has the term EndAtExpiry, and no longer covers it
+)
+
+// The end method ends a lease before it expires. Every command that ends a lease early calls this method, so that the
+// same license terms apply to all commands. A borrowed seat stays in use, because its holder may be offline. A linger
+// time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
+// immediately.
+func (ld *Ledger) end(slot leaseSlot, c cause, why Release, who matched) Released {
+	l, pin := ld.leases.At(slot), ld.pinAt(slot)
+	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
+	if pin != nil && pin.Kind == PinBorrowed && c != returned && c != reclaimedOffline {
+		ld.quarantine(slot)
+		return out
+	}
+	if !ld.applies(licenseTermsBindEveryEnd) {
+		return ld.endV4(slot, c, why, who)
+	}
+	kept := ld.pinAfter(slot, c, who)
+	if kept.End <= ld.Now() {
+		return ld.releaseMatched(slot, why, who)
+	}
+	if c != checkedIn && c != returned && ld.stillHeld(slot) && !ld.sessions.At(l.Session).closed() {
+		ld.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: out.Feature, Reason: why})
+	}
+	ld.pin(slot, kept)
+	return out
+}
+
+// pinAfter returns why and for how long a lease's seats would stay in use if the lease ended now.
+func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
+	kept := Pin{Kind: PinLingering, End: ld.inUseUntil(slot, c, who)}
+	switch pin := ld.pinAt(slot); {
+	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
+		kept.End = 0
+	case c == licenseEnded: // nobody can get these seats, and counting them would end further leases
+		kept.End = 0
+	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
+		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
+	case c == killed, c == reclaimedOffline:
+		kept.Kind = PinKilled
+	}
+	return kept
+}
+
+// termsOf returns the vendor's terms for a lease. If the lease costs license tokens or suite seats, their terms are
+// included too, and the stricter value of each term applies.
+func (ld *Ledger) termsOf(slot leaseSlot) Terms {
+	t := ld.pools.At(ld.poolAt(slot)).Terms
+	if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && ld.applies(termsOfPayersApply) {
+		p := ld.pools.At(payer)
+		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
+		t.MaxLeaseTime = StricterBound(t.MaxLeaseTime, p.MaxLeaseTime)
+		t.NoBorrowReclaim, t.EndAtExpiry = t.NoBorrowReclaim || p.NoBorrowReclaim, t.EndAtExpiry || p.EndAtExpiry
+	}
+	return t
+}
+
+// StricterBound returns the lower of two bounds on lease time, where 0 means no bound.
+func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// inUseUntil returns the time until which the seats of a lease would stay in use if it ended now. The linger and
+// minimum checkout times in the license always apply. The times in the policy apply only if the client checks the lease
+// in.
+func (ld *Ledger) inUseUntil(slot leaseSlot, c cause, who matched) Time {
+	terms := ld.termsOf(slot)
+	linger, least := terms.LingerMin, terms.MinCheckout
+	if x := ld.rulesOf(ld.poolAt(slot)); x != nil && c == checkedIn {
+		if r := x.setting(RuleLinger, who.is); r != nil {
+			linger = max(linger, r.Time)
+		}
+		if r := x.setting(RuleMinCheckout, who.is); r != nil {
+			least = max(least, r.Time)
+		}
+	}
+	return max(ld.Now().Add(linger), ld.leases.At(slot).Granted.Add(least))
+}
+
+// reclaim ends a lease at an operator's request. The lease is added to the reply's Released list, or
+// to its Leases list if the seats stay in use.
+func (ld *Ledger) reclaim(slot leaseSlot, c cause, r *Reply) {
+	l := *ld.leases.At(slot)
+	running := ld.pinAt(slot) == nil && ld.applies(killedHoldersAreTracked)
+	alone, due := len(ld.members(l.Charge)) == 1, ld.leaseDue(slot)
+	out := ld.end(slot, c, ReleasedByAdmin, ld.matchHolder(slot))
+	freed := ld.findLease(out.ID) == 0
+	if freed {
+		r.Released = append(r.Released, out)
+	} else {
+		r.Leases = append(r.Leases, ld.showLease(slot))
+	}
+	if running && (alone || !freed) {
+		ld.noteUnaware(l.Session, out.Count, due)
+	}
+}
+
+// LingerAfterKill returns how long the license would keep the seats of a lease in use if an operator killed it
+// now. It returns 0 for a borrowed lease, which stays in use until its borrow period ends.
+func (ld *Ledger) LingerAfterKill(id ID) time.Duration {
+	slot := ld.findLease(id)
+	if slot == 0 || !ld.applies(licenseTermsBindEveryEnd) {
+		return 0
+	}
+	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
+		return 0
+	}
+	return max(0, ld.pinAfter(slot, killed, matched{}).End.Sub(ld.Now()))
 }
 
 // release ends a lease and frees its seats, except for seats that another lease shares.
@@ -178,44 +335,4 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	ld.markAfterReturn(pool)
 	ld.markAfterReturn(payer)
 	return out
-}
-
-// unlink removes a lease from the list of its session.
-func (ld *Ledger) unlink(s *sessionRow, l *leaseRow) {
-	if l.Prev == 0 {
-		s.First = l.next()
-	} else {
-		ld.leases.Edit(ld.gen, l.Prev).setNext(l.next())
-	}
-	if l.next() == 0 {
-		s.Tail = l.Prev
-	} else {
-		ld.leases.Edit(ld.gen, l.next()).Prev = l.Prev
-	}
-	s.Leases--
-	if s.Leases == 0 {
-		ld.sessionIndex.due.Push(l.Session, ld.sessionDue(l.Session))
-	}
-}
-
-// shrinkCharge runs after a lease has left a group of seats. It frees the seats that the remaining leases do not need,
-// and removes the group if no leases remain. The last two arguments are the holder and the booking number of the lease
-// that left.
-func (ld *Ledger) shrinkCharge(charge chargeSlot, who Principal, job uint64) {
-	g := ld.charges.Edit(ld.gen, charge)
-	first := ld.seats(charge)[0]
-	need := ld.need(charge)
-	ld.returnSeats(g.Pool, ld.seats(charge)[need:])
-	ld.setCharge(charge, ld.members(charge), ld.seats(charge)[:need])
-	ld.updateHeldBack(g.Pool)
-	if len(ld.members(charge)) > 0 {
-		return
-	}
-	if g.Shared && !ld.sharedByDraw(g.Pool) {
-		k := shareKeyOf(g.Pool, ld.pools.At(g.Pool).Share.By, who)
-		k.job = job
-		ld.unindexGroup(k, seatGroup(charge), first)
-	}
-	*g = chargeRow{}
-	ld.chargeSlots.Put(charge)
 }

@@ -2,7 +2,94 @@ package lease
 
 import (
 	"crypto/subtle"
+	"encoding/hex"
+	"fmt"
 	"hash/maphash"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
+)
+
+// SessionID identifies a session. The client generates the 128-bit ID at random.
+type SessionID [16]byte
+
+func (id SessionID) String() string { return hex.EncodeToString(id[:]) }
+
+// IsZero reports whether id is the zero value, which names no session.
+func (id SessionID) IsZero() bool { return id == SessionID{} }
+
+// ParseSessionID parses 32 hexadecimal digits, with or without UUID dashes.
+func ParseSessionID(s string) (SessionID, error) {
+	var id SessionID
+	digits := make([]byte, 0, 32)
+	for i := range len(s) {
+		if s[i] != '-' {
+			digits = append(digits, s[i])
+		}
+	}
+	if len(digits) != 32 {
+		return id, fmt.Errorf("invalid session ID %.40q: expected 32 hexadecimal digits", s)
+	}
+	if _, err := hex.Decode(id[:], digits); err != nil {
+		return id, fmt.Errorf("invalid session ID %.40q: expected 32 hexadecimal digits", s)
+	}
+	if id.IsZero() {
+		return id, fmt.Errorf("the session ID must not be all zeros; generate a random one")
+	}
+	return id, nil
+}
+
+// SecretDigest is the first half of the SHA-256 hash of a session's secret. The Raft log and snapshots contain
+// only the digest, so the secret itself stays with the client.
+type SecretDigest [16]byte
+
+// Principal describes who is running a session, such as the user and host. Policy rules and seat sharing are based on
+// these fields. A Principal does not identify a session, because one user can run several sessions on a host.
+type Principal struct {
+	User, Host, IP, Display, VendorDefined, Project string
+}
+
+// SessionRef identifies a session and proves that the caller may act for it.
+type SessionRef struct {
+	ID     SessionID
+	Digest SecretDigest
+	// Incarnation counts the processes that have run this session, starting at 1. Once a process with a higher number
+	// has used the session, requests with lower numbers are refused. 0 stands for the session's current number, which
+	// suits simple clients such as curl.
+	Incarnation uint64
+	// Seq numbers the checkouts and check-ins that one process sends in this session. A request that repeats the last
+	// number is a duplicate, so it has no further effect and gets the same response. 0 turns off this duplicate
+	// detection.
+	Seq uint64
+}
+
+// SessionInfo is the information about a session that responses include.
+type SessionInfo struct {
+	ID          SessionID
+	Incarnation uint64
+	// Heartbeat is the renewal interval, which is a third of the shortest TTL among the session's leases.
+	Heartbeat time.Duration
+}
+
+// Done is the stored result of a request. If the request arrives again, the ledger responds with this result.
+type Done struct {
+	Kind     DoneKind
+	Refusal  *Refusal
+	Granted  []Ref
+	Released []Released
+	Lost     []Lost
+	// Refused are the items that a partial checkout did not get.
+	Refused []Refused
+}
+
+// DoneKind says whether a stored result belongs to a checkout or a check-in.
+type DoneKind uint8
+
+// The types of requests that have a sequence number.
+const (
+	DoneNothing DoneKind = iota
+	DoneCheckout
+	DoneCheckIn
 )
 
 // enterSession finds the session that a request names, and checks that the request may use it. A request with a higher
@@ -135,15 +222,6 @@ func (ld *Ledger) forgetSession(slot sessionSlot) {
 	ld.sessionIndex.slots.Put(slot)
 }
 
-// heartbeat extends the deadlines of all the session's leases. The heartbeat counter (Rev) stays at unleasedRev until
-// the session gets its first lease, because other code relies on that value to recognize unused sessions.
-func (ld *Ledger) heartbeat(s *sessionRow) {
-	s.Renewed = ld.Now()
-	if s.Rev != unleasedRev {
-		s.Rev++
-	}
-}
-
 func (ld *Ledger) sessionInfo(s *sessionRow) SessionInfo {
 	shortest := ld.spanOf(s).Lifespan
 	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
@@ -162,61 +240,6 @@ func (ld *Ledger) eachLeaseOf(s *sessionRow, visit func(slot leaseSlot, l *lease
 	}
 }
 
-func (ld *Ledger) renew(c Renew) Reply {
-	if len(c.Held) > MaxLeasesPerSession+MaxLost {
-		return Reply{Refusal: refuse(Invalid, "the heartbeat lists %d leases, but a session holds at most %d", len(c.Held), MaxLeasesPerSession)}
-	}
-	slot, s, refusal := ld.enterSession(c.Session)
-	if refusal != nil {
-		return Reply{Refusal: refusal}
-	}
-	ld.heartbeat(s)
-	ld.acceptOffersOf(s)
-	ld.reclaimIdle(slot, c.Idle)
-	ld.endUnlicensed(slot)
-	r := Reply{Session: ld.sessionInfo(s)}
-	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
-		if ld.stillHeld(slot) {
-			r.Leases = append(r.Leases, ld.showLease(slot))
-		}
-	})
-	r.Lost = ld.reportLost(slot, c.Held)
-	return r
-}
-
-// reportLost returns the leases that a session has lost. Once a loss has been reported, it is forgotten, unless the
-// client still lists the lease as held. If the client lists a lease that the ledger does not know, the lease is
-// reported as lost without a reason.
-func (ld *Ledger) reportLost(slot sessionSlot, held []Ref) (lost []Lost) {
-	believed := func(r Ref) bool {
-		for _, h := range held {
-			if h.ID == r.ID {
-				return true
-			}
-		}
-		return false
-	}
-	known := map[ID]bool{}
-	var keep []Lost
-	extra := ld.extra(slot)
-	for i, x := range extra.lost {
-		if i >= extra.told || believed(x.Ref) {
-			keep = append(keep, x.told())
-			known[x.ID] = true
-		}
-	}
-	if len(extra.lost) > 0 {
-		ld.setLost(slot, keep, len(keep))
-	}
-	lost = append(lost, keep...)
-	for _, h := range held {
-		if !ld.holds(slot, h) && !known[h.ID] {
-			lost = append(lost, Lost{Ref: h})
-		}
-	}
-	return lost
-}
-
 // holds reports whether a reference names a lease that the session holds. A zero fencing token matches
 // any lease with that ID.
 func (ld *Ledger) holds(session sessionSlot, r Ref) bool {
@@ -226,19 +249,6 @@ func (ld *Ledger) holds(session sessionSlot, r Ref) bool {
 	}
 	l := ld.leases.At(slot)
 	return l.Session == session && (r.Token == 0 || r.Token == l.Token) && ld.stillHeld(slot)
-}
-
-// rememberLost records that a session has lost a lease. It appends to the list in place, because copying the list
-// would take quadratic time when a session loses all of its leases. Appending is safe, because a snapshot of the list
-// has a fixed length and never sees the new elements.
-func (ld *Ledger) rememberLost(slot sessionSlot, x Lost) {
-	extra := ld.extra(slot)
-	old, told := extra.lost, extra.told
-	if len(old) >= MaxLost {
-		old = old[len(old)-MaxLost+1:]
-		told = max(0, told-1)
-	}
-	ld.setLost(slot, append(old, x), told)
 }
 
 // TenantOf returns the tenant of a session, or "" if the session does not exist.
@@ -257,4 +267,79 @@ func (ld *Ledger) findSession(id SessionID) sessionSlot {
 
 func (ld *Ledger) sessionHash(slot sessionSlot) uint64 {
 	return maphash.Bytes(ld.sessionIndex.byID.Seed(), ld.sessions.At(slot).ID[:])
+}
+
+// sessionIndex holds the data that is derived from the sessions.
+type sessionIndex struct {
+	slots table.Numbers[sessionSlot]
+	byID  table.Index[sessionSlot]
+	due   table.Due[sessionSlot, Time] // the sessions without a lease
+	live  int                          // the sessions that are not closed
+	// unaware holds the sessions that have not been told yet that an operator killed a lease.
+	unaware map[sessionSlot]bool
+}
+
+// liveCount returns the number of sessions that are not closed.
+func (x *sessionIndex) liveCount() int { return x.live }
+
+// full reports whether the ledger has MaxSessions sessions, including closed ones.
+func (x *sessionIndex) full() bool { return x.byID.Len() >= MaxSessions }
+
+// byDeadline returns the index of the sessions that have no lease, which expire unless they send heartbeats.
+func (x *sessionIndex) byDeadline() *table.Due[sessionSlot, Time] { return &x.due }
+
+// indexSessions rebuilds the session index. It fails if two sessions have the same ID.
+func (ld *Ledger) indexSessions() error {
+	ld.sessionIndex = sessionIndex{byID: table.NewIndex[sessionSlot]()}
+	x := &ld.sessionIndex
+	ld.eachSession(func(slot sessionSlot, s *sessionRow) bool {
+		x.slots.MarkTaken(slot)
+		if s.Leases == 0 {
+			x.due.Push(slot, ld.sessionDue(slot))
+		}
+		x.live += s.liveCount()
+		ld.tenants.countSession(ld.owner(slot).tenant(), s.liveCount(), s.unleasedCount())
+		return true
+	})
+	ld.indexUnaware()
+	sessions := func(yield func(slot sessionSlot) bool) {
+		ld.eachSession(func(slot sessionSlot, _ *sessionRow) bool { return yield(slot) })
+	}
+	sameID := func(i, j sessionSlot) bool { return ld.sessions.At(i).ID == ld.sessions.At(j).ID }
+	if duplicates := x.byID.Fill(sessions, ld.sessionHash, sameID); len(duplicates) > 0 {
+		return fmt.Errorf("duplicate session %s", ld.sessions.At(duplicates[0]).ID)
+	}
+	return nil
+}
+
+// link appends a lease to the list of its session.
+func (ld *Ledger) link(s *sessionRow, slot leaseSlot, l *leaseRow) {
+	if s.Leases == 0 {
+		ld.sessionIndex.due.Remove(l.Session) // a session with leases does not expire
+	}
+	if s.Tail == 0 {
+		s.First = slot
+	} else {
+		ld.leases.Edit(ld.gen, s.Tail).setNext(slot)
+	}
+	l.Prev, s.Tail = s.Tail, slot
+	s.Leases++
+}
+
+// unlink removes a lease from the list of its session.
+func (ld *Ledger) unlink(s *sessionRow, l *leaseRow) {
+	if l.Prev == 0 {
+		s.First = l.next()
+	} else {
+		ld.leases.Edit(ld.gen, l.Prev).setNext(l.next())
+	}
+	if l.next() == 0 {
+		s.Tail = l.Prev
+	} else {
+		ld.leases.Edit(ld.gen, l.next()).Prev = l.Prev
+	}
+	s.Leases--
+	if s.Leases == 0 {
+		ld.sessionIndex.due.Push(l.Session, ld.sessionDue(l.Session))
+	}
 }

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/maphash"
 
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
@@ -272,4 +273,55 @@ func (ld *Ledger) shareHash(k shareKey) uint64 {
 		key = append(append(key, field...), ownerEnd...)
 	}
 	return maphash.Bytes(ld.shareIndex.charges.Seed(), key)
+}
+
+// indexSharedCharges adds all shared charges to an empty share index. In log version 1, it fails if two of them have
+// the same share key.
+func (ld *Ledger) indexSharedCharges() error {
+	shared := func(yield func(slot chargeSlot) bool) {
+		ld.eachCharge(func(i chargeSlot, g *chargeRow) bool { return !g.Shared || ld.sharedByDraw(g.Pool) || yield(i) })
+	}
+	sameKey := func(x, y chargeSlot) bool { return ld.shareKeyAt(x) == ld.shareKeyAt(y) }
+	duplicates := ld.shareIndex.charges.Fill(shared, ld.chargeHash, sameKey)
+	if len(duplicates) > 0 && !ld.applies(nextSeat) {
+		return fmt.Errorf("seat allocation %d has the same share key as another seat allocation", duplicates[0])
+	}
+	for _, duplicate := range duplicates {
+		ld.addGroup(ld.shareKeyAt(duplicate), seatGroup(duplicate))
+	}
+	ld.countAllJobGroups()
+	return nil
+}
+
+func (ld *Ledger) holderHash(k holderKey) uint64 {
+	var buf [8 + 4*(MaxNameLen+1)]byte
+	key := binary.LittleEndian.AppendUint32(buf[:0], uint32(k.share.pool))
+	key = binary.LittleEndian.AppendUint32(key, uint32(k.session))
+	for _, field := range [...]string{k.share.user, k.share.host, k.share.display, k.share.vendor} {
+		key = append(append(key, field...), ownerEnd...)
+	}
+	return maphash.Bytes(ld.shareIndex.draws.Seed(), key)
+}
+
+func (ld *Ledger) drawHash(slot drawSlot) uint64 { return ld.holderHash(ld.holderKeyAt(slot)) }
+
+// findDraw returns the record of the suite seats that a holder has, or 0 if the holder has none.
+func (ld *Ledger) findDraw(k holderKey) drawSlot {
+	return ld.shareIndex.draws.Find(ld.holderHash(k), func(slot drawSlot) bool { return ld.holderKeyAt(slot) == k })
+}
+
+func (ld *Ledger) indexDraw(slot drawSlot) {
+	if k := ld.holderKeyAt(slot); k.session != 0 {
+		ld.shareIndex.draws.Add(ld.holderHash(k), slot, ld.drawHash)
+	} else {
+		ld.indexGroup(k.share, groupOfDraw(slot))
+	}
+}
+
+func (ld *Ledger) unindexDraw(slot drawSlot, k holderKey) {
+	if k.session != 0 {
+		ld.shareIndex.draws.Remove(ld.holderHash(k), slot)
+	} else {
+		ld.unindexGroup(k.share, groupOfDraw(slot), ld.draws.At(slot).Seats[0])
+	}
 }

@@ -3,9 +3,7 @@ package lease
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -14,6 +12,9 @@ import (
 
 // This file tracks the resources of each tenant. A tenant is just a name in a request, so any client can make one up.
 // To prevent memory exhaustion, all tenants without a license share a single limit on their sessions.
+
+// DefaultTenant is used when a request specifies no tenant.
+const DefaultTenant = "default"
 
 const (
 	// MaxUnleased limits how many sessions a tenant can have that never got a lease. The ledger keeps a refused
@@ -250,20 +251,6 @@ func (ld *Ledger) checkTenants() error {
 	return nil
 }
 
-func (r *sessionRow) liveCount() int {
-	if r.closed() {
-		return 0
-	}
-	return 1
-}
-
-func (r *sessionRow) unleasedCount() int {
-	if r.Rev == unleasedRev {
-		return 1
-	}
-	return 0
-}
-
 // slotsByTenant holds a set of row numbers for each tenant.
 type slotsByTenant[S table.Slot] map[string]map[S]bool
 
@@ -277,69 +264,6 @@ func (s slotsByTenant[S]) add(tenant string, slot S) {
 func (s slotsByTenant[S]) remove(tenant string, slot S) {
 	if delete(s[tenant], slot); len(s[tenant]) == 0 {
 		delete(s, tenant)
-	}
-}
-
-// catalog holds the data that is computed from the licenses of one tenant. With this data, a report or a change of
-// licenses or policy need not scan other tenants.
-type catalog struct {
-	pools      []poolSlot              // sorted by row number
-	packages   map[string]*Entitlement // the last license line that defines each package
-	superseded map[vendorFeature]Date
-	// nextDate is the next date when one of the tenant's license lines starts or expires, or 0 if there is none.
-	nextDate Date
-	// policyGrace is an upper bound on the grace period that a policy has given to any live lease.
-	policyGrace graceBound
-}
-
-// graceBound is an upper bound on grace periods that is used only to speed up a search. The bound never affects a
-// result, so it may differ between replicas.
-type graceBound time.Duration
-
-// poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
-func (ld *Ledger) poolsOf(tenant string) []poolSlot {
-	if c := ld.poolIndex.catalogs[tenant]; c != nil {
-		return c.pools
-	}
-	return nil
-}
-
-// tenantsMatching returns a list with only the given tenant. If the tenant is empty, it returns the sorted names of
-// all tenants that have pools.
-func (ld *Ledger) tenantsMatching(tenant string) []string {
-	if tenant != "" {
-		return []string{tenant}
-	}
-	return slices.Sorted(maps.Keys(ld.poolIndex.catalogs))
-}
-
-// licensesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
-func (t *tables) licensesOf(tenant string) []*License {
-	from := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant >= tenant })
-	to := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant > tenant })
-	return t.licenses[from:to:to]
-}
-
-// eachChargeIn visits each ChargeRecord that holds seats of a pool, in no particular order.
-func (ld *Ledger) eachChargeIn(pool poolSlot, visit func(charge chargeSlot)) {
-	for slot := range ld.leaseIndex.inPool(pool) {
-		if charge := ld.leases.At(slot).Charge; ld.members(charge)[0] == slot {
-			visit(charge)
-		}
-	}
-}
-
-// eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
-func (ld *Ledger) eachDrawOf(tenant string, visit func(draw drawSlot)) {
-	for _, pool := range ld.poolsOf(tenant) {
-		if ld.pools.At(pool).Draw.Of == "" {
-			continue
-		}
-		ld.eachChargeIn(pool, func(charge chargeSlot) {
-			if draw := ld.drawOf(charge); draw != 0 && ld.draws.At(draw).Charges[0] == charge {
-				visit(draw)
-			}
-		})
 	}
 }
 

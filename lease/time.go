@@ -115,3 +115,10 @@ func (h *Header) followDrift(wall Date) {
 	ahead := min(wall-expected, Date(elapsed/calendarDrift/time.Millisecond))
 	h.Anchor, h.AnchorTime = expected+max(0, ahead), h.AnchorTime.Add(elapsed.Truncate(time.Millisecond))
 }
+
+// Tick advances cluster time when there are no other commands. Agreed, if set, is the current date according to a
+// quorum of nodes. The ledger normally waits before it trusts a large jump of the wall clock, but accepts the date in
+// Agreed immediately.
+type Tick struct{ Agreed Date }
+
+func (Tick) isCommand() {}

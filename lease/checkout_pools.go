@@ -1,0 +1,275 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// This file decides which pools can serve an item, and in which order they are tried.
+
+// fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
+// result is a refusal if no pool could grant the item even with all of its seats free.
+func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
+	all := ld.poolIndex.ofFeature(featureKey{tenant, it.Feature})
+	var fit, unaccepted []poolSlot
+	var expired, early bool
+	highest, largest := "", 0
+	for _, i := range all {
+		if !ld.poolIndex.licensed(i) || ld.pools.At(i).Suite {
+			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
+		}
+		if !ld.accepts(it.Accept, i) {
+			unaccepted = append(unaccepted, i)
+			continue
+		}
+		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
+			highest = v
+			continue
+		}
+		hasExpired, hasEarly := ld.poolIndex.invalidLines(i)
+		expired = expired || hasExpired
+		early = early || hasEarly
+		if ld.hasSeats(i) {
+			fit = append(fit, i)
+			largest = max(largest, ld.largestCheckout(i))
+		}
+	}
+	switch {
+	case len(fit) > 0 && it.Count > largest && ld.headroomOf(fit[0]) > 0:
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but jobs can get at most %d, because the mirror leaves the rest as headroom", it.Feature, seatsText(it.Count), largest)
+	case len(fit) > 0 && it.Count > largest:
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
+	case len(fit) > 0:
+		if len(fit) > 1 && ld.applies(boundLicensesComeFirst) {
+			ld.preferPools(fit, it.Accept)
+		}
+		return fit, nil
+	case early:
+		return nil, refuse(NotStarted, "feature %s: its license is not valid yet", it.Feature)
+	case expired:
+		return nil, refuse(LicenseExpired, "feature %s: its license has expired; install a new one", it.Feature)
+	case highest != "":
+		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
+	}
+	if r := ld.refuseKnownName(tenant, it, all); r != nil {
+		return nil, r
+	}
+	if len(unaccepted) > 0 {
+		return nil, ld.refuseUnaccepted(it, unaccepted)
+	}
+	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
+}
+
+// refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
+// package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
+// all other cases.
+func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Refusal {
+	feature := it.Feature
+	if parts := ld.componentsOf(tenant, feature); parts != "" {
+		kind := "package"
+		if ld.poolIndex.packageNamed(tenant, feature).Package.Suite {
+			kind = "suite"
+		}
+		return refuse(NoFeature, "%s is a %s and cannot be checked out directly; check out its components: %s", feature, kind, parts)
+	}
+	for _, i := range pools {
+		if p := ld.pools.At(i); ld.poolIndex.valid(i) && p.Draw.Of != "" && ld.accepts(it.Accept, i) {
+			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
+		}
+	}
+	return nil
+}
+
+// poolsThatServe returns the pools that could serve an item. The "books" argument is true for a booking and false for
+// a checkout.
+func (ld *Ledger) poolsThatServe(tenant string, it Item, books bool) ([]poolSlot, *Refusal) {
+	if books {
+		return ld.bookable(tenant, it)
+	}
+	return ld.fittingPools(tenant, it)
+}
+
+// MaxAcceptedKeys limits the keys that one item can list, because queue entries and bookings store them.
+const MaxAcceptedKeys = 8
+
+// Accept limits the pools that may serve an item to those whose seats the program would use. The zero value accepts all
+// pools.
+type Accept struct {
+	// Keys lists vendors or their key IDs, separated by spaces, as in "acme+1a2b3c4d zeta". A license must be signed by
+	// one of them.
+	Keys string
+	// Bound accepts only licenses that are bound to the cluster's key.
+	Bound bool
+	// Variant, if set, must equal the variant of the license entry.
+	Variant string
+}
+
+// Check refuses a list of keys that is malformed or too long.
+func (a Accept) Check() *Refusal {
+	n := 0
+	for key := range strings.FieldsSeq(a.Keys) {
+		vendor, hash, hasHash := strings.Cut(key, "+")
+		if checkName("vendor", vendor, false) != nil || hasHash && (len(hash) != 8 || strings.Trim(hash, "0123456789abcdef") != "") {
+			return refuse(Invalid, "%.60q is not a vendor or a key ID such as acme+1a2b3c4d", key)
+		}
+		n++
+	}
+	if n > MaxAcceptedKeys || len(a.Keys) > MaxAcceptedKeys*(MaxNameLen+10) {
+		return refuse(Invalid, "a request can accept at most %d vendors or keys", MaxAcceptedKeys)
+	}
+	return checkName("variant", a.Variant, true)
+}
+
+// Matches reports whether a vendor and a variant are accepted. It does not compare keys or the binding.
+func (a Accept) Matches(vendor, variant string) bool {
+	return a.namesVendor(vendor) && (a.Variant == "" || a.Variant == variant)
+}
+
+// namesVendor reports whether a vendor, or one of its keys, is accepted.
+func (a Accept) namesVendor(vendor string) bool {
+	for key := range strings.FieldsSeq(a.Keys) {
+		if name, _, _ := strings.Cut(key, "+"); name == vendor {
+			return true
+		}
+	}
+	return a.Keys == ""
+}
+
+// Verified returns the part that a program also checks in the license proof. A cluster that does not support Accept yet
+// can ignore that part.
+func (a Accept) Verified() Accept {
+	for key := range strings.FieldsSeq(a.Keys) {
+		if !strings.Contains(key, "+") {
+			return Accept{}
+		}
+	}
+	return Accept{Keys: a.Keys, Bound: a.Bound && a.Keys != ""}
+}
+
+// Allows reports whether a license of a vendor has an accepted signature and binding.
+func (a Accept) Allows(vendor string, p Provenance) bool {
+	if a.Bound && !p.Bound {
+		return false
+	}
+	for key := range strings.FieldsSeq(a.Keys) {
+		if key == vendor {
+			return true
+		}
+		for signer := range strings.FieldsSeq(p.Keys) {
+			if signer == key {
+				return true
+			}
+		}
+	}
+	return a.Keys == ""
+}
+
+// trusts reports whether a pool has a license with an accepted signature and binding. A mirrored pool has no license, so
+// only its vendor's name can match.
+func (ld *Ledger) trusts(a Accept, pool poolSlot) bool {
+	if a.Keys == "" && !a.Bound {
+		return true
+	}
+	vendor, list := ld.pools.At(pool).Vendor, ld.poolIndex.provenances(pool)
+	if len(list) == 0 {
+		return a.Allows(vendor, Provenance{})
+	}
+	return slices.ContainsFunc(list, func(p Provenance) bool { return a.Allows(vendor, p) })
+}
+
+// acceptedPayers returns the pools that can pay for a pool's seats, and that a request accepts.
+func (ld *Ledger) acceptedPayers(p *PoolRecord, a Accept) []poolSlot {
+	return slices.DeleteFunc(ld.payers(p), func(i poolSlot) bool { return !ld.trusts(a, i) })
+}
+
+// accepts reports whether a request accepts the seats of a pool, and the license tokens that they cost.
+func (ld *Ledger) accepts(a Accept, pool poolSlot) bool {
+	if a == (Accept{}) {
+		return true
+	}
+	p := ld.pools.At(pool)
+	if a.Variant != "" && a.Variant != p.Variant || !ld.trusts(a, pool) {
+		return false
+	}
+	return p.Draw.Of == "" || len(ld.payers(p)) == 0 || len(ld.acceptedPayers(p, a)) > 0
+}
+
+// refuseUnaccepted explains why a request accepts none of the licensed pools of a feature.
+func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
+	a := it.Accept
+	none := func(a Accept) bool {
+		return !slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.accepts(a, i) })
+	}
+	switch {
+	case none(Accept{Keys: a.Keys}) && a.Verified().Keys == "":
+		return refuse(NoFeature, "feature %s has no license from the vendor %s", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
+	case none(Accept{Keys: a.Keys}):
+		return refuse(NotGenuine, "feature %s has no license that is signed with this program's vendor key (%s); install a license from that vendor", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
+	case none(Accept{Keys: a.Keys, Bound: a.Bound}):
+		return refuse(NotGenuine, "feature %s: this program requires a license that is bound to the cluster's key (see seatkeeper license request), but none is installed", it.Feature)
+	}
+	return refuse(NoFeature, "feature %s has no license for the variant %q", it.Feature, a.Variant)
+}
+
+// preferPools reorders each vendor's pools of the same version. Bound licenses come first, so that a customer who has paid
+// does not get a seat of a leftover trial. A program that names its keys then takes the seats that the fewest other programs
+// can use: those with the fewest signatures, and of these the ones that were installed last.
+//
+// The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
+func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
+	bound := func(i poolSlot) bool {
+		return slices.ContainsFunc(ld.poolIndex.provenances(i), func(p Provenance) bool { return p.Bound })
+	}
+	keys := func(i poolSlot) (n int) {
+		for _, p := range ld.poolIndex.provenances(i) {
+			n = max(n, strings.Count(p.Keys, "+"))
+		}
+		return n
+	}
+	sorted, positions := slices.Clone(pools), make([]int, len(pools))
+	for at := range positions {
+		positions[at] = at
+	}
+	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(ld.pools.At(pools[x]).Vendor, ld.pools.At(pools[y]).Vendor) })
+	slices.SortStableFunc(sorted, func(i, j poolSlot) int {
+		p, q := ld.pools.At(i), ld.pools.At(j)
+		order := cmp.Or(cmp.Compare(p.Vendor, q.Vendor), CompareVersions(p.Version, q.Version), compareBool(bound(j), bound(i)), compareBool(p.Draw.Of != "", q.Draw.Of != ""))
+		if order == 0 && a.Keys != "" {
+			return cmp.Or(cmp.Compare(keys(i), keys(j)), cmp.Compare(q.Partition, p.Partition))
+		}
+		return order
+	})
+	for n, at := range positions {
+		pools[at] = sorted[n]
+	}
+}
+
+// deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell
+// the feature, it prefers one whose license covers the item, because a vendor can read the denials that name it.
+func (ld *Ledger) deniedVendor(tenant string, it Item) string {
+	var named, covering string
+	for _, i := range ld.poolIndex.ofFeature(featureKey{tenant, it.Feature}) {
+		vendor := ld.pools.At(i).Vendor
+		if !it.Accept.namesVendor(vendor) {
+			continue
+		}
+		if !ld.applies(denialsNameCoveringVendor) {
+			return vendor
+		}
+		named = cmp.Or(named, vendor)
+		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !ld.poolIndex.licensed(i) || !ld.accepts(it.Accept, i) {
+			continue
+		}
+		if ld.poolIndex.total(i) > 0 {
+			return vendor
+		}
+		covering = cmp.Or(covering, vendor)
+	}
+	if named != "" {
+		return cmp.Or(covering, named)
+	}
+	first, _, _ := strings.Cut(it.Accept.Keys, " ")
+	vendor, _, _ := strings.Cut(first, "+")
+	return vendor
+}

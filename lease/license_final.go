@@ -1,0 +1,211 @@
+package lease
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+)
+
+// Limits of cutoffs, which are never deleted.
+const (
+	MaxCutoffs    = 10_000 // for one tenant
+	MaxAllCutoffs = 10 * MaxCutoffs
+)
+
+// CutoffKind says what a Cutoff withdraws.
+type CutoffKind uint8
+
+const (
+	// FinalIssue means that a final file has replaced all earlier files with its license ID.
+	FinalIssue CutoffKind = iota
+	// Revocation means that the last file with a license ID was a revocation.
+	Revocation
+	// FinalSupersession means that an entry of a final file supersedes a feature.
+	FinalSupersession
+)
+
+// Cutoff records that a vendor has withdrawn what it issued before a date. It remains when the file that stated it is
+// removed or replaced.
+type Cutoff struct {
+	Tenant, Vendor string
+	Kind           CutoffKind
+	// Name is a license ID, or the feature of a FinalSupersession.
+	Name string
+	// Start is when a FinalSupersession takes effect, or 0 if it did so immediately.
+	Start, Issued Date
+	// Digest identifies the document of a FinalIssue, because another file can have the same issue date.
+	Digest [sha256.Size]byte
+}
+
+func compareCutoffs(x, y *Cutoff) int {
+	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name), cmp.Compare(x.Start, y.Start))
+}
+
+// cutoffsOf returns the cutoffs of a tenant, or of all tenants if the name is empty. The caller must not change them.
+func (t *tables) cutoffsOf(tenant string) []*Cutoff {
+	if tenant == "" {
+		return t.cutoffs
+	}
+	from := sort.Search(len(t.cutoffs), func(i int) bool { return t.cutoffs[i].Tenant >= tenant })
+	to := sort.Search(len(t.cutoffs), func(i int) bool { return t.cutoffs[i].Tenant > tenant })
+	return t.cutoffs[from:to:to]
+}
+
+func (t *tables) findCutoff(x *License, kind CutoffKind) *Cutoff {
+	if at, found := slices.BinarySearchFunc(t.cutoffs, &Cutoff{Tenant: x.Tenant, Vendor: x.Vendor, Kind: kind, Name: x.ID}, compareCutoffs); found {
+		return t.cutoffs[at]
+	}
+	return nil
+}
+
+func (x *License) digest() [sha256.Size]byte {
+	document, _ := x.split()
+	return sha256.Sum256(document)
+}
+
+func dayText(c Date) string { return c.Time().UTC().Format(time.DateOnly) }
+
+// finalLead is how far in the future a final file can be dated. A mistyped year would block its license ID for years.
+const finalLead = 31 * msPerDay
+
+// refuseWithdrawn refuses a license that a final file has replaced, revoked or completely superseded.
+func (t *tables) refuseWithdrawn(x *License) *Refusal {
+	early := func(date Date) bool { return date > t.Calendar+finalLead }
+	if x.Final && (early(x.Issued) || slices.ContainsFunc(x.Entitlements, func(e Entitlement) bool { return early(e.Issued) })) {
+		return refuse(Invalid, "license %s is final, but has an issue date more than a month from now; ask %s to check the date", x.ID, x.Vendor)
+	}
+	if c := t.findCutoff(x, FinalIssue); c != nil && (x.Issued < c.Issued || x.Issued == c.Issued && x.digest() != c.Digest) {
+		verb := "replaced"
+		if r := t.findCutoff(x, Revocation); r != nil && r.Issued == c.Issued {
+			verb = "revoked"
+		}
+		return refuse(Forbidden, "license %s cannot be installed, because %s %s it with a final file that was issued on %s; ask %[2]s for a file with a later issue date",
+			x.ID, x.Vendor, verb, dayText(c.Issued))
+	}
+	before := t.superseded(x.Tenant, nil)
+	if !x.Revoked && !slices.ContainsFunc(x.standings(before, t.Calendar), func(s Standing) bool { return s != Superseded }) {
+		return refuse(Forbidden, "license %s cannot be installed, because a final file from %s supersedes all of its entries; ask %[2]s for a current file", x.ID, x.Vendor)
+	}
+	return nil
+}
+
+// cutoffsAfter returns all cutoffs as they are once a license has been installed.
+func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
+	revocation := t.findCutoff(x, Revocation)
+	if !x.Final && !x.Revoked && revocation == nil {
+		return t.cutoffs, nil
+	}
+	list := slices.DeleteFunc(slices.Clone(t.cutoffs), func(c *Cutoff) bool { return c == revocation })
+	add := func(c Cutoff) {
+		c.Tenant, c.Vendor = x.Tenant, x.Vendor
+		list = append(list, &c)
+	}
+	if x.Revoked {
+		add(Cutoff{Kind: Revocation, Name: x.ID, Issued: x.Issued})
+	}
+	if x.Final {
+		add(Cutoff{Kind: FinalIssue, Name: x.ID, Issued: x.Issued, Digest: x.digest()})
+		for i := range x.Entitlements {
+			e, start := &x.Entitlements[i], x.Entitlements[i].Start
+			if start <= t.Calendar {
+				start = 0
+			}
+			for _, feature := range e.Supersedes {
+				add(Cutoff{Kind: FinalSupersession, Name: feature, Start: start, Issued: x.issued(e)})
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(c, d *Cutoff) int { return cmp.Or(compareCutoffs(c, d), cmp.Compare(d.Issued, c.Issued)) })
+	list = slices.CompactFunc(list, func(c, d *Cutoff) bool { return compareCutoffs(c, d) == 0 })
+	if len(list) > MaxAllCutoffs || len(t.cutoffsOf(x.Tenant))+len(list)-len(t.cutoffs) > MaxCutoffs {
+		return nil, refuse(Invalid, "license %s cannot be installed, because the cluster remembers at most %d final or revoked licenses and features for a tenant, and %d in total",
+			x.ID, MaxCutoffs, MaxAllCutoffs)
+	}
+	return list, nil
+}
+
+// Cutoffs returns the cutoffs of a tenant, or of all tenants if the name is empty. The caller must not change them.
+func (f *View) Cutoffs(tenant string) []*Cutoff { return f.t.cutoffsOf(tenant) }
+
+// Revocations returns the headers of the revocations that are in effect for a tenant, or for all tenants if the name is
+// empty.
+func (f *View) Revocations(tenant string) (list []License) {
+	for _, c := range f.t.cutoffsOf(tenant) {
+		if c.Kind == Revocation {
+			x := License{Tenant: c.Tenant, Vendor: c.Vendor, ID: c.Name, Issued: c.Issued, Revoked: true}
+			final := f.t.findCutoff(&x, FinalIssue)
+			x.Final = final != nil && final.Issued == c.Issued
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+// InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
+func (f *View) InstallWarnings(x *License) (list []string) {
+	if at, found := f.t.findLicense(x); found && x.Issued < f.t.licenses[at].Issued {
+		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
+			dayText(x.Issued), dayText(f.t.licenses[at].Issued), x.Vendor))
+	}
+	if c := f.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
+		list = append(list, fmt.Sprintf("%s revoked license %s on %s; check that your contract still covers it", x.Vendor, x.ID, dayText(c.Issued)))
+	}
+	if _, found := f.t.findLicense(x); x.Revoked && !found && f.t.findCutoff(x, Revocation) == nil {
+		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
+	}
+	return slices.Concat(list, f.notSuperseded(x), f.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x))
+}
+
+// notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.
+func (f *View) notSuperseded(x *License) []string {
+	cutoff := map[string]Date{}
+	for i := range x.Entitlements {
+		for _, name := range x.Entitlements[i].Supersedes {
+			cutoff[name] = max(cutoff[name], x.issued(&x.Entitlements[i]))
+		}
+	}
+	var names []string
+	for _, old := range f.t.licensesOf(x.Tenant) {
+		if len(cutoff) == 0 || old.Vendor != x.Vendor || old.ID == x.ID {
+			continue
+		}
+		old.eachLine(func(line *Entitlement, pkg string) {
+			date, named := cutoff[line.Feature]
+			if issued := old.issued(line); named && issued <= date && issued >= cutoff[cmp.Or(pkg, line.Feature)] && line.StandingAt(f.t.Calendar) != Expired {
+				names = append(names, old.ID)
+			}
+		})
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"this file does not supersede the entries of " + nameList(names) + ", because they have the same issue date or belong to a package or suite that it does not name"}
+}
+
+// RemovalWarnings says which superseded licenses would provide seats again after a removal.
+func (f *View) RemovalWarnings(c RemoveLicense) []string {
+	return f.revived(c.Tenant, func(old *License) bool { return old.ID == c.ID && (c.Vendor == "" || old.Vendor == c.Vendor) })
+}
+
+func (f *View) revived(tenant string, removed func(*License) bool, added ...*License) []string {
+	t := &f.t
+	kept := slices.DeleteFunc(slices.Clone(t.licensesOf(tenant)), removed)
+	before, after := t.superseded(tenant, t.licensesOf(tenant)), t.superseded(tenant, slices.Concat(kept, added))
+	var names []string
+	for _, x := range kept {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			if now := standing(x, e, after, t.Calendar); standing(x, e, before, t.Calendar) == Superseded && (now == Valid || now == InGrace) {
+				names = append(names, x.ID)
+				break
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"superseded entries of " + nameList(names) + " provide seats again; check that your contract still covers them"}
+}

@@ -1,0 +1,364 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// InstallLicense adds a verified license. With Replace, it atomically replaces the installed license that has
+// the same ID.
+type InstallLicense struct {
+	Licence License
+	Replace bool
+	By      string // who asked, for the audit trail
+}
+
+func (InstallLicense) isCommand() {}
+
+// RemoveLicense uninstalls a license. Existing leases stay valid until they are released, even if they exceed the
+// remaining licensed seats. Vendor is required only if two vendors have licenses with the same ID.
+type RemoveLicense struct {
+	Tenant, ID, Vendor string
+	By                 string // who asked, for the audit trail
+}
+
+func (RemoveLicense) isCommand() {}
+
+// MaxLicenses bounds the number of installed licenses, because every license change copies the list.
+const MaxLicenses = 10_000
+
+func (ld *Ledger) installLicense(c InstallLicense) Reply {
+	x := c.Licence
+	if r := ld.checkLicense(&x); r != nil {
+		return Reply{Refusal: r}
+	}
+	if r := ld.refuseWithdrawn(&x); r != nil {
+		return Reply{Refusal: r}
+	}
+	cutoffs, refusal := ld.cutoffsAfter(&x)
+	if refusal != nil {
+		return Reply{Refusal: refusal}
+	}
+	at, found := ld.findLicense(&x)
+	if found && ld.applies(signaturesAreMerged) && x.SameDocument(ld.licenses[at]) {
+		if r := x.keepSignaturesOf(ld.licenses[at]); r != nil {
+			return Reply{Refusal: r}
+		}
+		c.Replace = c.Replace || x.Provenance() != ld.licenses[at].Provenance() // another signature replaces nothing
+	}
+	switch {
+	case found && !c.Replace && x.Revoked:
+		return Reply{Refusal: refuse(Invalid, "this file revokes the installed license %s; nothing changed (to apply it, use --replace, or replace in the API)", x.ID)}
+	case found && !c.Replace:
+		return Reply{Refusal: refuse(Invalid, "license %s is already installed; nothing changed (to update it, use --replace, or replace in the API)", x.ID)}
+	case x.Revoked:
+		if ld.cutoffs = cutoffs; found {
+			ld.uninstall(at)
+		}
+		return Reply{}
+	}
+	if !found && len(ld.licenses) >= MaxLicenses {
+		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicenses)}
+	}
+	if r := ld.checkSerials(&x); r != nil {
+		return Reply{Refusal: r}
+	}
+	if ld.applies(poolsHavePartitions) {
+		x.Partition = ld.partitionFor(&x)
+	}
+	if ld.applies(expandedSizeIsLimited) {
+		if r := ld.checkLicenseSize(&x); r != nil {
+			return Reply{Refusal: r}
+		}
+	}
+	list := slices.Clone(ld.licenses)
+	if found {
+		ld.serials.remove(list[at])
+		list[at] = &x
+	} else {
+		list = slices.Insert(list, at, &x)
+	}
+	ld.licenses, ld.cutoffs = list, cutoffs
+	ld.serials.add(&x)
+	var added []poolSlot
+	x.eachLine(func(e *Entitlement, _ string) {
+		if k := x.poolKey(e); ld.ensurePool(k) {
+			added = append(added, ld.findPool(k))
+		}
+	})
+	ld.fenceNewPools(added)
+	ld.licensesChanged(x.Tenant)
+	return Reply{}
+}
+
+func (ld *Ledger) checkLicense(x *License) *Refusal {
+	for _, n := range []struct{ what, s string }{{"license ID", x.ID}, {"vendor", x.Vendor}, {"tenant", x.Tenant}} {
+		if r := checkName(n.what, n.s, false); r != nil {
+			return r
+		}
+	}
+	if x.Revoked && len(x.Entitlements) > 0 {
+		return refuse(Invalid, "license %s is a revocation, so it cannot have features", x.ID)
+	}
+	if len(x.Entitlements) == 0 && !x.Revoked || len(x.Entitlements) > MaxEntitlements {
+		return refuse(Invalid, "license %s has %d features, but must have between 1 and %d", x.ID, len(x.Entitlements), MaxEntitlements)
+	}
+	for _, e := range x.Entitlements {
+		if r := e.Check(); r != nil {
+			return r
+		}
+	}
+	return nil
+}
+
+// vendorSerial identifies an entitlement. A serial may be installed only once in the cluster, across all
+// tenants.
+type vendorSerial struct{ vendor, serial string }
+
+// serialIndex finds the installed license that has a serial.
+type serialIndex map[vendorSerial]*License
+
+func (ld *Ledger) indexSerials() {
+	ld.serials = serialIndex{}
+	for _, x := range ld.licenses {
+		ld.serials.add(x)
+	}
+}
+
+func (s serialIndex) add(x *License) {
+	for i := range x.Entitlements {
+		s[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
+	}
+}
+
+func (s serialIndex) remove(x *License) {
+	for i := range x.Entitlements {
+		delete(s, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
+	}
+}
+
+// checkSerials refuses a license that repeats a serial, either within the same file or from another license of
+// the same vendor.
+func (ld *Ledger) checkSerials(x *License) *Refusal {
+	seen := map[string]bool{}
+	for i := range x.Entitlements {
+		e, where := &x.Entitlements[i], ""
+		if other := ld.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
+			where = "license " + other.ID
+		} else if seen[e.Serial] {
+			where = "the same file"
+		}
+		if where != "" {
+			return refuse(Invalid, "serial %s of feature %s is already used in %s; nothing changed", e.Serial, e.Feature, where)
+		}
+		seen[e.Serial] = true
+	}
+	return nil
+}
+
+func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
+	var match *License
+	n := 0
+	for _, x := range ld.licensesOf(c.Tenant) {
+		if x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
+			match, n = x, n+1
+		}
+	}
+	switch {
+	case n == 0 && c.Vendor != "":
+		return Reply{Refusal: refuse(Invalid, "no license %q of vendor %q is installed for tenant %q", c.ID, c.Vendor, c.Tenant)}
+	case n == 0:
+		return Reply{Refusal: refuse(Invalid, "no license %q is installed for tenant %q", c.ID, c.Tenant)}
+	case n > 1:
+		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
+	}
+	at, _ := ld.findLicense(match)
+	ld.uninstall(at)
+	return Reply{}
+}
+
+func (ld *Ledger) uninstall(at int) {
+	x := ld.licenses[at]
+	ld.serials.remove(x)
+	ld.licenses = slices.Delete(slices.Clone(ld.licenses), at, at+1)
+	ld.licensesChanged(x.Tenant)
+}
+
+// findLicense finds the installed license that has the same tenant, vendor and ID as the given one.
+func (t *tables) findLicense(x *License) (int, bool) {
+	return slices.BinarySearchFunc(t.licenses, x, compareLicenses)
+}
+
+func compareLicenses(x, y *License) int {
+	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.ID, y.ID), cmp.Compare(x.Vendor, y.Vendor))
+}
+
+// licensesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
+func (t *tables) licensesOf(tenant string) []*License {
+	from := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant >= tenant })
+	to := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant > tenant })
+	return t.licenses[from:to:to]
+}
+
+// Licenses returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
+// tenants.
+func (ld *Ledger) Licenses(tenant string) []License {
+	var out []License
+	list := ld.licenses
+	if tenant != "" {
+		list = ld.licensesOf(tenant)
+	}
+	for _, x := range list {
+		out = append(out, *x)
+	}
+	return out
+}
+
+// TryLicense previews the installation of a license, which replaces any installed license with the same ID. The results
+// are the pools that the tenant would have, and the status of each entitlement in the license. The preview uses a
+// temporary ledger that contains only the licenses. TryLicense therefore refuses the same licenses as InstallLicense,
+// but changes nothing.
+func (ld *Ledger) TryLicense(x License) ([]PoolStatus, []Standing, *Refusal) {
+	if r := ld.checkLicenseSize(&x); r != nil {
+		return nil, nil, r
+	}
+	trial := NewLedger()
+	trial.Header, trial.licenses, trial.cutoffs = ld.Header, ld.licenses, ld.cutoffs
+	trial.indexSerials()
+	for _, l := range ld.licensesOf(x.Tenant) {
+		l.eachLine(func(e *Entitlement, _ string) { trial.ensurePool(l.poolKey(e)) })
+	}
+	if r := trial.installLicense(InstallLicense{Licence: x, Replace: true}).Refusal; r != nil {
+		return nil, nil, r
+	}
+	return trial.Pools(x.Tenant), trial.Standings(&x), nil
+}
+
+// Limits on the total size of licenses and policies. The lines of a file, the components of a package and the rules of
+// a policy each have a separate limit. Those numbers multiply, so the totals need limits too. A node checks the totals
+// before it proposes a change. From log version 5 on, the ledger checks them again.
+const (
+	// MaxLicenseLines bounds the lines of one license, counting each component of a package as a line.
+	// Installing the license may create a pool for each line.
+	MaxLicenseLines = 10_000
+	// MaxTenantLines bounds the lines of all licenses of a tenant, including package components. Every
+	// license change visits all of the tenant's lines.
+	MaxTenantLines = 30_000
+	// MaxPolicyReach limits how many license lines the rules of a policy apply to in total, including the components of
+	// packages. A line counts once for each rule. Rules for all features are compiled only once, so they do not count.
+	MaxPolicyReach = 1_000_000
+)
+
+func (e *Entitlement) expandedLines() int {
+	if e.Package.Suite {
+		return len(e.Package.Components) + 1
+	}
+	return max(1, len(e.Package.Components))
+}
+
+func countLines(licenses ...*License) (n int) {
+	for _, x := range licenses {
+		for i := range x.Entitlements {
+			n += x.Entitlements[i].expandedLines()
+		}
+	}
+	return n
+}
+
+// ExpandedLines returns the number of lines in the license, counting each component of a package. The result must not
+// exceed MaxLicenseLines.
+func (x *License) ExpandedLines() int { return countLines(x) }
+
+// policySize measures how many license lines and reservations a policy involves with a given set of licenses.
+type policySize struct {
+	reach int
+	// most is the highest number of reservations of any feature, and feature is the first feature that has that many.
+	most    int
+	feature string
+}
+
+func sizeOfPolicy(p *Policy, licenses []*License) (size policySize) {
+	rules, reserved := map[string]int{}, map[string]int{}
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		name := selectorOf(r.Feature).name
+		if rules[name]++; r.Kind == RuleReserve {
+			reserved[name]++
+		}
+	}
+	for _, x := range licenses {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			size.reach += rules[e.Feature] * e.expandedLines()
+			for _, c := range e.Package.Components {
+				size.reach += rules[c.Feature]
+			}
+		}
+	}
+	packages := packagesIn(licenses, func(name string) bool { return reserved[name] > 0 })
+	total := map[string]int{}
+	for name, n := range reserved {
+		features := []string{name}
+		if pkg := packages[name]; pkg != nil {
+			features = pkg.outsideSuites
+		}
+		for _, feature := range features {
+			total[feature] += n
+		}
+	}
+	for feature, n := range total {
+		if n > size.most || n == size.most && feature < size.feature {
+			size.most, size.feature = n, feature
+		}
+	}
+	return size
+}
+
+// refuse returns a refusal if the policy exceeds a limit and is also larger than the size that the caller tolerates.
+// Before log version 5, excess reservations are ignored instead of refused.
+func (s policySize) refuse(tolerated policySize, limitReservations bool) *Refusal {
+	switch {
+	case s.reach > max(MaxPolicyReach, tolerated.reach):
+		return refuse(Invalid, "the rules of the policy would apply to %d license entries in total, counting each component of a package; the limit is %d, so combine rules by using groups", s.reach, MaxPolicyReach)
+	case limitReservations && s.most > max(MaxReservations, tolerated.most):
+		return refuse(Invalid, "feature %s would have %d reservations, including those of its packages; the limit is %d, so reserve seats for groups instead", s.feature, s.most, MaxReservations)
+	}
+	return nil
+}
+
+// checkPolicySize refuses a policy that is too large for its tenant's licenses.
+func (t *tables) checkPolicySize(p *Policy) *Refusal {
+	return sizeOfPolicy(p, t.licensesOf(p.Tenant)).refuse(policySize{}, t.applies(expandedSizeIsLimited))
+}
+
+// checkLicenseSize refuses a license that is too large, alone or with the other licenses and the policy of its tenant.
+// A license from an earlier release may already exceed a limit. Its replacement is accepted unless it exceeds the limit
+// by more.
+func (t *tables) checkLicenseSize(x *License) *Refusal {
+	before := t.licensesOf(x.Tenant)
+	after, replaced := append(slices.Clone(before), x), 0
+	if at, found := slices.BinarySearchFunc(before, x, compareLicenses); found {
+		after, replaced = slices.Delete(after, at, at+1), countLines(before[at])
+	}
+	lines := countLines(x)
+	if lines > max(MaxLicenseLines, replaced) {
+		return refuse(Invalid, "license %s has %d entries, counting each component of a package; the limit is %d, so ask the vendor to split it", x.ID, lines, MaxLicenseLines)
+	}
+	if total := countLines(after...); total > MaxTenantLines && lines > replaced {
+		return refuse(Invalid, "with license %s, tenant %s would have %d license entries, counting each component of a package; the limit is %d, so remove expired licenses first", x.ID, x.Tenant, total, MaxTenantLines)
+	}
+	at, found := t.findPolicy(x.Tenant)
+	if !found {
+		return nil
+	}
+	size, limitReservations := sizeOfPolicy(t.policies[at], after), t.applies(expandedSizeIsLimited)
+	if size.refuse(policySize{}, limitReservations) == nil {
+		return nil
+	}
+	refusal := size.refuse(sizeOfPolicy(t.policies[at], before), limitReservations)
+	if refusal != nil {
+		refusal.Message = "license " + x.ID + " does not fit the tenant's policy: " + refusal.Message
+	}
+	return refusal
+}

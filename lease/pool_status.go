@@ -1,0 +1,259 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// PoolStatus describes a pool in responses and listings.
+type PoolStatus struct {
+	Tenant, Vendor, Feature, Version string
+	Total, InUse, Reserved, Queued   int
+	// Booked is the part of Reserved that is booked for jobs and not checked out.
+	Booked int
+	// Free is how many of the licensed seats any user could check out now. Free excludes seats that are in use,
+	// reserved, booked or held for waiting requests. If a seat costs license tokens or suite seats, Free is also
+	// limited by how many of those are available.
+	Free int
+	// Provenances says who signed the pool's licenses, and whether they are bound. Callers must not change it.
+	Provenances []Provenance
+	// Expiring counts the pool's leases that are in their grace period.
+	Expiring int
+	// OverdraftAllowed is how many seats beyond Total the policy allows.
+	OverdraftAllowed int
+	// ReservedFor lists the reservations that are holding free seats.
+	ReservedFor []Reservation
+	// Expiry is the latest expiry date among the pool's valid license lines, or 0 if a valid line never expires. If no
+	// line is valid, Expiry is the date when the last line expired.
+	Expiry Date
+	// Zone is the UTC offset in which to display Expiry; see Entitlement.Zone.
+	Zone int
+	Terms
+	Share ShareRule
+	// Uncounted is true if the feature has unlimited seats, and so does any feature that pays for it. Total is
+	// then only the ledger's technical limit.
+	Uncounted bool
+	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. The leases on these extra seats
+	// stay valid until they are released.
+	OverUse int
+	// HeldBack is how many seats this pool withholds because other pools of the feature have too many seats in use.
+	// Seats are withheld after a license is replaced while its seats are in use.
+	HeldBack int
+	// Drawn is how many of the pool's seats are being spent on other features, as license tokens or suite seats.
+	Drawn int
+	// InGrace is how many seats come from licenses that have expired but are still in their grace days. GraceEnd is
+	// when the first of these licenses stops working.
+	InGrace  int
+	GraceEnd Date
+	// LicensedOverdraft is how many extra seats the license permits beyond Total. A policy cannot allow more.
+	LicensedOverdraft int
+	// Packages lists the packages that provide seats to the pool.
+	Packages []string
+	// Ends lists the next dates when seats expire unless the license is renewed, earliest first. A past date is listed
+	// if the seats are still in their grace days, or if this version has no other licensed seats.
+	Ends []End
+	// External is nil unless the seats belong to a third-party license server. Reserved then includes the seats that the
+	// mirror keeps free, and Queued includes that server's own queue.
+	External *ExternalStatus
+}
+
+// Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
+// tenants.
+func (ld *Ledger) Pools(tenant string) []PoolStatus {
+	var out []PoolStatus
+	tenants, n := ld.tenantsMatching(tenant), 0
+	for _, name := range tenants {
+		n += len(ld.poolsOf(name))
+	}
+	out = slices.Grow(out, n)
+	for _, name := range tenants {
+		drawn := map[poolSlot]int{}
+		ld.eachDrawOf(name, func(draw drawSlot) {
+			d := ld.draws.At(draw)
+			drawn[d.Pool] += len(d.Seats)
+		})
+		for _, i := range ld.listedPools(name) {
+			p, st := ld.pools.At(i), &ld.poolIndex.states[i]
+			out = append(out, PoolStatus{
+				Terms: p.Terms, Share: p.Share, Uncounted: ld.uncounted(p), OverUse: ld.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
+				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
+				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
+				Total: st.total, Free: ld.freeForAnybody(i), InUse: int(p.Charged), Reserved: ld.keptByReservations(i) + ld.booking.booked(i), Booked: ld.booking.booked(i), Queued: ld.queue.waiting(i),
+				ReservedFor: append(ld.reserved(i), ld.reservedExternally(i)...), OverdraftAllowed: ld.overdraft(i), Expiring: ld.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
+			})
+			if x := ld.showExternal(i); x != nil {
+				out[len(out)-1].External = x
+				out[len(out)-1].Queued += len(x.Queue)
+			}
+		}
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	return out
+}
+
+func (ld *Ledger) listedPools(tenant string) []poolSlot {
+	list := slices.DeleteFunc(slices.Clone(ld.poolsOf(tenant)), ld.obsolete)
+	slices.SortFunc(list, func(i, j poolSlot) int {
+		x, y := ld.pools.At(i), ld.pools.At(j)
+		if x.Feature != y.Feature {
+			return strings.Compare(x.Feature, y.Feature)
+		}
+		return cmp.Or(CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(x.Source.Server, y.Source.Server), cmp.Compare(i, j))
+	})
+	return list
+}
+
+// obsolete reports whether a pool has no license line left and no seat that is in use or booked.
+func (ld *Ledger) obsolete(i poolSlot) bool {
+	return !ld.poolIndex.licensed(i) && ld.pools.At(i).Charged == 0 && ld.booking.booked(i) == 0
+}
+
+// expiringIn counts the leases of a pool that are in their grace period. The expiry index lets it skip most of the
+// other leases.
+func (ld *Ledger) expiringIn(pool poolSlot) (n int) {
+	p := ld.pools.At(pool)
+	if p.Charged == 0 {
+		return 0
+	}
+	ld.leaseIndex.byDeadline().WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.poolIndex.catalogs[p.Tenant].policyGrace))), func(slot leaseSlot) bool {
+		if ld.stateOf(slot) == Expiring {
+			n++
+		}
+		return true
+	})
+	return n
+}
+
+// freeForAnybody computes PoolStatus.Free.
+func (ld *Ledger) freeForAnybody(pool poolSlot) int {
+	if ld.fenceOf(ld.pools.At(pool).feature()) > ld.Now() {
+		return 0
+	}
+	free := ld.unbooked(pool) - ld.keptByReservations(pool) - ld.overdraft(pool)
+	free -= ld.claimedSeats(pool)
+	if p := ld.pools.At(pool); p.Draw.Of != "" {
+		paid := 0
+		for _, payer := range ld.payers(p) {
+			paid += ld.freeForAnybody(payer) / max(1, p.Draw.cost(1))
+		}
+		free = min(free, paid)
+	}
+	return max(0, free)
+}
+
+// poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
+func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
+	reported := map[*siblings]int{}
+	for _, i := range ld.slotsOfPools(tenant) {
+		p := ld.pools.At(i)
+		if vendor != "" && p.Vendor != vendor {
+			continue
+		}
+		for _, text := range ld.oversoldAlarms(i, p, reported) {
+			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
+		}
+		if st := &ld.poolIndex.states[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
+			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
+		}
+	}
+	return out
+}
+
+// graceAlarm returns the alarm text for seats whose license has expired but is still in its grace days.
+func (st *poolState) graceAlarm(p *PoolRecord) string {
+	what := "the license for " + seatsText(st.inGrace)
+	if p.Uncounted {
+		what = "its license"
+	}
+	return fmt.Sprintf("feature %s: %s has expired, and its grace period ends on %s; install a new license",
+		p.Feature, what, st.graceEnd.Time().Format("2006-01-02 15:04 UTC"))
+}
+
+// Unlimited is the number of seats in the Capacity of an uncounted feature.
+const Unlimited = -1
+
+// Capacity is the number of licensed seats of one version of a feature.
+type Capacity struct {
+	Tenant, Vendor, Feature, Version string
+	Seats                            int
+	// Expiry is when the first of the seats expire, or when the last ones expired. It is 0 if no seat expires.
+	Expiry Date
+	// PaidBy is the feature whose license tokens or suite seats pay for all of the seats, if any.
+	PaidBy string
+	// Mirrored is true if some of the seats belong to a third-party license server. Stale is true while the report about
+	// those seats is out of date, so that their use is unknown.
+	Mirrored, Stale bool
+	// ExpiryUnknown is true if Expiry is 0 only because a report does not say when some of the seats expire.
+	ExpiryUnknown bool
+}
+
+// Compare orders capacities by tenant, feature, vendor and version.
+func (c Capacity) Compare(o Capacity) int {
+	return cmp.Or(cmp.Compare(c.Tenant, o.Tenant), cmp.Compare(c.Feature, o.Feature), cmp.Compare(c.Vendor, o.Vendor),
+		CompareVersions(c.Version, o.Version), cmp.Compare(c.Version, o.Version))
+}
+
+// Add includes the seats of another pool. A pool without valid seats matters only if no pool has any.
+func (c *Capacity) Add(o Capacity) {
+	switch {
+	case c.Seats == 0 && (o.Seats != 0 || o.Expiry > c.Expiry):
+		*c = o
+	case o.Seats != 0:
+		c.Seats, c.Expiry = AddSeats(c.Seats, o.Seats), earlierDate(c.Expiry, o.Expiry)
+		c.Mirrored, c.Stale, c.ExpiryUnknown = c.Mirrored || o.Mirrored, c.Stale || o.Stale, c.Expiry == 0 && (c.ExpiryUnknown || o.ExpiryUnknown)
+		if c.PaidBy != o.PaidBy {
+			c.PaidBy = ""
+		}
+	}
+}
+
+// AddSeats adds two numbers of seats, either of which may be Unlimited.
+func AddSeats(a, b int) int {
+	if a == Unlimited || b == Unlimited {
+		return Unlimited
+	}
+	return a + b
+}
+
+// Capacities returns the capacity of each feature version that a tenant has a license line for, sorted. Pools that
+// differ only in their terms are added up. An empty tenant means all tenants.
+func (ld *Ledger) Capacities(tenant string) []Capacity {
+	var list []Capacity
+	for _, i := range ld.slotsOfPools(tenant) {
+		p, st := ld.pools.At(i), &ld.poolIndex.states[i]
+		if !st.licensed() {
+			continue
+		}
+		c := Capacity{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Seats: st.total, Expiry: st.expiry, PaidBy: p.Draw.Of}
+		if st.valid && ld.uncounted(p) {
+			c.Seats = Unlimited
+		}
+		for _, line := range st.lines {
+			c.Expiry = earlierDate(c.Expiry, line.Expiry)
+		}
+		if g := st.mirrored; g != nil {
+			c.Mirrored, c.Stale = true, ld.staleRecord(g) != nil
+		}
+		if x := ld.externalPoolOf(i); x != nil {
+			if c.ExpiryUnknown = len(x.Ends) == 0; !c.ExpiryUnknown {
+				c.Expiry = x.Ends[0].At
+			}
+		}
+		list = append(list, c)
+	}
+	slices.SortStableFunc(list, Capacity.Compare)
+	merged := list[:0]
+	for _, c := range list {
+		if n := len(merged); n > 0 && merged[n-1].Compare(c) == 0 {
+			merged[n-1].Add(c)
+		} else {
+			merged = append(merged, c)
+		}
+	}
+	return merged
+}

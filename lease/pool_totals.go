@@ -1,0 +1,536 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
+)
+
+// This file counts the seats that the installed licenses give each pool, and finds the dates on which seats expire
+// without a renewal.
+
+// poolState holds the derived data of one pool.
+type poolState struct {
+	total   int
+	expiry  Date // when the last valid license line expires (or the last one expired); 0 means never
+	zone    int  // UTC offset of expiry; see Entitlement.Zone
+	expired bool // an entitlement has expired
+	early   bool // an entitlement is not valid yet
+	seats   table.Numbers[uint32]
+	// overdraft is how many seats beyond total a policy may allow. It is the sum of the overdrafts of the
+	// currently valid entitlements.
+	overdraft int
+	valid     bool           // an entitlement is currently valid
+	inGrace   int            // seats that have expired but are still usable during their grace days
+	graceEnd  Date           // when the first of those grace periods ends
+	most      int            // the most seats that a single license token or suite pool can pay for
+	packages  []string       // the packages that currently provide seats
+	lines     []*Entitlement // the currently valid license lines; a package stands in for its components
+	ends      []End
+	license   string // ID of the first license with a line for this pool, valid or not
+	allLines  int    // number of license lines for this pool, valid or not
+	// signed is the total count of the valid license lines, even if the license tokens or suite seats cannot pay for
+	// that many seats. expiring lists the dates on which the valid license lines expire.
+	signed   int
+	expiring []expiringSeats
+	// paidOverdraft and mostOverdrawn apply to a feature that costs license tokens or suite seats. paidOverdraft is how
+	// many seats the pool may grant above its total. mostOverdrawn is the most seats that one token or suite pool can
+	// pay for, including its overdraft.
+	paidOverdraft, mostOverdrawn int
+	// origin and sources are allocated again whenever the seats are recounted, because earlier responses still point to
+	// the old values.
+	origin  *Origin
+	sources []Source
+	// provenances has one element, unless licenses that were installed before log version 5 share the pool.
+	provenances []Provenance
+	// siblings lists all pools of the same feature and vendor. If the feature has only one pool, siblings is nil and
+	// the next two fields are 0. See holdBack.
+	siblings       *siblings
+	over, heldBack int
+	// mirrored is nil unless the seats belong to a third-party license server.
+	mirrored *mirrorGroup
+}
+
+// licensed reports whether an installed license has a line for the pool, whether or not it is currently valid.
+func (st *poolState) licensed() bool { return st.valid || st.expired || st.early }
+
+// earlierDate returns the earlier of two dates, where 0 means never.
+func earlierDate(x, y Date) Date {
+	if x == 0 || y != 0 && y < x {
+		return y
+	}
+	return x
+}
+
+// countTotals computes how many seats each of a tenant's pools has now, and the date of the next change. If a pool has
+// more seats in use than its new total, the existing leases stay valid, and the pool grants no seats until enough have
+// been released.
+func (ld *Ledger) countTotals(tenant string) {
+	c, licenses, now := ld.poolIndex.catalogs[tenant], ld.licensesOf(tenant), ld.Header.Calendar
+	origins := make([]Origin, len(c.pools))
+	for n, i := range c.pools {
+		origins[n].Variant = ld.pools.At(i).Variant
+		ld.poolIndex.states[i] = poolState{seats: ld.poolIndex.states[i].seats, origin: &origins[n]}
+	}
+	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, ld.superseded(tenant, licenses)
+	for _, x := range ld.cutoffsOf(tenant) {
+		if x.Start > now {
+			c.nextDate = earlierDate(c.nextDate, x.Start)
+		}
+	}
+	superseding := supersedingTerms(licenses)
+	terms := make([]termSeats, 0, countLines(licenses...))
+	for _, x := range licenses {
+		provenance := x.Provenance()
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			for _, date := range [...]Date{e.Start, e.Expiry, e.GraceEnd()} {
+				if date > now {
+					c.nextDate = earlierDate(c.nextDate, date)
+				}
+			}
+			if len(e.Package.Components) > 0 {
+				c.packages[e.Feature] = e
+			}
+			stands := standing(x, e, c.superseded, now) // the components of a package have the same status
+			end, t := endOfLine(x, e, superseding), termOf(x, e, stands, superseding)
+			e.eachLine(func(line *Entitlement, pkg string) {
+				t.pool = ld.findPool(x.poolKey(line))
+				seats := min(line.Count, MaxSeats)
+				if line.Uncounted {
+					seats = MaxSeats
+				}
+				terms = append(terms, termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats})
+				st := &ld.poolIndex.states[t.pool]
+				st.license, st.allLines = cmp.Or(st.license, x.ID), st.allLines+1
+				if !slices.Contains(st.provenances, provenance) {
+					st.provenances = append(st.provenances, provenance)
+				}
+				st.add(line, pkg, stands)
+				st.addSource(x, line, stands)
+				if stands == Valid || stands == InGrace {
+					st.lines = append(st.lines, e)
+					st.addTerm(line, end)
+				}
+			})
+		}
+	}
+	for _, i := range c.pools {
+		ld.poolIndex.states[i].sortTerms()
+		ld.boundByPayers(i)
+	}
+	ld.countEnds(terms)
+	for _, i := range c.pools {
+		ld.countExternalTotal(i)
+	}
+}
+
+func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
+	switch s {
+	case Expired:
+		if st.expired = true; !st.valid && e.Expiry > st.expiry { // report this expiry unless another line is valid
+			st.expiry, st.zone = e.Expiry, e.Zone
+		}
+		return
+	case NotYet:
+		st.early = true
+		return
+	case Superseded:
+		return
+	}
+	if !st.valid || st.expiry != 0 && (e.Expiry == 0 || e.Expiry > st.expiry) {
+		st.expiry, st.zone = e.Expiry, e.Zone
+	}
+	st.valid = true
+	seats := e.Count
+	if e.Uncounted {
+		seats = MaxSeats
+	}
+	st.total = min(st.total+seats, MaxSeats)
+	st.overdraft = min(st.overdraft+e.Overdraft, MaxSeats)
+	if s == InGrace {
+		st.inGrace = min(st.inGrace+seats, MaxSeats)
+		if st.graceEnd == 0 || e.GraceEnd() < st.graceEnd {
+			st.graceEnd = e.GraceEnd()
+		}
+	}
+	if pkg != "" && !slices.Contains(st.packages, pkg) {
+		st.packages = append(st.packages, pkg)
+	}
+}
+
+// boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
+// for.
+func (ld *Ledger) boundByPayers(pool poolSlot) {
+	p, st := ld.pools.At(pool), &ld.poolIndex.states[pool]
+	if p.Draw.Of == "" || !st.valid {
+		return
+	}
+	sum, most := 0, 0
+	for _, t := range ld.payers(p) {
+		seats := ld.poolIndex.states[t].total * p.Draw.Per / p.Draw.Cost
+		sum, most = min(sum+seats, MaxSeats), max(most, seats)
+	}
+	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
+}
+
+// countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
+// overdraft of those tokens or suite seats into account.
+func (ld *Ledger) countPaidOverdraft(pool poolSlot, p *PoolRecord) {
+	st := &ld.poolIndex.states[pool]
+	sum, most := 0, 0
+	for _, payer := range ld.payers(p) {
+		seats := ld.seatsOf(payer) * p.Draw.Per / p.Draw.Cost
+		sum, most = sum+seats, max(most, seats)
+	}
+	st.paidOverdraft = min(st.signed+ld.policyOverdraft(pool), sum, MaxSeatNumber) - st.total
+	st.mostOverdrawn = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
+}
+
+// expiringSeats is a date on which license lines of a pool expire or are superseded. The seats field is the total
+// number of seats that have expired by that date.
+type expiringSeats struct {
+	end   Date
+	seats int
+}
+
+// addTerm counts a license line that is currently valid. end is 0 if the line never expires.
+func (st *poolState) addTerm(e *Entitlement, end Date) {
+	seats := e.Count
+	if e.Uncounted {
+		seats = MaxSeats
+	}
+	if st.signed += seats; end != 0 {
+		st.expiring = append(st.expiring, expiringSeats{end, seats})
+	}
+}
+
+// sortTerms sorts the pool's expiry dates and turns their seat counts into running totals.
+func (st *poolState) sortTerms() {
+	slices.SortFunc(st.expiring, func(x, y expiringSeats) int { return int(x.end - y.end) })
+	for i := 1; i < len(st.expiring); i++ {
+		st.expiring[i].seats += st.expiring[i-1].seats
+	}
+}
+
+// endOfLine returns when a license line expires or is superseded, or 0 if neither happens.
+func endOfLine(x *License, e *Entitlement, superseding map[vendorFeature][]term) Date {
+	end := e.Expiry
+	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
+		if s.issued > x.issued(e) && (end == 0 || s.start < end) {
+			end = s.start
+		}
+	}
+	return end
+}
+
+// largestCheckout returns the most seats that one checkout can get from the pool.
+func (ld *Ledger) largestCheckout(i poolSlot) int {
+	st := &ld.poolIndex.states[i]
+	switch {
+	case st.mostOverdrawn > 0 && ld.applies(overdraftOfPayers):
+		return min(ld.seatsOf(i), st.mostOverdrawn)
+	case st.most > 0:
+		return min(st.total+ld.overdraft(i), st.most)
+	case ld.pools.At(i).Uncounted:
+		return MaxUncounted
+	}
+	return ld.seatsOf(i) - ld.headroomOf(i)
+}
+
+// hasSeats reports whether a pool has any seat, whether it is free or not.
+func (ld *Ledger) hasSeats(pool poolSlot) bool {
+	st := &ld.poolIndex.states[pool]
+	return st.total > 0 || st.paidOverdraft > 0 && ld.applies(overdraftOfPayers)
+}
+
+// MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger tracks each uncounted seat in order
+// to report usage, so an unlimited checkout could exhaust the server's memory.
+const MaxUncounted = 10_000
+
+// overdraft returns how many seats beyond its total a pool may grant.
+func (ld *Ledger) overdraft(pool poolSlot) int {
+	if ld.pools.At(pool).Draw.Of != "" && ld.applies(overdraftOfPayers) {
+		return ld.poolIndex.states[pool].paidOverdraft
+	}
+	return ld.policyOverdraft(pool)
+}
+
+// valid reports whether a license line of the pool is currently valid.
+func (x *poolIndex) valid(pool poolSlot) bool { return x.states[pool].valid }
+
+// licensed reports whether an installed license has a line for the pool, whether or not it is currently valid.
+func (x *poolIndex) licensed(pool poolSlot) bool { return x.states[pool].licensed() }
+
+// invalidLines reports whether the pool has license lines that have expired, and lines that are not valid yet.
+func (x *poolIndex) invalidLines(pool poolSlot) (expired, early bool) {
+	return x.states[pool].expired, x.states[pool].early
+}
+
+// total returns the seats that the pool's valid license lines provide.
+func (x *poolIndex) total(pool poolSlot) int { return x.states[pool].total }
+
+// licensedOverdraft returns how many seats beyond its total the pool's licenses let a policy allow.
+func (x *poolIndex) licensedOverdraft(pool poolSlot) int { return x.states[pool].overdraft }
+
+// expiry returns when the last valid license line of the pool expires, or 0 if one never does.
+func (x *poolIndex) expiry(pool poolSlot) Date { return x.states[pool].expiry }
+
+// validLines returns the pool's valid license lines. A package stands for its components.
+func (x *poolIndex) validLines(pool poolSlot) []*Entitlement { return x.states[pool].lines }
+
+// lineCount returns the number of the pool's license lines, valid or not.
+func (x *poolIndex) lineCount(pool poolSlot) int { return x.states[pool].allLines }
+
+// provenances returns who signed the pool's licenses, and whether they are bound.
+func (x *poolIndex) provenances(pool poolSlot) []Provenance { return x.states[pool].provenances }
+
+// heldBack returns how many seats the pool withholds because other pools of the feature have too many in use.
+func (x *poolIndex) heldBack(pool poolSlot) int { return x.states[pool].heldBack }
+
+// siblingsOf returns all pools of the same feature and vendor, or nil if the pool is the only one.
+func (x *poolIndex) siblingsOf(pool poolSlot) []poolSlot {
+	if k := x.states[pool].siblings; k != nil {
+		return k.pools
+	}
+	return nil
+}
+
+// expiryDates appends the dates on which the pool's valid license lines expire.
+func (x *poolIndex) expiryDates(dates []Date, pool poolSlot) []Date {
+	for _, line := range x.states[pool].expiring {
+		dates = append(dates, line.end)
+	}
+	return dates
+}
+
+// setReported gives a pool the total and the expiry dates that a mirror reports for it.
+func (x *poolIndex) setReported(pool poolSlot, total int, ends []ExternalEnd) {
+	st := &x.states[pool]
+	st.valid = true
+	st.total, st.signed = total, total
+	st.expiry, st.zone = 0, 0
+	st.ends = nil
+	for _, end := range ends {
+		st.expiry, st.zone = end.At, end.Zone
+		if end.At != 0 {
+			st.ends = append(st.ends, End{Seats: end.Seats, At: end.At, Zone: end.Zone})
+		}
+	}
+	st.origin = &Origin{End: st.expiry}
+}
+
+// someExpireBy reports whether a valid license line of one of the pools expires by a date.
+func (x *poolIndex) someExpireBy(pools []poolSlot, date Date) bool {
+	return slices.ContainsFunc(pools, func(i poolSlot) bool {
+		lines := x.states[i].expiring
+		return len(lines) > 0 && lines[0].end <= date
+	})
+}
+
+// licensedAt returns how many seats the current licenses still provide on a date. Grace days and license lines that start
+// later do not count, because a borrow token carries no proof of them. If payable is true, the result is also limited
+// to what the license tokens or suite seats can pay for today.
+func (x *poolIndex) licensedAt(pool poolSlot, date Date, payable bool) int {
+	st := &x.states[pool]
+	seats := st.signed
+	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Date) int { return int(x.end - d) }); ended > 0 {
+		seats -= st.expiring[ended-1].seats
+	}
+	if payable {
+		return min(seats, st.total)
+	}
+	return min(seats, MaxSeats)
+}
+
+// lastEnd returns the latest expiry among the pool's license lines, or 0 if none of them expires.
+func (x *poolIndex) lastEnd(pool poolSlot) Date {
+	st := &x.states[pool]
+	if len(st.expiring) == 0 {
+		return 0
+	}
+	return st.expiring[len(st.expiring)-1].end
+}
+
+// overdrawn reports whether one of the seats is beyond the licensed count. The lowest free seat is always
+// granted first, so it is enough to compare seat numbers.
+func (x *poolIndex) overdrawn(pool poolSlot, seats []uint32) bool {
+	st := &x.states[pool]
+	return st.total > 0 && slices.Max(seats) > uint32(st.total)
+}
+
+const (
+	// RenewalOverlapDays decides which license lines count as renewals, because license files do not say which line
+	// renews which. A new line counts as a renewal if it starts at most this many days before the old line expires. A
+	// line that starts earlier counts as a separate purchase.
+	RenewalOverlapDays = 60
+	// maxEnds bounds the expiry dates that are reported for one pool. Later dates appear as earlier ones pass.
+	maxEnds = 8
+)
+
+// End is a date on which seats of a pool expire without being renewed by another license line.
+type End struct {
+	Seats int
+	// At is the moment at which the seats expire. It is the end of their last day in the time zone Zone.
+	At   Date
+	Zone int
+	// GraceEnd is when the grace days after At end, or 0 if there are none.
+	GraceEnd Date
+}
+
+// term groups the license lines of one pool that have the same dates.
+type term struct {
+	pool          poolSlot
+	start, issued Date
+	end, graceEnd Date // 0 means never
+	zone          int
+	standing      Standing
+}
+
+func (t *term) begins() Date { return cmp.Or(t.start, t.issued) }
+
+// termSeats counts the seats of license lines that have the same dates. The spare field is how many of the seats have
+// not yet been matched to expiring seats as their renewal.
+type termSeats struct {
+	term
+	key          *PoolKey
+	seats, spare int
+}
+
+// continues reports whether these license lines take over without a gap when the old lines expire, and
+// cover the same versions.
+func (t *termSeats) continues(old *termSeats) bool {
+	return t.start <= old.graceEnd && (t.end == 0 || t.end > old.end) && t.serves(old)
+}
+
+func (t *termSeats) serves(old *termSeats) bool {
+	return CompareVersions(t.key.Version, old.key.Version) >= 0
+}
+
+func (t *termSeats) newerThan(old *termSeats) bool {
+	return t.start > old.start || t.issued > old.issued || !old.serves(t)
+}
+
+// countEnds computes the dates on which a tenant's seats expire without a renewal. All license expiry warnings are
+// based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
+// licenses.
+func (ld *Ledger) countEnds(lines []termSeats) {
+	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
+	for i := range lines {
+		line := &lines[i]
+		if st := &ld.poolIndex.states[line.pool]; st.allLines == 1 && len(ld.poolIndex.ofFeature(line.key.feature())) == 1 { // no other line can renew it
+			if line.end != 0 && line.standing != Superseded {
+				st.addEnd(line, line.seats)
+			}
+		} else if sum := known[line.term]; sum != nil {
+			sum.seats = min(sum.seats+line.seats, MaxSeats)
+			sum.spare = sum.seats
+		} else {
+			k := [2]string{line.key.Vendor, line.key.Feature}
+			known[line.term], byFeature[k] = line, append(byFeature[k], line)
+		}
+	}
+	for _, terms := range byFeature { // no two features share a pool, so the map order does not matter
+		slices.SortStableFunc(terms, func(x, y *termSeats) int {
+			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
+		})
+		uncounted := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return !t.key.Uncounted })
+		begun := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.standing == NotYet || t.standing == Superseded })
+		slices.Reverse(begun) // the newest line is the most likely match
+		ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
+		slices.SortStableFunc(ending, func(x, y *termSeats) int {
+			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
+		})
+		for _, old := range ending {
+			// The expiring lines are sorted by date. A new line that starts too early to renew this expiring line is
+			// also too early for all later ones.
+			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
+				terms = terms[1:]
+			}
+			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
+			// mistaken for the renewal of another line.
+			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
+				ld.poolIndex.states[old.pool].addEnd(old, seats)
+			}
+		}
+	}
+}
+
+// takeRenewals pairs expiring seats with seats of newer license lines, using each new seat only once. The result is how
+// many of the expiring seats are not renewed.
+func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
+	left = old.seats
+	for _, t := range recent {
+		if t.spare > 0 && t.continues(old) && t.newerThan(old) {
+			n := min(left, t.spare)
+			if left, t.spare = left-n, t.spare-n; left == 0 {
+				break
+			}
+		}
+	}
+	return left
+}
+
+// replacedByUncounted reports whether a license line with unlimited seats takes over from the expiring lines without
+// costing additional license tokens or suite seats. The unlimited line may be older than the expiring lines.
+func replacedByUncounted(old *termSeats, uncounted []*termSeats) bool {
+	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
+		return t.continues(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
+	})
+}
+
+// shouldReport reports whether the expiry of some license lines deserves a warning. A future expiry is always reported.
+// A past expiry is reported only if no later license line has replaced the expired lines.
+func shouldReport(old *termSeats, begun []*termSeats) bool {
+	if old.standing != Expired {
+		return old.standing != Superseded
+	}
+	return !slices.ContainsFunc(begun, func(t *termSeats) bool { return (t.standing != Expired || t.end > old.end) && t.serves(old) })
+}
+
+func (st *poolState) addEnd(t *termSeats, seats int) {
+	most := MaxSeats
+	if t.standing == Valid || t.standing == InGrace {
+		most = cmp.Or(st.total, most) // there may be too few license tokens or suite seats to pay for all seats
+	}
+	end := End{Seats: min(seats, most), At: t.end, Zone: t.zone}
+	if t.graceEnd > t.end {
+		end.GraceEnd = t.graceEnd
+	}
+	switch n := len(st.ends); {
+	case n > 0 && st.ends[n-1].At == end.At:
+		last := &st.ends[n-1]
+		last.Seats, last.GraceEnd = min(last.Seats+seats, most), max(last.GraceEnd, end.GraceEnd)
+	case n < maxEnds:
+		st.ends = append(st.ends, end)
+	}
+}
+
+// termOf returns the dates of an entitlement, which also apply to all components if the entitlement is a package. The
+// pool field of the result is 0.
+func termOf(x *License, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
+	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
+	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
+		if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
+			t.end, t.graceEnd, t.zone = s.begins(), s.begins(), s.zone
+		}
+	}
+	return t
+}
+
+// supersedingTerms returns, for each feature, the dates of the license lines that supersede it now or in the
+// future.
+func supersedingTerms(licenses []*License) map[vendorFeature][]term {
+	terms := map[vendorFeature][]term{}
+	for _, x := range licenses {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			for _, name := range e.Supersedes {
+				k := vendorFeature{x.Tenant, x.Vendor, name}
+				terms[k] = append(terms[k], term{start: e.Start, issued: x.issued(e), zone: e.Zone})
+			}
+		}
+	}
+	return terms
+}
