@@ -66,7 +66,8 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 	for i := range earlier {
 		for _, other := range earlier[i].uses {
 			if other.pool == u.pool {
-				seats, booked = seats+other.seats, booked+other.booked
+				seats += other.seats
+				booked += other.booked
 			}
 		}
 	}
@@ -113,7 +114,8 @@ func (ld *Ledger) availableWith(pool poolSlot, req *request, booked int) int {
 // limitedByPayer reports whether a pool is limited only by the license tokens or suite seats that pay for it.
 func (ld *Ledger) limitedByPayer(pool poolSlot) bool {
 	p := ld.pools.At(pool)
-	return ld.applies(payersLimitUncountedPools) && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
+	hasNoOwnLimit := p.Uncounted || p.Draw.Suite
+	return ld.applies(payersLimitUncountedPools) && p.Draw.Of != "" && hasNoOwnLimit
 }
 
 // unbooked returns how many free seats of the pool are not booked.

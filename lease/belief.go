@@ -40,10 +40,13 @@ func (b *Belief) Confirm(sent Instant, remaining, grace time.Duration) {
 	active := sent.Add(Shorten(remaining))
 	end := sent.Add(Shorten(remaining + max(grace, 0)))
 	if !b.confirmed {
-		b.active, b.grace, b.confirmed = active, end, true
+		b.active = active
+		b.grace = end
+		b.confirmed = true
 		return
 	}
-	b.active, b.grace = max(b.active, active), max(b.grace, end)
+	b.active = max(b.active, active)
+	b.grace = max(b.grace, end)
 }
 
 // End marks the lease as permanently Gone. Call it when the cluster reports the lease as lost, or when the

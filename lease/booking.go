@@ -93,9 +93,14 @@ type BookedLine struct {
 	Payer uint32
 }
 
-func (l *BookedLine) pool() poolSlot              { return poolSlot(l.Pool) }
-func (l *BookedLine) payer() poolSlot             { return poolSlot(l.Payer) }
-func (l *BookedLine) moveTo(pool, payer poolSlot) { l.Pool, l.Payer = uint32(pool), uint32(payer) }
+func (l *BookedLine) pool() poolSlot  { return poolSlot(l.Pool) }
+func (l *BookedLine) payer() poolSlot { return poolSlot(l.Payer) }
+
+// moveTo sets the pools that hold the booked seats and their license tokens.
+func (l *BookedLine) moveTo(pool, payer poolSlot) {
+	l.Pool = uint32(pool)
+	l.Payer = uint32(payer)
+}
 
 func (l *BookedLine) digest(booking uint64) uint64 {
 	where := Ref{ID(booking), Token(l.pool())<<32 | Token(l.payer())}.mix()
@@ -195,7 +200,8 @@ func (ld *Ledger) liveBooking(k bookingKey) bookingSlot {
 // bookingsFull refuses a booking that would exceed the tenant's quota or the cluster's limit. Waiting bookings
 // count too, so that they can always be created once their seats are free.
 func (ld *Ledger) bookingsFull(tenant string) *Refusal {
-	all, limit := len(ld.booking.byID)+ld.queue.waitingBookings(), maxClusterBookings
+	all := len(ld.booking.byID) + ld.queue.waitingBookings()
+	limit := maxClusterBookings
 	if !ld.applies(tenantsHaveOwnLimits) {
 		limit = MaxBookings
 	}
@@ -223,7 +229,8 @@ func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot bookingSl
 		Made: ld.Now(), MadeDate: ld.Calendar(), Until: ld.Now().Add(c.For), Lines: lines,
 	})
 	if !ld.queue.empty() {
-		who, own := ld.match(c.Tenant, c.booker()), func(x *QueueRecord) bool { return x.Books == c.ID }
+		who := ld.match(c.Tenant, c.booker())
+		own := func(x *QueueRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
 			ld.reviewCaps(l.pool(), who, own)
 			ld.reviewCaps(l.payer(), who, own)
@@ -382,7 +389,7 @@ func (ld *Ledger) ListBookings(tenant string, limit int) []Booking {
 func (ld *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []bookingSlot
 	ld.bookings.All(func(i bookingSlot, r **BookingRecord) bool {
-		if *r != nil && (*r).Number > number && (tenant == "" || (*r).Tenant == tenant) {
+		if *r != nil && (*r).Number > number && selects(tenant, (*r).Tenant) {
 			slots = append(slots, i)
 		}
 		return true
@@ -499,7 +506,8 @@ func (ld *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, r
 	it.Count = 1
 	c := MakeBooking{Tenant: cmp.Or(tenant, DefaultTenant), ID: "free", Items: []Item{it}, For: MinBooking}
 	for _, job := range jobs {
-		c.Job.Identity, c.Items[0].Count = job, 1
+		c.Job.Identity = job
+		c.Items[0].Count = 1
 		if r := checkBooking(&c); r != nil {
 			return 0, r
 		}
@@ -543,7 +551,8 @@ func (ld *Ledger) bookingAlarms(tenant string) (list []Alarm) {
 		for slot := range slots {
 			if r := ld.bookingAt(slot); ld.Now().Sub(max(r.Made, r.LastUsed)) >= UnusedBookingLimit && r.unused() {
 				at, _ := slices.BinarySearchFunc(oldest, r.Number, func(x *BookingRecord, n uint64) int { return cmp.Compare(x.Number, n) })
-				count, oldest = count+1, slices.Insert(oldest, at, r)[:min(count+1, namedBookings)]
+				count++
+				oldest = slices.Insert(oldest, at, r)[:min(count, namedBookings)]
 			}
 		}
 		if count > 0 {

@@ -69,7 +69,8 @@ func (ld *Ledger) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 		if pool == 0 {
 			continue
 		}
-		if ld.booking.kept[pool] += sign * ld.seatsKeptBy(l, pool); ld.booking.kept[pool] == 0 {
+		ld.booking.kept[pool] += sign * ld.seatsKeptBy(l, pool)
+		if ld.booking.kept[pool] == 0 {
 			delete(ld.booking.kept, pool)
 		}
 	}
@@ -107,7 +108,8 @@ func (ld *Ledger) checkBookings() (err error) {
 		}
 		return true
 	})
-	kept, n := map[poolSlot]int{}, 0
+	kept := map[poolSlot]int{}
+	n := 0
 	ld.bookings.All(func(i bookingSlot, r **BookingRecord) bool {
 		if *r == nil || err != nil {
 			return err == nil

@@ -57,7 +57,8 @@ func (ld *Ledger) bookable(tenant string, it Item) ([]poolSlot, *Refusal) {
 	if r != nil {
 		return nil, r
 	}
-	suite, largest := ld.pools.At(pools[0]).Draw.Of, 0
+	suite := ld.pools.At(pools[0]).Draw.Of
+	largest := 0
 	pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).Draw.Suite })
 	if len(pools) == 0 {
 		return nil, refuse(Invalid, "feature %s cannot be booked, because it is a component of the suite %s, and a suite seat belongs to the user who checks it out; let the job wait for it instead (wait_ms, --wait)", it.Feature, suite)
@@ -130,9 +131,10 @@ func (ld *Ledger) bookedFor(pool poolSlot, a Accept, req *request, earlier []pla
 		return BookedLease{}
 	}
 	line := ld.bookedIn(pool, req, earlier)
-	if p := ld.pools.At(pool); line.Seats == 0 && p.Draw.Of != "" && !p.Draw.Suite && ld.applies(bookedTokensPay) {
+	if p := ld.pools.At(pool); line.Seats == 0 && p.Draw.costsTokens() && ld.applies(bookedTokensPay) {
 		for _, payer := range ld.acceptedPayers(p, a) {
-			if line = ld.bookedIn(payer, req, earlier); line.Seats > 0 {
+			line = ld.bookedIn(payer, req, earlier)
+			if line.Seats > 0 {
 				break
 			}
 		}
@@ -172,7 +174,8 @@ func (ld *Ledger) planBooked(p *plan, offered BookedLease) (left int, tokens boo
 // it took. Seats that replace a lingering lease also come from the booking.
 func (p *plan) takeBooked(left int, u usage) int {
 	have := int(p.booked.Seats)
-	if p.taken = min(left, u.seats); p.charge == 0 {
+	p.taken = min(left, u.seats)
+	if p.charge == 0 {
 		p.taken = min(left, max(0, u.seats+u.reused-have))
 	}
 	p.booked.Seats = uint32(min(have+p.taken, u.seats+u.reused))
@@ -294,7 +297,8 @@ func (ld *Ledger) BookingWait(c Checkout) time.Duration {
 	if c.Booking == "" || !ld.applies(jobsWaitInsideBookings) {
 		return 0
 	}
-	if c.Session.ID = (SessionID{1}); normalize(&c) != nil {
+	c.Session.ID = (SessionID{1})
+	if normalize(&c) != nil {
 		return 0
 	}
 	req := ld.newRequest(&c, 0)
@@ -319,8 +323,9 @@ func (ld *Ledger) bookingCovers(r *BookingRecord, it Item) bool {
 	for _, l := range r.Lines {
 		for _, i := range pools {
 			p := ld.pools.At(i)
-			if l.pool() == i && l.Item.Count >= it.Count ||
-				p.Draw.Of != "" && !p.Draw.Suite && slices.Contains(ld.payers(p), l.pool()) && l.Item.Count >= p.Draw.cost(it.Count) {
+			hasSeats := l.pool() == i && l.Item.Count >= it.Count
+			booksTokens := p.Draw.costsTokens() && slices.Contains(ld.payers(p), l.pool())
+			if hasSeats || booksTokens && l.Item.Count >= p.Draw.cost(it.Count) {
 				return true
 			}
 		}
@@ -391,7 +396,8 @@ func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer po
 	}
 	slices.SortStableFunc(pools, func(x, y poolSlot) int { return cmp.Compare(rank(x), rank(y)) })
 	req := ld.newRequest(&Checkout{Tenant: r.Tenant, Principal: r.booker()}, 0)
-	req.books, req.moves = &MakeBooking{}, true
+	req.books = &MakeBooking{}
+	req.moves = true
 	unused := line.Item
 	unused.Count -= line.Used
 	for _, i := range pools {

@@ -31,11 +31,13 @@ type HoldBooking struct {
 
 func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 	c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
-	slot, entry := ld.liveBooking(c.key()), ld.queue.waitingBooking(c.key())
+	slot := ld.liveBooking(c.key())
+	entry := ld.queue.waitingBooking(c.key())
 	if len(c.Items) == 0 {
 		switch {
 		case slot != 0:
-			c.Items, c.Only = ld.bookingAt(slot).items(), ld.bookingAt(slot).Only
+			c.Items = ld.bookingAt(slot).items()
+			c.Only = ld.bookingAt(slot).Only
 		case entry != 0:
 			c.MakeBooking = ld.bookingAskedBy(entry, c.For)
 			if c.Wait == 0 && ld.applies(extendedBookingKeepsWaiting) {
@@ -127,7 +129,8 @@ func (ld *Ledger) bookingAskedBy(entry entrySlot, span time.Duration) MakeBookin
 // bookingRequest converts a booking to a request for seats. If the booking is already waiting, the request keeps the
 // booking's position in the queue.
 func (ld *Ledger) bookingRequest(c *MakeBooking, entry entrySlot) request {
-	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}, sessionSlot(0)
+	checkout := Checkout{Tenant: c.Tenant, Principal: c.booker(), Items: c.Items, Ephemeral: true}
+	session := sessionSlot(0)
 	if entry != 0 {
 		session = ld.entryAt(entry).session()
 		checkout.Session.ID = ld.sessions.At(session).ID

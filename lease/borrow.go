@@ -110,7 +110,8 @@ func (ld *Ledger) pinBorrowed(slot leaseSlot, held bool, term time.Duration) {
 	p := Pin{Kind: PinBorrowed, End: ld.Now().Add(term), Until: ld.Calendar() + Date(term.Milliseconds())}
 	switch was := ld.pinAt(slot); {
 	case was != nil:
-		p.End, p.Until = max(p.End, was.End), max(p.Until, was.Until)
+		p.End = max(p.End, was.End)
+		p.Until = max(p.Until, was.Until)
 	case held:
 		p.End = max(p.End, ld.leaseDue(slot))
 	}
@@ -147,10 +148,16 @@ func (ld *Ledger) borrowedLease(r Ref) (leaseSlot, *Refusal) {
 // the cost of formatting an error message.
 func (ld *Ledger) borrowedSlot(r Ref) leaseSlot {
 	slot := ld.findLease(r.ID)
-	if slot == 0 || ld.leases.At(slot).Token != r.Token || ld.pinAt(slot) == nil || ld.pinAt(slot).Kind != PinBorrowed {
+	if !ld.isBorrowed(slot) || ld.leases.At(slot).Token != r.Token {
 		return 0
 	}
 	return slot
+}
+
+// isBorrowed reports whether a slot, which may be 0, holds a borrowed lease.
+func (ld *Ledger) isBorrowed(slot leaseSlot) bool {
+	pin := ld.pinAt(slot)
+	return pin != nil && pin.Kind == PinBorrowed
 }
 
 func (ld *Ledger) renewBorrow(c RenewBorrow) Reply {
@@ -159,7 +166,8 @@ func (ld *Ledger) renewBorrow(c RenewBorrow) Reply {
 		return Reply{Refusal: refusal}
 	}
 	l := ld.leases.At(slot)
-	session, pool := l.Session, ld.charges.At(l.Charge).Pool
+	session := l.Session
+	pool := ld.charges.At(l.Charge).Pool
 	switch {
 	case c.For < MinBorrow:
 		refusal = refuse(Invalid, "the borrow period must be at least %v, not %v", MinBorrow, c.For)
@@ -172,7 +180,10 @@ func (ld *Ledger) renewBorrow(c RenewBorrow) Reply {
 		req := ld.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
 		if ld.applies(borrowingFitsEveryDate) {
 			refusal = ld.admitHeld(&req, slot)
-		} else if refusal = ld.forbidsV4(pool, req.who, 0, int(l.Count)); refusal == nil {
+			break
+		}
+		refusal = ld.forbidsV4(pool, req.who, 0, int(l.Count))
+		if refusal == nil {
 			refusal = ld.borrowRefusalV4(pool, &req, 0)
 		}
 	}
@@ -193,7 +204,7 @@ func (ld *Ledger) returnEarly(c ReturnEarly) Reply {
 
 func (ld *Ledger) revokeBorrow(c RevokeBorrow) Reply {
 	slot := ld.findLease(c.ID)
-	if slot == 0 || ld.pinAt(slot) == nil || ld.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != ld.showLease(slot).Tenant {
+	if !ld.isBorrowed(slot) || !selects(c.Tenant, ld.pools.At(ld.poolAt(slot)).Tenant) {
 		return Reply{Refusal: refuse(Invalid, "lease %d is not borrowed; `seatkeeper leases --state borrowed` lists the borrowed leases", c.ID)}
 	}
 	if c.AtOnce {
@@ -220,7 +231,8 @@ func (ld *Ledger) quarantine(slot leaseSlot) {
 
 // overdraw reclaims a borrowed lease while its holder may still use it offline.
 func (ld *Ledger) overdraw(slot leaseSlot, by string) Reply {
-	x, p := ld.showLease(slot), *ld.pinAt(slot)
+	x := ld.showLease(slot)
+	p := *ld.pinAt(slot)
 	if ld.termsOf(slot).NoBorrowReclaim {
 		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its borrow period ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
 	}
@@ -247,7 +259,7 @@ func (ld *Ledger) overdraw(slot leaseSlot, by string) Reply {
 // using. An empty tenant means all tenants.
 func (ld *Ledger) Overdrawn(tenant string) (out []Overdrawn) {
 	for _, o := range ld.overdrawn {
-		if o.End > ld.Now() && (tenant == "" || tenant == o.Tenant) {
+		if o.End > ld.Now() && selects(tenant, o.Tenant) {
 			out = append(out, o)
 		}
 	}
@@ -300,7 +312,9 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 // refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
 // requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
 func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, online int) *Refusal {
-	now, want, feature := ld.Calendar(), u.seats+u.reused, ld.pools.At(u.pool).Feature
+	now := ld.Calendar()
+	want := u.seats + u.reused
+	feature := ld.pools.At(u.pool).Feature
 	// The number of seats left to borrow can change only when a license line expires or an earlier borrow period for
 	// the same seats ends. Only those dates are checked.
 	already := ld.pinnedSteps(u.group, borrowedUntil)
@@ -319,7 +333,8 @@ func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, on
 		}
 		licensed, borrowed := 0, 0
 		for _, i := range pools {
-			licensed, borrowed = licensed+ld.borrowableAt(i, date, online > 0), borrowed+ld.pinned.borrowedAt(i, date)
+			licensed += ld.borrowableAt(i, date, online > 0)
+			borrowed += ld.pinned.borrowedAt(i, date)
 		}
 		switch limit := max(0, licensed-online); {
 		case borrowed+more <= limit:
@@ -465,7 +480,8 @@ func (ld *Ledger) BorrowSeed(kid string) (seed [32]byte, ok bool) {
 // issued before the restore can still be verified.
 func (ld *Ledger) keepKeys(old *Ledger, known bool) {
 	if known {
-		ld.keys, ld.overdrawn = old.keys, old.overdrawn
+		ld.keys = old.keys
+		ld.overdrawn = old.overdrawn
 		return
 	}
 	var kept []*BorrowKey

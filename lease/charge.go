@@ -77,7 +77,9 @@ func (ld *Ledger) setCharge(slot chargeSlot, members []leaseSlot, seats []uint32
 	case g.many:
 		*ld.largeCharges.Edit(ld.gen, slot) = nil
 	}
-	g.member, g.seat, g.many = m, s, many
+	g.member = m
+	g.seat = s
+	g.many = many
 }
 
 func (ld *Ledger) addMember(slot chargeSlot, member leaseSlot) {

@@ -10,7 +10,8 @@ import (
 // ledger after restoring a snapshot.
 func (ld *Ledger) Check() error {
 	l := Loader{ledger: ld}
-	if l.checkRecords(); l.err != nil {
+	l.checkRecords()
+	if l.err != nil {
 		return l.err
 	}
 	if err := ld.checkIndexes(); err != nil {
@@ -44,7 +45,21 @@ func (ld *Ledger) checkIndexes() (err error) {
 }
 
 func (ld *Ledger) checkRules() error {
-	for _, check := range []func() error{ld.checkLeases, ld.checkCharges, ld.checkPools, ld.checkHeldBack, ld.checkSessions, ld.checkPins, ld.checkDraws, ld.checkPinned, ld.checkQueue, ld.checkBookings, ld.checkExternal, ld.checkPolicies, ld.checkTenants} {
+	for _, check := range []func() error{
+		ld.checkLeases,
+		ld.checkCharges,
+		ld.checkPools,
+		ld.checkHeldBack,
+		ld.checkSessions,
+		ld.checkPins,
+		ld.checkDraws,
+		ld.checkPinned,
+		ld.checkQueue,
+		ld.checkBookings,
+		ld.checkExternal,
+		ld.checkPolicies,
+		ld.checkTenants,
+	} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -60,7 +75,8 @@ func (ld *Ledger) checkLeases() (err error) {
 		}
 		live++
 		id := l.id(i)
-		s, g := ld.sessions.At(l.Session), ld.charges.At(l.Charge)
+		s := ld.sessions.At(l.Session)
+		g := ld.charges.At(l.Charge)
 		switch {
 		case uint64(id>>slotBits) > ld.Grants:
 			err = fmt.Errorf("lease %d has an ID that has not been issued yet", id)
@@ -97,7 +113,11 @@ func (ld *Ledger) checkCharges() (err error) {
 			return false
 		}
 		sharers := len(ld.sharers(nil, seatGroup(i)))
-		if !g.Shared && len(ld.members(i)) > 1 || g.Shared && sharers > p.Share.MaxSessions || len(ld.members(i)) > sharers+1 {
+		overfull := len(ld.members(i)) > 1
+		if g.Shared {
+			overfull = sharers > p.Share.MaxSessions
+		}
+		if overfull || len(ld.members(i)) > sharers+1 {
 			err = fmt.Errorf("feature %s: a seat allocation is shared too widely (sessions: %d, limit: %d, leases: %d)", p.Feature, sharers, p.Share.MaxSessions, len(ld.members(i)))
 			return false
 		}
@@ -184,7 +204,8 @@ func (ld *Ledger) checkSessions() (err error) {
 			return true
 		}
 		pools := map[poolSlot]ID{} // stays empty if the session has only one lease
-		n, last := 0, leaseSlot(0)
+		n := 0
+		last := leaseSlot(0)
 		for slot := s.First; slot != 0 && n <= int(s.Leases); slot = ld.leases.At(slot).next() {
 			l := ld.leases.At(slot)
 			if l == nil || l.Session != i || l.Prev != last {
@@ -199,7 +220,8 @@ func (ld *Ledger) checkSessions() (err error) {
 			if s.Leases > 1 && ld.stillHeld(slot) {
 				pools[pool] = l.id(slot)
 			}
-			n, last = n+1, slot
+			n++
+			last = slot
 		}
 		if n != int(s.Leases) || last != s.Tail {
 			err = fmt.Errorf("session %s: lease counts differ: %d in its list, %d in the counter", s.ID, n, s.Leases)

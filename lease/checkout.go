@@ -62,9 +62,11 @@ type request struct {
 // newRequest looks up the caller of a checkout. An existing session keeps the user, host and project from its first
 // request.
 func (ld *Ledger) newRequest(c *Checkout, session sessionSlot) request {
-	req, who := request{Checkout: *c, slot: session}, c.Principal
+	req := request{Checkout: *c, slot: session}
+	who := c.Principal
 	if session != 0 {
-		req.row, who = ld.sessions.At(session), ld.principalOf(session)
+		req.row = ld.sessions.At(session)
+		who = ld.principalOf(session)
 	}
 	req.who = ld.match(c.Tenant, who)
 	return req
@@ -98,7 +100,7 @@ func (ld *Ledger) checkout(index uint64, c Checkout) Reply {
 		})
 	}
 	switch {
-	case refusal != nil && c.Wait > 0 && (queueHelps(refusal) || ld.mayWaitForCap(&req, plans)):
+	case refusal != nil && ld.mayWait(&req, plans, refusal):
 		return ld.enqueue(&req, plans, refusal)
 	case !reclaimedAll:
 		return Reply{Refusal: reclaimBacklog()}
@@ -156,7 +158,8 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	for _, slot := range ld.leasesOn(p.draw.takesOver) {
 		ld.release(slot, ReleasedLingerOver)
 	}
-	slot, s := ld.leaseIndex.freeSlots().Take(), ld.sessions.Edit(ld.gen, session)
+	slot := ld.leaseIndex.freeSlots().Take()
+	s := ld.sessions.Edit(ld.gen, session)
 	ld.Grants++
 	if s.Rev == unleasedRev {
 		ld.tenants.countSession(ld.owner(session).tenant(), 0, -1)
@@ -164,7 +167,8 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	}
 	charge := p.charge
 	if charge == 0 {
-		shared := (p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats)) && !p.alone && ld.shares(ld.pools.At(p.pool).Share.By, who.Principal)
+		mayShare := !p.alone && (p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats))
+		shared := mayShare && ld.shares(ld.pools.At(p.pool).Share.By, who.Principal)
 		charge = ld.newCharge(p.pool, shared)
 	} else {
 		ld.postCharge(charge, -1, who)
@@ -205,7 +209,8 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	ld.events = append(ld.events, ld.leaseEvent(Granted, slot))
 	// A grant can let waiting requests proceed in two ways. If the granted seats count toward a reservation, the
 	// reservation holds back fewer free seats. A waiting session may also be able to share the granted seats.
-	if !ld.queue.empty() && (p.booked.Seats != 0 || p.seats > 0 && ld.charges.At(charge).Shared) {
+	addsSharedSeats := p.seats > 0 && ld.charges.At(charge).Shared
+	if !ld.queue.empty() && (p.booked.Seats != 0 || addsSharedSeats) {
 		ld.markForService(p.pool)
 		ld.markForService(ld.payerOf(charge))
 	}
@@ -233,7 +238,8 @@ func (ld *Ledger) issueToken(index uint64, charge chargeSlot, n uint32) Token {
 		seats []uint32
 	}{{ld.charges.At(charge).Pool, ld.seats(charge)[:n]}}
 	if draw := ld.drawOf(charge); draw != 0 {
-		used[1].pool, used[1].seats = ld.draws.At(draw).Pool, ld.draws.At(draw).Seats
+		used[1].pool = ld.draws.At(draw).Pool
+		used[1].seats = ld.draws.At(draw).Seats
 	}
 	t := max(Token(index), ld.Floor+1)
 	for _, u := range used {
@@ -311,7 +317,8 @@ func (ld *Ledger) sessionOfCheckout(c *Checkout) (slot sessionSlot, replay bool,
 		}
 		return 0, false, nil
 	}
-	if slot, _, refusal = ld.enterSession(c.Session); refusal != nil {
+	slot, _, refusal = ld.enterSession(c.Session)
+	if refusal != nil {
 		return 0, false, refusal
 	}
 	if ld.owner(slot).tenant() != c.Tenant {

@@ -91,7 +91,10 @@ func refusalIfAllRefused(plans []plan) *Refusal {
 // preferTemporary returns the temporary one of two refusals. If both are temporary or both are final, the old refusal
 // is returned. A nil refusal is ignored.
 func preferTemporary(old, next *Refusal) *Refusal {
-	if old == nil || next != nil && old.Final && !next.Final {
+	if old == nil {
+		return next
+	}
+	if next != nil && old.Final && !next.Final {
 		return next
 	}
 	return old
@@ -99,13 +102,19 @@ func preferTemporary(old, next *Refusal) *Refusal {
 
 // usageText returns the part of a refusal message that says how many seats and license tokens are in use.
 func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
-	used, total, booked, claimed, waiting := 0, 0, 0, 0, 0
+	used := 0
+	total := 0
+	booked := 0
+	claimed := 0
+	waiting := 0
 	paid := ""
 	for _, i := range pools {
 		p := ld.pools.At(i)
 		used += int(p.Charged)
 		total = min(total+ld.poolIndex.total(i), MaxSeats)
-		booked, claimed, waiting = booked+ld.booking.booked(i), claimed+ld.heldForWaiters(i, req), max(waiting, ld.queue.waiting(i))
+		booked += ld.booking.booked(i)
+		claimed += ld.heldForWaiters(i, req)
+		waiting = max(waiting, ld.queue.waiting(i))
 		if p.Draw.Of != "" && paid == "" {
 			paid = ld.paymentText(req, p)
 		}
@@ -126,9 +135,13 @@ func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 // paymentText returns the part of a refusal message that says what a seat costs and how many license tokens or suite
 // seats are free.
 func (ld *Ledger) paymentText(req *request, p *PoolRecord) string {
-	total, free, claimed := 0, 0, 0
+	total := 0
+	free := 0
+	claimed := 0
 	for _, i := range ld.payers(p) {
-		total, free, claimed = total+ld.poolIndex.total(i), free+ld.freeSeats(i), claimed+ld.heldForWaiters(i, req)
+		total += ld.poolIndex.total(i)
+		free += ld.freeSeats(i)
+		claimed += ld.heldForWaiters(i, req)
 	}
 	text := fmt.Sprintf("; %s, which has %d of %d free", p.Draw.costText(), free, total)
 	if claimed > 0 {
@@ -180,7 +193,8 @@ func (met *obstacles) add(d denial) {
 	case Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft:
 		met.borrowing = milderBorrowRefusal(met.borrowing, d.Refusal)
 	default:
-		if met.policy = preferTemporary(met.policy, d.Refusal); met.policy == d.Refusal {
+		met.policy = preferTemporary(met.policy, d.Refusal)
+		if met.policy == d.Refusal {
 			met.cap = d.cap
 		}
 	}

@@ -114,7 +114,8 @@ func (ld *Ledger) planHeld(req *request, it Item, held leaseSlot) plan {
 
 // admitHeld decides whether a live lease may be borrowed, or its borrow period extended.
 func (ld *Ledger) admitHeld(req *request, slot leaseSlot) *Refusal {
-	l, pool := ld.leases.At(slot), ld.poolAt(slot)
+	l := ld.leases.At(slot)
+	pool := ld.poolAt(slot)
 	var until Date
 	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
 		until = pin.Until
@@ -122,7 +123,14 @@ func (ld *Ledger) admitHeld(req *request, slot leaseSlot) *Refusal {
 	d := ld.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Charge), held: true, borrowedUntil: until}, nil)
 	if draw := ld.drawOf(l.Charge); draw != 0 && d.Refusal == nil {
 		cost := ld.pools.At(pool).Draw.cost(int(l.Count))
-		d = ld.admit(req, usage{pool: ld.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true, borrowedUntil: until}, nil)
+		d = ld.admit(req, usage{
+			pool:          ld.draws.At(draw).Pool,
+			reused:        cost,
+			group:         groupOfDraw(draw),
+			pays:          true,
+			held:          true,
+			borrowedUntil: until,
+		}, nil)
 	}
 	return d.Refusal
 }
@@ -174,7 +182,7 @@ func (ld *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
 	d := ld.admitPlan(p, req, line, earlier)
 	// Enlarging a shared group of seats can fail because its pool of license tokens is exhausted. Try unshared seats
 	// instead, because another pool of license tokens may be able to pay for them.
-	if x := ld.pools.At(p.pool); d.Refusal != nil && p.charge != 0 && p.lingers == 0 && p.draw.pool != 0 && !x.Draw.Suite && (p.replaces == 0 || x.Share.Total == 0) {
+	if d.Refusal != nil && ld.mayPayAlone(p) {
 		alone := plan{item: p.item, pool: p.pool}
 		if ld.admitPlan(&alone, req, line, earlier).Refusal == nil {
 			*p = alone
@@ -182,6 +190,16 @@ func (ld *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
 		}
 	}
 	return d
+}
+
+// mayPayAlone reports whether an item that was planned on shared seats costs license tokens, and could take seats of its
+// own instead.
+func (ld *Ledger) mayPayAlone(p *plan) bool {
+	x := ld.pools.At(p.pool)
+	joinsCharge := p.charge != 0 && p.lingers == 0
+	paysTokens := p.draw.pool != 0 && !x.Draw.Suite
+	mustReplace := p.replaces != 0 && x.Share.Total != 0 // the user is at the license's limit on sessions
+	return joinsCharge && paysTokens && !mustReplace
 }
 
 // admitPlan works out how many free seats an item needs besides the seats that it reuses, and checks that the request
@@ -202,7 +220,13 @@ func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []p
 	// for the item. Otherwise a request that is waiting for a MAX limit on license tokens would block free
 	// seats in the queue.
 	paid := ld.planPayment(p, req, left, earlier)
-	if d.Refusal == nil || paid.Refusal != nil && (paid.Final || d.Reason == NoSeats && paid.Reason != NoSeats) {
+	if d.Refusal == nil {
+		return paid
+	}
+	if paid.Refusal == nil {
+		return d
+	}
+	if paid.Final || d.Reason == NoSeats && paid.Reason != NoSeats {
 		return paid
 	}
 	return d
@@ -255,7 +279,10 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 		case line.payer() == payer:
 			u.booked = min(u.seats, x.Draw.cost(p.taken))
 		}
-		p.draw.pool, p.draw.want, p.draw.extra, p.uses[1] = payer, cost, u.seats, u
+		p.draw.pool = payer
+		p.draw.want = cost
+		p.draw.extra = u.seats
+		p.uses[1] = u
 		return ld.admit(req, u, earlier)
 	}
 	if draw := ld.reusedDraw(p); draw != 0 {
@@ -273,7 +300,8 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 		}
 		if have := ld.covered(found.group.draw(), payers[i], earlier); have > 0 {
 			if ld.shares(x.Share.By, req.who.Principal) { // unshared suite seats may be freed when the lingering lease ends
-				p.draw.slot, p.replaces = found.group.draw(), found.replaces
+				p.draw.slot = found.group.draw()
+				p.replaces = found.replaces
 			}
 			return pay(payers[i], found.group.draw(), have)
 		}
@@ -330,7 +358,8 @@ func (ld *Ledger) coveredFirst(pools []poolSlot, it Item, req *request, earlier 
 // if the request's booking has seats for the item. planReuse returns a refusal if the user has reached the license's
 // limit on sessions.
 func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
-	x, who := ld.pools.At(p.pool), req.who.Principal
+	x := ld.pools.At(p.pool)
+	who := req.who.Principal
 	shares := ld.shares(x.Share.By, who)
 	switch {
 	case x.Draw.Suite && shares:
@@ -341,7 +370,8 @@ func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) 
 	}
 	lingers := ld.lingeringFor(p.pool, req)
 	if lingers != 0 && (!booked || ld.bookedPart(lingers).Number != 0) {
-		if p.lingers = lingers; ld.charges.At(ld.leases.At(lingers).Charge).Shared {
+		p.lingers = lingers
+		if ld.charges.At(ld.leases.At(lingers).Charge).Shared {
 			p.charge = ld.leases.At(lingers).Charge
 		}
 		return nil
@@ -371,7 +401,8 @@ func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 		key.job = 0
 		found, refusal = ld.findOpening(key, who)
 	}
-	p.charge, p.replaces = found.group.charge(), found.replaces
+	p.charge = found.group.charge()
+	p.replaces = found.replaces
 	return refusal
 }
 
@@ -417,7 +448,8 @@ func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	for _, payer := range payers {
 		for _, slot := range ld.lingering.of(payer, req.who.Principal) {
 			if draw := ld.drawOf(ld.leases.At(slot).Charge); !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) {
-				p.draw.takesOver, p.draw.freed = draw, ld.lingeringOn(draw, p.pool)
+				p.draw.takesOver = draw
+				p.draw.freed = ld.lingeringOn(draw, p.pool)
 				return
 			}
 		}

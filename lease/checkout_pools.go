@@ -14,7 +14,8 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	all := ld.poolIndex.ofFeature(featureKey{tenant, it.Feature})
 	var fit, unaccepted []poolSlot
 	var expired, early bool
-	highest, largest := "", 0
+	highest := ""
+	largest := 0
 	for _, i := range all {
 		if !ld.poolIndex.licensed(i) || ld.pools.At(i).Suite {
 			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
@@ -110,7 +111,8 @@ func (a Accept) Check() *Refusal {
 	n := 0
 	for key := range strings.FieldsSeq(a.Keys) {
 		vendor, hash, hasHash := strings.Cut(key, "+")
-		if checkName("vendor", vendor, false) != nil || hasHash && (len(hash) != 8 || strings.Trim(hash, "0123456789abcdef") != "") {
+		validHash := len(hash) == 8 && strings.Trim(hash, "0123456789abcdef") == ""
+		if checkName("vendor", vendor, false) != nil || hasHash && !validHash {
 			return refuse(Invalid, "%.60q is not a vendor or a key ID such as acme+1a2b3c4d", key)
 		}
 		n++
@@ -171,7 +173,8 @@ func (ld *Ledger) trusts(a Accept, pool poolSlot) bool {
 	if a.Keys == "" && !a.Bound {
 		return true
 	}
-	vendor, list := ld.pools.At(pool).Vendor, ld.poolIndex.provenances(pool)
+	vendor := ld.pools.At(pool).Vendor
+	list := ld.poolIndex.provenances(pool)
 	if len(list) == 0 {
 		return a.Allows(vendor, Provenance{})
 	}
@@ -227,14 +230,20 @@ func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
 		}
 		return n
 	}
-	sorted, positions := slices.Clone(pools), make([]int, len(pools))
+	sorted := slices.Clone(pools)
+	positions := make([]int, len(pools))
 	for at := range positions {
 		positions[at] = at
 	}
 	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(ld.pools.At(pools[x]).Vendor, ld.pools.At(pools[y]).Vendor) })
 	slices.SortStableFunc(sorted, func(i, j poolSlot) int {
 		p, q := ld.pools.At(i), ld.pools.At(j)
-		order := cmp.Or(cmp.Compare(p.Vendor, q.Vendor), CompareVersions(p.Version, q.Version), compareBool(bound(j), bound(i)), compareBool(p.Draw.Of != "", q.Draw.Of != ""))
+		order := cmp.Or(
+			cmp.Compare(p.Vendor, q.Vendor),
+			CompareVersions(p.Version, q.Version),
+			compareBool(bound(j), bound(i)),
+			compareBool(p.Draw.Of != "", q.Draw.Of != ""),
+		)
 		if order == 0 && a.Keys != "" {
 			return cmp.Or(cmp.Compare(keys(i), keys(j)), cmp.Compare(q.Partition, p.Partition))
 		}
@@ -258,7 +267,9 @@ func (ld *Ledger) deniedVendor(tenant string, it Item) string {
 			return vendor
 		}
 		named = cmp.Or(named, vendor)
-		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 || !ld.poolIndex.licensed(i) || !ld.accepts(it.Accept, i) {
+		limit, known := ld.versionLimit(i)
+		tooOld := known && CompareVersions(limit, it.Version) < 0
+		if tooOld || !ld.poolIndex.licensed(i) || !ld.accepts(it.Accept, i) {
 			continue
 		}
 		if ld.poolIndex.total(i) > 0 {

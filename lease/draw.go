@@ -37,6 +37,9 @@ func (d *Draw) costText() string {
 // cost returns how many license tokens or suite seats pay for n seats of the feature.
 func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
+// costsTokens reports whether a seat costs license tokens, as opposed to a suite seat or nothing.
+func (d *Draw) costsTokens() bool { return d.Of != "" && !d.Suite }
+
 // possible reports whether a valid license could specify this cost.
 func (d *Draw) possible() bool {
 	if d.Of == "" {
@@ -96,11 +99,15 @@ func (ld *Ledger) payers(p *PoolRecord) (pools []poolSlot) {
 // changes.
 func (p *PoolRecord) paidBy(q *PoolRecord) bool {
 	if !p.Draw.Suite {
-		return q.Tenant == p.Tenant && q.Vendor == p.Vendor && q.Feature == p.Draw.Of && q.Draw.Of == "" && !q.Suite
+		named := q.Tenant == p.Tenant && q.Vendor == p.Vendor && q.Feature == p.Draw.Of
+		return named && q.Draw.Of == "" && !q.Suite
 	}
 	suite := p.PoolKey
-	suite.Feature, suite.Version = p.Draw.Of, p.Draw.Version
-	suite.Suite, suite.Uncounted, suite.Draw = true, q.Uncounted, Draw{}
+	suite.Feature = p.Draw.Of
+	suite.Version = p.Draw.Version
+	suite.Suite = true
+	suite.Uncounted = q.Uncounted
+	suite.Draw = Draw{}
 	return q.PoolKey == suite
 }
 
@@ -318,7 +325,8 @@ func (ld *Ledger) checkDraws() (err error) {
 		for n, g := range d.Charges {
 			paid++
 			of := ld.pools.At(ld.charges.At(g).Pool)
-			if ld.drawOf(g) != i || !of.paidBy(p) || !p.Suite && n > 0 {
+			sharesTokens := !p.Suite && n > 0
+			if ld.drawOf(g) != i || !of.paidBy(p) || sharesTokens {
 				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, g)
 				return false
 			}
@@ -356,7 +364,8 @@ func (ld *Ledger) checkDraws() (err error) {
 		}
 		return err == nil
 	})
-	if err == nil && (paid != 0 || len(ld.drawIndex.ofCharge) != 0 && ld.drawIndex.slots.Unused()) {
+	indexedWithoutDraws := len(ld.drawIndex.ofCharge) != 0 && ld.drawIndex.slots.Unused()
+	if err == nil && (paid != 0 || indexedWithoutDraws) {
 		err = fmt.Errorf("the number of seat allocations that license token allocations pay for is off by %d", paid)
 	}
 	return err

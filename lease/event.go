@@ -118,7 +118,8 @@ func (ld *Ledger) TakeEvents() []Event {
 // SwapEvents is like TakeEvents but avoids the copy. The caller passes in a slice that it no longer
 // needs, and the ledger reuses that slice for new events.
 func (ld *Ledger) SwapEvents(used []Event) (taken []Event) {
-	taken, ld.events = ld.events, used[:0]
+	taken = ld.events
+	ld.events = used[:0]
 	return taken
 }
 
@@ -221,7 +222,8 @@ func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
 // LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
 // license or overdraft. Each event is valid only until yield returns.
 func (f *View) LiveLeases(yield func(*Event) bool) {
-	ld, drawOf := f.withoutIndexes(), map[chargeSlot]drawSlot{}
+	ld := f.withoutIndexes()
+	drawOf := map[chargeSlot]drawSlot{}
 	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {
 		for _, charge := range d.Charges {
 			drawOf[charge] = slot

@@ -169,7 +169,8 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 			ld.release(slot, ld.dueReason(slot))
 		} else {
 			ended := ld.endNextBooking()
-			ok, gained = len(ended) > 0, slices.ContainsFunc(ended, func(i poolSlot) bool { return slices.Contains(pools, i) })
+			ok = len(ended) > 0
+			gained = slices.ContainsFunc(ended, func(i poolSlot) bool { return slices.Contains(pools, i) })
 			if !ok {
 				ok = ld.endOverdueEntry(pools, req.Session.ID)
 				gained = ok

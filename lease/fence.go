@@ -20,7 +20,8 @@ func (Fence) isCommand() {}
 // fence applies a Fence command. It blocks checkouts for as long as clients may hold leases that the ledger
 // does not know about.
 func (ld *Ledger) fence() Reply {
-	minimum, times := max(unknownFence, ld.FenceUntil.Sub(ld.Now())), leaseTimes{}
+	minimum := max(unknownFence, ld.FenceUntil.Sub(ld.Now()))
+	times := leaseTimes{}
 	if !ld.applies(fencesPerFeature) {
 		minimum = max(minimum, ld.longestLeaseTime())
 	} else {
@@ -223,7 +224,8 @@ func (ld *Ledger) startFences(times leaseTimes, minimum time.Duration) {
 			fences = append(fences, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: ld.Now().Add(longest)})
 		}
 	}
-	ld.FenceUntil, ld.fences = ld.Now().Add(minimum), nil
+	ld.FenceUntil = ld.Now().Add(minimum)
+	ld.fences = nil
 	ld.setFences(fences)
 }
 
@@ -272,7 +274,8 @@ func (ld *Ledger) liftFence(c LiftFence) Reply {
 		return Reply{Refusal: refuse(Invalid, "no fence was lifted, because none applies to %s", scope)}
 	}
 	if c.Tenant == "" {
-		ld.FenceUntil, ld.UnknownSince = ld.Now(), 0
+		ld.FenceUntil = ld.Now()
+		ld.UnknownSince = 0
 	}
 	ld.setFences(lifted)
 	return Reply{}
@@ -330,12 +333,15 @@ func (ld *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
 	var features, admins []string
 	end := ld.Now()
 	for _, f := range lifted {
-		features, admins = append(features, f.Feature), append(admins, cmp.Or(f.By, "an administrator"))
+		features = append(features, f.Feature)
+		admins = append(admins, cmp.Or(f.By, "an administrator"))
 		end = max(end, f.Until)
 	}
-	subject, scope := "", "the whole cluster"
+	subject := ""
+	scope := "the whole cluster"
 	if tenant != "" {
-		subject, scope = tenant+"/", namesText(features)+" of tenant "+tenant
+		subject = tenant + "/"
+		scope = namesText(features) + " of tenant " + tenant
 	}
 	return Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence for %s after a restore or recovery, so seats may be in use twice for another %v",
 		namesText(admins), scope, end.Sub(ld.Now()).Round(time.Second))}

@@ -102,7 +102,8 @@ func (ld *Ledger) indexHandles() error {
 	leases := func(yield func(slot leaseSlot) bool) {
 		ld.eachLease(func(i leaseSlot, _ *leaseRow) bool { return yield(i) })
 	}
-	if duplicates := ld.handleIndex.Fill(leases, ld.handleHash, func(x, y leaseSlot) bool { return ld.handleOf(x) == ld.handleOf(y) }); len(duplicates) > 0 {
+	sameHandle := func(x, y leaseSlot) bool { return ld.handleOf(x) == ld.handleOf(y) }
+	if duplicates := ld.handleIndex.Fill(leases, ld.handleHash, sameHandle); len(duplicates) > 0 {
 		return fmt.Errorf("two leases have the handle %d", ld.handleOf(duplicates[0]))
 	}
 	return nil

@@ -87,6 +87,11 @@ type Profile struct {
 	Lifespan, Grace time.Duration
 }
 
+// possibleMaximum reports whether the profile could hold the longest times of some valid profiles, or of none.
+func (p Profile) possibleMaximum() bool {
+	return between(p.Lifespan, 0, MaxTTL) && between(p.Grace, 0, MaxGrace)
+}
+
 // DefaultProfile applies when a license specifies no profile.
 var DefaultProfile = Profile{Lifespan: 120 * time.Second, Grace: 120 * time.Second}
 
@@ -156,7 +161,8 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 	l := ld.leases.At(slot)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
 	s := ld.sessions.At(l.Session)
-	end, grace := ld.deadlineOf(slot), ld.profileOf(slot).Grace
+	end := ld.deadlineOf(slot)
+	grace := ld.profileOf(slot).Grace
 	x := Lease{
 		Ref: Ref{l.id(slot), l.Token}, Handle: ld.handleOf(slot),
 		Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(l.Count),
@@ -182,8 +188,11 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 		x.Overdraft = x.Overdraft || ld.poolIndex.overdrawn(d.Pool, d.Seats)
 	}
 	if pin := ld.pinAt(slot); pin != nil {
-		x.State, x.Deadline, x.Until = ld.stateOf(slot), pin.End, pin.Until
-		x.Remaining, x.Grace = max(0, pin.End.Sub(ld.Now())), 0
+		x.State = ld.stateOf(slot)
+		x.Deadline = pin.End
+		x.Until = pin.Until
+		x.Remaining = max(0, pin.End.Sub(ld.Now()))
+		x.Grace = 0
 	}
 	if ld.isExternal(slot) {
 		ld.showExternalLease(slot, &x)
@@ -234,7 +243,7 @@ func (ld *Ledger) profileOf(slot leaseSlot) Profile {
 	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
 	}
-	return ld.pools.At(ld.charges.At(ld.leases.At(slot).Charge).Pool).Profile
+	return ld.pools.At(ld.poolAt(slot)).Profile
 }
 
 // deadlineOf returns when the TTL of a lease runs out and its grace period begins.

@@ -46,7 +46,7 @@ type Ledger struct {
 
 // NewLedger returns an empty ledger at time 0 that uses the rules of the latest log version.
 func NewLedger() *Ledger {
-	ld := &Ledger{gen: 1, spanUse: spanUse{at: map[Profile]spanSlot{}}}
+	ld := &Ledger{gen: 1, spanUse: newSpanUse()}
 	ld.LogVersion = LatestLogVersion
 	_ = ld.reindex() // cannot fail on an empty ledger
 	return ld

@@ -175,7 +175,7 @@ func (e Entitlement) Check() *Refusal {
 		return refuse(Invalid, "feature %s: grace %v is not between 0 and %v", e.Feature, e.Profile.Grace, MaxGrace)
 	case e.Share.By != 0 && (e.Share.MaxSessions < 1 || e.Share.MaxSessions > MaxShareSessions):
 		return refuse(Invalid, "feature %s: the number of sessions that share a seat must be between 1 and %d, not %d", e.Feature, MaxShareSessions, e.Share.MaxSessions)
-	case e.Share.Total != 0 && (e.Share.By == 0 || e.Share.Total < e.Share.MaxSessions || e.Share.Total > MaxShareTotal):
+	case e.Share.Total != 0 && (e.Share.By == 0 || !between(e.Share.Total, e.Share.MaxSessions, MaxShareTotal)):
 		return refuse(Invalid, "feature %s: a total session limit of %d is not valid; it needs a share rule, and must be between the sessions per seat and %d", e.Feature, e.Share.Total, MaxShareTotal)
 	}
 	if r := e.checkTerms(); r != nil {
@@ -192,7 +192,7 @@ func (e *Entitlement) checkTerms() *Refusal {
 	switch {
 	case e.Uncounted && e.Count != 0:
 		return bad("an uncounted feature cannot also have a count (%d); specify only one of the two", e.Count)
-	case e.Overdraft < 0 || e.Overdraft > MaxCount || e.Uncounted && e.Overdraft > 0:
+	case !between(e.Overdraft, 0, MaxCount) || e.Uncounted && e.Overdraft > 0:
 		return bad("overdraft %d is not valid; it must be between 0 and %d, and an uncounted feature cannot have one", e.Overdraft, MaxCount)
 	case e.GraceDays < 0 || e.GraceDays > MaxGraceDays:
 		return bad("the number of grace days (%d) is not between 0 and %d", e.GraceDays, MaxGraceDays)
@@ -235,7 +235,7 @@ func (e *Entitlement) checkTerms() *Refusal {
 		switch {
 		case d.Of == e.Feature:
 			return bad("it cannot be its own pool of license tokens")
-		case d.Suite || d.Version != "" || d.Per != 1 || d.Cost < 1 || d.Cost > MaxCost:
+		case d.Suite || d.Version != "" || d.Per != 1 || !between(d.Cost, 1, MaxCost):
 			return bad("a seat must cost between 1 and %d license tokens, not %d", MaxCost, d.Cost)
 		case len(e.Package.Components) > 0:
 			return bad("a package cannot cost license tokens; set the cost on its components instead")
@@ -302,16 +302,20 @@ func (e *Entitlement) eachLine(visit func(line *Entitlement, pkg string)) {
 // part returns the line for one component of a package. The line inherits the package's terms.
 func (e *Entitlement) part(c Component) Entitlement {
 	p := *e
-	p.Feature, p.Package = c.Feature, Package{}
+	p.Feature = c.Feature
+	p.Package = Package{}
 	if c.Version != "" {
 		p.Version = c.Version
 	}
 	if e.Package.Suite {
-		p.Count, p.Overdraft, p.Uncounted = 0, 0, true
+		p.Count = 0
+		p.Overdraft = 0
+		p.Uncounted = true
 		p.Draw = Draw{Of: e.Feature, Version: e.Version, Cost: 1, Per: c.Count, Suite: true}
 		return p
 	}
-	p.Count, p.Overdraft = min(e.Count*c.Count, MaxSeats), min(e.Overdraft*c.Count, MaxSeats)
+	p.Count = min(e.Count*c.Count, MaxSeats)
+	p.Overdraft = min(e.Overdraft*c.Count, MaxSeats)
 	return p
 }
 
@@ -369,7 +373,8 @@ type vendorFeature struct{ tenant, vendor, feature string }
 // provide no seats. A superseding line takes effect on its start date and stays in effect until its license is removed,
 // even after the line has expired. If the license is final, the line stays in effect permanently.
 func (t *tables) superseded(tenant string, licenses []*License) map[vendorFeature]Date {
-	before, now := map[vendorFeature]Date{}, t.Calendar
+	before := map[vendorFeature]Date{}
+	now := t.Calendar
 	for _, c := range t.cutoffsOf(tenant) {
 		if k := (vendorFeature{c.Tenant, c.Vendor, c.Name}); c.Kind == FinalSupersession && c.Start <= now {
 			before[k] = max(before[k], c.Issued)
@@ -432,7 +437,8 @@ func CheckVersion(v string) error {
 		return nil
 	}
 	whole, frac, dotted := strings.Cut(v, ".")
-	if len(v) > maxVersionLen || whole == "" && frac == "" || dotted && frac == "" || !digits(whole) || !digits(frac) {
+	incomplete := frac == "" && (whole == "" || dotted)
+	if len(v) > maxVersionLen || incomplete || !digits(whole) || !digits(frac) {
 		return errors.New("a version must be a decimal number such as 2026.0")
 	}
 	return nil
@@ -447,7 +453,8 @@ func digits(s string) bool {
 func CompareVersions(a, b string) int {
 	aw, af, _ := strings.Cut(a, ".")
 	bw, bf, _ := strings.Cut(b, ".")
-	aw, bw = strings.TrimLeft(aw, "0"), strings.TrimLeft(bw, "0")
+	aw = strings.TrimLeft(aw, "0")
+	bw = strings.TrimLeft(bw, "0")
 	if c := cmp.Compare(len(aw), len(bw)); c != 0 {
 		return c
 	}

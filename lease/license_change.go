@@ -105,7 +105,9 @@ type siblings struct {
 func (ld *Ledger) groupSiblings(tenant string) {
 	for _, i := range ld.poolsOf(tenant) {
 		st := &ld.poolIndex.states[i]
-		st.siblings, st.over, st.heldBack = nil, 0, 0
+		st.siblings = nil
+		st.over = 0
+		st.heldBack = 0
 		if p := ld.pools.At(i); st.valid && p.Draw.Of != "" {
 			ld.countPaidOverdraft(i, p)
 		}
@@ -127,7 +129,8 @@ func (ld *Ledger) groupSiblings(tenant string) {
 		}
 		for _, other := range k.pools {
 			st := &ld.poolIndex.states[other]
-			st.siblings, st.over = k, ld.overUse(other)
+			st.siblings = k
+			st.over = ld.overUse(other)
 			k.over += st.over
 		}
 		ld.holdBack(k)
@@ -164,9 +167,11 @@ func (ld *Ledger) updateHeldBack(pool poolSlot) {
 // same version withhold seats first. Higher versions come next, because they could serve the same clients, and lower
 // versions come last. If a pool withholds fewer seats than before, its waiting requests are retried.
 func (ld *Ledger) holdBack(k *siblings) {
-	share, debt := make([]int, len(k.pools)), 0
+	share := make([]int, len(k.pools))
+	debt := 0
 	for at := 0; at < len(k.pools) && k.over > 0; {
-		end, version := at, ld.pools.At(k.pools[at]).Version
+		end := at
+		version := ld.pools.At(k.pools[at]).Version
 		for ; end < len(k.pools) && CompareVersions(ld.pools.At(k.pools[end]).Version, version) == 0; end++ {
 			debt += ld.poolIndex.states[k.pools[end]].over
 		}
@@ -195,13 +200,20 @@ func (ld *Ledger) checkHeldBack() (err error) {
 		tenant, vendor, feature string
 		suite                   bool
 	}
-	over, spare, heldBack, n := map[name]int{}, map[name]int{}, map[name]int{}, map[name]int{}
+	over := map[name]int{}
+	spare := map[name]int{}
+	heldBack := map[name]int{}
+	n := map[name]int{}
 	ld.pools.All(func(i poolSlot, p *PoolRecord) bool {
 		if p.Feature == "" || p.mirrored() {
 			return true
 		}
-		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, ld.poolIndex.states[i].heldBack
-		over[k], spare[k], heldBack[k], n[k] = over[k]+ld.overUse(i), spare[k]+ld.spare(i), heldBack[k]+held, n[k]+1
+		k := name{p.Tenant, p.Vendor, p.Feature, p.Suite}
+		held := ld.poolIndex.states[i].heldBack
+		over[k] += ld.overUse(i)
+		spare[k] += ld.spare(i)
+		heldBack[k] += held
+		n[k]++
 		if held > 0 && held > ld.spare(i) {
 			err = fmt.Errorf("feature %s: a pool withholds more seats (%d) than it has unused (%d)", p.Feature, held, ld.spare(i))
 		}
@@ -211,7 +223,8 @@ func (ld *Ledger) checkHeldBack() (err error) {
 		if n[k] < 2 {
 			want = 0
 		}
-		if want = min(want, spare[k]); err == nil && heldBack[k] != want {
+		want = min(want, spare[k])
+		if err == nil && heldBack[k] != want {
 			err = fmt.Errorf("feature %s: the number of seats in use beyond the license (%d) differs from the number that other pools withhold to offset them (%d)", k.feature, want, heldBack[k])
 		}
 	}
@@ -223,7 +236,8 @@ func (ld *Ledger) checkHeldBack() (err error) {
 // that earlier calls have reported, so that no seat is reported twice.
 func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &ld.poolIndex.states[pool]
-	over, heldBack := int(p.Charged)-st.total, 0
+	over := int(p.Charged) - st.total
+	heldBack := 0
 	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs
 		over = ld.listedSeats(pool) - st.total
 	}
@@ -234,7 +248,8 @@ func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*sib
 		heldBack = min(st.over, heldBack-reported[st.siblings])
 		reported[st.siblings] += heldBack
 	}
-	if over -= heldBack; over > 0 {
+	over -= heldBack
+	if over > 0 {
 		list = append(list, fmt.Sprintf("feature %s: %s %s in use beyond the licensed count", p.Feature, seatsText(over), isOrAre(over)))
 	}
 	if heldBack > 0 {
@@ -249,7 +264,8 @@ func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*sib
 
 // renewalsOf returns the other pools whose valid licenses could cover the leases of a pool.
 func (ld *Ledger) renewalsOf(pool poolSlot) (list []poolSlot) {
-	p, k := ld.pools.At(pool), ld.poolIndex.states[pool].siblings
+	p := ld.pools.At(pool)
+	k := ld.poolIndex.states[pool].siblings
 	if k == nil || !ld.applies(renewalsCoverLeases) {
 		return nil
 	}
@@ -297,8 +313,11 @@ func (ld *Ledger) beyondLicense(pool poolSlot, seats []uint32) bool {
 
 // mustEnd reports whether a running lease has the term EndAtExpiry and has lost its license.
 func (ld *Ledger) mustEnd(slot leaseSlot) bool {
-	l, pool := ld.leases.At(slot), ld.poolAt(slot)
-	if p := ld.pools.At(pool); !p.EndAtExpiry && (p.Draw.Of == "" || !ld.termsOf(slot).EndAtExpiry) || ld.pinAt(slot) != nil {
+	l := ld.leases.At(slot)
+	pool := ld.poolAt(slot)
+	p := ld.pools.At(pool)
+	endsAtExpiry := p.EndAtExpiry || p.Draw.Of != "" && ld.termsOf(slot).EndAtExpiry
+	if !endsAtExpiry || ld.pinAt(slot) != nil {
 		return false
 	}
 	draw := ld.drawOf(l.Charge)

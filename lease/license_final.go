@@ -40,8 +40,19 @@ type Cutoff struct {
 	Digest [sha256.Size]byte
 }
 
+// replaces reports whether a FinalIssue cutoff withdraws a file with the same license ID.
+func (c *Cutoff) replaces(x *License) bool {
+	return x.Issued < c.Issued || x.Issued == c.Issued && x.digest() != c.Digest
+}
+
 func compareCutoffs(x, y *Cutoff) int {
-	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name), cmp.Compare(x.Start, y.Start))
+	return cmp.Or(
+		cmp.Compare(x.Tenant, y.Tenant),
+		cmp.Compare(x.Vendor, y.Vendor),
+		cmp.Compare(x.Kind, y.Kind),
+		cmp.Compare(x.Name, y.Name),
+		cmp.Compare(x.Start, y.Start),
+	)
 }
 
 // cutoffsOf returns the cutoffs of a tenant, or of all tenants if the name is empty. The caller must not change them.
@@ -77,7 +88,7 @@ func (t *tables) refuseWithdrawn(x *License) *Refusal {
 	if x.Final && (early(x.Issued) || slices.ContainsFunc(x.Entitlements, func(e Entitlement) bool { return early(e.Issued) })) {
 		return refuse(Invalid, "license %s is final, but has an issue date more than a month from now; ask %s to check the date", x.ID, x.Vendor)
 	}
-	if c := t.findCutoff(x, FinalIssue); c != nil && (x.Issued < c.Issued || x.Issued == c.Issued && x.digest() != c.Digest) {
+	if c := t.findCutoff(x, FinalIssue); c != nil && c.replaces(x) {
 		verb := "replaced"
 		if r := t.findCutoff(x, Revocation); r != nil && r.Issued == c.Issued {
 			verb = "revoked"
@@ -100,7 +111,8 @@ func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
 	}
 	list := slices.DeleteFunc(slices.Clone(t.cutoffs), func(c *Cutoff) bool { return c == revocation })
 	add := func(c Cutoff) {
-		c.Tenant, c.Vendor = x.Tenant, x.Vendor
+		c.Tenant = x.Tenant
+		c.Vendor = x.Vendor
 		list = append(list, &c)
 	}
 	if x.Revoked {
@@ -109,7 +121,8 @@ func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
 	if x.Final {
 		add(Cutoff{Kind: FinalIssue, Name: x.ID, Issued: x.Issued, Digest: x.digest()})
 		for i := range x.Entitlements {
-			e, start := &x.Entitlements[i], x.Entitlements[i].Start
+			e := &x.Entitlements[i]
+			start := x.Entitlements[i].Start
 			if start <= t.Calendar {
 				start = 0
 			}
@@ -174,7 +187,8 @@ func (f *View) notSuperseded(x *License) []string {
 		}
 		old.eachLine(func(line *Entitlement, pkg string) {
 			date, named := cutoff[line.Feature]
-			if issued := old.issued(line); named && issued <= date && issued >= cutoff[cmp.Or(pkg, line.Feature)] && line.StandingAt(f.t.Calendar) != Expired {
+			survives := between(old.issued(line), cutoff[cmp.Or(pkg, line.Feature)], date)
+			if named && survives && line.StandingAt(f.t.Calendar) != Expired {
 				names = append(names, old.ID)
 			}
 		})
@@ -193,7 +207,8 @@ func (f *View) RemovalWarnings(c RemoveLicense) []string {
 func (f *View) revived(tenant string, removed func(*License) bool, added ...*License) []string {
 	t := &f.t
 	kept := slices.DeleteFunc(slices.Clone(t.licensesOf(tenant)), removed)
-	before, after := t.superseded(tenant, t.licensesOf(tenant)), t.superseded(tenant, slices.Concat(kept, added))
+	before := t.superseded(tenant, t.licensesOf(tenant))
+	after := t.superseded(tenant, slices.Concat(kept, added))
 	var names []string
 	for _, x := range kept {
 		for i := range x.Entitlements {

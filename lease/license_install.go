@@ -53,7 +53,8 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	case found && !c.Replace:
 		return Reply{Refusal: refuse(Invalid, "license %s is already installed; nothing changed (to update it, use --replace, or replace in the API)", x.ID)}
 	case x.Revoked:
-		if ld.cutoffs = cutoffs; found {
+		ld.cutoffs = cutoffs
+		if found {
 			ld.uninstall(at)
 		}
 		return Reply{}
@@ -79,7 +80,8 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	} else {
 		list = slices.Insert(list, at, &x)
 	}
-	ld.licenses, ld.cutoffs = list, cutoffs
+	ld.licenses = list
+	ld.cutoffs = cutoffs
 	ld.serials.add(&x)
 	var added []poolSlot
 	x.eachLine(func(e *Entitlement, _ string) {
@@ -143,7 +145,8 @@ func (s serialIndex) remove(x *License) {
 func (ld *Ledger) checkSerials(x *License) *Refusal {
 	seen := map[string]bool{}
 	for i := range x.Entitlements {
-		e, where := &x.Entitlements[i], ""
+		e := &x.Entitlements[i]
+		where := ""
 		if other := ld.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
 			where = "license " + other.ID
 		} else if seen[e.Serial] {
@@ -162,7 +165,8 @@ func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
 	n := 0
 	for _, x := range ld.licensesOf(c.Tenant) {
 		if x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
-			match, n = x, n+1
+			match = x
+			n++
 		}
 	}
 	switch {
@@ -224,7 +228,9 @@ func (ld *Ledger) TryLicense(x License) ([]PoolStatus, []Standing, *Refusal) {
 		return nil, nil, r
 	}
 	trial := NewLedger()
-	trial.Header, trial.licenses, trial.cutoffs = ld.Header, ld.licenses, ld.cutoffs
+	trial.Header = ld.Header
+	trial.licenses = ld.licenses
+	trial.cutoffs = ld.cutoffs
 	trial.indexSerials()
 	for _, l := range ld.licensesOf(x.Tenant) {
 		l.eachLine(func(e *Entitlement, _ string) { trial.ensurePool(l.poolKey(e)) })
@@ -283,7 +289,8 @@ func sizeOfPolicy(p *Policy, licenses []*License) (size policySize) {
 	for i := range p.Rules {
 		r := &p.Rules[i]
 		name := selectorOf(r.Feature).name
-		if rules[name]++; r.Kind == RuleReserve {
+		rules[name]++
+		if r.Kind == RuleReserve {
 			reserved[name]++
 		}
 	}
@@ -309,7 +316,8 @@ func sizeOfPolicy(p *Policy, licenses []*License) (size policySize) {
 	}
 	for feature, n := range total {
 		if n > size.most || n == size.most && feature < size.feature {
-			size.most, size.feature = n, feature
+			size.most = n
+			size.feature = feature
 		}
 	}
 	return size
@@ -337,9 +345,11 @@ func (t *tables) checkPolicySize(p *Policy) *Refusal {
 // by more.
 func (t *tables) checkLicenseSize(x *License) *Refusal {
 	before := t.licensesOf(x.Tenant)
-	after, replaced := append(slices.Clone(before), x), 0
+	after := append(slices.Clone(before), x)
+	replaced := 0
 	if at, found := slices.BinarySearchFunc(before, x, compareLicenses); found {
-		after, replaced = slices.Delete(after, at, at+1), countLines(before[at])
+		after = slices.Delete(after, at, at+1)
+		replaced = countLines(before[at])
 	}
 	lines := countLines(x)
 	if lines > max(MaxLicenseLines, replaced) {
@@ -352,7 +362,8 @@ func (t *tables) checkLicenseSize(x *License) *Refusal {
 	if !found {
 		return nil
 	}
-	size, limitReservations := sizeOfPolicy(t.policies[at], after), t.applies(expandedSizeIsLimited)
+	size := sizeOfPolicy(t.policies[at], after)
+	limitReservations := t.applies(expandedSizeIsLimited)
 	if size.refuse(policySize{}, limitReservations) == nil {
 		return nil
 	}

@@ -77,7 +77,8 @@ func (x *License) keepSignaturesOf(installed *License) *Refusal {
 	if all == nil {
 		return nil
 	}
-	if maps.Copy(all, mine); len(all) > MaxSignatures {
+	maps.Copy(all, mine)
+	if len(all) > MaxSignatures {
 		return refuse(Invalid, "license %s would have more than %d signatures; remove it first, and then install the files that your programs still need", x.ID, MaxSignatures)
 	}
 	if len(all) > len(mine) {
@@ -99,15 +100,20 @@ func (p Provenance) extends(other Provenance) bool {
 // all have another provenance. If its provenance stays the same or only gains a key, it never gets a new partition, and it
 // joins an existing one only while none of its seats is in use.
 func (ld *Ledger) partitionFor(x *License) uint32 {
-	own, extended := uint32(0), false
+	own := uint32(0)
+	extended := false
 	if at, found := ld.findLicense(x); found {
-		old, inUse := ld.licenses[at], false
+		old := ld.licenses[at]
+		inUse := false
 		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || ld.pools.At(ld.findPool(old.poolKey(e))).Charged > 0 })
-		if own, extended = old.Partition, x.Provenance().extends(old.Provenance()); extended && inUse {
+		own = old.Partition
+		extended = x.Provenance().extends(old.Provenance())
+		if extended && inUse {
 			return own
 		}
 	}
-	joinable, best := ld.joinablePartitions(x), -1
+	joinable := ld.joinablePartitions(x)
+	best := -1
 	for partition, ok := range joinable {
 		if ok {
 			best = max(best, int(partition))
@@ -130,7 +136,9 @@ func (ld *Ledger) joinablePartitions(x *License) map[uint32]bool {
 		k.Partition = 0
 		return k
 	}
-	mine, alike, provenance := map[PoolKey]bool{}, map[PoolKey]bool{}, x.Provenance()
+	mine := map[PoolKey]bool{}
+	alike := map[PoolKey]bool{}
+	provenance := x.Provenance()
 	x.eachLine(func(e *Entitlement, _ string) { mine[unpartitioned(x, e)] = true })
 	for _, other := range ld.licensesOf(x.Tenant) {
 		if other.Vendor != x.Vendor || other.ID == x.ID {

@@ -46,14 +46,21 @@ func (a Attributes) Get(key string) string {
 
 // EndsBefore reports whether the Origin is empty or expires before a date, where 0 means never.
 func (o *Origin) EndsBefore(date Date) bool {
-	return o.Licence == "" || o.End != 0 && (date == 0 || date > o.End)
+	expiresEarlier := o.End != 0 && (date == 0 || date > o.End)
+	return o.Licence == "" || expiresEarlier
 }
 
 // Include updates the Origin to the given license line if that line expires later than the current one. An empty Origin
 // is always updated.
 func (o *Origin) Include(x *License, line *Entitlement) {
 	if o.EndsBefore(line.Expiry) {
-		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry, Attributes: AttributesOf(line.Attributes)}
+		*o = Origin{
+			Licence:    x.ID,
+			Customer:   cmp.Or(x.Customer, x.Tenant),
+			Variant:    line.Variant,
+			End:        line.Expiry,
+			Attributes: AttributesOf(line.Attributes),
+		}
 	}
 }
 
@@ -117,7 +124,9 @@ func (ld *Ledger) Backings(ref Ref) []Backing {
 }
 
 func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
-	p, st, highest := ld.pools.At(pool), &ld.poolIndex.states[pool], int(slices.Max(seats))
+	p := ld.pools.At(pool)
+	st := &ld.poolIndex.states[pool]
+	highest := int(slices.Max(seats))
 	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: ld.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
 	if x.LeftOver || ld.lapsed(pool) {

@@ -22,7 +22,8 @@ func NewLoader(h Header) *Loader {
 // Finish builds the indexes and returns the Ledger. Finish fails if the records are inconsistent or break a licensing
 // rule.
 func (l *Loader) Finish() (*Ledger, error) {
-	if l.checkRecords(); l.err != nil {
+	l.checkRecords()
+	if l.err != nil {
 		return nil, l.err
 	}
 	if err := l.ledger.reindex(); err != nil {
@@ -96,7 +97,7 @@ func (l *Loader) Pin(r PinRecord) {
 		l.fail("a fixed end time is stored for row %d of the lease table, but the row is empty", r.Slot)
 	case l.ledger.pinAt(slot) != nil:
 		l.fail("the lease in row %d has two fixed end times", r.Slot)
-	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered && !r.external(), r.Revoked && r.Kind != PinBorrowed, r.End < 0:
+	case !r.possible():
 		l.fail("the lease in row %d has an invalid record of its fixed end time", r.Slot)
 	default:
 		kept := r.Pin
@@ -275,7 +276,17 @@ func (l *Loader) Price(p Price) {
 // safely follow the references.
 
 func (l *Loader) checkRecords() {
-	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkCharges, l.checkLeases, l.checkLicenses, l.checkDraws, l.checkQueue, l.checkBookings, l.checkExternal} {
+	for _, check := range []func(){
+		l.checkPools,
+		l.checkSessions,
+		l.checkCharges,
+		l.checkLeases,
+		l.checkLicenses,
+		l.checkDraws,
+		l.checkQueue,
+		l.checkBookings,
+		l.checkExternal,
+	} {
 		if l.err == nil {
 			check()
 		}
@@ -284,8 +295,12 @@ func (l *Loader) checkRecords() {
 
 func (l *Loader) checkPools() {
 	l.ledger.eachPool(func(i poolSlot, p *PoolRecord) bool {
-		life, grace, share := p.Profile.Lifespan, p.Profile.Grace, p.Share.MaxSessions
-		if life < MinTTL || life > MaxTTL || grace < 0 || grace > MaxGrace || p.Share.By != 0 && (share < 1 || share > MaxShareSessions || p.Share.Total < 0) || !p.Draw.possible() {
+		life := p.Profile.Lifespan
+		grace := p.Profile.Grace
+		share := p.Share.MaxSessions
+		validProfile := between(life, MinTTL, MaxTTL) && between(grace, 0, MaxGrace)
+		validShare := p.Share.By == 0 || between(share, 1, MaxShareSessions) && p.Share.Total >= 0
+		if !validProfile || !validShare || !p.Draw.possible() {
 			l.fail("pool %d has an invalid profile or share rule", i)
 		}
 		return l.err == nil
@@ -294,9 +309,11 @@ func (l *Loader) checkPools() {
 
 func (l *Loader) checkSessions() {
 	l.ledger.eachSession(func(i sessionSlot, s *sessionRow) bool {
-		span, extra := l.ledger.spanOf(s), l.ledger.extra(i)
-		if span.Lifespan < 0 || span.Lifespan > MaxTTL || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.ledger.Now() ||
-			extra.told < 0 || extra.told > len(extra.lost) || extra.done != nil && extra.done.Kind > DoneCheckIn {
+		span := l.ledger.spanOf(s)
+		extra := l.ledger.extra(i)
+		validTimes := span.possibleMaximum() && between(s.Renewed, 0, l.ledger.Now())
+		validResult := extra.done == nil || extra.done.Kind <= DoneCheckIn
+		if !validTimes || !validResult || !between(extra.told, 0, len(extra.lost)) {
 			l.fail("session %d is in an invalid state", i)
 		}
 		return l.err == nil
@@ -321,7 +338,8 @@ func (l *Loader) checkCharges() {
 
 func (l *Loader) checkLeases() {
 	l.ledger.eachLease(func(i leaseSlot, x *leaseRow) bool {
-		s, g := l.ledger.sessions.At(x.Session), l.ledger.charges.At(x.Charge)
+		s := l.ledger.sessions.At(x.Session)
+		g := l.ledger.charges.At(x.Charge)
 		if s == nil || s.ID.IsZero() || g == nil || g.Pool == 0 {
 			l.fail("lease %d has no session or no seat allocation", i)
 			return false
@@ -365,14 +383,20 @@ func (l *Loader) checkBookings() {
 	names := map[bookingKey]bool{}
 	ld.eachBooking(func(i bookingSlot, r *BookingRecord) bool {
 		k := bookingKey{r.Tenant, r.ID}
-		if names[k] || r.ID == "" || r.Number > ld.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
+		validIdentity := !names[k] && r.ID != "" && r.Number <= ld.Bookings
+		if !validIdentity || !between(len(r.Lines), 1, MaxItems) || r.Until < 0 {
 			l.fail("booking %d is in an invalid state", i)
 		}
 		names[k] = true
 		for _, x := range r.Lines {
-			if p := ld.pools.At(x.pool()); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
+			p, payer := ld.pools.At(x.pool()), ld.pools.At(x.payer())
+			validItem := checkItem(x.Item) == nil && between(x.Used, 0, x.Item.Count)
+			if p == nil || p.Feature == "" || !validItem {
 				l.fail("booking %d has an invalid item", i)
-			} else if payer := ld.pools.At(x.payer()); x.payer() != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
+				continue
+			}
+			rightPayer := p.Draw.costsTokens() && payer != nil && p.paidBy(payer)
+			if x.payer() != 0 && !rightPayer {
 				l.fail("booking %d takes its license tokens from the wrong pool", i)
 			}
 		}
@@ -434,13 +458,13 @@ func (l *Loader) checkQueue() {
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
 			l.fail("queue entry %d has no session", i)
-		case len(p.Items) < 1 || len(p.Items) > MaxItems || p.Short < 0 || p.Short >= len(p.Items) || p.Priority < -MaxPriority || p.Priority > MaxPriority:
+		case !between(len(p.Items), 1, MaxItems), !between(p.Short, 0, len(p.Items)-1), !between(p.Priority, -MaxPriority, MaxPriority):
 			l.fail("queue entry %d is in an invalid state", i)
 		case p.Ticket > ld.Places || tickets[p.Ticket]:
 			l.fail("queue entry %d has a duplicate or out-of-range ticket number", i)
 		case (p.Handle != 0) != ld.applies(handleSequence):
 			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
-		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxTTL || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
+		case p.Until < 0 || !p.Profile.possibleMaximum():
 			l.fail("queue entry %d has an invalid deadline or profile", i)
 		}
 		for _, it := range p.Items {

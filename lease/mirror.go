@@ -93,7 +93,12 @@ type ExternalKey struct{ Server, Vendor, Feature, Version string }
 
 // Compare orders keys by feature, server, vendor and version.
 func (k ExternalKey) Compare(o ExternalKey) int {
-	return cmp.Or(cmp.Compare(k.Feature, o.Feature), cmp.Compare(k.Server, o.Server), cmp.Compare(k.Vendor, o.Vendor), cmp.Compare(k.Version, o.Version))
+	return cmp.Or(
+		cmp.Compare(k.Feature, o.Feature),
+		cmp.Compare(k.Server, o.Server),
+		cmp.Compare(k.Vendor, o.Vendor),
+		cmp.Compare(k.Version, o.Version),
+	)
 }
 
 // ExternalFacts is what a report and the mirror's configuration say about a pool, apart from its checkouts.
@@ -294,7 +299,8 @@ func (RemoveMirror) isCommand() {}
 
 // CheckMirrorName checks that a mirror's name can be used in a project name and a metric label.
 func CheckMirrorName(name string) error {
-	if name == "" || len(name) > 40 || name[0] == '_' || name[0] == '-' || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
+	validCharacters := strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") == ""
+	if !between(len(name), 1, 40) || !validCharacters || name[0] == '_' || name[0] == '-' {
 		return fmt.Errorf("%.60q: use 1 to 40 lowercase letters, digits, _ and -", name)
 	}
 	return nil
@@ -317,20 +323,26 @@ func (c ClaimMirror) Check() *Refusal {
 
 // Check refuses a command that is malformed or too large.
 func (c UpdateMirror) Check() *Refusal {
-	changes, seats, keys := len(c.Pools), 0, map[ExternalKey]bool{}
+	changes := len(c.Pools)
+	seats := 0
+	keys := map[ExternalKey]bool{}
 	for i := range c.Pools {
 		x := &c.Pools[i]
 		if r := cmp.Or(x.ExternalKey.check(), x.ExternalFacts.check()); r != nil {
 			return r
 		}
 		renamed := x.Was != ExternalKey{}
-		if keys[x.ExternalKey] || keys[x.Was] || renamed && (x.Was.Feature != x.Feature || x.Was == x.ExternalKey) {
+		listedTwice := keys[x.ExternalKey] || keys[x.Was]
+		validRename := x.Was.Feature == x.Feature && x.Was != x.ExternalKey
+		if listedTwice || renamed && !validRename {
 			return refuse(Invalid, "feature %s: a pool is listed twice, or renamed to another feature", x.Feature)
 		}
-		if x.Presence > PoolRemoved || x.Presence >= PoolMissing && (renamed || len(x.Begun) > 0) {
+		needsListing := renamed || len(x.Begun) > 0
+		if x.Presence > PoolRemoved || x.Presence >= PoolMissing && needsListing {
 			return refuse(Invalid, "feature %s: a pool that is not listed cannot be renamed or have new checkouts", x.Feature)
 		}
-		keys[x.ExternalKey], keys[x.Was] = true, renamed
+		keys[x.ExternalKey] = true
+		keys[x.Was] = renamed
 		for k := range x.Begun {
 			if r := x.Begun[k].check(); r != nil {
 				return r
@@ -371,7 +383,12 @@ func checkSeats(least int, counts ...int) *Refusal {
 }
 
 func (k ExternalKey) check() *Refusal {
-	return cmp.Or(checkName("feature name", k.Feature, false), checkName("vendor", k.Vendor, false), checkName("server", k.Server, true), checkVersions(k.Version))
+	return cmp.Or(
+		checkName("feature name", k.Feature, false),
+		checkName("vendor", k.Vendor, false),
+		checkName("server", k.Server, true),
+		checkVersions(k.Version),
+	)
 }
 
 func (f *ExternalFacts) check() *Refusal {
@@ -380,12 +397,14 @@ func (f *ExternalFacts) check() *Refusal {
 	}
 	r := cmp.Or(checkSeats(UnknownTotal, f.Total), checkSeats(0, f.Headroom), checkVersions(f.Highest))
 	for _, x := range f.Ends {
-		if r = cmp.Or(r, checkSeats(0, x.Seats)); x.At < 0 || x.Zone < -MaxZone || x.Zone > MaxZone {
+		r = cmp.Or(r, checkSeats(0, x.Seats))
+		if x.At < 0 || x.Zone < -MaxZone || x.Zone > MaxZone {
 			return refuse(Invalid, "an expiry date is not valid")
 		}
 	}
 	for _, x := range f.Reservations {
-		if r = cmp.Or(r, checkSeats(0, x.Seats), checkName("the owner of a reservation", x.For.Name, x.For.Type == Everybody)); x.For.Type > lastSubject {
+		r = cmp.Or(r, checkSeats(0, x.Seats), checkName("the owner of a reservation", x.For.Name, x.For.Type == Everybody))
+		if x.For.Type > lastSubject {
 			return refuse(Invalid, "a reservation has an unknown type of owner")
 		}
 	}
@@ -399,7 +418,13 @@ func (c *ExternalCheckout) check() *Refusal {
 	if c.Start < 0 {
 		return refuse(Invalid, "the start of a checkout is not valid")
 	}
-	return cmp.Or(checkSeats(1, c.Count), checkName("user", c.User, false), checkName("host", c.Host, true), checkName("display", c.Display, true), checkVersions(c.Version, c.PoolVersion))
+	return cmp.Or(
+		checkSeats(1, c.Count),
+		checkName("user", c.User, false),
+		checkName("host", c.Host, true),
+		checkName("display", c.Display, true),
+		checkVersions(c.Version, c.PoolVersion),
+	)
 }
 
 // running reports whether a mirror has an active process.
@@ -429,10 +454,15 @@ func (ld *Ledger) claimMirror(index uint64, c ClaimMirror) Reply {
 		m.Claimed = ld.Now()
 	}
 	if legacy {
-		m.Legacy, m.Reported.Date = false, 0
+		m.Legacy = false
+		m.Reported.Date = 0
 	}
-	m.Claim, m.Revision = max(index, m.Claim+1, uint64(ld.Floor)+1), 0
-	m.Process, m.Seen, m.StaleAfter, m.AnyHost = c.Process, ld.Now(), c.StaleAfter, c.AnyHost
+	m.Claim = max(index, m.Claim+1, uint64(ld.Floor)+1)
+	m.Revision = 0
+	m.Process = c.Process
+	m.Seen = ld.Now()
+	m.StaleAfter = c.StaleAfter
+	m.AnyHost = c.AnyHost
 	ld.setMirror(&m)
 	if legacy {
 		ld.adoptLegacyMirror(m.key())
@@ -455,7 +485,8 @@ func (ld *Ledger) mirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
 func (ld *Ledger) setMirror(m *MirrorRecord) {
 	at, found := slices.BinarySearchFunc(ld.mirrors, m.key(), compareMirrors)
 	changed := !found || ld.outdated(ld.mirrors[at], ld.mirrors[at].Reported) != ld.outdated(m, m.Reported) || ld.mirrors[at].StaleAfter != m.StaleAfter
-	if ld.mirrors = slices.Clone(ld.mirrors); found {
+	ld.mirrors = slices.Clone(ld.mirrors)
+	if found {
 		ld.mirrors[at] = m
 	} else {
 		ld.mirrors = slices.Insert(ld.mirrors, at, m)
@@ -484,7 +515,9 @@ func (ld *Ledger) updateMirror(index uint64, c UpdateMirror) Reply {
 	}
 	ld.changePools(k, c.Pools, c.Complete)
 	m := *old
-	m.Revision, m.Seen, m.Problems = m.Revision+1, ld.Now(), c.Problems
+	m.Revision++
+	m.Seen = ld.Now()
+	m.Problems = c.Problems
 	if c.Resign {
 		m.Process = ""
 	}
@@ -508,11 +541,13 @@ func (ld *Ledger) checkExternalSize(k mirrorKey, changes []ExternalChange) *Refu
 			u.pools++
 		}
 		for _, x := range c.Begun {
-			u.checkouts, u.seats = u.checkouts+1, u.seats+x.Count
+			u.checkouts++
+			u.seats += x.Count
 		}
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(c.Ended))) {
 			if h := ld.externalCheckoutAt(ld.external.checkouts[slot][id]); h != nil {
-				u.checkouts, u.seats = u.checkouts-1, u.seats-h.Count
+				u.checkouts--
+				u.seats -= h.Count
 			}
 		}
 	}
@@ -555,7 +590,9 @@ func (ld *Ledger) dropMirror(k mirrorKey) {
 func (ld *Ledger) suspendMirrors() {
 	for _, old := range ld.mirrors {
 		m := *old
-		m.Process, m.Seen, m.Reported = "", ld.Now(), Moment{At: ld.Now()}
+		m.Process = ""
+		m.Seen = ld.Now()
+		m.Reported = Moment{At: ld.Now()}
 		ld.setMirror(&m)
 	}
 }

@@ -234,7 +234,11 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 		r := ld.bookingAt(slot)
 		for n, line := range r.Lines {
 			if booked[line.pool()] && line.Used < line.Item.Count {
-				add(r.Only, &job{booked: BookedLease{Booking: uint32(slot), Number: r.Number, Line: uint32(n)}, pool: line.pool(), left: line.Item.Count - line.Used})
+				add(r.Only, &job{
+					booked: BookedLease{Booking: uint32(slot), Number: r.Number, Line: uint32(n)},
+					pool:   line.pool(),
+					left:   line.Item.Count - line.Used,
+				})
 			}
 		}
 	}
@@ -249,8 +253,10 @@ func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout externalChec
 		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && ld.externalCheckoutAt(checkout).loose() > 0; {
 			x := jobs.open[k][0]
 			seats := min(x.left, ld.externalCheckoutAt(checkout).loose())
-			if x.left -= seats; x.left == 0 {
-				if jobs.open[k] = jobs.open[k][1:]; len(jobs.open[k]) == 0 {
+			x.left -= seats
+			if x.left == 0 {
+				jobs.open[k] = jobs.open[k][1:]
+				if len(jobs.open[k]) == 0 {
 					delete(jobs.open, k)
 				}
 			}
@@ -258,7 +264,8 @@ func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout externalChec
 				ld.attachCheckout(checkout, x.lease, seats)
 				continue
 			}
-			booker, booked := ld.bookingAt(x.booked.booking()).booker(), x.booked
+			booker := ld.bookingAt(x.booked.booking()).booker()
+			booked := x.booked
 			booked.Seats = uint32(seats)
 			user := Principal{User: cmp.Or(booker.User, who.User), Host: who.Host, Display: who.Display, Project: booker.Project}
 			ld.addExternalLease(index, m, checkout, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
@@ -285,9 +292,20 @@ func (ld *Ledger) addExternalLease(index uint64, m *MirrorRecord, checkout exter
 		sum := sha256.Sum256(fmt.Appendf(nil, "external checkout %d %d", ld.Grants, n))
 		copy(id[:], sum[:])
 	}
-	session := ld.addSession(SessionRecord{ID: id, Tenant: m.Tenant, Principal: who, InstanceID: MirrorProjectPrefix + m.Name, Incarnation: 1, Ephemeral: true, Closed: true})
-	p.item.Feature, p.item.Version, p.alone = ld.pools.At(p.pool).Feature, ld.externalCheckoutAt(checkout).Version, true
-	lease, pin := ld.grant(index, session, ld.match(m.Tenant, who), &p, 0), Pin{Kind: PinExternal, End: Never}
+	session := ld.addSession(SessionRecord{
+		ID:          id,
+		Tenant:      m.Tenant,
+		Principal:   who,
+		InstanceID:  MirrorProjectPrefix + m.Name,
+		Incarnation: 1,
+		Ephemeral:   true,
+		Closed:      true,
+	})
+	p.item.Feature = ld.pools.At(p.pool).Feature
+	p.item.Version = ld.externalCheckoutAt(checkout).Version
+	p.alone = true
+	lease := ld.grant(index, session, ld.match(m.Tenant, who), &p, 0)
+	pin := Pin{Kind: PinExternal, End: Never}
 	if p.booked.Seats > 0 {
 		pin.Kind = PinExternalJob
 	}

@@ -62,7 +62,7 @@ func (ld *Ledger) installedPools(k featureKey) (pools []poolSlot) {
 }
 
 func (ld *Ledger) usesLicense(p *ExternalPoolRecord) bool {
-	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), func(i poolSlot) bool { return ld.poolIndex.valid(i) }))
+	return p.UseLicense && (ld.findMirror(p.mirror()).Legacy || slices.ContainsFunc(ld.installedPools(p.feature()), ld.poolIndex.valid))
 }
 
 func (ld *Ledger) slotOfChange(k mirrorKey, c *ExternalChange) externalPoolSlot {
@@ -98,7 +98,8 @@ func (ld *Ledger) changePools(k mirrorKey, changes []ExternalChange, complete bo
 	slots := slices.Sorted(maps.Keys(next))
 	for _, slot := range slots {
 		if old, p := ld.externalPoolAt(slot), next[slot]; p != nil {
-			if p.Licensed = ld.usesLicense(p); old != nil && (old.Licensed != p.Licensed || old.hasOwnPool() != p.hasOwnPool()) {
+			p.Licensed = ld.usesLicense(p)
+			if old != nil && (old.Licensed != p.Licensed || old.hasOwnPool() != p.hasOwnPool()) {
 				ld.loosenCheckouts(slot) // they are counted again in the right pool
 			}
 		}
@@ -122,14 +123,21 @@ func (ld *Ledger) changedPool(k mirrorKey, c *ExternalChange) (externalPoolSlot,
 		return 0, nil
 	case c.Presence == PoolMissing:
 		p := *old
-		p.Listed, p.LastListed = false, ld.findMirror(k).Reported
+		p.Listed = false
+		p.LastListed = ld.findMirror(k).Reported
 		return slot, &p
 	case old == nil:
 		slot = ld.external.poolSlots.Take()
 	case old.Listed && c.Presence == PoolListed && old.ExternalKey == c.ExternalKey && old.ExternalFacts.Equal(&c.ExternalFacts):
 		return 0, nil
 	}
-	p := &ExternalPoolRecord{Tenant: k.tenant, Mirror: k.name, ExternalKey: c.ExternalKey, ExternalFacts: c.ExternalFacts, Listed: c.Presence == PoolListed}
+	p := &ExternalPoolRecord{
+		Tenant:        k.tenant,
+		Mirror:        k.name,
+		ExternalKey:   c.ExternalKey,
+		ExternalFacts: c.ExternalFacts,
+		Listed:        c.Presence == PoolListed,
+	}
 	if !p.Listed {
 		p.LastListed.At = ld.Now()
 	}
@@ -144,8 +152,13 @@ func (ld *Ledger) setExternalPool(slot externalPoolSlot, p *ExternalPoolRecord, 
 	}
 	*ld.externalPools.Edit(ld.gen, slot) = p
 	u.features[cmp.Or(p, old).Feature] = true
-	hadPool, hasPool := old != nil && old.hasOwnPool(), p != nil && p.hasOwnPool()
-	u.resized = u.resized || hadPool != hasPool || hasPool && (old.Total != p.Total || old.ExternalKey != p.ExternalKey)
+	hadPool := old != nil && old.hasOwnPool()
+	hasPool := p != nil && p.hasOwnPool()
+	if hadPool != hasPool {
+		u.resized = true
+	} else if hasPool && (old.Total != p.Total || old.ExternalKey != p.ExternalKey) {
+		u.resized = true
+	}
 	if p == nil {
 		ld.external.poolSlots.Put(slot)
 		return
@@ -211,8 +224,10 @@ func (t *tables) stale(p *ExternalPoolRecord) bool { return t.outdated(t.reportO
 // watchAge makes sure that noteStaleReports notices when a report becomes stale.
 func (ld *Ledger) watchAge(m *MirrorRecord, reported Moment) {
 	if m.StaleAfter > 0 && !ld.outdated(m, reported) {
-		next, end := &ld.external.nextStale, reported.add(m.StaleAfter)
-		next.At, next.Date = min(next.At, end.At), min(next.Date, end.Date)
+		next := &ld.external.nextStale
+		end := reported.add(m.StaleAfter)
+		next.At = min(next.At, end.At)
+		next.Date = min(next.Date, end.Date)
 	}
 }
 
@@ -259,7 +274,8 @@ type externalUse struct{ pools, checkouts, seats int }
 
 func (x *externalIndex) count(tenant string, more externalUse) {
 	u := x.use[tenant]
-	if x.use[tenant] = (externalUse{u.pools + more.pools, u.checkouts + more.checkouts, u.seats + more.seats}); x.use[tenant] == (externalUse{}) {
+	x.use[tenant] = (externalUse{u.pools + more.pools, u.checkouts + more.checkouts, u.seats + more.seats})
+	if x.use[tenant] == (externalUse{}) {
 		delete(x.use, tenant)
 	}
 }
@@ -273,7 +289,8 @@ func putIn[K, L comparable, V any](m map[K]map[L]V, k K, l L, v V) {
 }
 
 func dropFrom[K, L comparable, V any](m map[K]map[L]V, k K, l L) {
-	if delete(m[k], l); len(m[k]) == 0 {
+	delete(m[k], l)
+	if len(m[k]) == 0 {
 		delete(m, k)
 	}
 }
@@ -283,7 +300,10 @@ func setMember[K comparable, S table.Slot](m map[K][]S, k K, slot S, member bool
 	at, _ := slices.BinarySearch(m[k], slot)
 	if member {
 		m[k] = slices.Insert(m[k], at, slot)
-	} else if m[k] = slices.Delete(m[k], at, at+1); len(m[k]) == 0 {
+		return
+	}
+	m[k] = slices.Delete(m[k], at, at+1)
+	if len(m[k]) == 0 {
 		delete(m, k)
 	}
 }
@@ -299,9 +319,14 @@ func (ld *Ledger) reindexExternal() {
 // indexExternalPools starts a new index that has the external pools, but not their checkouts.
 func (ld *Ledger) indexExternalPools() {
 	ld.external = externalIndex{
-		pools: map[mirrorKey]map[ExternalKey]externalPoolSlot{}, ofFeature: map[featureKey][]externalPoolSlot{}, checkouts: map[externalPoolSlot]map[uint64]externalCheckoutSlot{},
-		use: map[string]externalUse{}, checkoutsOf: map[leaseSlot][]externalCheckoutSlot{}, confirmed: map[leaseSlot]int{},
-		loose: map[mirrorKey]map[externalCheckoutSlot]bool{}, jobLeases: map[uint64]map[leaseSlot]bool{},
+		pools:       map[mirrorKey]map[ExternalKey]externalPoolSlot{},
+		ofFeature:   map[featureKey][]externalPoolSlot{},
+		checkouts:   map[externalPoolSlot]map[uint64]externalCheckoutSlot{},
+		use:         map[string]externalUse{},
+		checkoutsOf: map[leaseSlot][]externalCheckoutSlot{},
+		confirmed:   map[leaseSlot]int{},
+		loose:       map[mirrorKey]map[externalCheckoutSlot]bool{},
+		jobLeases:   map[uint64]map[leaseSlot]bool{},
 	}
 	for slot, p := range ld.eachExternalPool {
 		ld.external.poolSlots.MarkTaken(slot)
@@ -313,7 +338,8 @@ func (ld *Ledger) indexExternalPools() {
 func (ld *Ledger) indexExternalPool(slot externalPoolSlot, p *ExternalPoolRecord, sign int) {
 	x := &ld.external
 	x.count(p.Tenant, externalUse{pools: sign})
-	if setMember(x.ofFeature, p.feature(), slot, sign > 0); sign > 0 {
+	setMember(x.ofFeature, p.feature(), slot, sign > 0)
+	if sign > 0 {
 		putIn(x.pools, p.mirror(), p.ExternalKey, slot)
 	} else {
 		dropFrom(x.pools, p.mirror(), p.ExternalKey)
@@ -322,17 +348,22 @@ func (ld *Ledger) indexExternalPool(slot externalPoolSlot, p *ExternalPoolRecord
 
 // indexExternalCheckout adds a checkout to the index (sign 1), or removes it (sign -1).
 func (ld *Ledger) indexExternalCheckout(slot externalCheckoutSlot, h *ExternalCheckoutRecord, sign int) {
-	x, p := &ld.external, ld.externalPoolAt(h.pool())
+	x := &ld.external
+	p := ld.externalPoolAt(h.pool())
 	x.count(p.Tenant, externalUse{checkouts: sign, seats: sign * h.Count})
 	if sign < 0 {
 		dropFrom(x.checkouts, h.pool(), h.ID)
 		dropFrom(x.loose, p.mirror(), slot)
-	} else if putIn(x.checkouts, h.pool(), h.ID, slot); h.loose() > 0 {
+	} else {
+		putIn(x.checkouts, h.pool(), h.ID, slot)
+	}
+	if sign > 0 && h.loose() > 0 {
 		putIn(x.loose, p.mirror(), slot, true)
 	}
 	for _, part := range h.Parts {
 		setMember(x.checkoutsOf, part.lease(), slot, sign > 0)
-		if x.confirmed[part.lease()] += sign * part.Seats; x.confirmed[part.lease()] == 0 {
+		x.confirmed[part.lease()] += sign * part.Seats
+		if x.confirmed[part.lease()] == 0 {
 			delete(x.confirmed, part.lease())
 		}
 		switch pin, job := ld.pinAt(part.lease()), ld.bookedLease(part.lease()).Number; {
@@ -351,7 +382,8 @@ func (ld *Ledger) setExternalCheckout(slot externalCheckoutSlot, h *ExternalChec
 		ld.postExternalCheckout(old, -1)
 		ld.indexExternalCheckout(slot, old, -1)
 	}
-	if *ld.externalCheckouts.Edit(ld.gen, slot) = h; h == nil {
+	*ld.externalCheckouts.Edit(ld.gen, slot) = h
+	if h == nil {
 		ld.external.checkoutSlots.Put(slot)
 		return
 	}
@@ -378,7 +410,9 @@ func (ld *Ledger) checkExternal() (err error) {
 	fresh := *ld
 	fresh.poolIndex = ld.poolIndex.withOwnStates()
 	fresh.reindexExternal()
-	fresh.external.poolSlots, fresh.external.checkoutSlots, fresh.external.nextStale = ld.external.poolSlots, ld.external.checkoutSlots, ld.external.nextStale
+	fresh.external.poolSlots = ld.external.poolSlots
+	fresh.external.checkoutSlots = ld.external.checkoutSlots
+	fresh.external.nextStale = ld.external.nextStale
 	if !reflect.DeepEqual(fresh.external, ld.external) {
 		return errors.New("the index of external pools and checkouts does not match their records")
 	}

@@ -83,11 +83,16 @@ func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 		if p := ld.externalPoolAt(slot); p.Licensed {
 			licensed.records = append(licensed.records, slot)
 		} else if pool := ld.findPool(p.ownKey()); pool != 0 && p.hasOwnPool() {
-			groups = append(groups, &mirrorGroup{pools: []poolSlot{pool}, records: []externalPoolSlot{slot}, conflict: slices.ContainsFunc(ld.poolIndex.ofFeature(k), native)})
+			groups = append(groups, &mirrorGroup{
+				pools:    []poolSlot{pool},
+				records:  []externalPoolSlot{slot},
+				conflict: slices.ContainsFunc(ld.poolIndex.ofFeature(k), native),
+			})
 		}
 	}
 	if len(licensed.records) > 0 {
-		if licensed.pools = ld.installedPools(k); len(licensed.pools) > 0 {
+		licensed.pools = ld.installedPools(k)
+		if len(licensed.pools) > 0 {
 			groups = append(groups, licensed)
 		}
 	}
@@ -96,14 +101,17 @@ func (ld *Ledger) newGroups(k featureKey) (groups []*mirrorGroup) {
 
 // countGroup fills in a new group, except for its bookings. It notes the pools whose bookings must be counted.
 func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
-	surplus, known := 0, true // the seats that an installed license has beyond those of the server
+	surplus := 0
+	known := true // the seats that an installed license has beyond those of the server
 	for _, i := range g.pools {
 		ld.poolIndex.setMirrored(i, g)
 		surplus += ld.seatsOf(i)
 	}
 	for _, slot := range g.records {
 		p := ld.externalPoolAt(slot)
-		surplus, known, g.withheld = surplus-p.Total, known && p.Total != UnknownTotal, g.withheld+p.Headroom
+		surplus -= p.Total
+		known = known && p.Total != UnknownTotal
+		g.withheld += p.Headroom
 		for _, w := range p.Queue {
 			g.withheld += w.Count
 		}
@@ -121,7 +129,8 @@ func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
 	if len(g.reservations) == 0 {
 		return
 	}
-	g.pending, g.returned = map[class]int{}, make([]int, len(g.reservations))
+	g.pending = map[class]int{}
+	g.returned = make([]int, len(g.reservations))
 	for _, i := range g.pools {
 		for slot := range ld.leaseIndex.inPool(i) {
 			l := ld.leases.At(slot)
@@ -148,7 +157,8 @@ func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
 		case SubjectUser:
 			owns = glob(jobNameOf(Principal{User: r.For.Name}, true).user, jobNameOf(who, true).user)
 		case SubjectHost:
-			owns = who.Host != "" && glob(jobNameOf(Principal{Host: r.For.Name}, false).host, jobNameOf(who, false).host) || who.IP != "" && glob(r.For.Name, who.IP)
+			byName := who.Host != "" && glob(jobNameOf(Principal{Host: r.For.Name}, false).host, jobNameOf(who, false).host)
+			owns = byName || who.IP != "" && glob(r.For.Name, who.IP)
 		case SubjectDisplay:
 			owns = who.Display == r.For.Name
 		case SubjectInternet:
@@ -174,7 +184,8 @@ func (ld *Ledger) countPending(pool poolSlot, who Principal, seats int) {
 		return
 	}
 	if c := ld.reservationsOwnedBy(g, who); !c.empty() {
-		if g.pending[c] += seats; g.pending[c] == 0 {
+		g.pending[c] += seats
+		if g.pending[c] == 0 {
 			delete(g.pending, c)
 		}
 	}
@@ -198,7 +209,8 @@ func (ld *Ledger) postMirrored(pool poolSlot, who Principal, seats int) {
 	if g == nil {
 		return
 	}
-	if ld.countPending(pool, who, seats); g.pending != nil || len(g.pools) > 1 {
+	ld.countPending(pool, who, seats)
+	if g.pending != nil || len(g.pools) > 1 {
 		for _, i := range g.pools {
 			ld.markForService(i)
 		}
@@ -226,7 +238,8 @@ func (ld *Ledger) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
 	for n, r := range g.reservations {
 		want[n] += r.Seats
 	}
-	unused, x := fill(want, pending), ld.rulesOf(g.pools[0])
+	unused := fill(want, pending)
+	x := ld.rulesOf(g.pools[0])
 	if x == nil || x.shortfall() == 0 {
 		return unused
 	}
@@ -306,7 +319,8 @@ func (ld *Ledger) ownExternal(pool poolSlot, who Principal, n int) int {
 
 // mostMirrored returns the most seats that a client could get from a pool's group by a deadline.
 func (ld *Ledger) mostMirrored(g *mirrorGroup, who Principal, by deadline) int {
-	most, own := -g.withheld, ld.reservationsOwnedBy(g, who)
+	most := -g.withheld
+	own := ld.reservationsOwnedBy(g, who)
 	for _, i := range g.pools {
 		most += ld.seatsBy(i, by)
 	}
@@ -350,7 +364,8 @@ func (ld *Ledger) headroomOf(pool poolSlot) (seats int) {
 
 // refuseMirrored explains why a request cannot have the seats that a mirror keeps free.
 func (ld *Ledger) refuseMirrored(pool poolSlot) *Refusal {
-	g, feature := ld.mirroredIn(pool), ld.pools.At(pool).Feature
+	g := ld.mirroredIn(pool)
+	feature := ld.pools.At(pool).Feature
 	if ld.grantsNothing(g) {
 		return nil
 	}

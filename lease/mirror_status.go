@@ -64,11 +64,17 @@ func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int)
 			next = uint32(slot)
 			return false
 		}
-		x := ExternalPoolState{ExternalKey: p.ExternalKey, ExternalFacts: p.ExternalFacts, Listed: p.Listed, Checkouts: slices.Sorted(maps.Keys(ld.external.checkouts[slot]))}
+		x := ExternalPoolState{
+			ExternalKey:   p.ExternalKey,
+			ExternalFacts: p.ExternalFacts,
+			Listed:        p.Listed,
+			Checkouts:     slices.Sorted(maps.Keys(ld.external.checkouts[slot])),
+		}
 		if !p.Listed {
 			x.Missing = ld.Now().Sub(p.LastListed.At)
 		}
-		page, limit = append(page, x), limit-1-len(x.Checkouts)-len(x.Reservations)-len(x.Queue)
+		page = append(page, x)
+		limit = limit - 1 - len(x.Checkouts) - len(x.Reservations) - len(x.Queue)
 		return true
 	})
 	return page, next
@@ -78,8 +84,10 @@ func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int)
 // total. An empty tenant or feature means all of them.
 func (ld *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
 	for _, p := range ld.eachExternalPool {
-		if len(p.Queue) > 0 && limit > 0 && (tenant == "" || tenant == p.Tenant) && (feature == "" || feature == p.Feature) && !ld.stale(p) {
-			pools, limit = append(pools, *p), limit-len(p.Queue)
+		selected := selects(tenant, p.Tenant) && selects(feature, p.Feature)
+		if selected && len(p.Queue) > 0 && limit > 0 && !ld.stale(p) {
+			pools = append(pools, *p)
+			limit -= len(p.Queue)
 		}
 	}
 	return pools
@@ -104,7 +112,8 @@ type ExternalStatus struct {
 // showExternal returns nil if a pool is not mirrored. The headroom, reservations and queue of a feature with an
 // installed license are shown with its first pool.
 func (ld *Ledger) showExternal(pool poolSlot) *ExternalStatus {
-	g, k := ld.mirroredIn(pool), &ld.pools.At(pool).PoolKey
+	g := ld.mirroredIn(pool)
+	k := &ld.pools.At(pool).PoolKey
 	if g == nil && k.mirrored() { // the mirror no longer has the pool, but jobs still hold its seats
 		return &ExternalStatus{ExternalSource: k.Source, Stale: true, ExpiryUnknown: true}
 	}
@@ -114,13 +123,16 @@ func (ld *Ledger) showExternal(pool poolSlot) *ExternalStatus {
 	first := ld.externalPoolAt(g.records[0])
 	x := &ExternalStatus{ExternalSource: first.source(), Stale: ld.staleRecord(g) != nil}
 	if k.mirrored() {
-		x.Highest, x.ExpiryUnknown = first.Highest, len(first.Ends) == 0
+		x.Highest = first.Highest
+		x.ExpiryUnknown = len(first.Ends) == 0
 	}
 	for _, slot := range g.records {
 		p := ld.externalPoolAt(slot)
 		_, reported := ld.reportOf(p)
-		if x.ReportAge = max(x.ReportAge, ld.Now().Sub(reported.At)); pool == g.pools[0] {
-			x.Headroom, x.Queue = x.Headroom+p.Headroom, append(x.Queue, p.Queue...)
+		x.ReportAge = max(x.ReportAge, ld.Now().Sub(reported.At))
+		if pool == g.pools[0] {
+			x.Headroom += p.Headroom
+			x.Queue = append(x.Queue, p.Queue...)
 			x.Reservations = append(x.Reservations, slices.DeleteFunc(slices.Clone(p.Reservations), func(r ExternalReservation) bool { return r.Seats == 0 })...)
 		}
 	}
@@ -136,7 +148,8 @@ func (ld *Ledger) reservedExternally(pool poolSlot) (list []Reservation) {
 	left := ld.keptByMirror(pool)
 	for _, r := range ld.externalReservations(g) {
 		if seats := min(left, r.Seats); seats > 0 && r.For.Type != Everybody {
-			list, left = append(list, Reservation{r.For, seats, r.Seats}), left-seats
+			list = append(list, Reservation{r.For, seats, r.Seats})
+			left -= seats
 		}
 	}
 	return list
@@ -166,7 +179,8 @@ func (ld *Ledger) showExternalLease(slot leaseSlot, x *Lease) {
 	p := ld.externalPoolAt(h.pool())
 	m, reported := ld.reportOf(p)
 	x.External = &ExternalLease{ExternalSource: p.source(), StartUnknown: h.Start == 0, Linger: h.Linger, Stale: ld.stale(p)}
-	x.Since, x.Version = cmp.Or(h.Start, x.Since), cmp.Or(x.Version, h.PoolVersion)
+	x.Since = cmp.Or(h.Start, x.Since)
+	x.Version = cmp.Or(x.Version, h.PoolVersion)
 	x.Deadline = reported.add(m.StaleAfter).At
 	x.Remaining = max(0, x.Deadline.Sub(ld.Now()))
 }
@@ -191,7 +205,8 @@ func (ld *Ledger) sourceOfFeature(tenant, feature string) ExternalSource {
 
 func (ld *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 	for _, m := range ld.Mirrors(tenant) {
-		problems, record := map[string]string{}, ld.findMirror(mirrorKey{m.Tenant, m.Name})
+		problems := map[string]string{}
+		record := ld.findMirror(mirrorKey{m.Tenant, m.Name})
 		for _, p := range m.Problems {
 			problems[p.Key] = p.Text
 		}
@@ -206,7 +221,7 @@ func (ld *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 			}
 			problems = map[string]string{"abandoned": fmt.Sprintf("has not run for %v, so %s; start the mirror, or remove it with `seatkeeper mirror remove`", m.Silent.Round(time.Minute), effect)}
 		case record == nil || record.Legacy:
-		case m.Stale && (record.Reported.Date != 0 || m.ReportAge >= record.StaleAfter || cause != ""): // a new mirror gets time for its first report
+		case m.Stale && (cause != "" || !awaitsFirst(record.Reported, m.ReportAge, record.StaleAfter)):
 			problems["closed"] = strings.TrimSuffix("no new seats are granted, because the mirror has no current report: "+cause, ": ")
 		case !m.Stale:
 			ld.findPoolProblems(record, problems)
@@ -218,14 +233,22 @@ func (ld *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 	return list
 }
 
+// awaitsFirst reports whether a new mirror or pool still has time to get its first report.
+func awaitsFirst(reported Moment, age, staleAfter time.Duration) bool {
+	return reported.Date == 0 && age < staleAfter
+}
+
 // findPoolProblems adds the problems of a mirror's pools. Problems that many pools can have share one alarm.
 func (ld *Ledger) findPoolProblems(m *MirrorRecord, problems map[string]string) {
 	var conflicts, uncounted []string
-	missing, listed := map[string][]string{}, map[string]bool{}
+	missing := map[string][]string{}
+	listed := map[string]bool{}
 	for _, slot := range ld.external.pools[m.key()] { // the lists are sorted later
-		p, g := ld.externalPoolAt(slot), ld.groupOfRecord(slot)
-		switch listed[p.Server] = listed[p.Server] || p.Listed; {
-		case !p.Listed && ld.stale(p) && (p.LastListed.Date != 0 || ld.Now().Sub(p.LastListed.At) >= m.StaleAfter):
+		p := ld.externalPoolAt(slot)
+		g := ld.groupOfRecord(slot)
+		listed[p.Server] = listed[p.Server] || p.Listed
+		switch {
+		case !p.Listed && ld.stale(p) && !awaitsFirst(p.LastListed, ld.Now().Sub(p.LastListed.At), m.StaleAfter):
 			missing[p.Server] = append(missing[p.Server], p.Feature)
 		case g == nil && p.Listed:
 			uncounted = append(uncounted, p.Feature)
@@ -269,14 +292,16 @@ func (ld *Ledger) displacers(g *mirrorGroup) (users []string) {
 		promised += ld.booking.booked(i)
 		for slot := range ld.leaseIndex.inPool(i) {
 			l := ld.leases.At(slot)
-			if promised += int(l.Count) - ld.external.confirmed[slot]; ld.isExternal(slot) && ld.pinAt(slot).Kind == PinExternal {
+			promised += int(l.Count) - ld.external.confirmed[slot]
+			if ld.isExternal(slot) && ld.pinAt(slot).Kind == PinExternal {
 				direct = append(direct, l)
 			}
 		}
 	}
 	slices.SortFunc(direct, func(x, y *leaseRow) int { return cmp.Compare(y.grantAndNext, x.grantAndNext) })
 	for excess = min(excess, promised); excess > 0 && len(direct) > 0; direct = direct[1:] {
-		users, excess = append(users, nameOf(ld.principalOf(direct[0].Session))), excess-int(direct[0].Count)
+		users = append(users, nameOf(ld.principalOf(direct[0].Session)))
+		excess -= int(direct[0].Count)
 	}
 	return users
 }

@@ -70,7 +70,8 @@ func (ld *Ledger) setNote(c SetNote) Reply {
 	ofTenant := 0
 	for _, n := range ld.notes {
 		if n.Until > ld.Now() && compareNotes(n, c.Note) != 0 {
-			if kept = append(kept, n); n.Tenant == c.Tenant {
+			kept = append(kept, n)
+			if n.Tenant == c.Tenant {
 				ofTenant++
 			}
 		}
@@ -82,7 +83,8 @@ func (ld *Ledger) setNote(c SetNote) Reply {
 		at, _ := slices.BinarySearchFunc(kept, c.Note, compareNotes)
 		kept = slices.Insert(kept, at, &NoteRecord{c.Note, ld.Now().Add(c.Keep)})
 	}
-	if ld.notes = kept; ld.applies(mirrorsHaveRecords) {
+	ld.notes = kept
+	if ld.applies(mirrorsHaveRecords) {
 		ld.followLegacyNote(c)
 	}
 	return Reply{}

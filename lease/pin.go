@@ -47,6 +47,13 @@ type Pin struct {
 	Revoked bool
 }
 
+// possible reports whether the ledger could have created this pin.
+func (p *Pin) possible() bool {
+	knownKind := between(p.Kind, PinBorrowed, PinKilled) || p.Kind == PinOffered || p.external()
+	validRevocation := !p.Revoked || p.Kind == PinBorrowed
+	return knownKind && validRevocation && p.End >= 0
+}
+
 // PinRecord stores a lease's fixed end time in a snapshot.
 type PinRecord struct {
 	Slot uint32 // the lease's slot
@@ -97,7 +104,8 @@ func (ld *Ledger) forgetPin(slot leaseSlot) {
 
 // setPin replaces the fixed end time of a lease, and updates the counters that depend on it.
 func (ld *Ledger) setPin(slot leaseSlot, p *Pin) {
-	charge, was := ld.leases.At(slot).Charge, ld.pinAt(slot)
+	charge := ld.leases.At(slot).Charge
+	was := ld.pinAt(slot)
 	ld.postPins(charge, -1)
 	*ld.pins.Edit(ld.gen, slot) = p
 	ld.postPins(charge, 1)
@@ -126,7 +134,10 @@ func (ld *Ledger) reindexDue(slot leaseSlot) {
 // killed, revoked or replaced on a shared seat.
 func (ld *Ledger) stillHeld(slot leaseSlot) bool {
 	p := ld.pinAt(slot)
-	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
+	if p != nil && p.Kind == PinBorrowed {
+		return !p.Revoked
+	}
+	return p == nil || p.Kind == PinOffered
 }
 
 // allPinned reports whether all leases of a session have a fixed end time. If so, closing the session affects none of
@@ -291,13 +302,17 @@ func (ld *Ledger) postPinsOf(pool poolSlot, g seatGroup, sign int) {
 		p.borrowedUntil.Add(step.end, sign*step.seats)
 	}
 	for _, step := range ld.pinnedSteps(g, borrowedEnd) {
-		if p.borrowed.Add(step.end, sign*step.seats); g.draw() == 0 {
+		p.borrowed.Add(step.end, sign*step.seats)
+		if g.draw() == 0 {
 			p.borrowedCharges += sign * step.seats
 		}
 	}
 	if sign > 0 {
 		p.groups[g] = true
-	} else if delete(p.groups, g); len(p.groups) == 0 {
+		return
+	}
+	delete(p.groups, g)
+	if len(p.groups) == 0 {
 		delete(ld.pinned.byPool, pool)
 	}
 }
@@ -405,7 +420,8 @@ func (ld *Ledger) unindexLingering(slot leaseSlot) {
 	}
 	for _, k := range ld.lingerKeysOf(slot) {
 		list := slices.DeleteFunc(ld.lingering[k], func(x leaseSlot) bool { return x == slot })
-		if ld.lingering[k] = list; len(list) == 0 {
+		ld.lingering[k] = list
+		if len(list) == 0 {
 			delete(ld.lingering, k)
 		}
 	}

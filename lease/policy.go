@@ -312,7 +312,8 @@ func (p *Policy) checkRule(r *Rule, groups map[Subject]bool) string {
 	if refusal := checkName("vendor", r.Vendor, true); refusal != nil {
 		return refusal.Message
 	}
-	if r.Per != Everybody && (r.Kind != RuleMax || r.Per != SubjectUser && r.Per != SubjectHost) {
+	perUserOrHost := r.Per == SubjectUser || r.Per == SubjectHost
+	if r.Per != Everybody && (r.Kind != RuleMax || !perUserOrHost) {
 		return fmt.Sprintf("%s cannot count per %s; only max rules can, and only per user or per host", r.Kind, r.Per)
 	}
 	form := &ruleForms[r.Kind]
@@ -368,7 +369,8 @@ func checkAmounts(r *Rule, form *ruleForm) string {
 	least, most := time.Duration(0), time.Duration(MaxPolicyTime)
 	switch r.Kind {
 	case RuleProfile:
-		least, most = MinTTL, MaxTTL
+		least = MinTTL
+		most = MaxTTL
 	case RuleLinger, RuleMinCheckout:
 		most = MaxLinger
 	}
@@ -508,7 +510,8 @@ func sameGroups(a, b *Policy) bool {
 	if a == b {
 		return true
 	}
-	a, b = cmp.Or(a, &Policy{}), cmp.Or(b, &Policy{})
+	a = cmp.Or(a, &Policy{})
+	b = cmp.Or(b, &Policy{})
 	return a.FoldCase == b.FoldCase && slices.Equal(a.FoldCaseOf, b.FoldCaseOf) && slices.EqualFunc(a.Groups, b.Groups, func(x, y PolicyGroup) bool {
 		return x.Name == y.Name && x.Vendor == y.Vendor && x.Hosts == y.Hosts && slices.Equal(x.Members, y.Members)
 	})

@@ -71,12 +71,15 @@ func (ld *Ledger) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Re
 // admitByCap applies one MAX rule. Seats in use, booked seats and earlier requests that are waiting for the
 // same cap all count toward the limit.
 func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
-	t, limit := x.tenant, x.tenant.policy.Rules[rule].Seats
+	t := x.tenant
+	limit := x.tenant.policy.Rules[rule].Seats
 	counted := req.Booking != "" && t.capCountsBooking(rule, ld.bookerOf(req))
 	for i := range uses {
 		u := &uses[i]
-		if u.reused = 0; counted {
-			u.seats, u.booked = u.seats-u.booked, 0
+		u.reused = 0
+		if counted {
+			u.seats -= u.booked
+			u.booked = 0
 		}
 	}
 	if ld.outsideReservations(req, x, uses) == 0 {
@@ -90,7 +93,8 @@ func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usa
 	}
 	if n > limit {
 		r := refuse(MaxReached, "feature %s: the policy limits %s to %s, but the request is for %d", x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), n)
-		if r.Final = len(x.reserve) == 0 || x.couldFill(req.who.is, n) < n; r.Final {
+		r.Final = len(x.reserve) == 0 || x.couldFill(req.who.is, n) < n
+		if r.Final {
 			return denial{Refusal: r}
 		}
 		return denial{cap: rule + 1, Refusal: r} // the request will fit once the principal's reserved seats are free
@@ -116,12 +120,17 @@ func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usa
 func (ld *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {
-		n, counted = n+u.seats+u.reused, counted+u.booked+u.reused
+		n = n + u.seats + u.reused
+		counted = counted + u.booked + u.reused
 	}
-	if n == 0 || len(x.reserve) == 0 || counted == 0 && x.shortfall() == 0 {
+	if n == 0 || len(x.reserve) == 0 {
 		return n
 	}
-	held, added := maps.Clone(x.held), map[class]int{}
+	if counted == 0 && x.shortfall() == 0 {
+		return n
+	}
+	held := maps.Clone(x.held)
+	added := map[class]int{}
 	for _, u := range uses {
 		y := ld.rulesOf(u.pool)
 		own := y.classOf(req.who.is)
@@ -168,7 +177,8 @@ func (ld *Ledger) borrowAllowed(pool poolSlot, who matched, pays bool) (maxHours
 		return 0, nil, refuse(BorrowOff, "feature %s: the policy limits borrowing to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 	}
 	if at := x.firstRule(RuleMaxBorrow, who.is); at >= 0 && applies(uint16(at)) {
-		if maxHours = x.tenant.policy.Rules[at].Seats; maxHours == 0 {
+		maxHours = x.tenant.policy.Rules[at].Seats
+		if maxHours == 0 {
 			return 0, nil, refuse(BorrowOff, "feature %s: the policy does not allow borrowing (max_borrow_hours is 0)", x.feature)
 		}
 	}
@@ -273,7 +283,8 @@ func (ld *Ledger) post(pool poolSlot, n int, who matched, booking bool) {
 	for _, rule := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {
 			k := x.tenant.capShareOf(rule, &who.Principal)
-			if x.underCaps[k] += n; x.underCaps[k] == 0 {
+			x.underCaps[k] += n
+			if x.underCaps[k] == 0 {
 				delete(x.underCaps, k)
 			}
 		}
@@ -285,10 +296,12 @@ func (ld *Ledger) post(pool poolSlot, n int, who matched, booking bool) {
 	if c.empty() {
 		return
 	}
-	if x.held[c] += n; x.held[c] == 0 {
+	x.held[c] += n
+	if x.held[c] == 0 {
 		delete(x.held, c)
 	}
-	if !x.counting && !x.stale && (x.short > 0 || n < 0) { // more seats change nothing if all reserved seats are already in use
+	mayChangeShortfall := x.short > 0 || n < 0 // more seats change nothing if all reserved seats are already in use
+	if !x.counting && !x.stale && mayChangeShortfall {
 		x.stale = true
 		ld.compiled.stale = append(ld.compiled.stale, x.reservations)
 	}
@@ -347,5 +360,9 @@ func (ld *Ledger) postBooker(r *BookingRecord, l *BookedLine, sign int) {
 // per user or host cannot count a booking that names no user or host.
 func (t *tenantRules) capCountsBooking(rule uint16, booker matched) bool {
 	per := t.policy.Rules[rule].Per
-	return booker.is.has(t.who[rule]) && (per != SubjectUser || booker.User != "") && (per != SubjectHost || booker.Host != "")
+	unnamed := per == SubjectUser && booker.User == ""
+	if per == SubjectHost {
+		unnamed = booker.Host == ""
+	}
+	return !unnamed && booker.is.has(t.who[rule])
 }

@@ -52,7 +52,8 @@ type capShare struct {
 }
 
 func (t *tenantRules) capShareOf(rule uint16, who *Principal) capShare {
-	r, name := &t.policy.Rules[rule], who.User
+	r := &t.policy.Rules[rule]
+	name := who.User
 	switch r.Per {
 	case Everybody:
 		return capShare{rule: rule}
@@ -82,7 +83,8 @@ func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
 	t := &tenantRules{policy: p, named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{},
 		reserved: make(map[reservedName]*reservations, len(ld.poolsOf(p.Tenant)))}
 	if old := ld.compiled.tenants[p.Tenant]; old != nil && old.policy == p { // only licenses have changed
-		t.match, t.who = old.match, old.who
+		t.match = old.match
+		t.who = old.who
 	} else {
 		t.match = newMatcher(p)
 		for i := range p.Rules {
@@ -145,7 +147,8 @@ func (ld *Ledger) compilePolicy(p *Policy) {
 // is computed once at the end, instead of after each group of seats.
 func (t *tenantRules) setRecounting(on bool) {
 	for _, x := range t.reserved {
-		if x.counting = on; !on && len(x.held) > 0 {
+		x.counting = on
+		if !on && len(x.held) > 0 {
 			x.recountUnfilled()
 		}
 	}
@@ -237,7 +240,8 @@ func (x *poolRules) costOfPlanning() int { return 1 + len(x.held)/4 + len(x.rule
 func (ld *Ledger) checkPolicies() error {
 	fresh := *ld // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()
-	was, is := &ld.compiled, &fresh.compiled
+	was := &ld.compiled
+	is := &fresh.compiled
 	if len(was.tenants) != len(is.tenants) {
 		return fmt.Errorf("policy counts differ: %d compiled, %d stored", len(was.tenants), len(is.tenants))
 	}
@@ -313,7 +317,8 @@ func (ld *Ledger) newPoolCompiler(t *tenantRules) *poolCompiler {
 
 // compile returns the rules that apply to a pool, or nil if there are none.
 func (c *poolCompiler) compile(pool poolSlot) *poolRules {
-	ld, t, p := c.ld, c.t, c.ld.pools.At(pool)
+	ld, t := c.ld, c.t
+	p := ld.pools.At(pool)
 	var own ruleSet
 	for _, i := range t.named[p.Feature] {
 		if reached, _ := ld.ruleApplies(t, i, pool); reached {
@@ -368,7 +373,8 @@ func (c *poolCompiler) rulesOfPackage(vendor string, line *Entitlement) *ruleSet
 		set = new(ruleSet)
 		for _, i := range c.t.named[line.Feature] {
 			r := &c.t.policy.Rules[i]
-			if (r.Vendor == "" || r.Vendor == vendor) && !(line.Package.Suite && r.Kind.appliesToSuiteSeats()) && c.t.selectors[i].selectsLine(vendor, line, line.Feature) {
+			forSuiteSeats := line.Package.Suite && r.Kind.appliesToSuiteSeats()
+			if selects(r.Vendor, vendor) && !forSuiteSeats && c.t.selectors[i].selectsLine(vendor, line, line.Feature) {
 				set.add(i)
 			}
 		}
@@ -386,7 +392,8 @@ func (c *poolCompiler) listsOf(set *ruleSet) *ruleLists {
 	if lists != nil {
 		return lists
 	}
-	lists, rules := new(ruleLists), c.t.policy.Rules
+	lists = new(ruleLists)
+	rules := c.t.policy.Rules
 	for w, word := range set {
 		for ; word != 0; word &= word - 1 {
 			i := uint16(w*64 + bits.TrailingZeros64(word))
@@ -503,8 +510,11 @@ func (s selector) matchesAttribute(line *Entitlement) bool {
 // matches if it names the line, which may be a package. A selector also matches if it names the feature together with
 // an attribute of the line.
 func (s selector) selectsLine(vendor string, line *Entitlement, feature string) bool {
-	return s.name == line.Feature && s.matchesTerms(vendor, line.Version, line.Variant) ||
-		(s.name == line.Feature || s.name == feature) && s.matchesAttribute(line)
+	namesLine := s.name == line.Feature
+	if namesLine && s.matchesTerms(vendor, line.Version, line.Variant) {
+		return true
+	}
+	return (namesLine || s.name == feature) && s.matchesAttribute(line)
 }
 
 // Selects reports whether the rule applies to a vendor's license line. If the line is a package, the rule also applies
@@ -524,7 +534,10 @@ func variantHas(variant, term string) bool {
 			return false
 		}
 		next, _, keyed := strings.Cut(strings.TrimPrefix(after, " "), "=")
-		if (before == "" || strings.HasSuffix(before, " ")) && (after == "" || after[0] == ' ' && keyed && next != "" && !strings.ContainsFunc(next, invalidKeyRune)) {
+		startsTerm := before == "" || strings.HasSuffix(before, " ")
+		validKey := keyed && next != "" && !strings.ContainsFunc(next, invalidKeyRune)
+		endsTerm := after == "" || after[0] == ' ' && validKey
+		if startsTerm && endsTerm {
 			return true
 		}
 		rest = after
@@ -570,7 +583,8 @@ func (ld *Ledger) indexRules(t *tenantRules) {
 	for i := range t.policy.Rules {
 		feature := t.policy.Rules[i].Feature
 		s := split(feature)
-		if t.selectors[i] = s; feature == "" {
+		t.selectors[i] = s
+		if feature == "" {
 			t.every = append(t.every, uint16(i))
 		} else {
 			t.named[s.name] = append(t.named[s.name], uint16(i))
@@ -598,7 +612,8 @@ func packagesIn(licenses []*License, wanted func(name string) bool) map[string]*
 				packages[e.Feature] = pkg
 			}
 			for _, c := range e.Package.Components {
-				if pkg.all = append(pkg.all, c.Feature); !e.Package.Suite {
+				pkg.all = append(pkg.all, c.Feature)
+				if !e.Package.Suite {
 					pkg.outsideSuites = append(pkg.outsideSuites, c.Feature)
 				}
 			}
@@ -607,7 +622,8 @@ func packagesIn(licenses []*License, wanted func(name string) bool) map[string]*
 	for _, pkg := range packages {
 		slices.Sort(pkg.all)
 		slices.Sort(pkg.outsideSuites)
-		pkg.all, pkg.outsideSuites = slices.Compact(pkg.all), slices.Compact(pkg.outsideSuites)
+		pkg.all = slices.Compact(pkg.all)
+		pkg.outsideSuites = slices.Compact(pkg.outsideSuites)
 	}
 	return packages
 }
@@ -623,7 +639,8 @@ func (ld *Ledger) indexReservations(t *tenantRules) {
 				own = append(own, i)
 			}
 		}
-		if own = countedReservations(own); len(own) == 0 {
+		own = countedReservations(own)
+		if len(own) == 0 {
 			continue
 		}
 		for _, feature := range t.featuresOf(int(own[0])) {
@@ -657,7 +674,9 @@ func (ld *Ledger) rulesDependOnLines(t *tenantRules) bool {
 // ruleApplies reports whether a rule applies to a pool. otherLines counts the license lines in the pool that the
 // rule does not select.
 func (ld *Ledger) ruleApplies(t *tenantRules, rule uint16, pool poolSlot) (reached bool, otherLines int) {
-	r, s, p := &t.policy.Rules[rule], t.selectors[rule], ld.pools.At(pool)
+	r := &t.policy.Rules[rule]
+	s := t.selectors[rule]
+	p := ld.pools.At(pool)
 	switch {
 	case r.Vendor != "" && r.Vendor != p.Vendor:
 		return false, 0

@@ -166,9 +166,14 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 
 // count adds up, for each rule, the seats that matching users currently hold.
 func (e *explainer) count() {
-	e.t, e.held = e.ld.compileTenant(e.p), map[ruleFeature]int{}
-	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]int{}, map[reachKey]reachList{}
-	pools, shares, compiler := map[poolSlot]*poolRules{}, map[capKey]int{}, e.ld.newPoolCompiler(e.t)
+	e.t = e.ld.compileTenant(e.p)
+	e.held = map[ruleFeature]int{}
+	e.wanted = map[[3]string]int{}
+	e.above = map[string]int{}
+	e.reached = map[reachKey]reachList{}
+	pools := map[poolSlot]*poolRules{}
+	shares := map[capKey]int{}
+	compiler := e.ld.newPoolCompiler(e.t)
 	e.ld.eachCharge(func(slot chargeSlot, g *chargeRow) bool {
 		p := e.ld.pools.At(g.Pool)
 		if p.Tenant != e.p.Tenant {
@@ -182,7 +187,8 @@ func (e *explainer) count() {
 		if x == nil || len(e.ld.members(slot)) == 0 {
 			return true
 		}
-		who, seats := e.ld.holderOfCharge(x, slot, matched{}), len(e.ld.seats(slot))
+		who := e.ld.holderOfCharge(x, slot, matched{})
+		seats := len(e.ld.seats(slot))
 		for _, kind := range [...]RuleKind{RuleReserve, RuleMax, RuleExclude, RuleExcludeBorrow} {
 			for _, i := range x.rules[kind] {
 				switch {
@@ -190,7 +196,8 @@ func (e *explainer) count() {
 				case e.p.Rules[i].Feature == "":
 					e.held[ruleFeature{i, ""}] += seats
 				default:
-					share, k := capKey{p.feature(), e.t.capShareOf(i, &who.Principal)}, ruleFeature{i, p.Feature}
+					share := capKey{p.feature(), e.t.capShareOf(i, &who.Principal)}
+					k := ruleFeature{i, p.Feature}
 					shares[share] += seats
 					e.held[k] = max(e.held[k], shares[share])
 				}
@@ -236,10 +243,15 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 			p := e.ld.pools.At(i)
 			licensed = licensed || e.ld.poolIndex.licensed(i)
 			if reached, others := e.ld.ruleApplies(e.t, uint16(rule), i); reached && e.ld.poolIndex.licensed(i) {
-				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
-				x.total, x.overdraft, x.charged = x.total+e.ld.poolIndex.total(i), x.overdraft+e.ld.poolIndex.licensedOverdraft(i), x.charged+int(p.Charged)
+				x.pools++
+				x.otherLines += others
+				x.idleFloor = max(x.idleFloor, idleFloor(p))
+				x.total += e.ld.poolIndex.total(i)
+				x.overdraft += e.ld.poolIndex.licensedOverdraft(i)
+				x.charged += int(p.Charged)
 				x.draw = cmp.Or(x.draw, p.Draw)
-				x.linger, x.minCheckout = max(x.linger, p.LingerMin), max(x.minCheckout, p.MinCheckout)
+				x.linger = max(x.linger, p.LingerMin)
+				x.minCheckout = max(x.minCheckout, p.MinCheckout)
 				x.maxLeaseTime = StricterBound(x.maxLeaseTime, p.MaxLeaseTime)
 			}
 		}
@@ -272,7 +284,8 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 	case len(list) == 0:
 		return FindingWarning, fmt.Sprintf("no valid license of tenant %s has %s%s", e.p.Tenant, s.name, r.ofVendor())
 	}
-	worst, text := FindingOK, ""
+	worst := FindingOK
+	text := ""
 	for n, x := range list {
 		severity, now := e.evaluateFeature(i, x, n == 0)
 		if x.otherLines > 0 && severity == FindingOK {
@@ -280,13 +293,15 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 			if x.otherLines == 1 {
 				others = "1 other license entry"
 			}
-			severity, now = FindingWarning, fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does", others)
+			severity = FindingWarning
+			now = fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does", others)
 		}
 		if now != "" && x.feature != s.name {
 			now = "component " + x.feature + ": " + now
 		}
 		if n == 0 || worst == FindingOK && severity != FindingOK {
-			worst, text = severity, now
+			worst = severity
+			text = now
 		}
 		if worst != FindingOK && r.Kind != RuleReserve { // a reservation must be counted for every feature
 			break
@@ -298,11 +313,16 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 // evaluateFeature evaluates a rule for one feature. If describe is false and there is nothing to warn about, the
 // returned text may be empty.
 func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, string) {
-	r, name, held := &e.p.Rules[i], x.feature, e.held[ruleFeature{uint16(i), x.feature}]
-	total, overdraft, charged := x.total, x.overdraft, x.charged
+	r := &e.p.Rules[i]
+	name := x.feature
+	held := e.held[ruleFeature{uint16(i), x.feature}]
+	total := x.total
+	overdraft := x.overdraft
+	charged := x.charged
 	switch r.Kind {
 	case RuleReserve:
-		if e.above[name]++; e.above[name] > MaxReservations {
+		e.above[name]++
+		if e.above[name] > MaxReservations {
 			return FindingWarning, fmt.Sprintf("this rule is ignored, because %s already has the maximum of %d reservations; reserve seats for groups instead", name, MaxReservations)
 		}
 		seatsOf := [3]string{name, r.Feature, r.Vendor}
@@ -392,7 +412,8 @@ func (p *Policy) Explain() []Finding {
 	add := func(rule, group int, means string) {
 		f := Finding{Rule: rule, Group: group, Severity: FindingOK, Means: means}
 		if wrong := faults[[2]int{rule, group}]; wrong != "" {
-			f.Severity, f.Now = FindingError, wrong
+			f.Severity = FindingError
+			f.Now = wrong
 		}
 		list = append(list, f)
 	}

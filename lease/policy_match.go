@@ -79,9 +79,11 @@ func newMatcher(p *Policy) *matcher {
 	m := &matcher{number: make(map[subjectKey]uint16, len(p.Groups)+len(p.Rules))}
 	m.number[subjectKey{}] = everybody
 	for _, g := range p.Groups {
-		t, member := SubjectGroup, SubjectUser
+		t := SubjectGroup
+		member := SubjectUser
 		if g.Hosts {
-			t, member = SubjectHostGroup, SubjectHost
+			t = SubjectHostGroup
+			member = SubjectHost
 		}
 		n := m.numberOf(p.keyOf(Subject{t, g.Name}, g.Vendor))
 		for _, name := range g.Members {
@@ -130,7 +132,9 @@ func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 			m.globs[t] = &globs{}
 		}
 		m.globs[t].add(globFor{pairsOf(name), name, subject})
-		m.addressGlobs = m.addressGlobs || t == SubjectInternet || t == SubjectHost && mayMatchAddress(name)
+		if t == SubjectInternet || t == SubjectHost && mayMatchAddress(name) {
+			m.addressGlobs = true
+		}
 		return
 	}
 	if a, err := netip.ParseAddr(name); err == nil && address {
@@ -180,8 +184,11 @@ func (m *matcher) of(who Principal) *subjects {
 // collect adds the entries of this index that match a client to the given set.
 func (m *nameIndex) collect(who *Principal, set *subjects) {
 	var text [lastSubject + 1]string
-	text[SubjectUser], text[SubjectHost], text[SubjectDisplay] = who.User, who.Host, who.Display
-	text[SubjectInternet], text[SubjectProject] = who.IP, who.Project
+	text[SubjectUser] = who.User
+	text[SubjectHost] = who.Host
+	text[SubjectDisplay] = who.Display
+	text[SubjectInternet] = who.IP
+	text[SubjectProject] = who.Project
 	for t := range text {
 		if m.fold {
 			text[t] = strings.ToLower(text[t])
@@ -273,17 +280,23 @@ func (p *pairs) in(text *pairs) bool { return p[0]&^text[0]|p[1]&^text[1] == 0 }
 // glob reports whether the whole text matches the pattern, in which * matches any sequence of characters and ?
 // matches one. It takes at most len(pattern)·len(text) steps.
 func glob(pattern, text string) bool {
-	p, t, star, mark := 0, 0, -1, 0
+	p := 0
+	t := 0
+	star := -1
+	mark := 0
 	for t < len(text) {
 		switch {
 		case p < len(pattern) && pattern[p] == '*':
-			star, mark = p, t
+			star = p
+			mark = t
 			p++
 		case p < len(pattern) && (pattern[p] == '?' || pattern[p] == text[t]):
-			p, t = p+1, t+1
+			p++
+			t++
 		case star >= 0:
 			mark++
-			p, t = star+1, mark
+			p = star + 1
+			t = mark
 		default:
 			return false
 		}
@@ -352,7 +365,8 @@ func (g *Grouping) Of(who Principal) (groups, hostGroups []string) {
 	}
 	is := g.match.of(who)
 	for i, n := range g.number {
-		x, list := &g.policy.Groups[i], &groups
+		x := &g.policy.Groups[i]
+		list := &groups
 		if x.Hosts {
 			list = &hostGroups
 		}

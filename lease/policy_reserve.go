@@ -73,7 +73,8 @@ func (t *tenantRules) reservationsOf(of reservedName) *reservations {
 	x := t.reserved[of]
 	if x == nil {
 		x = &reservations{held: map[class]int{}, reserve: t.reserves[of.name]}
-		x.want, x.unfilled = make([]int, len(x.reserve)), make([]int, len(x.reserve))
+		x.want = make([]int, len(x.reserve))
+		x.unfilled = make([]int, len(x.reserve))
 		t.reserved[of] = x
 	}
 	return x
@@ -92,7 +93,8 @@ func (x *poolRules) classOf(is *subjects) (c class) {
 // recountUnfilled recomputes how many reserved seats are not in use, for each reservation and in total.
 func (x *reservations) recountUnfilled() {
 	x.unfilled = fill(x.want, x.held)
-	x.short, x.stale = 0, false
+	x.short = 0
+	x.stale = false
 	for _, n := range x.unfilled {
 		x.short += n
 	}
@@ -158,7 +160,8 @@ func fill(want []int, held map[class]int) []int {
 		x := &f.list[s]
 		for r := range x.and(open).each {
 			n := min(x.left, f.left[r])
-			x.left, f.left[r] = x.left-n, f.left[r]-n
+			x.left -= n
+			f.left[r] -= n
 			if len(f.list) > 1 {
 				direct = append(direct, credit{s, r, n})
 			}
@@ -259,20 +262,24 @@ func (f *filling) place(s, n int, seen *class) int {
 // the overdraft of each pool.
 func (ld *Ledger) sizeReservations(t *tenantRules) {
 	all := ld.poolsOf(t.policy.Tenant)
-	done, used := make(map[string]bool, len(t.reserved)), make(map[*reservations]bool, len(t.reserved))
+	done := make(map[string]bool, len(t.reserved))
+	used := make(map[*reservations]bool, len(t.reserved))
 	for _, i := range all {
 		x := ld.rulesOf(i)
 		if x == nil {
 			continue
 		}
-		if used[x.reservations] = true; done[x.feature] {
+		used[x.reservations] = true
+		if done[x.feature] {
 			continue
 		}
 		done[x.feature] = true
 		pools := ld.reservationOrder(ld.pools.At(i).feature())
-		features, suites := pools, pools[len(pools):]
+		features := pools
+		suites := pools[len(pools):]
 		if at := slices.IndexFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).Suite }); at >= 0 && ld.applies(reserveFeatureBeforeSuite) {
-			features, suites = pools[:at], pools[at:]
+			features = pools[:at]
+			suites = pools[at:]
 		}
 		ld.sizeReservationsIn(suites, ld.sizeReservationsIn(features, class{}))
 		ld.distributeOverdraft(pools)
@@ -306,14 +313,17 @@ func (ld *Ledger) sizeReservationsIn(pools []poolSlot, met class) class {
 		return met
 	}
 	x := ld.rulesOf(pools[0]).reservations
-	if x.pools = pools; len(x.reserve) == 0 {
+	x.pools = pools
+	if len(x.reserve) == 0 {
 		x.alike = true
 		return met
 	}
-	seats, meets := map[class]int{}, met
+	seats := map[class]int{}
+	meets := met
 	for _, i := range x.pools {
 		keeps := ld.rulesOf(i).keeps
-		if seats[keeps] += ld.poolIndex.total(i); ld.poolIndex.total(i) > 0 {
+		seats[keeps] += ld.poolIndex.total(i)
+		if ld.poolIndex.total(i) > 0 {
 			for w := range meets {
 				meets[w] |= keeps[w]
 			}
@@ -322,7 +332,8 @@ func (ld *Ledger) sizeReservationsIn(pools []poolSlot, met class) class {
 	x.alike = len(seats) == 1
 	rules := ld.rulesOf(pools[0]).tenant.policy.Rules
 	for n, i := range x.reserve {
-		if x.want[n] = rules[i].Seats; met.has(n) {
+		x.want[n] = rules[i].Seats
+		if met.has(n) {
 			x.want[n] = 0
 		}
 	}
@@ -458,7 +469,8 @@ func (ld *Ledger) mostFor(who matched, by deadline, pools ...poolSlot) (most int
 	var rules *poolRules
 	seats := map[class]int{}
 	for _, i := range pools {
-		x, n := ld.rulesOf(i), ld.seatsBy(i, by)
+		x := ld.rulesOf(i)
+		n := ld.seatsBy(i, by)
 		if g := ld.mirroredIn(i); g != nil {
 			n = min(n, ld.mostMirrored(g, who.Principal, by))
 		}
@@ -500,7 +512,9 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, available int) *Refusal {
 	free := ld.freeSeats(pool)
 	if ld.applies(reservationsIgnoreBookedSeats) {
-		free, n, available = ld.unbooked(pool), n-booked, available-booked
+		free = ld.unbooked(pool)
+		n -= booked
+		available -= booked
 	}
 	others := free - ld.unreservedFor(pool, who, free)
 	if n > free || n <= free-others || others == 0 {

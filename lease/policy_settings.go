@@ -176,10 +176,12 @@ func (ld *Ledger) priority(tenant string, who matched) int {
 	if t == nil || len(t.priorities) == 0 {
 		return 0
 	}
-	found, most := false, 0
+	found := false
+	most := 0
 	for _, g := range t.priorities {
 		if who.is.has(g.subject) && (!found || g.priority > most) {
-			found, most = true, g.priority
+			found = true
+			most = g.priority
 		}
 	}
 	return most

@@ -50,13 +50,28 @@ func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} 
 // leaves newer seats for requests that need them. Within a version, seats that cost nothing come first, which saves
 // license tokens and suite seats for other features. Different pools never compare as equal.
 func (k *PoolKey) compare(o *PoolKey) int {
-	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite), cmp.Compare(k.Partition, o.Partition), cmp.Compare(k.Source.Mirror, o.Source.Mirror), cmp.Compare(k.Source.Server, o.Source.Server))
+	return cmp.Or(
+		k.compareWithoutSuite(o),
+		compareBool(k.Suite, o.Suite),
+		cmp.Compare(k.Partition, o.Partition),
+		cmp.Compare(k.Source.Mirror, o.Source.Mirror),
+		cmp.Compare(k.Source.Server, o.Source.Server),
+	)
 }
 
 func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
-	return cmp.Or(CompareVersions(k.Version, o.Version), compareBool(k.Draw.Of != "", o.Draw.Of != ""), cmp.Compare(k.Vendor, o.Vendor), cmp.Compare(k.Version, o.Version),
-		cmp.Compare(k.Profile.Lifespan, o.Profile.Lifespan), cmp.Compare(k.Profile.Grace, o.Profile.Grace),
-		cmp.Compare(k.Share.By, o.Share.By), cmp.Compare(k.Share.MaxSessions, o.Share.MaxSessions), cmp.Compare(k.Share.Total, o.Share.Total), compareTerms(&k.Terms, &o.Terms))
+	return cmp.Or(
+		CompareVersions(k.Version, o.Version),
+		compareBool(k.Draw.Of != "", o.Draw.Of != ""),
+		cmp.Compare(k.Vendor, o.Vendor),
+		cmp.Compare(k.Version, o.Version),
+		cmp.Compare(k.Profile.Lifespan, o.Profile.Lifespan),
+		cmp.Compare(k.Profile.Grace, o.Profile.Grace),
+		cmp.Compare(k.Share.By, o.Share.By),
+		cmp.Compare(k.Share.MaxSessions, o.Share.MaxSessions),
+		cmp.Compare(k.Share.Total, o.Share.Total),
+		compareTerms(&k.Terms, &o.Terms),
+	)
 }
 
 type featureKey struct{ tenant, feature string }
@@ -90,7 +105,16 @@ func (p *PoolRecord) EachSeat(yield func(number uint32, s SeatRecord) bool) {
 
 // poolKey returns the key of the pool that an entitlement's seats belong to.
 func (x *License) poolKey(e *Entitlement) PoolKey {
-	return PoolKey{Tenant: x.Tenant, Vendor: x.Vendor, Feature: e.Feature, Version: e.Version, Profile: e.Profile, Share: e.Share, Terms: e.Terms, Partition: x.Partition}
+	return PoolKey{
+		Tenant:    x.Tenant,
+		Vendor:    x.Vendor,
+		Feature:   e.Feature,
+		Version:   e.Version,
+		Profile:   e.Profile,
+		Share:     e.Share,
+		Terms:     e.Terms,
+		Partition: x.Partition,
+	}
 }
 
 // findPool returns the slot of the pool with the given key, or 0 if there is none.
@@ -160,16 +184,19 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 	features, payers := map[featureKey]bool{}, map[featureKey]bool{}
 	for _, i := range slices.Sorted(maps.Keys(drop)) {
 		p := ld.pools.Edit(ld.gen, i)
-		features[p.feature()], payers[featureKey{tenant, p.Draw.Of}] = true, true
+		features[p.feature()] = true
+		payers[featureKey{tenant, p.Draw.Of}] = true
 		ld.tenants.countPool(tenant, -1)
-		*p, ld.poolIndex.states[i] = PoolRecord{}, poolState{}
+		*p = PoolRecord{}
+		ld.poolIndex.states[i] = poolState{}
 		ld.compiled.setRules(i, nil)
 		ld.poolIndex.slots.Put(i)
 	}
 	dropped := func(i poolSlot) bool { return drop[i] }
 	prune := func(index map[featureKey][]poolSlot, keys map[featureKey]bool) {
 		for k := range keys {
-			if index[k] = slices.DeleteFunc(index[k], dropped); len(index[k]) == 0 {
+			index[k] = slices.DeleteFunc(index[k], dropped)
+			if len(index[k]) == 0 {
 				delete(index, k)
 			}
 		}
@@ -177,7 +204,8 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 	prune(ld.poolIndex.byFeature, features)
 	prune(ld.poolIndex.byPayer, payers)
 	c := ld.poolIndex.catalogs[tenant]
-	if c.pools = slices.DeleteFunc(c.pools, dropped); len(c.pools) == 0 {
+	c.pools = slices.DeleteFunc(c.pools, dropped)
+	if len(c.pools) == 0 {
 		delete(ld.poolIndex.catalogs, tenant)
 	}
 	ld.Floor = max(ld.Floor, ld.High)

@@ -64,7 +64,8 @@ type PoolStatus struct {
 // tenants.
 func (ld *Ledger) Pools(tenant string) []PoolStatus {
 	var out []PoolStatus
-	tenants, n := ld.tenantsMatching(tenant), 0
+	tenants := ld.tenantsMatching(tenant)
+	n := 0
 	for _, name := range tenants {
 		n += len(ld.poolsOf(name))
 	}
@@ -76,13 +77,36 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 			drawn[d.Pool] += len(d.Seats)
 		})
 		for _, i := range ld.listedPools(name) {
-			p, st := ld.pools.At(i), &ld.poolIndex.states[i]
+			p := ld.pools.At(i)
+			st := &ld.poolIndex.states[i]
 			out = append(out, PoolStatus{
-				Terms: p.Terms, Share: p.Share, Uncounted: ld.uncounted(p), OverUse: ld.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
-				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends, Provenances: st.provenances,
-				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, Free: ld.freeForAnybody(i), InUse: int(p.Charged), Reserved: ld.keptByReservations(i) + ld.booking.booked(i), Booked: ld.booking.booked(i), Queued: ld.queue.waiting(i),
-				ReservedFor: append(ld.reserved(i), ld.reservedExternally(i)...), OverdraftAllowed: ld.overdraft(i), Expiring: ld.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
+				Terms:             p.Terms,
+				Share:             p.Share,
+				Uncounted:         ld.uncounted(p),
+				OverUse:           ld.overUse(i),
+				HeldBack:          st.heldBack,
+				Drawn:             drawn[i],
+				InGrace:           st.inGrace,
+				GraceEnd:          st.graceEnd,
+				LicensedOverdraft: st.overdraft,
+				Packages:          st.packages,
+				Ends:              st.ends,
+				Provenances:       st.provenances,
+				Tenant:            p.Tenant,
+				Vendor:            p.Vendor,
+				Feature:           p.Feature,
+				Version:           p.Version,
+				Total:             st.total,
+				Free:              ld.freeForAnybody(i),
+				InUse:             int(p.Charged),
+				Reserved:          ld.keptByReservations(i) + ld.booking.booked(i),
+				Booked:            ld.booking.booked(i),
+				Queued:            ld.queue.waiting(i),
+				ReservedFor:       append(ld.reserved(i), ld.reservedExternally(i)...),
+				OverdraftAllowed:  ld.overdraft(i),
+				Expiring:          ld.expiringIn(i),
+				Expiry:            st.expiry,
+				Zone:              st.zone,
 			})
 			if x := ld.showExternal(i); x != nil {
 				out[len(out)-1].External = x
@@ -103,7 +127,12 @@ func (ld *Ledger) listedPools(tenant string) []poolSlot {
 		if x.Feature != y.Feature {
 			return strings.Compare(x.Feature, y.Feature)
 		}
-		return cmp.Or(CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(x.Source.Server, y.Source.Server), cmp.Compare(i, j))
+		return cmp.Or(
+			CompareVersions(x.Version, y.Version),
+			cmp.Compare(x.Vendor, y.Vendor),
+			cmp.Compare(x.Source.Server, y.Source.Server),
+			cmp.Compare(i, j),
+		)
 	})
 	return list
 }
@@ -120,7 +149,8 @@ func (ld *Ledger) expiringIn(pool poolSlot) (n int) {
 	if p.Charged == 0 {
 		return 0
 	}
-	ld.leaseIndex.byDeadline().WalkPool(pool, ld.Now().Add(max(p.Profile.Grace, time.Duration(ld.poolIndex.catalogs[p.Tenant].policyGrace))), func(slot leaseSlot) bool {
+	longestGrace := max(p.Profile.Grace, time.Duration(ld.poolIndex.catalogs[p.Tenant].policyGrace))
+	ld.leaseIndex.byDeadline().WalkPool(pool, ld.Now().Add(longestGrace), func(slot leaseSlot) bool {
 		if ld.stateOf(slot) == Expiring {
 			n++
 		}
@@ -204,8 +234,11 @@ func (c *Capacity) Add(o Capacity) {
 	case c.Seats == 0 && (o.Seats != 0 || o.Expiry > c.Expiry):
 		*c = o
 	case o.Seats != 0:
-		c.Seats, c.Expiry = AddSeats(c.Seats, o.Seats), earlierDate(c.Expiry, o.Expiry)
-		c.Mirrored, c.Stale, c.ExpiryUnknown = c.Mirrored || o.Mirrored, c.Stale || o.Stale, c.Expiry == 0 && (c.ExpiryUnknown || o.ExpiryUnknown)
+		c.Seats = AddSeats(c.Seats, o.Seats)
+		c.Expiry = earlierDate(c.Expiry, o.Expiry)
+		c.Mirrored = c.Mirrored || o.Mirrored
+		c.Stale = c.Stale || o.Stale
+		c.ExpiryUnknown = c.Expiry == 0 && (c.ExpiryUnknown || o.ExpiryUnknown)
 		if c.PaidBy != o.PaidBy {
 			c.PaidBy = ""
 		}
@@ -225,11 +258,20 @@ func AddSeats(a, b int) int {
 func (ld *Ledger) Capacities(tenant string) []Capacity {
 	var list []Capacity
 	for _, i := range ld.slotsOfPools(tenant) {
-		p, st := ld.pools.At(i), &ld.poolIndex.states[i]
+		p := ld.pools.At(i)
+		st := &ld.poolIndex.states[i]
 		if !st.licensed() {
 			continue
 		}
-		c := Capacity{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Seats: st.total, Expiry: st.expiry, PaidBy: p.Draw.Of}
+		c := Capacity{
+			Tenant:  p.Tenant,
+			Vendor:  p.Vendor,
+			Feature: p.Feature,
+			Version: p.Version,
+			Seats:   st.total,
+			Expiry:  st.expiry,
+			PaidBy:  p.Draw.Of,
+		}
 		if st.valid && ld.uncounted(p) {
 			c.Seats = Unlimited
 		}
@@ -237,10 +279,12 @@ func (ld *Ledger) Capacities(tenant string) []Capacity {
 			c.Expiry = earlierDate(c.Expiry, line.Expiry)
 		}
 		if g := st.mirrored; g != nil {
-			c.Mirrored, c.Stale = true, ld.staleRecord(g) != nil
+			c.Mirrored = true
+			c.Stale = ld.staleRecord(g) != nil
 		}
 		if x := ld.externalPoolOf(i); x != nil {
-			if c.ExpiryUnknown = len(x.Ends) == 0; !c.ExpiryUnknown {
+			c.ExpiryUnknown = len(x.Ends) == 0
+			if !c.ExpiryUnknown {
 				c.Expiry = x.Ends[0].At
 			}
 		}

@@ -67,13 +67,17 @@ func earlierDate(x, y Date) Date {
 // more seats in use than its new total, the existing leases stay valid, and the pool grants no seats until enough have
 // been released.
 func (ld *Ledger) countTotals(tenant string) {
-	c, licenses, now := ld.poolIndex.catalogs[tenant], ld.licensesOf(tenant), ld.Header.Calendar
+	c := ld.poolIndex.catalogs[tenant]
+	licenses := ld.licensesOf(tenant)
+	now := ld.Header.Calendar
 	origins := make([]Origin, len(c.pools))
 	for n, i := range c.pools {
 		origins[n].Variant = ld.pools.At(i).Variant
 		ld.poolIndex.states[i] = poolState{seats: ld.poolIndex.states[i].seats, origin: &origins[n]}
 	}
-	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, ld.superseded(tenant, licenses)
+	c.nextDate = 0
+	c.packages = map[string]*Entitlement{}
+	c.superseded = ld.superseded(tenant, licenses)
 	for _, x := range ld.cutoffsOf(tenant) {
 		if x.Start > now {
 			c.nextDate = earlierDate(c.nextDate, x.Start)
@@ -94,7 +98,8 @@ func (ld *Ledger) countTotals(tenant string) {
 				c.packages[e.Feature] = e
 			}
 			stands := standing(x, e, c.superseded, now) // the components of a package have the same status
-			end, t := endOfLine(x, e, superseding), termOf(x, e, stands, superseding)
+			end := endOfLine(x, e, superseding)
+			t := termOf(x, e, stands, superseding)
 			e.eachLine(func(line *Entitlement, pkg string) {
 				t.pool = ld.findPool(x.poolKey(line))
 				seats := min(line.Count, MaxSeats)
@@ -103,7 +108,8 @@ func (ld *Ledger) countTotals(tenant string) {
 				}
 				terms = append(terms, termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats})
 				st := &ld.poolIndex.states[t.pool]
-				st.license, st.allLines = cmp.Or(st.license, x.ID), st.allLines+1
+				st.license = cmp.Or(st.license, x.ID)
+				st.allLines++
 				if !slices.Contains(st.provenances, provenance) {
 					st.provenances = append(st.provenances, provenance)
 				}
@@ -129,8 +135,10 @@ func (ld *Ledger) countTotals(tenant string) {
 func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 	switch s {
 	case Expired:
-		if st.expired = true; !st.valid && e.Expiry > st.expiry { // report this expiry unless another line is valid
-			st.expiry, st.zone = e.Expiry, e.Zone
+		st.expired = true
+		if !st.valid && e.Expiry > st.expiry { // report this expiry unless another line is valid
+			st.expiry = e.Expiry
+			st.zone = e.Zone
 		}
 		return
 	case NotYet:
@@ -139,8 +147,10 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 	case Superseded:
 		return
 	}
-	if !st.valid || st.expiry != 0 && (e.Expiry == 0 || e.Expiry > st.expiry) {
-		st.expiry, st.zone = e.Expiry, e.Zone
+	expiresLater := st.expiry != 0 && (e.Expiry == 0 || e.Expiry > st.expiry)
+	if !st.valid || expiresLater {
+		st.expiry = e.Expiry
+		st.zone = e.Zone
 	}
 	st.valid = true
 	seats := e.Count
@@ -163,16 +173,19 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 // boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
 // for.
 func (ld *Ledger) boundByPayers(pool poolSlot) {
-	p, st := ld.pools.At(pool), &ld.poolIndex.states[pool]
+	p := ld.pools.At(pool)
+	st := &ld.poolIndex.states[pool]
 	if p.Draw.Of == "" || !st.valid {
 		return
 	}
 	sum, most := 0, 0
 	for _, t := range ld.payers(p) {
 		seats := ld.poolIndex.states[t].total * p.Draw.Per / p.Draw.Cost
-		sum, most = min(sum+seats, MaxSeats), max(most, seats)
+		sum = min(sum+seats, MaxSeats)
+		most = max(most, seats)
 	}
-	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
+	st.total = min(st.total, sum)
+	st.most = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
 // countPaidOverdraft computes the overdraft of a feature that costs license tokens or suite seats. The result takes the
@@ -182,7 +195,8 @@ func (ld *Ledger) countPaidOverdraft(pool poolSlot, p *PoolRecord) {
 	sum, most := 0, 0
 	for _, payer := range ld.payers(p) {
 		seats := ld.seatsOf(payer) * p.Draw.Per / p.Draw.Cost
-		sum, most = sum+seats, max(most, seats)
+		sum += seats
+		most = max(most, seats)
 	}
 	st.paidOverdraft = min(st.signed+ld.policyOverdraft(pool), sum, MaxSeatNumber) - st.total
 	st.mostOverdrawn = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
@@ -201,7 +215,8 @@ func (st *poolState) addTerm(e *Entitlement, end Date) {
 	if e.Uncounted {
 		seats = MaxSeats
 	}
-	if st.signed += seats; end != 0 {
+	st.signed += seats
+	if end != 0 {
 		st.expiring = append(st.expiring, expiringSeats{end, seats})
 	}
 }
@@ -309,11 +324,14 @@ func (x *poolIndex) expiryDates(dates []Date, pool poolSlot) []Date {
 func (x *poolIndex) setReported(pool poolSlot, total int, ends []ExternalEnd) {
 	st := &x.states[pool]
 	st.valid = true
-	st.total, st.signed = total, total
-	st.expiry, st.zone = 0, 0
+	st.total = total
+	st.signed = total
+	st.expiry = 0
+	st.zone = 0
 	st.ends = nil
 	for _, end := range ends {
-		st.expiry, st.zone = end.At, end.Zone
+		st.expiry = end.At
+		st.zone = end.Zone
 		if end.At != 0 {
 			st.ends = append(st.ends, End{Seats: end.Seats, At: end.At, Zone: end.Zone})
 		}
@@ -401,7 +419,8 @@ type termSeats struct {
 // continues reports whether these license lines take over without a gap when the old lines expire, and
 // cover the same versions.
 func (t *termSeats) continues(old *termSeats) bool {
-	return t.start <= old.graceEnd && (t.end == 0 || t.end > old.end) && t.serves(old)
+	endsLater := t.end == 0 || t.end > old.end
+	return t.start <= old.graceEnd && endsLater && t.serves(old)
 }
 
 func (t *termSeats) serves(old *termSeats) bool {
@@ -416,7 +435,8 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 // based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
 // licenses.
 func (ld *Ledger) countEnds(lines []termSeats) {
-	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
+	byFeature := map[[2]string][]*termSeats{}
+	known := map[term]*termSeats{}
 	for i := range lines {
 		line := &lines[i]
 		if st := &ld.poolIndex.states[line.pool]; st.allLines == 1 && len(ld.poolIndex.ofFeature(line.key.feature())) == 1 { // no other line can renew it
@@ -428,7 +448,8 @@ func (ld *Ledger) countEnds(lines []termSeats) {
 			sum.spare = sum.seats
 		} else {
 			k := [2]string{line.key.Vendor, line.key.Feature}
-			known[line.term], byFeature[k] = line, append(byFeature[k], line)
+			known[line.term] = line
+			byFeature[k] = append(byFeature[k], line)
 		}
 	}
 	for _, terms := range byFeature { // no two features share a pool, so the map order does not matter
@@ -464,7 +485,9 @@ func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	for _, t := range recent {
 		if t.spare > 0 && t.continues(old) && t.newerThan(old) {
 			n := min(left, t.spare)
-			if left, t.spare = left-n, t.spare-n; left == 0 {
+			left -= n
+			t.spare -= n
+			if left == 0 {
 				break
 			}
 		}
@@ -501,7 +524,8 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 	switch n := len(st.ends); {
 	case n > 0 && st.ends[n-1].At == end.At:
 		last := &st.ends[n-1]
-		last.Seats, last.GraceEnd = min(last.Seats+seats, most), max(last.GraceEnd, end.GraceEnd)
+		last.Seats = min(last.Seats+seats, most)
+		last.GraceEnd = max(last.GraceEnd, end.GraceEnd)
 	case n < maxEnds:
 		st.ends = append(st.ends, end)
 	}
@@ -513,7 +537,9 @@ func termOf(x *License, e *Entitlement, s Standing, superseding map[vendorFeatur
 	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
 	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
 		if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
-			t.end, t.graceEnd, t.zone = s.begins(), s.begins(), s.zone
+			t.end = s.begins()
+			t.graceEnd = s.begins()
+			t.zone = s.zone
 		}
 	}
 	return t

@@ -118,7 +118,8 @@ func (ld *Ledger) priceRange(tenant string) (from, to int) {
 // Prices returns the prices of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
 // feature and version.
 func (ld *Ledger) Prices(tenant string) []Price {
-	from, to := 0, len(ld.prices)
+	from := 0
+	to := len(ld.prices)
 	if tenant != "" {
 		from, to = ld.priceRange(tenant)
 	}

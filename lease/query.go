@@ -23,6 +23,12 @@ type Filter struct {
 	IncludeDrawn bool
 }
 
+// selects reports whether a filter selects a value. The zero filter selects every value.
+func selects[T comparable](filter, value T) bool {
+	var all T
+	return filter == all || filter == value
+}
+
 // Leases returns one page of the live leases that match the filter, in table order. The page has at most limit leases,
 // and a limit below 1 counts as 1. Pass 0 as the cursor for the first page. The second result is the cursor for the
 // following page, or 0 after the last page.
@@ -80,11 +86,17 @@ func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
 	l := ld.leases.At(slot)
 	s := ld.sessions.At(l.Session)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)
-	return (f.Tenant == "" || f.Tenant == p.Tenant) && (f.Vendor == "" || f.Vendor == p.Vendor) &&
-		(f.Feature == "" || f.Feature == p.Feature || f.IncludeDrawn && f.Feature == p.Draw.Of) &&
-		(f.User == "" || f.User == ld.principalOf(l.Session).User) && (f.Host == "" || f.Host == ld.principalOf(l.Session).Host) &&
-		(f.State == 0 || f.State == ld.stateOf(slot)) && (f.Session.IsZero() || f.Session == s.ID) &&
-		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == ld.handleOf(slot)) && (f.Search == "" || ld.matchesSearch(slot, f.Search))
+	switch {
+	case !selects(f.Tenant, p.Tenant), !selects(f.Vendor, p.Vendor), !selects(f.Session, s.ID), !selects(f.ID, l.id(slot)):
+		return false
+	case !selects(f.Feature, p.Feature) && !(f.IncludeDrawn && f.Feature == p.Draw.Of):
+		return false
+	case f.User != "" && f.User != ld.principalOf(l.Session).User, f.Host != "" && f.Host != ld.principalOf(l.Session).Host:
+		return false
+	case f.State != 0 && f.State != ld.stateOf(slot), f.Handle != 0 && f.Handle != ld.handleOf(slot):
+		return false
+	}
+	return f.Search == "" || ld.matchesSearch(slot, f.Search)
 }
 
 // matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,

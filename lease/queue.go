@@ -154,6 +154,11 @@ func queueHelps(r *Refusal) bool {
 	return (r.Reason == NoSeats || r.Reason == ReservedForOthers) && !r.Final
 }
 
+// mayWait reports whether a refused checkout joins the queue.
+func (ld *Ledger) mayWait(req *request, plans []plan, refusal *Refusal) bool {
+	return req.Wait > 0 && (queueHelps(refusal) || ld.mayWaitForCap(req, plans))
+}
+
 // enqueue adds a refused checkout to the queue, unless the checkout is already queued. If any item can never be
 // granted, enqueue denies the checkout instead.
 func (ld *Ledger) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
@@ -195,10 +200,12 @@ func (ld *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, 
 	why.cap = plans[why.item].cap
 	for _, it := range req.Items[len(plans):] {
 		p := ld.planItem(req, it, plans)
-		if p.refusal != nil && (p.refusal.Final || queueHelps(why.Refusal) && !queueHelps(p.refusal)) {
+		hitsLimit := p.refusal != nil && queueHelps(why.Refusal) && !queueHelps(p.refusal)
+		if hitsLimit || p.refusal != nil && p.refusal.Final {
 			why = waitReason{denial{Refusal: p.refusal, cap: p.cap}, len(plans)}
 		}
-		if plans = append(plans, p); why.Final {
+		plans = append(plans, p)
+		if why.Final {
 			break
 		}
 	}
@@ -232,11 +239,15 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	if fresh {
 		entry = ld.queue.slots.Take()
 		ld.Places++
-		p.Ticket, p.Priority, p.Handle = ld.Places, ld.priority(req.Tenant, req.who), ld.nextHandle()
+		p.Ticket = ld.Places
+		p.Priority = ld.priority(req.Tenant, req.who)
+		p.Handle = ld.nextHandle()
 		if c := req.books; c != nil {
-			p.Books, p.By = c.ID, c.By
+			p.Books = c.ID
+			p.By = c.By
 			if c.Job != (Job{}) {
-				p.Job, p.Only = c.Job, c.Only
+				p.Job = c.Job
+				p.Only = c.Only
 			}
 		}
 		ld.indexEntry(entry, &p)
@@ -277,7 +288,8 @@ func (ld *Ledger) poolsToWaitFor(req *request) (pools []poolSlot, longest Profil
 		for i := range ld.claimsOf(req.Tenant, it, req.books != nil) {
 			pools = append(pools, i)
 			p := ld.pools.At(i).Profile
-			longest.Lifespan, longest.Grace = max(longest.Lifespan, p.Lifespan), max(longest.Grace, p.Grace)
+			longest.Lifespan = max(longest.Lifespan, p.Lifespan)
+			longest.Grace = max(longest.Grace, p.Grace)
 		}
 	}
 	return pools, longest
@@ -314,7 +326,8 @@ func (ld *Ledger) endEntry(slot entrySlot, reason Reason) {
 	ld.leaveWaitlists(slot, true)
 	ld.queue.due.Remove(slot)
 	of := slices.DeleteFunc(ld.queue.ofSession[p.session()], func(x entrySlot) bool { return x == slot })
-	if ld.queue.ofSession[p.session()] = of; len(of) == 0 {
+	ld.queue.ofSession[p.session()] = of
+	if len(of) == 0 {
 		delete(ld.queue.ofSession, p.session())
 	}
 	ld.countHoldings(p.session())
@@ -333,8 +346,10 @@ func (ld *Ledger) endEntriesOf(session sessionSlot, reason Reason) {
 
 // denyEntry removes a queue entry whose request has failed, and records the denial.
 func (ld *Ledger) denyEntry(slot entrySlot, reason Reason) {
-	e, cancelled := ld.entryEvent(Denied, slot, reason), ld.entryAt(slot).Cancelled
-	if ld.endEntry(slot, reason); !cancelled {
+	e := ld.entryEvent(Denied, slot, reason)
+	cancelled := ld.entryAt(slot).Cancelled
+	ld.endEntry(slot, reason)
+	if !cancelled {
 		ld.events = append(ld.events, e)
 	}
 }
@@ -382,7 +397,8 @@ func (ld *Ledger) dequeue(c Dequeue) Reply {
 }
 
 func (ld *Ledger) expireEntry(slot entrySlot) {
-	session, reason := ld.entryAt(slot).session(), NoSeats
+	session := ld.entryAt(slot).session()
+	reason := NoSeats
 	if ld.entryAt(slot).Cap != 0 {
 		reason = MaxReached
 	}
@@ -407,9 +423,20 @@ func (ld *Ledger) showEntry(slot entrySlot) QueueEntry {
 	p := ld.entryAt(slot)
 	own := ld.owner(p.session())
 	return QueueEntry{
-		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: ld.sessions.At(p.session()).ID, Position: ld.position(slot),
-		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(ld.Now())), Aside: p.Aside,
-		Booking: p.Booking, Books: p.Books, Label: p.Job.Label,
+		Ticket:    p.Ticket,
+		Handle:    p.Handle,
+		Tenant:    own.tenant(),
+		Items:     p.Items,
+		Session:   ld.sessions.At(p.session()).ID,
+		Position:  ld.position(slot),
+		Priority:  p.Priority,
+		Principal: own.principal(),
+		Since:     p.JoinedDate,
+		Remaining: max(0, p.Until.Sub(ld.Now())),
+		Aside:     p.Aside,
+		Booking:   p.Booking,
+		Books:     p.Books,
+		Label:     p.Job.Label,
 	}
 }
 
@@ -431,13 +458,16 @@ type Turn struct {
 func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
 	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
-	ld.entries.All(func(i entrySlot, p **QueueRecord) bool {
-		if *p != nil && !(*p).Cancelled && (after == Turn{} || compareEntries(&last, *p) < 0) && (tenant == "" || ld.owner((*p).session()).tenant() == tenant) &&
-			(feature == "" || slices.ContainsFunc((*p).Items, func(it Item) bool { return it.Feature == feature })) {
-			slots = append(slots, i)
+	selected := func(it Item) bool { return selects(feature, it.Feature) }
+	for slot, p := range ld.eachEntry {
+		follows := after == Turn{} || compareEntries(&last, p) < 0
+		if p.Cancelled || !follows {
+			continue
 		}
-		return true
-	})
+		if selects(tenant, ld.owner(p.session()).tenant()) && slices.ContainsFunc(p.Items, selected) {
+			slots = append(slots, slot)
+		}
+	}
 	slices.SortFunc(slots, func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	few := slots[:min(len(slots), max(0, limit))]
 	for _, slot := range few {
@@ -484,7 +514,10 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 	}
 	ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, NoSeats), ld.entryEvent(Denied, slot, NoSeats))
 	ld.leaveWaitlists(slot, true)
-	p.Cancelled, p.Aside, p.Cap, p.Until = true, true, 0, ld.Now().Add(p.Profile.Lifespan)
+	p.Cancelled = true
+	p.Aside = true
+	p.Cap = 0
+	p.Until = ld.Now().Add(p.Profile.Lifespan)
 	ld.setEntry(slot, p)
 	ld.queue.cancelled++
 	ld.queue.due.Remove(slot)
@@ -531,7 +564,7 @@ func (ld *Ledger) endOverdueEntry(pools []poolSlot, asks SessionID) bool {
 // QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
 func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool) {
 	slot := ld.queue.withHandle(h)
-	if slot == 0 || ld.entryAt(slot).Cancelled || tenant != "" && tenant != ld.owner(ld.entryAt(slot).session()).tenant() {
+	if slot == 0 || ld.entryAt(slot).Cancelled || !selects(tenant, ld.owner(ld.entryAt(slot).session()).tenant()) {
 		return QueueEntry{}, false
 	}
 	return ld.showEntry(slot), true
@@ -543,7 +576,9 @@ func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool)
 func (ld *Ledger) emptyQueue() {
 	events := ld.events
 	ld.endAllEntries()
-	ld.toServe, ld.ServedTo, ld.events = nil, Turn{}, events
+	ld.toServe = nil
+	ld.ServedTo = Turn{}
+	ld.events = events
 }
 
 func (ld *Ledger) endAllEntries() {

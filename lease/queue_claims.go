@@ -58,7 +58,9 @@ func (ld *Ledger) claimedSeats(pool poolSlot) (seats int) {
 func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 	by := ld.deadlineOfEntry(p)
 	servable := ld.everServable(req, by) && !ld.waitsInsideBooking(req)
-	p.Short, p.Aside, p.Cap = why.item, !servable || !queueHelps(why.Refusal), 0
+	p.Short = why.item
+	p.Aside = !servable || !queueHelps(why.Refusal)
+	p.Cap = 0
 	if servable && why.cap != 0 && ld.capInReach(req, req.Items[why.item], why.cap-1, by) {
 		p.Cap = why.cap
 	}
@@ -66,7 +68,10 @@ func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 
 // claimsLess reports whether a change to a queue entry may unblock other requests.
 func (ld *Ledger) claimsLess(old, p *QueueRecord) bool {
-	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || ld.applies(waitersCanBeOvertaken) && p.Until < old.Until && !ld.pinned.empty()
+	stepsAside := p.Aside && !old.Aside
+	leavesCap := old.Cap != 0 && p.Cap != old.Cap
+	mayMissDeadline := ld.applies(waitersCanBeOvertaken) && p.Until < old.Until && !ld.pinned.empty()
+	return stepsAside || leavesCap || mayMissDeadline
 }
 
 // waitsInsideBooking reports whether the request's booking is large enough for all requested items. If so, the request
@@ -98,15 +103,20 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 			continue
 		}
 		pools, _ := ld.poolsThatServe(req.Tenant, it, req.books != nil)
-		of, tokens, ways := "", 0, 0
+		of := ""
+		tokens := 0
+		ways := 0
 		for _, i := range pools {
 			cost, ok := ld.tokenCost(i, req.who, it, by)
 			if !ok {
 				continue
 			}
 			if paidIn := ld.pools.At(i).Draw.Of; ways == 0 {
-				of, tokens = paidIn, cost
-			} else if tokens = min(tokens, cost); of != paidIn {
+				of = paidIn
+				tokens = cost
+			} else if paidIn == of {
+				tokens = min(tokens, cost)
+			} else {
 				tokens = 0
 			}
 			ways++
@@ -128,7 +138,8 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 // price returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
 // seat pays for all components. The second result is false if the client cannot possibly get the item by the deadline.
 func (ld *Ledger) tokenCost(pool poolSlot, who matched, it Item, by deadline) (tokens int, ok bool) {
-	p, n := ld.pools.At(pool), it.Count
+	p := ld.pools.At(pool)
+	n := it.Count
 	if n > min(ld.largestCheckout(pool), ld.mostFor(who, by, pool)) {
 		return 0, false
 	}
@@ -154,7 +165,8 @@ func (ld *Ledger) claimsAhead(pool poolSlot, req *request) (seats, entries int) 
 	if l == nil || req.moves {
 		return 0, 0
 	}
-	own, stalls := ld.turnOf(req), ld.stalledBy(req.slot)
+	own := ld.turnOf(req)
+	stalls := ld.stalledBy(req.slot)
 	for i := range l.claims {
 		x := &l.claims[i]
 		if compareClaims(*x, own) >= 0 {
@@ -166,7 +178,8 @@ func (ld *Ledger) claimsAhead(pool poolSlot, req *request) (seats, entries int) 
 		if ld.stalled(x, stalls) { // overtaking this waiter means overtaking all later waiters too
 			break
 		}
-		seats, entries = seats+x.need, entries+1
+		seats += x.need
+		entries++
 	}
 	return seats, entries
 }
@@ -244,12 +257,14 @@ func (ld *Ledger) holdingsOf(session sessionSlot) (held map[poolSlot]int) {
 func (ld *Ledger) countHoldings(session sessionSlot) {
 	q := &ld.queue
 	for pool, n := range q.holdings[session] {
-		if q.heldByWaiters[pool] -= n; q.heldByWaiters[pool] == 0 {
+		q.heldByWaiters[pool] -= n
+		if q.heldByWaiters[pool] == 0 {
 			delete(q.heldByWaiters, pool)
 		}
 	}
 	delete(q.holdings, session)
-	if !ld.applies(waitersCanBeOvertaken) || !slices.ContainsFunc(q.ofSession[session], func(entry entrySlot) bool { return !ld.entryAt(entry).Cancelled }) {
+	waits := func(entry entrySlot) bool { return !ld.entryAt(entry).Cancelled }
+	if !ld.applies(waitersCanBeOvertaken) || !slices.ContainsFunc(q.ofSession[session], waits) {
 		return
 	}
 	if held := ld.holdingsOf(session); len(held) > 0 {
@@ -281,7 +296,8 @@ func (ld *Ledger) claimCap(p *QueueRecord, pool poolSlot, x *claim) {
 		x.capped = claimed == key
 		return
 	}
-	x.capped, ld.queue.capOf[x.entry] = true, key
+	x.capped = true
+	ld.queue.capOf[x.entry] = key
 	at, _ := slices.BinarySearchFunc(ld.queue.capWaiters[key], *x, compareClaims)
 	ld.queue.capWaiters[key] = slices.Insert(ld.queue.capWaiters[key], at, *x)
 }
@@ -295,7 +311,8 @@ func (ld *Ledger) unclaimCap(entry entrySlot, mark bool) {
 	}
 	delete(ld.queue.capOf, entry)
 	rest := slices.DeleteFunc(ld.queue.capWaiters[key], func(x claim) bool { return x.entry == entry })
-	if ld.queue.capWaiters[key] = rest; len(rest) == 0 {
+	ld.queue.capWaiters[key] = rest
+	if len(rest) == 0 {
 		delete(ld.queue.capWaiters, key)
 	} else if mark {
 		ld.markWaitlistsOf(rest[0].entry)
@@ -318,11 +335,13 @@ func (ld *Ledger) capClaimsAhead(req *request, pool poolSlot, share capShare) (s
 	if len(waiters) == 0 || req.moves {
 		return 0
 	}
-	own, room := ld.turnOf(req), ld.rulesOf(pool).capLimit(share.rule)
+	own := ld.turnOf(req)
+	room := ld.rulesOf(pool).capLimit(share.rule)
 	holds := false
 	for i, held := range ld.holdingsOf(req.slot) {
 		if ld.pools.At(i).feature() == feature && ld.rulesOf(i).hasCap(share.rule) {
-			holds, room = true, room-ld.stuckSeats(i, req.slot, held)
+			holds = true
+			room -= ld.stuckSeats(i, req.slot, held)
 		}
 	}
 	for _, x := range waiters {
@@ -380,7 +399,8 @@ func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bo
 			continue
 		}
 		x := ld.rulesOf(pool)
-		share, room := x.capShareOf(rule, &req.who.Principal), x.capLimit(rule)
+		share := x.capShareOf(rule, &req.who.Principal)
+		room := x.capLimit(rule)
 		for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
 			if ld.rulesOf(i).hasCap(rule) {
 				room -= ld.pinnedUnderCap(i, share, by)
@@ -397,7 +417,8 @@ func (ld *Ledger) pinnedUnderCap(pool poolSlot, share capShare, by deadline) (se
 	if ld.seatsBy(pool, by) == ld.seatsOf(pool) {
 		return 0
 	}
-	x, endOf := ld.rulesOf(pool), fixedEnd
+	x := ld.rulesOf(pool)
+	endOf := fixedEnd
 	if by.rolling {
 		endOf = borrowedEnd
 	}

@@ -85,10 +85,18 @@ func (q *queueIndex) waiting(pool poolSlot) int { return len(q.claimsOn(pool)) }
 
 func newQueueIndex() queueIndex {
 	return queueIndex{
-		ofSession: map[sessionSlot][]entrySlot{}, poolsOf: map[entrySlot][]poolSlot{}, byHandle: map[Handle]entrySlot{},
-		ofBooking: map[bookingKey]entrySlot{}, unfit: map[entrySlot]bool{}, waitlists: map[poolSlot]*waitlist{},
-		ofTenant: slotsByTenant[entrySlot]{}, bookingsOfTenant: slotsByTenant[entrySlot]{}, capWaiters: map[capKey][]claim{}, capOf: map[entrySlot]capKey{},
-		heldByWaiters: map[poolSlot]int{}, holdings: map[sessionSlot]map[poolSlot]int{},
+		ofSession:        map[sessionSlot][]entrySlot{},
+		poolsOf:          map[entrySlot][]poolSlot{},
+		byHandle:         map[Handle]entrySlot{},
+		ofBooking:        map[bookingKey]entrySlot{},
+		unfit:            map[entrySlot]bool{},
+		waitlists:        map[poolSlot]*waitlist{},
+		ofTenant:         slotsByTenant[entrySlot]{},
+		bookingsOfTenant: slotsByTenant[entrySlot]{},
+		capWaiters:       map[capKey][]claim{},
+		capOf:            map[entrySlot]capKey{},
+		heldByWaiters:    map[poolSlot]int{},
+		holdings:         map[sessionSlot]map[poolSlot]int{},
 	}
 }
 
@@ -120,8 +128,10 @@ func compareClaims(x, y claim) int {
 func (ld *Ledger) enterWaitlists(slot entrySlot) {
 	ld.leaveWaitlists(slot, false)
 	p := ld.entryAt(slot)
-	s, tenant := ld.sessions.At(p.session()), ld.owner(p.session()).tenant()
-	if ld.countHoldings(p.session()); p.Cancelled {
+	s := ld.sessions.At(p.session())
+	tenant := ld.owner(p.session()).tenant()
+	ld.countHoldings(p.session())
+	if p.Cancelled {
 		return
 	}
 	unfit := false
@@ -132,7 +142,15 @@ func (ld *Ledger) enterWaitlists(slot entrySlot) {
 		none := true
 		for pool, need := range ld.claimsOf(tenant, it, p.Books != "") {
 			none = false
-			x := claim{priority: p.Priority, ticket: p.Ticket, entry: slot, need: need, retry: n == p.Short || p.Aside && p.Cap == 0, aside: p.Aside, by: ld.deadlineOfEntry(p)}
+			x := claim{
+				priority: p.Priority,
+				ticket:   p.Ticket,
+				entry:    slot,
+				need:     need,
+				retry:    n == p.Short || p.Aside && p.Cap == 0,
+				aside:    p.Aside,
+				by:       ld.deadlineOfEntry(p),
+			}
 			if n == p.Short {
 				ld.claimCap(p, pool, &x)
 			}
@@ -190,7 +208,8 @@ func (ld *Ledger) leaveWaitlists(slot entrySlot, mark bool) {
 	for _, pool := range ld.queue.poolsOf[slot] {
 		l := ld.queue.waitlists[pool]
 		at, _ := slices.BinarySearchFunc(l.claims, claim{priority: p.Priority, ticket: p.Ticket}, compareClaims)
-		if l.claims = slices.Delete(l.claims, at, at+1); len(l.claims) == 0 {
+		l.claims = slices.Delete(l.claims, at, at+1)
+		if len(l.claims) == 0 {
 			delete(ld.queue.waitlists, pool)
 		} else if mark {
 			ld.markForService(pool)
@@ -240,7 +259,8 @@ func (ld *Ledger) advanceShortItem(slot entrySlot) {
 		return
 	}
 	if i := slices.IndexFunc(p.Items, lacks); i >= 0 {
-		p.Short, p.Cap = i, 0
+		p.Short = i
+		p.Cap = 0
 		ld.setEntry(slot, p)
 	}
 }
@@ -306,7 +326,8 @@ func (ld *Ledger) reindexQueue() {
 }
 
 func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
-	q, tenant := &ld.queue, ld.owner(p.session()).tenant()
+	q := &ld.queue
+	tenant := ld.owner(p.session()).tenant()
 	q.n++
 	q.name(p.Handle, slot)
 	q.ofSession[p.session()] = append(q.ofSession[p.session()], slot)
@@ -322,7 +343,9 @@ func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
 
 // checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
 func (ld *Ledger) checkQueue() (err error) {
-	n, claims, offers := 0, 0, 0
+	n := 0
+	claims := 0
+	offers := 0
 	ld.entries.All(func(i entrySlot, r **QueueRecord) bool {
 		if *r == nil {
 			return true
@@ -346,7 +369,7 @@ func (ld *Ledger) checkQueue() (err error) {
 			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(ld.queue.ofSession[p.session()]))
 		case p.Books != "" && (ld.queue.ofBooking[ld.bookingKeyOf(p)] != i || ld.booking.find(ld.bookingKeyOf(p)) != 0):
 			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
-		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(ld.queue.ofSession[p.session()]) > 1):
+		case p.Books != "" && !ld.onlyWaits(p.session()):
 			err = fmt.Errorf("waiting booking %s uses a client's session", p.Books)
 		case p.Cancelled:
 		default:
@@ -375,7 +398,8 @@ func (ld *Ledger) checkQueue() (err error) {
 	if err == nil {
 		err = ld.checkHoldings()
 	}
-	if err == nil && (n != ld.queue.n || n > maxClusterEntries || claims != 0 || offers != ld.pinned.offerCount()) {
+	countersMatch := n == ld.queue.n && claims == 0 && offers == ld.pinned.offerCount()
+	if err == nil && (!countersMatch || n > maxClusterEntries) {
 		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, -claims, offers, ld.pinned.offerCount())
 	}
 	return err
@@ -384,7 +408,8 @@ func (ld *Ledger) checkQueue() (err error) {
 // checkHoldings verifies the count of seats that waiting sessions hold.
 func (ld *Ledger) checkHoldings() error {
 	fresh := *ld
-	fresh.queue.heldByWaiters, fresh.queue.holdings = map[poolSlot]int{}, map[sessionSlot]map[poolSlot]int{}
+	fresh.queue.heldByWaiters = map[poolSlot]int{}
+	fresh.queue.holdings = map[sessionSlot]map[poolSlot]int{}
 	for session := range ld.queue.ofSession {
 		fresh.countHoldings(session)
 	}
@@ -394,10 +419,17 @@ func (ld *Ledger) checkHoldings() error {
 	return nil
 }
 
+// onlyWaits reports whether a session exists only for one queue entry, like the session of a waiting booking.
+func (ld *Ledger) onlyWaits(session sessionSlot) bool {
+	s := ld.sessions.At(session)
+	return s.ephemeral() && s.Leases == 0 && len(ld.queue.ofSession[session]) <= 1
+}
+
 // checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
 // other.
 func (ld *Ledger) checkClaims(slot entrySlot, p *QueueRecord, s *sessionRow) error {
-	want, unfit := map[poolSlot]int{}, false
+	want := map[poolSlot]int{}
+	unfit := false
 	for _, it := range p.Items {
 		if ld.heldBy(s, it) != 0 {
 			continue
@@ -409,12 +441,13 @@ func (ld *Ledger) checkClaims(slot entrySlot, p *QueueRecord, s *sessionRow) err
 		}
 		unfit = unfit || none
 	}
-	if unfit = unfit || len(want) == 0; unfit != ld.queue.unfit[slot] {
+	unfit = unfit || len(want) == 0
+	if unfit != ld.queue.unfit[slot] {
 		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !ld.queue.unfit[slot])
 	}
 	for _, pool := range ld.queue.poolsOf[slot] {
-		l := ld.queue.waitlists[pool]
-		if l == nil || !slices.ContainsFunc(l.claims, func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }) {
+		right := func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }
+		if !slices.ContainsFunc(ld.queue.claimsOn(pool), right) {
 			return fmt.Errorf("queue entry %d needs seats (%d) from pool %d, but is not listed correctly among the requests that wait for that pool", p.Ticket, want[pool], pool)
 		}
 	}

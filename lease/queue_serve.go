@@ -67,7 +67,8 @@ func (ld *Ledger) refuseEntry(slot entrySlot, req *request, why waitReason) bool
 		ld.dropEphemeral(p.session())
 		return true
 	}
-	if ld.decideClaims(&p, req, why); p.Aside && !ld.applies(waitersCanBeOvertaken) {
+	ld.decideClaims(&p, req, why)
+	if p.Aside && !ld.applies(waitersCanBeOvertaken) {
 		p.Short = old.Short
 	}
 	if p.Short == old.Short && p.Aside == old.Aside && p.Cap == old.Cap {
@@ -183,7 +184,8 @@ func (ld *Ledger) markForReview(entries []entrySlot) {
 	}
 	add := func(mark queueMark) {
 		if !marked[mark] {
-			marked[mark], ld.toServe = true, append(ld.toServe, mark)
+			marked[mark] = true
+			ld.toServe = append(ld.toServe, mark)
 		}
 	}
 	add(unfitEntries)
@@ -198,7 +200,10 @@ func (ld *Ledger) markForReview(entries []entrySlot) {
 // borrowed. If the seats now stay in use past a request's deadline, the request may be impossible to serve. An
 // impossible request must stop blocking free seats.
 func (ld *Ledger) reviewDeadlines(pool poolSlot, pin *Pin) {
-	if pool == 0 || pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob || ld.queue.empty() || !ld.applies(waitersCanBeOvertaken) {
+	if pool == 0 || ld.queue.empty() || !ld.applies(waitersCanBeOvertaken) {
+		return
+	}
+	if pin == nil || pin.Kind == PinOffered || pin.Kind == PinExternalJob {
 		return
 	}
 	for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
@@ -228,7 +233,8 @@ func (ld *Ledger) newRound() *round {
 	r := &round{ld: ld, after: claim{priority: math.MaxInt}, next: map[queueMark]claim{}}
 	resumed := ld.toServe[0]&resumeMark != 0
 	if resumed {
-		r.after, ld.ServedTo = claim{priority: ld.ServedTo.Priority, ticket: ld.ServedTo.Ticket}, Turn{}
+		r.after = claim{priority: ld.ServedTo.Priority, ticket: ld.ServedTo.Ticket}
+		ld.ServedTo = Turn{}
 	}
 	for _, mark := range ld.toServe {
 		if resumed && mark&resumeMark == 0 {
@@ -266,7 +272,8 @@ func (r *round) serve(index uint64, work int) int {
 				r.interrupt()
 				return work
 			}
-			work, r.after = work-ld.workToTry(x.entry), x.claim
+			work -= ld.workToTry(x.entry)
+			r.after = x.claim
 			if freed := r.try(index, x.entry); freed { // start over, so that the earliest waiters get these seats
 				ld.toServe = r.marks.list
 				return work
@@ -306,7 +313,8 @@ func (r *round) interrupt() {
 			r.ld.toServe = append(r.ld.toServe, mark|resumeMark)
 		}
 	}
-	r.ld.toServe, r.ld.ServedTo = append(r.ld.toServe, r.later.list...), Turn{r.after.priority, r.after.ticket}
+	r.ld.toServe = append(r.ld.toServe, r.later.list...)
+	r.ld.ServedTo = Turn{r.after.priority, r.after.ticket}
 }
 
 // workToTry estimates the CPU cost of trying to serve a queue entry. The cost is higher if a pool has overlapping
@@ -332,7 +340,8 @@ func (s *markSet) add(mark queueMark) {
 		s.has = map[queueMark]bool{}
 	}
 	if !s.has[mark] {
-		s.has[mark], s.list = true, append(s.list, mark)
+		s.has[mark] = true
+		s.list = append(s.list, mark)
 	}
 }
 
@@ -375,6 +384,10 @@ func (ld *Ledger) nextToTry(pool poolSlot, after claim, review bool) (claim, boo
 	free := ld.freeSeats(pool) - kept
 	reusable := !ld.lingering.empty() || ld.pools.At(pool).Share.By != 0
 	unclaimed := free
+	mayTakeFree := func(p *QueueRecord) bool {
+		mayOvertake := free > 0 && ld.queue.holdings[p.session()] != nil
+		return unclaimed > 0 || mayOvertake
+	}
 	worthTrying := func(x *claim) bool {
 		p := ld.entryAt(x.entry)
 		switch {
@@ -384,10 +397,13 @@ func (ld *Ledger) nextToTry(pool poolSlot, after claim, review bool) (claim, boo
 			return true
 		case x.capped && ld.capMayAdmit(pool, x):
 			return true
-		case !x.capped && (unclaimed > 0 || free > 0 && ld.queue.holdings[p.session()] != nil) && ld.inReach(pool, x):
+		case !x.capped && mayTakeFree(p) && ld.inReach(pool, x):
 			return true
 		}
-		return kept > 0 && ld.keepsFor(pool, x.entry) || reusable && p.Books == "" && ld.reuses(pool, p.session())
+		if kept > 0 && ld.keepsFor(pool, x.entry) {
+			return true
+		}
+		return reusable && p.Books == "" && ld.reuses(pool, p.session())
 	}
 	count := func(x *claim) {
 		if unclaimed > 0 && ld.claimCounts(pool, x) {

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -108,6 +109,8 @@ func printable(s string) bool {
 	return true
 }
 
+func between[T cmp.Ordered](x, least, most T) bool { return least <= x && x <= most }
+
 func nameOf(who Principal) string {
 	switch {
 	case who.User == "" && who.Host == "":
@@ -149,7 +152,8 @@ func namesText(names []string) string {
 // nameList sorts names, and lists the first few for a message.
 func nameList(names []string) string {
 	const shown = 5
-	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > shown {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > shown {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 	}
 	return strings.Join(names, ", ")

@@ -101,7 +101,8 @@ func (ld *Ledger) checkIn(c CheckIn) Reply {
 		ld.storeResult(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
 		return Reply{Refusal: refusal}
 	}
-	r, who := Reply{Lost: lost}, ld.matchSession(slot)
+	r := Reply{Lost: lost}
+	who := ld.matchSession(slot)
 	for _, l := range slots {
 		ld.acceptOffer(l)
 		r.Released = append(r.Released, ld.end(l, checkedIn, why, who))
@@ -184,7 +185,8 @@ const (
 // time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
 // immediately.
 func (ld *Ledger) end(slot leaseSlot, c cause, why Release, who matched) Released {
-	l, pin := ld.leases.At(slot), ld.pinAt(slot)
+	l := ld.leases.At(slot)
+	pin := ld.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
 	if pin != nil && pin.Kind == PinBorrowed && c != returned && c != reclaimedOffline {
 		ld.quarantine(slot)
@@ -226,9 +228,11 @@ func (ld *Ledger) termsOf(slot leaseSlot) Terms {
 	t := ld.pools.At(ld.poolAt(slot)).Terms
 	if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && ld.applies(termsOfPayersApply) {
 		p := ld.pools.At(payer)
-		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
+		t.LingerMin = max(t.LingerMin, p.LingerMin)
+		t.MinCheckout = max(t.MinCheckout, p.MinCheckout)
 		t.MaxLeaseTime = StricterBound(t.MaxLeaseTime, p.MaxLeaseTime)
-		t.NoBorrowReclaim, t.EndAtExpiry = t.NoBorrowReclaim || p.NoBorrowReclaim, t.EndAtExpiry || p.EndAtExpiry
+		t.NoBorrowReclaim = t.NoBorrowReclaim || p.NoBorrowReclaim
+		t.EndAtExpiry = t.EndAtExpiry || p.EndAtExpiry
 	}
 	return t
 }
@@ -258,7 +262,8 @@ func (ld *Ledger) inUseUntil(slot leaseSlot, c cause, who matched) Time {
 func (ld *Ledger) reclaim(slot leaseSlot, c cause, r *Reply) {
 	l := *ld.leases.At(slot)
 	running := ld.pinAt(slot) == nil && ld.applies(killedHoldersAreTracked)
-	alone, due := len(ld.members(l.Charge)) == 1, ld.leaseDue(slot)
+	alone := len(ld.members(l.Charge)) == 1
+	due := ld.leaseDue(slot)
 	out := ld.end(slot, c, ReleasedByAdmin, ld.matchHolder(slot))
 	freed := ld.findLease(out.ID) == 0
 	if freed {
@@ -302,14 +307,16 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	s := ld.sessions.Edit(ld.gen, l.Session)
 	ld.unlink(s, l)
 	ld.leaseIndex.byDeadline().Remove(ld.charges.At(l.Charge).Pool, slot)
-	held, shared := ld.stillHeld(slot), ld.groupOf(slot)
+	held := ld.stillHeld(slot)
+	shared := ld.groupOf(slot)
 	ld.forgetPin(slot)
 	ld.dropProfile(slot)
 	charge := l.Charge
 	ld.postCharge(charge, -1, who)
 	ld.postDraw(ld.drawOf(charge), -1, who)
 	ld.removeMember(charge, slot)
-	pool, payer := ld.charges.At(charge).Pool, ld.payerOf(charge)
+	pool := ld.charges.At(charge).Pool
+	payer := ld.payerOf(charge)
 	ld.shrinkDraw(charge, l.Session, who)
 	p := ld.pools.Edit(ld.gen, pool)
 	p.Releases++

@@ -42,25 +42,35 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 		times.coverLedger(ld)
 		times.coverLedger(old)
 	}
-	was, date := ld.Now(), ld.Header.Calendar
+	was := ld.Now()
+	date := ld.Header.Calendar
 	if old.Now() >= ld.Now() { // otherwise the backup's cluster time is later, and is kept
 		h := &old.Header
-		ld.Header.Now, ld.Anchor, ld.AnchorTime, ld.HeldSince = h.Now, h.Anchor, h.AnchorTime, h.HeldSince
+		ld.Header.Now = h.Now
+		ld.Anchor = h.Anchor
+		ld.AnchorTime = h.AnchorTime
+		ld.HeldSince = h.HeldSince
 		ld.Header.Calendar = h.Calendar
 	}
-	if date = max(date, old.Header.Calendar); ld.Header.Calendar < date { // the date and the cluster time come from different ledgers, so link them again
-		ld.Header.Calendar, ld.Anchor, ld.AnchorTime, ld.HeldSince = date, date, ld.Now(), 0
+	date = max(date, old.Header.Calendar)
+	if ld.Header.Calendar < date { // the date and the cluster time come from different ledgers, so link them again
+		ld.Header.Calendar = date
+		ld.Anchor = date
+		ld.AnchorTime = ld.Now()
+		ld.HeldSince = 0
 	}
 	ld.emptyQueue()
 	ld.recount()
 	ld.startFences(times, fence)
-	if ld.UnknownSince = old.UnknownSince; !known && chosen == 0 && ld.applies(fencesPerFeature) {
+	ld.UnknownSince = old.UnknownSince
+	if !known && chosen == 0 && ld.applies(fencesPerFeature) {
 		ld.UnknownSince = max(ld.Now(), 1)
 	}
 	ld.High = max(ld.High, ld.Floor, old.High, old.Floor) + generation
 	ld.Floor = ld.High
 	ld.Grants = max(ld.Grants, old.Grants) + restoreGrantsGap
-	ld.Places, ld.Bookings = max(ld.Places, old.Places), max(ld.Bookings, old.Bookings)
+	ld.Places = max(ld.Places, old.Places)
+	ld.Bookings = max(ld.Bookings, old.Bookings)
 	if known {
 		ld.keepPins(old)
 		ld.dropEnded(old)
@@ -189,7 +199,8 @@ func (ld *Ledger) dropEnded(later *Ledger) {
 			continue
 		}
 		now := later.sessions.At(at)
-		s.Incarnation, s.Seq = now.Incarnation, now.Seq
+		s.Incarnation = now.Incarnation
+		s.Seq = now.Seq
 		ld.setLastResult(slot, later.lastResult(at))
 		if now.closed() && !s.closed() {
 			ld.closeSession(slot)
@@ -297,7 +308,8 @@ func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 		binary.BigEndian.PutUint64(session.ID[8:], uint64(l.Token))
 		if ld.findSession(session.ID) == 0 {
 			p := *old.pinAt(slot)
-			p.End, p.Revoked = p.End+moved, true
+			p.End += moved
+			p.Revoked = true
 			ld.pin(ld.regrantBorrowed(old, slot, ld.addSession(session)), p)
 		}
 	}
@@ -322,7 +334,10 @@ func (ld *Ledger) copyBorrowed(old *Ledger, slots []leaseSlot) {
 
 		l := ld.leases.Edit(ld.gen, slot)
 		next := l.next()
-		l.grantAndNext, l.Token, l.Granted, l.Since = was.grantAndNext, was.Token, was.Granted, was.Since
+		l.grantAndNext = was.grantAndNext
+		l.Token = was.Token
+		l.Granted = was.Granted
+		l.Since = was.Since
 		l.setNext(next)
 		if h := old.handleOf(slot); ld.leaseByHandle(h) == 0 {
 			ld.freeHandle(slot)
@@ -346,8 +361,10 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSl
 	if rule := ld.pools.At(pool).Share; ld.applies(nextSeat) && ld.shares(rule.By, who) {
 		p.charge = ld.shareOn(pool, old.seats(l.Charge)[0], who)
 	} else if ld.shares(rule.By, who) {
-		if p.charge = ld.findCharge(shareKeyOf(pool, rule.By, who)); p.charge != 0 && len(ld.members(p.charge)) >= rule.MaxSessions {
-			p.charge, p.alone = 0, true // the shared seat is full, so the borrowed lease gets a separate seat
+		p.charge = ld.findCharge(shareKeyOf(pool, rule.By, who))
+		if p.charge != 0 && len(ld.members(p.charge)) >= rule.MaxSessions {
+			p.charge = 0
+			p.alone = true // the shared seat is full, so the borrowed lease gets a separate seat
 		}
 	}
 	if p.charge != 0 {
@@ -374,7 +391,10 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSl
 // cannot share the seat.
 func (ld *Ledger) shareOn(pool poolSlot, seat uint32, who Principal) chargeSlot {
 	g := ld.groupOn(pool, seat)
-	if g == 0 || g.draw() != 0 || !ld.charges.At(g.charge()).Shared || ld.shareKeyAt(g.charge()) != shareKeyOf(pool, ld.pools.At(pool).Share.By, who) {
+	if g == 0 || g.draw() != 0 {
+		return 0
+	}
+	if !ld.charges.At(g.charge()).Shared || ld.shareKeyAt(g.charge()) != shareKeyOf(pool, ld.pools.At(pool).Share.By, who) {
 		return 0
 	}
 	if len(ld.sharers(nil, g)) >= ld.pools.At(pool).Share.MaxSessions {

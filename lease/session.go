@@ -82,6 +82,12 @@ type Done struct {
 	Refused []Refused
 }
 
+// isOneGrant reports whether the result is the usual one, a checkout that got exactly one lease.
+func (d *Done) isOneGrant() bool {
+	hasMore := d.Refusal != nil || len(d.Refused)+len(d.Released)+len(d.Lost) > 0
+	return d.Kind == DoneCheckout && len(d.Granted) == 1 && !hasMore
+}
+
 // DoneKind says whether a stored result belongs to a checkout or a check-in.
 type DoneKind uint8
 
@@ -141,7 +147,8 @@ func (ld *Ledger) mayAct(slot sessionSlot, incarnation uint64) Reason {
 func (ld *Ledger) editSession(slot sessionSlot, incarnation uint64) *sessionRow {
 	s := ld.sessions.Edit(ld.gen, slot)
 	if incarnation > s.Incarnation {
-		s.Incarnation, s.Seq = incarnation, 0
+		s.Incarnation = incarnation
+		s.Seq = 0
 		ld.setLastResult(slot, Done{})
 	}
 	return s
@@ -182,7 +189,13 @@ func (ld *Ledger) openSession(req *request) sessionSlot {
 
 // addSession stores a session that has no leases yet.
 func (ld *Ledger) addSession(r SessionRecord) sessionSlot {
-	r.Renewed, r.Rev, r.First, r.Tail, r.Leases, r.Lost, r.Told = ld.Now(), unleasedRev, 0, 0, 0, nil, 0
+	r.Renewed = ld.Now()
+	r.Rev = unleasedRev
+	r.First = 0
+	r.Tail = 0
+	r.Leases = 0
+	r.Lost = nil
+	r.Told = 0
 	slot := ld.sessionIndex.slots.Take()
 	ld.putSession(slot, &r)
 	ld.sessionIndex.byID.Add(ld.sessionHash(slot), slot, ld.sessionHash)
@@ -248,7 +261,7 @@ func (ld *Ledger) holds(session sessionSlot, r Ref) bool {
 		return false
 	}
 	l := ld.leases.At(slot)
-	return l.Session == session && (r.Token == 0 || r.Token == l.Token) && ld.stillHeld(slot)
+	return l.Session == session && selects(r.Token, l.Token) && ld.stillHeld(slot)
 }
 
 // TenantOf returns the tenant of a session, or "" if the session does not exist.
@@ -322,7 +335,8 @@ func (ld *Ledger) link(s *sessionRow, slot leaseSlot, l *leaseRow) {
 	} else {
 		ld.leases.Edit(ld.gen, s.Tail).setNext(slot)
 	}
-	l.Prev, s.Tail = s.Tail, slot
+	l.Prev = s.Tail
+	s.Tail = slot
 	s.Leases++
 }
 

@@ -232,7 +232,8 @@ func (ld *Ledger) renewed(slot sessionSlot, s *sessionRow) Renewed {
 		}
 		r.News = r.News || ld.mustEnd(slot)
 		p := ld.profileOf(slot)
-		r.Remaining, r.Grace = min(r.Remaining, p.Lifespan), min(r.Grace, p.Grace)
+		r.Remaining = min(r.Remaining, p.Lifespan)
+		r.Grace = min(r.Grace, p.Grace)
 	})
 	r.Heartbeat = r.Remaining / HeartbeatFraction
 	extra := ld.extra(slot)
@@ -337,7 +338,7 @@ func (ld *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 	for session := range ld.sessionIndex.unaware {
 		owner := ld.owner(session).tenant()
 		for _, x := range ld.extra(session).unaware() {
-			if (tenant == "" || tenant == owner) && x.Until > ld.Now() && ld.findLease(x.ID) == 0 {
+			if selects(tenant, owner) && x.Until > ld.Now() && ld.findLease(x.ID) == 0 {
 				running[featureKey{owner, x.Feature}] += x.Count
 			}
 		}

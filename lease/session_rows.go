@@ -120,13 +120,15 @@ func (t *tables) lastResult(slot sessionSlot) Done {
 
 func (ld *Ledger) setLastResult(slot sessionSlot, d Done) {
 	s := ld.sessions.Edit(ld.gen, slot)
-	s.granted, s.flags = Ref{}, s.flags&^doneGranted
+	s.granted = Ref{}
+	s.flags = s.flags &^ doneGranted
 	extra := ld.extra(slot)
 	extra.done = nil
 	switch alone := len(d.Granted)+len(d.Released)+len(d.Lost)+len(extra.lost) == 0; {
 	case d.Kind == DoneNothing:
-	case len(d.Granted) == 1 && len(d.Refused) == 0 && d.Kind == DoneCheckout && d.Refusal == nil && len(d.Released)+len(d.Lost) == 0:
-		s.granted, s.flags = d.Granted[0], s.flags|doneGranted
+	case d.isOneGrant():
+		s.granted = d.Granted[0]
+		s.flags = s.flags | doneGranted
 	case alone && d.Kind == DoneCheckout && d.Refusal != nil:
 		*ld.extras.Edit(ld.gen, slot) = ld.internRefusal(d)
 		return
@@ -149,7 +151,8 @@ func (ld *Ledger) internRefusal(d Done) *sessionExtra {
 
 func (ld *Ledger) setLost(slot sessionSlot, list []Lost, told int) {
 	extra := ld.extra(slot)
-	extra.lost, extra.told = list, told
+	extra.lost = list
+	extra.told = told
 	ld.setExtra(slot, extra)
 }
 
@@ -158,7 +161,9 @@ func (t *tables) principalOf(slot sessionSlot) Principal { return t.owner(slot).
 func (t *tables) spanOf(r *sessionRow) (span Profile)    { return *t.spans.At(r.span) }
 
 func (t *tables) sessionRecord(slot sessionSlot, r *sessionRow) SessionRecord {
-	own, span, extra := t.owner(slot).fields(), t.spanOf(r), t.extra(slot)
+	own := t.owner(slot).fields()
+	span := t.spanOf(r)
+	extra := t.extra(slot)
 	return SessionRecord{
 		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.principalOf(slot), InstanceID: own[ownerInstance],
 		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastResult(slot), Renewed: r.Renewed, Rev: r.Rev,
@@ -201,6 +206,8 @@ type spanUse struct {
 	numbers table.Numbers[spanSlot]
 }
 
+func newSpanUse() spanUse { return spanUse{at: map[Profile]spanSlot{}} }
+
 func (ld *Ledger) retainSpan(p Profile) spanSlot {
 	u := &ld.spanUse
 	i, known := u.at[p]
@@ -218,7 +225,8 @@ func (ld *Ledger) retainSpan(p Profile) spanSlot {
 
 func (ld *Ledger) releaseSpan(i spanSlot) {
 	u := &ld.spanUse
-	if u.count[i]--; u.count[i] == 0 {
+	u.count[i]--
+	if u.count[i] == 0 {
 		delete(u.at, *ld.spans.At(i))
 		u.numbers.Put(i)
 	}
@@ -269,7 +277,8 @@ func (o owner) fields() (f [ownerFields]string) {
 	for i := range len(o) { // names are short, so one pass is faster than a search for each field
 		if o[i] == ownerEnd[0] && field < ownerFields-1 {
 			f[field] = string(o[from:i])
-			field, from = field+1, i+1
+			field++
+			from = i + 1
 		}
 	}
 	f[field] = string(o[from:])
@@ -290,5 +299,12 @@ func (o owner) instance() string { return o.fields()[ownerInstance] }
 
 func (o owner) principal() Principal {
 	f := o.fields()
-	return Principal{User: f[ownerUser], Host: f[ownerHost], IP: f[ownerIP], Display: f[ownerDisplay], VendorDefined: f[ownerVendor], Project: f[ownerProject]}
+	return Principal{
+		User:          f[ownerUser],
+		Host:          f[ownerHost],
+		IP:            f[ownerIP],
+		Display:       f[ownerDisplay],
+		VendorDefined: f[ownerVendor],
+		Project:       f[ownerProject],
+	}
 }

@@ -210,7 +210,8 @@ func (ld *Ledger) countSharers(k shareKey) (n int, x sharer) {
 		list := ld.sharers(nil, g)
 		n += len(list)
 		if y, seat := firstReplaceable(list), ld.seatsAt(g)[0]; y.stays < x.stays || y.stays == x.stays && seat < on {
-			x, on = y, seat
+			x = y
+			on = seat
 		}
 	})
 	return n, x
@@ -255,7 +256,8 @@ func (ld *Ledger) replaceLease(slot leaseSlot) {
 		ld.release(slot, ld.dueReason(slot))
 		return
 	}
-	l, end := *ld.leases.At(slot), ld.leaseDue(slot)
+	l := *ld.leases.At(slot)
+	end := ld.leaseDue(slot)
 	if i := slices.IndexFunc(ld.members(l.Charge), ld.replaced); i >= 0 {
 		other := ld.members(l.Charge)[i]
 		end = max(end, ld.pinAt(other).End)
@@ -266,7 +268,11 @@ func (ld *Ledger) replaceLease(slot leaseSlot) {
 		}
 		ld.release(other, ReleasedMissedHeartbeat)
 	}
-	ld.rememberLost(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.charges.At(l.Charge).Pool).Feature, Reason: ReleasedMissedHeartbeat})
+	ld.rememberLost(l.Session, Lost{
+		Ref:     Ref{l.id(slot), l.Token},
+		Feature: ld.pools.At(ld.charges.At(l.Charge).Pool).Feature,
+		Reason:  ReleasedMissedHeartbeat,
+	})
 	ld.pin(slot, Pin{Kind: PinReplaced, End: end})
 }
 
@@ -305,10 +311,13 @@ func shareKeyOf(pool poolSlot, by Mask, p Principal) shareKey {
 // unrelated anonymous users would share a seat. Windows programs and batch jobs have no display, so their host name is
 // used as the display.
 func (ld *Ledger) shares(by Mask, p Principal) bool {
-	return by != 0 &&
-		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&
-		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && ld.applies(displayDefaultsToHost)) &&
-		(by&MaskVendor == 0 || p.VendorDefined != "")
+	switch {
+	case by&MaskUser != 0 && p.User == "", by&MaskHost != 0 && p.Host == "", by&MaskVendor != 0 && p.VendorDefined == "":
+		return false
+	case by&MaskDisplay != 0 && p.Display == "":
+		return p.Host != "" && ld.applies(displayDefaultsToHost)
+	}
+	return by != 0
 }
 
 // planSuiteSharing is like planSharing, but for a component of a suite. If the session shares a suite seat, the
@@ -344,7 +353,8 @@ func (ld *Ledger) chargeOn(draw drawSlot, pool poolSlot, leaves leaseSlot) (char
 		if x := ld.charges.At(g); x.Pool != pool || !x.Shared {
 			continue
 		}
-		n, idle := 0, leaseSlot(0)
+		n := 0
+		idle := leaseSlot(0)
 		for _, m := range ld.members(g) {
 			switch {
 			case ld.replaced(m), leaves != 0 && ld.pinAt(m) == nil && ld.leases.At(m).Session == ld.leases.At(leaves).Session:
@@ -358,7 +368,8 @@ func (ld *Ledger) chargeOn(draw drawSlot, pool poolSlot, leaves leaseSlot) (char
 			return g, 0
 		}
 		if idle != 0 && charge == 0 {
-			charge, lingers = g, idle
+			charge = g
+			lingers = idle
 		}
 	}
 	return charge, lingers
@@ -408,7 +419,8 @@ func (ld *Ledger) drawHeld(pool poolSlot, session sessionSlot) (slot drawSlot) {
 // canShare reports whether a session can share seats that are already in use. For a suite component, it looks at the
 // suite's seats.
 func (ld *Ledger) canShare(pool poolSlot, session sessionSlot, who Principal) bool {
-	p, suites := ld.pools.At(pool), []poolSlot{pool}
+	p := ld.pools.At(pool)
+	suites := []poolSlot{pool}
 	switch {
 	case p.Draw.Suite:
 		suites = ld.payers(p)

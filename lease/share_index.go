@@ -114,8 +114,10 @@ func (ld *Ledger) countJobGroups(k shareKey, n int) {
 		ld.shareIndex.jobs[k] = map[uint64]int{}
 	}
 	jobs := ld.shareIndex.jobs[k]
-	if jobs[job] += n; jobs[job] == 0 {
-		if delete(jobs, job); len(jobs) == 0 {
+	jobs[job] += n
+	if jobs[job] == 0 {
+		delete(jobs, job)
+		if len(jobs) == 0 {
 			delete(ld.shareIndex.jobs, k)
 		}
 	}
@@ -123,7 +125,11 @@ func (ld *Ledger) countJobGroups(k shareKey, n int) {
 
 func (ld *Ledger) countAllJobGroups() {
 	ld.bookedLeases.All(func(slot leaseSlot, x *BookedLease) bool {
-		if l := ld.leases.At(slot); x.Number != 0 && l != nil && !l.free() && ld.charges.At(l.Charge).Shared && ld.members(l.Charge)[0] == slot {
+		l := ld.leases.At(slot)
+		if x.Number == 0 || l == nil || l.free() {
+			return true
+		}
+		if ld.charges.At(l.Charge).Shared && ld.members(l.Charge)[0] == slot {
 			ld.countJobGroups(ld.shareKeyAt(l.Charge), 1)
 		}
 		return true
@@ -134,7 +140,8 @@ func (ld *Ledger) countAllJobGroups() {
 // one key for seats outside any booking.
 func (ld *Ledger) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	own := k.job
-	if k.job = 0; own != 0 {
+	k.job = 0
+	if own != 0 {
 		visit(k)
 	}
 	for job := range ld.shareIndex.jobs[k] {
@@ -175,7 +182,8 @@ func (ld *Ledger) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 		ld.dropOnly(k, g)
 		return
 	}
-	if c.Remove(seat); c.Len() == 1 {
+	c.Remove(seat)
+	if c.Len() == 1 {
 		last := c.SlotAt(0)
 		c.Remove(last)
 		delete(ld.shareIndex.heaps, k)
@@ -189,11 +197,13 @@ func (ld *Ledger) reindexGroup(g seatGroup) {
 	if len(ld.shareIndex.heaps) == 0 {
 		return
 	}
-	pool, charge := poolSlot(0), g.charge()
+	pool := poolSlot(0)
+	charge := g.charge()
 	if slot := g.draw(); slot == 0 {
 		pool = ld.charges.At(charge).Pool
 	} else if d := ld.draws.At(slot); d.Pool != 0 {
-		pool, charge = d.Pool, d.Charges[0]
+		pool = d.Pool
+		charge = d.Charges[0]
 	}
 	if pool == 0 {
 		return
@@ -210,9 +220,11 @@ const heapsPerEntry = 32
 
 // correctShareHeapKeys updates a limited number of heap entries whose deadlines have been extended by heartbeats.
 func (ld *Ledger) correctShareHeapKeys() {
-	heaps, left := heapsPerEntry, correctStep
+	heaps := heapsPerEntry
+	left := correctStep
 	for k, c := range ld.shareIndex.heaps { // no result depends on the map order
-		if left = c.CorrectKeys(ld.Now(), left, ld.openFromSeat(k.pool)); left == 0 || heaps == 0 {
+		left = c.CorrectKeys(ld.Now(), left, ld.openFromSeat(k.pool))
+		if left == 0 || heaps == 0 {
 			return
 		}
 		heaps--

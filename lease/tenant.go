@@ -146,7 +146,9 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 			t.Seats = min(t.Seats+ld.poolIndex.total(i), MaxSeats)
 		}
 		t.Leases += int(p.Grants - p.Releases)
-		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+ld.keptByReservations(i)+ld.booking.booked(i), t.Queued+ld.queue.waiting(i)
+		t.InUse += int(p.Charged)
+		t.Reserved += ld.keptByReservations(i) + ld.booking.booked(i)
+		t.Queued += ld.queue.waiting(i)
 		return true
 	})
 	for name, u := range ld.tenants.use {
@@ -157,7 +159,8 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 			unlicensed.Unleased += u.unleased
 			continue
 		}
-		t.Sessions, t.Unleased = u.sessions, u.unleased
+		t.Sessions = u.sessions
+		t.Unleased = u.unleased
 	}
 	for _, t := range by {
 		list = append(list, *t)
@@ -187,7 +190,8 @@ func (x *tenantIndex) countPool(tenant string, n int) {
 	if u.pools == 0 {
 		x.unlicensed -= u.unleased
 	}
-	if u.pools += n; u.pools == 0 {
+	u.pools += n
+	if u.pools == 0 {
 		x.unlicensed += u.unleased
 	}
 	x.dropTenantIfUnused(tenant, u)
@@ -212,9 +216,11 @@ func (x *tenantIndex) dropTenantIfUnused(tenant string, u *tenantUse) {
 // calls it before opening a session for a request that got no seat. The refusal is not stored, so the request has no
 // effect.
 func (ld *Ledger) refuseUnleased(tenant string) *Refusal {
-	n, whose := ld.tenants.unlicensed, "tenants without a license have"
+	n := ld.tenants.unlicensed
+	whose := "tenants without a license have"
 	if ld.Licensed(tenant) {
-		n, whose = ld.tenants.use[tenant].unleased, "tenant "+tenant+" has"
+		n = ld.tenants.use[tenant].unleased
+		whose = "tenant " + tenant + " has"
 	}
 	if n < MaxUnleased {
 		return nil
@@ -226,7 +232,8 @@ func (ld *Ledger) refuseUnleased(tenant string) *Refusal {
 
 // checkTenants verifies the counters of each tenant by recounting them.
 func (ld *Ledger) checkTenants() error {
-	have, want := &ld.tenants, newTenantIndex()
+	have := &ld.tenants
+	want := newTenantIndex()
 	for _, p := range ld.eachPool {
 		want.countPool(p.Tenant, 1)
 	}
@@ -262,7 +269,8 @@ func (s slotsByTenant[S]) add(tenant string, slot S) {
 }
 
 func (s slotsByTenant[S]) remove(tenant string, slot S) {
-	if delete(s[tenant], slot); len(s[tenant]) == 0 {
+	delete(s[tenant], slot)
+	if len(s[tenant]) == 0 {
 		delete(s, tenant)
 	}
 }

@@ -71,7 +71,9 @@ func (ld *Ledger) advanceCalendar(passed time.Duration, wall Date) {
 	h := &ld.Header
 	if h.Calendar == 0 {
 		if wall > h.Calendar {
-			h.Calendar, h.Anchor, h.AnchorTime = wall, wall, h.Now
+			h.Calendar = wall
+			h.Anchor = wall
+			h.AnchorTime = h.Now
 		}
 		return
 	}
@@ -89,7 +91,10 @@ func (ld *Ledger) advanceCalendar(passed time.Duration, wall Date) {
 		ms := Date(h.Now/Time(time.Millisecond)) - Date((h.Now-Time(passed))/Time(time.Millisecond))
 		h.Calendar = max(h.Calendar, min(h.Calendar+ms, plausible))
 		if h.Now.Sub(h.HeldSince) >= CalendarHold {
-			h.Calendar, h.Anchor, h.AnchorTime, h.HeldSince = wall, wall, h.Now, 0
+			h.Calendar = wall
+			h.Anchor = wall
+			h.AnchorTime = h.Now
+			h.HeldSince = 0
 		}
 	}
 }
@@ -100,7 +105,8 @@ func (ld *Ledger) acceptAgreedDate(date Date) {
 	if ld.HeldSince == 0 || date <= ld.Header.Calendar {
 		return
 	}
-	ld.Anchor, ld.AnchorTime = date, ld.Now()
+	ld.Anchor = date
+	ld.AnchorTime = ld.Now()
 	ld.Advance(ld.Now(), date)
 }
 
@@ -113,7 +119,8 @@ func (h *Header) followDrift(wall Date) {
 	}
 	expected := h.Anchor + Date(elapsed/time.Millisecond)
 	ahead := min(wall-expected, Date(elapsed/calendarDrift/time.Millisecond))
-	h.Anchor, h.AnchorTime = expected+max(0, ahead), h.AnchorTime.Add(elapsed.Truncate(time.Millisecond))
+	h.Anchor = expected + max(0, ahead)
+	h.AnchorTime = h.AnchorTime.Add(elapsed.Truncate(time.Millisecond))
 }
 
 // Tick advances cluster time when there are no other commands. Agreed, if set, is the current date according to a

@@ -35,7 +35,9 @@ func (ld *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal)
 			ld.forbidTogetherV4(req.who, plans, &p)
 		}
 		if p.refusal != nil { // a refused item takes no seats, so it must not affect later items
-			p.seats, p.draw, p.booked = 0, drawPlan{}, BookedLease{}
+			p.seats = 0
+			p.draw = drawPlan{}
+			p.booked = BookedLease{}
 		}
 		plans = append(plans, p)
 		if p.refusal != nil {
@@ -91,7 +93,8 @@ func (ld *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
 			last = p
 		}
 	}
-	if last.refusal = met.borrowing; last.pool != 0 {
+	last.refusal = met.borrowing
+	if last.pool != 0 {
 		last.refusal = ld.refuseItem(req, it, pools, &met)
 	}
 	return last
@@ -113,7 +116,8 @@ func (ld *Ledger) planHeldV4(req *request, it Item, held leaseSlot) plan {
 // planInPoolV4 chooses seats for an item from one pool. If the pool cannot grant the seats, the function records the
 // reason in its met argument. The result is empty if the request may not borrow from the pool.
 func (ld *Ledger) planInPoolV4(req *request, it Item, pool poolSlot, earlier []plan, met *obstacles) (p plan, ok bool) {
-	who, record := req.who, ld.pools.At(pool)
+	who := req.who
+	record := ld.pools.At(pool)
 	p = plan{item: it, pool: pool, seats: it.Count, lingers: ld.lingeringForV4(pool, who.Principal)}
 	booked := 0
 	if req.Booking != "" {
@@ -155,7 +159,8 @@ func (ld *Ledger) planInPoolV4(req *request, it Item, pool poolSlot, earlier []p
 	}
 	if available := ld.availableWith(pool, req, booked) - drawnBefore(earlier, pool); p.seats > available {
 		r := ld.refuseReserved(pool, who, p.seats, 0, available)
-		met.policy, met.full = preferTemporary(met.policy, r), met.full || r == nil
+		met.policy = preferTemporary(met.policy, r)
+		met.full = met.full || r == nil
 		if available > 0 {
 			met.most = max(met.most, available+it.Count-p.seats)
 		}
@@ -223,11 +228,14 @@ func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal 
 		return nil
 	}
 	x, refusal := ld.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
-	if p.charge, p.replaces = x.group.charge(), x.replaces; p.charge != 0 && (p.replaces == 0 || share.Total == 0) {
+	p.charge = x.group.charge()
+	p.replaces = x.replaces
+	if p.charge != 0 && (p.replaces == 0 || share.Total == 0) {
 		try := *p
 		try.seats = p.item.Count - len(ld.seats(p.charge))
 		if try.seats > 0 && ld.planDrawV4(&try, req, earlier) != nil {
-			p.charge, p.replaces = 0, 0 // too few tokens for the shared seat; another pool may pay for a separate seat
+			p.charge = 0
+			p.replaces = 0 // too few tokens for the shared seat; another pool may pay for a separate seat
 		}
 	}
 	return refusal
@@ -239,7 +247,8 @@ func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 	share := ld.pools.At(p.pool).Share
 	p.charge = ld.findCharge(shareKeyOf(p.pool, share.By, who))
 	if p.charge != 0 && len(ld.members(p.charge)) >= share.MaxSessions {
-		if p.lingers = ld.lingeringMember(p.charge); p.lingers == 0 {
+		p.lingers = ld.lingeringMember(p.charge)
+		if p.lingers == 0 {
 			return sharedSeatFull
 		}
 	}
@@ -310,7 +319,8 @@ func (ld *Ledger) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 			}
 			if have := ld.covered(x.group.draw(), i, earlier); have > 0 {
 				refusal = ld.drawFromV4(p, i, want, have, req, earlier)
-				p.draw.slot, p.replaces = x.group.draw(), x.replaces
+				p.draw.slot = x.group.draw()
+				p.replaces = x.replaces
 				return refusal
 			}
 		}
@@ -387,7 +397,8 @@ func (ld *Ledger) planBookedLingering(p *plan, req *request) {
 			p.lingers = cmp.Or(p.lingers, slot)
 		case own:
 			x.Seats = min(x.Seats+p.booked.Seats, uint32(p.item.Count))
-			p.lingers, p.booked = slot, x
+			p.lingers = slot
+			p.booked = x
 			return
 		}
 	}

@@ -66,7 +66,8 @@ func SplitHiddenRules(stored Policy) (site Policy, reservations []Rule, hidden b
 	}
 	site = stored
 	site.Version, _ = strconv.ParseUint(stored.Groups[last].Name[len(versionGroup):], 10, 64)
-	site.Groups, site.Rules = append([]PolicyGroup(nil), stored.Groups[:last]...), nil
+	site.Groups = append([]PolicyGroup(nil), stored.Groups[:last]...)
+	site.Rules = nil
 	for _, r := range stored.Rules {
 		if r.ofMirror() {
 			reservations = append(reservations, r)
@@ -102,7 +103,8 @@ func (ld *Ledger) migrateMirrors() {
 			continue
 		}
 		at, _ := ld.findPolicy(site.Tenant)
-		if ld.policies = slices.Clone(ld.policies); site.Version == 0 { // no administrator has applied a policy
+		ld.policies = slices.Clone(ld.policies)
+		if site.Version == 0 { // no administrator has applied a policy
 			ld.policies = slices.Delete(ld.policies, at, at+1)
 		} else {
 			ld.policies[at] = &site
@@ -138,14 +140,16 @@ func (ld *Ledger) legacyMirrorToEdit(k mirrorKey) (MirrorRecord, *Refusal) {
 func (ld *Ledger) reserveForMirror(c ReserveForMirror) Reply {
 	k := mirrorKey{c.Tenant, c.Name}
 	m, refusal := ld.legacyMirrorToEdit(k)
-	if refusal = cmp.Or(c.Check(), refusal); refusal != nil {
+	refusal = cmp.Or(c.Check(), refusal)
+	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
 	var changes []ExternalChange
 	seen := map[string]bool{}
 	for _, it := range c.Seats {
 		if !seen[it.Feature] {
-			changes, seen[it.Feature] = append(changes, legacyPool(k, it)), true
+			changes = append(changes, legacyPool(k, it))
+			seen[it.Feature] = true
 		}
 	}
 	if refusal := ld.checkExternalSize(k, changes); refusal != nil {
@@ -167,7 +171,8 @@ func legacyPool(k mirrorKey, it ReservedSeats) ExternalChange {
 
 // LegacyReservations returns the seats that ReserveForMirror has withheld, by feature.
 func (ld *Ledger) LegacyReservations(tenant, name string) (map[string]int32, *Refusal) {
-	k, seats := mirrorKey{tenant, name}, map[string]int32{}
+	k := mirrorKey{tenant, name}
+	seats := map[string]int32{}
 	if _, refusal := ld.legacyMirrorToEdit(k); refusal != nil {
 		return nil, refusal
 	}
@@ -194,13 +199,17 @@ func (ld *Ledger) noteLegacyStatus(n Note, age time.Duration) {
 	if refusal != nil {
 		return
 	}
-	m.Process, m.Reported, m.StaleAfter = legacyProcess, ld.moment().add(-age), legacyStaleAfter
+	m.Process = legacyProcess
+	m.Reported = ld.moment().add(-age)
+	m.StaleAfter = legacyStaleAfter
 	m.Seen = m.Reported.At
 	ld.setMirror(&m)
 	var changes []ExternalChange // the features without reserved seats must close too when the process stops
 	for _, x := range ld.legacyLicenses(k) {
 		for _, e := range x.Entitlements {
-			if c := legacyPool(k, ReservedSeats{Feature: e.Feature}); ld.slotOfChange(k, &c) == 0 && !slices.ContainsFunc(changes, func(o ExternalChange) bool { return o.Feature == e.Feature }) {
+			c := legacyPool(k, ReservedSeats{Feature: e.Feature})
+			sameFeature := func(o ExternalChange) bool { return o.Feature == e.Feature }
+			if ld.slotOfChange(k, &c) == 0 && !slices.ContainsFunc(changes, sameFeature) {
 				changes = append(changes, c)
 			}
 		}
@@ -235,7 +244,13 @@ func (ld *Ledger) adoptLegacyMirror(k mirrorKey) {
 	for _, x := range ld.legacyLicenses(k) {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
-			p := &ExternalPoolRecord{Tenant: k.tenant, Mirror: k.name, ExternalKey: legacyPool(k, ReservedSeats{Feature: e.Feature}).ExternalKey, ExternalFacts: ExternalFacts{Total: e.Count}, Listed: true}
+			p := &ExternalPoolRecord{
+				Tenant:        k.tenant,
+				Mirror:        k.name,
+				ExternalKey:   legacyPool(k, ReservedSeats{Feature: e.Feature}).ExternalKey,
+				ExternalFacts: ExternalFacts{Total: e.Count},
+				Listed:        true,
+			}
 			plain := e.Profile == DefaultProfile && e.Share.By == 0 && e.Terms == (Terms{})
 			if plain && ld.poolIndex.lineCount(ld.findPool(x.poolKey(e))) == 1 && ld.renamePool(x.poolKey(e), p.ownKey()) {
 				u.renamed = true
@@ -274,7 +289,7 @@ func (ld *Ledger) withLegacyMirrors(list []MirrorStatus, tenant string) []Mirror
 			Problems  map[string]string `json:"problems"`
 		}
 		k, ok := n.mirror()
-		if !ok || n.Until <= ld.Now() || tenant != "" && tenant != n.Tenant {
+		if !ok || n.Until <= ld.Now() || !selects(tenant, n.Tenant) {
 			continue
 		}
 		if m := ld.findMirror(k); m != nil && !m.Legacy || json.Unmarshal([]byte(n.Text), &note) != nil {
@@ -288,7 +303,8 @@ func (ld *Ledger) withLegacyMirrors(list []MirrorStatus, tenant string) []Mirror
 		}
 		m := &list[at]
 		m.Silent = MaxNoteTime - n.Until.Sub(ld.Now())
-		m.Running, m.ReportAge = m.Silent < MirrorTakeover, note.ReportAge+m.Silent
+		m.Running = m.Silent < MirrorTakeover
+		m.ReportAge = note.ReportAge + m.Silent
 		for _, key := range slices.Sorted(maps.Keys(note.Problems)) {
 			m.Problems = append(m.Problems, MirrorProblem{key, note.Problems[key]})
 		}

@@ -187,7 +187,8 @@ func (ld *Ledger) borrowableV4(pool poolSlot, who matched, lowWater *Rule) (most
 	p := ld.pools.At(pool)
 	for _, i := range ld.poolIndex.ofFeature(p.feature()) {
 		if x := ld.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
-			most, lent = most+ld.poolIndex.total(i), lent+ld.pinned.borrowedInPool(i)
+			most += ld.poolIndex.total(i)
+			lent += ld.pinned.borrowedInPool(i)
 		}
 	}
 	return most - lowWater.Seats, lent
@@ -221,7 +222,8 @@ func (ld *Ledger) jobForbidden(who matched, lines []BookedLine) *Refusal {
 		var others []newSeats
 		for k := range lines {
 			for _, i := range [...]poolSlot{lines[k].pool(), lines[k].payer()} {
-				if i != 0 && (k != last || i != pool) && ld.pools.At(i).Feature == x.feature {
+				ownSeats := k == last && i == pool
+				if i != 0 && !ownSeats && ld.pools.At(i).Feature == x.feature {
 					others = append(others, newSeats{i, ld.seatsKeptBy(&lines[k], i)})
 				}
 			}
@@ -248,11 +250,11 @@ func (ld *Ledger) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 		}
 		for _, rule := range x.rules[RuleMax] {
 			r := &x.tenant.policy.Rules[rule]
-			unknown := r.Per == SubjectUser && who.User == "" || r.Per == SubjectHost && who.Host == ""
-			if unknown || !who.is.has(x.tenant.who[rule]) {
+			if !x.tenant.capCountsBooking(rule, who) {
 				continue
 			}
-			booked, held := ld.bookedUnderCap(ld.pools.At(pool).feature(), rule, who.Principal), x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
+			booked := ld.bookedUnderCap(ld.pools.At(pool).feature(), rule, who.Principal)
+			held := x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
 			if booked > 0 && held+booked+ld.seatsKeptBy(line, pool) > r.Seats {
 				return refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use, %d booked); try again when one is released",
 					x.feature, x.tenant.subjectText(int(rule), who.Principal), seatsText(r.Seats), held, booked)

@@ -59,12 +59,18 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 		}
 		kept := ld.keptByReservations(pool) + ld.booking.booked(pool)
 		free := ld.freeSeats(pool) - kept
+		mayGetSeats := func(entry entrySlot) bool {
+			if free > 0 || kept > 0 && ld.keepsFor(pool, entry) {
+				return true
+			}
+			return ld.reuses(pool, ld.entryAt(entry).session())
+		}
 		at := -1
 		for i, x := range l.claims {
 			if free <= 0 && kept == 0 && ld.lingering.empty() && ld.pools.At(pool).Share.By == 0 {
 				return work
 			}
-			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && ld.keepsFor(pool, x.entry) || ld.reuses(pool, ld.entryAt(x.entry).session())) {
+			if x.retry && compareClaims(x, last) > 0 && mayGetSeats(x.entry) {
 				at = i
 				break
 			}
@@ -103,7 +109,8 @@ func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int
 	own := claim{ticket: ld.Places + 1}
 	if entry != 0 {
 		p := ld.entryAt(entry)
-		own.priority, own.ticket = p.Priority, p.Ticket
+		own.priority = p.Priority
+		own.ticket = p.Ticket
 	} else {
 		own.priority = ld.priority(req.Tenant, req.who)
 	}
@@ -123,7 +130,8 @@ func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int
 // the item that can never be granted. If a later item is blocked by something other than a lack of seats, such as a MAX
 // limit, other requests may overtake this request.
 func (ld *Ledger) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
-	decides, all := first, plans
+	decides := first
+	all := plans
 	if !queueHelps(first) {
 		return plans, first
 	}
@@ -142,7 +150,9 @@ func (ld *Ledger) decidingRefusalV4(req *request, plans []plan, first *Refusal) 
 			decides = r
 		}
 		last := &all[len(all)-1]
-		last.seats, last.draw, last.booked = 0, drawPlan{}, BookedLease{}
+		last.seats = 0
+		last.draw = drawPlan{}
+		last.booked = BookedLease{}
 	}
 	return plans, decides
 }
@@ -158,7 +168,8 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 		if r != nil {
 			return lines, r
 		}
-		line, ok := BookedLine{Item: it}, false
+		line := BookedLine{Item: it}
+		ok := false
 		var denied *Refusal
 		for _, i := range pools {
 			var pool, payer poolSlot
@@ -171,7 +182,8 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 			if r == nil && req.books != nil {
 				r = ld.cappedWithBookings(req.who, &line)
 			}
-			if ok = r == nil; ok {
+			ok = r == nil
+			if ok {
 				break
 			}
 			denied = preferTemporary(denied, r)
@@ -244,7 +256,7 @@ func (ld *Ledger) rebookV4() {
 // needsNewPool reports whether an unused item of a booking has lost the license for its seats or for its license
 // tokens.
 func (ld *Ledger) needsNewPool(l BookedLine) bool {
-	return l.Used == 0 && (!ld.poolIndex.valid(l.pool()) || l.payer() != 0 && !ld.poolIndex.valid(l.payer()))
+	return l.Used == 0 && ld.lostLicense(l)
 }
 
 // rebookItem moves one item of a booking to another pool. If no pool has room, the item stays where it is.

@@ -58,7 +58,8 @@ func (f *View) LicensesOf(tenant string) (list []License, standings [][]Standing
 	}
 	before := f.t.superseded(tenant, licenses)
 	for _, x := range licenses {
-		list, standings = append(list, *x), append(standings, x.standings(before, now))
+		list = append(list, *x)
+		standings = append(standings, x.standings(before, now))
 	}
 	return list, standings
 }
@@ -87,7 +88,8 @@ func (f *View) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	var x LeaseRecord
 	f.t.eachLease(func(i leaseSlot, r *leaseRow) bool {
 		x = r.record(i)
-		x.RequestedVersion, x.RequestedWait = f.t.requestedVersion(i), f.t.requestedWait(i)
+		x.RequestedVersion = f.t.requestedVersion(i)
+		x.RequestedWait = f.t.requestedWait(i)
 		if h := f.t.handles.At(i); h != nil {
 			x.Handle = *h
 		}

@@ -57,7 +57,8 @@ func (d *Due[S, T]) entry(i int) dueEntry[S, T] {
 }
 
 func (d *Due[S, T]) set(i int, e dueEntry[S, T]) {
-	*d.keys.at(uint32(i)), *d.slots.at(uint32(i)) = e.key, e.slot
+	*d.keys.at(uint32(i)) = e.key
+	*d.slots.at(uint32(i)) = e.slot
 	*d.pos.at(uint32(e.slot)) = uint32(i + 1)
 }
 
@@ -132,7 +133,8 @@ func (d *Due[S, T]) Earliest(t T, trueKey func(slot S) T) (slot S, ok bool) {
 		}
 		s := *d.slots.at(uint32(i))
 		if e := (dueEntry[S, T]{trueKey(s), s}); e.before(best) {
-			best, ok = e, true
+			best = e
+			ok = true
 		}
 		from(2*i + 1)
 		from(2*i + 2)

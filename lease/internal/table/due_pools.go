@@ -78,7 +78,9 @@ func (d *DueByPool[P, S, T]) Top(t T, pools []P, trueKey func(slot S) T) (slot S
 		s, due := h.Top(t, trueKey)
 		d.syncPool(p)
 		if e := (dueEntry[S, T]{*h.keys.at(0), s}); due && (!ok || e.before(best)) {
-			best, pool, ok = e, p, true
+			best = e
+			pool = p
+			ok = true
 		}
 	}
 	return best.slot, pool, ok
@@ -113,7 +115,8 @@ func (d *DueByPool[P, S, T]) DueBy(t T, limit, corrections int, trueKey func(slo
 		}
 		more, n := d.heaps[pool].findDue(t, limit-len(slots), corrections-corrected, trueKey)
 		d.syncPool(pool)
-		slots, corrected = append(slots, more...), corrected+n
+		slots = append(slots, more...)
+		corrected += n
 	}
 	return slots, len(slots) == limit || corrected < corrections
 }

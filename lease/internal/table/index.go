@@ -66,7 +66,9 @@ func (x *Index[S]) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
 // Find returns the row number with the given hash, or 0 if there is none. Find calls the callback to confirm that a
 // candidate row has the right key.
 func (x *Index[S]) Find(h uint64, same func(slot S) bool) S {
-	t, home, mark := x.table[x.tableOf(h)], uint8(h), uint16(h>>(64-markBits))
+	t := x.table[x.tableOf(h)]
+	home := uint8(h)
+	mark := uint16(h >> (64 - markBits))
 	for i := home; t.cells[i] != 0; i++ {
 		if t.marks[i] == mark && uint8(t.cells[i]>>homeShift) == home && same(S(t.cells[i]&MaxSlot)) {
 			return S(t.cells[i] & MaxSlot)
@@ -82,7 +84,8 @@ const fillBatch = 64
 func (x *Index[S]) Fill(slots iter.Seq[S], hash func(slot S) uint64, same func(x, y S) bool) (duplicates []S) {
 	some := make([]S, 0, fillBatch)
 	for slot := range slots {
-		if some = append(some, slot); len(some) == fillBatch {
+		some = append(some, slot)
+		if len(some) == fillBatch {
 			duplicates = append(duplicates, x.addAll(some, hash, same)...)
 			some = some[:0]
 		}
@@ -130,7 +133,8 @@ func (x *Index[S]) put(n, cell uint32, mark uint16) {
 	for t.cells[i] != 0 {
 		i++
 	}
-	t.cells[i], t.marks[i] = cell, mark
+	t.cells[i] = cell
+	t.marks[i] = mark
 	x.used[n]++
 }
 
@@ -140,13 +144,16 @@ func (x *Index[S]) split(n uint32, h uint64, hash func(slot S) uint64) {
 	if uint(x.local[n]) == x.depth {
 		wide := make([]uint32, 2*len(x.dir))
 		for i, t := range x.dir {
-			wide[2*i], wide[2*i+1] = t, t
+			wide[2*i] = t
+			wide[2*i+1] = t
 		}
-		x.dir, x.depth = wide, x.depth+1
+		x.dir = wide
+		x.depth++
 	}
 	old := *x.table[n]
 	other := uint32(len(x.table))
-	*x.table[n], x.used[n] = indexTable{}, 0
+	*x.table[n] = indexTable{}
+	x.used[n] = 0
 	x.local[n]++
 	bit := 64 - uint(x.local[n]) // the hash bit that selects between the two tables
 	x.table = append(x.table, &indexTable{})
@@ -187,11 +194,13 @@ func (x *Index[S]) Remove(h uint64, slot S) {
 	for i := gap + 1; t.cells[i] != 0; i++ {
 		// A cell may move back into the gap unless its preferred position is after the gap.
 		if home := uint8(t.cells[i] >> homeShift); i-home >= i-gap {
-			t.cells[gap], t.marks[gap] = t.cells[i], t.marks[i]
+			t.cells[gap] = t.cells[i]
+			t.marks[gap] = t.marks[i]
 			gap = i
 		}
 	}
-	t.cells[gap], t.marks[gap] = 0, 0
+	t.cells[gap] = 0
+	t.marks[gap] = 0
 	x.used[n]--
 	x.n--
 }

@@ -34,7 +34,8 @@ func (v *Rows[S, T]) Edit(gen uint64, i S) *T {
 	if v.gen != gen {
 		own := make([]*[pageSize]T, len(v.pages), max(cap(v.pages), p+1))
 		copy(own, v.pages)
-		v.pages, v.gen = own, gen
+		v.pages = own
+		v.gen = gen
 	}
 	for p >= len(v.pages) {
 		v.pages = append(v.pages, nil)
@@ -42,10 +43,12 @@ func (v *Rows[S, T]) Edit(gen uint64, i S) *T {
 	}
 	switch pg := v.pages[p]; {
 	case pg == nil:
-		v.pages[p], v.gens[p] = new([pageSize]T), gen
+		v.pages[p] = new([pageSize]T)
+		v.gens[p] = gen
 	case v.gens[p] != gen:
 		own := *pg
-		v.pages[p], v.gens[p] = &own, gen
+		v.pages[p] = &own
+		v.gens[p] = gen
 	}
 	return &v.pages[p][i%pageSize]
 }

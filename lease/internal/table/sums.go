@@ -18,7 +18,8 @@ func (s *Sums[K]) Add(key K, n int) {
 	if equal == nil {
 		equal = &sumNode[K]{key: key}
 	}
-	if equal.amount += n; equal.amount != 0 {
+	equal.amount += n
+	if equal.amount != 0 {
 		lower = lower.merge(equal.with(nil, nil))
 	}
 	s.root = lower.merge(higher)
@@ -29,7 +30,8 @@ func (s *Sums[K]) Add(key K, n int) {
 func (s *Sums[K]) After(key K) (sum int) {
 	for n := s.root; n != nil; {
 		if n.key > key {
-			sum, n = sum+n.amount+n.right.total(), n.left
+			sum = sum + n.amount + n.right.total()
+			n = n.left
 		} else {
 			n = n.right
 		}
@@ -55,7 +57,8 @@ func (n *sumNode[K]) total() int {
 }
 
 func (n *sumNode[K]) with(left, right *sumNode[K]) *sumNode[K] {
-	n.left, n.right, n.sum = left, right, n.amount+left.total()+right.total()
+	n.left, n.right = left, right
+	n.sum = n.amount + left.total() + right.total()
 	return n
 }
 
