@@ -68,8 +68,7 @@ func (ExpireBooking) isCommand() {}
 
 // BookingRecord is one live booking.
 type BookingRecord struct {
-	// Number is a serial number that counts all bookings ever made, starting at 1. Number is zero in an unused table
-	// row.
+	// Number is a serial number that counts all bookings ever made, starting at 1. Number is zero in an unused slot.
 	Number     uint64
 	Tenant, ID string
 	Only       Principal

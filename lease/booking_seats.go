@@ -216,7 +216,7 @@ func (ld *Ledger) bookedLease(slot leaseSlot) BookedLease {
 	return BookedLease{}
 }
 
-// bookedOfCharge returns the booked seats that are used by a group of leases that share seats.
+// bookedOfCharge returns the booked seats that are used by a charge.
 func (ld *Ledger) bookedOfCharge(charge chargeSlot) (largest BookedLease) {
 	for _, slot := range ld.members(charge) {
 		if x := ld.bookedLease(slot); x.Seats > largest.Seats {
@@ -226,15 +226,14 @@ func (ld *Ledger) bookedOfCharge(charge chargeSlot) (largest BookedLease) {
 	return largest
 }
 
-// useBooked records that a lease uses booked seats. Call useBooked before adding the lease to its
-// group of seats.
+// useBooked records that a lease uses booked seats. Call useBooked before adding the lease to its charge.
 func (ld *Ledger) useBooked(lease leaseSlot, charge chargeSlot, x BookedLease) {
 	*ld.bookedLeases.Edit(ld.gen, lease) = x
 	ld.moveBooked(x, max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
 }
 
 // returnBooked gives a lease's seats back to the booking that they came from. Call returnBooked after removing the
-// lease from its group of seats.
+// lease from its charge.
 func (ld *Ledger) returnBooked(lease leaseSlot, charge chargeSlot) {
 	x := ld.bookedLease(lease)
 	if x.Number == 0 {
@@ -253,7 +252,7 @@ func (ld *Ledger) moveBooked(x BookedLease, n int) {
 		return
 	}
 	own := *r
-	own.Lines = slices.Clone(r.Lines) // read-only copies of the ledger share the old slice
+	own.Lines = slices.Clone(r.Lines) // views share the old slice
 	l := &own.Lines[x.Line]
 	ld.postBookedLine(r, l, -1)
 	l.Used += n
@@ -366,7 +365,7 @@ func (ld *Ledger) overbooked(pool poolSlot) bool {
 
 func (ld *Ledger) moveLine(slot bookingSlot, k int) {
 	record := *ld.bookingAt(slot)
-	record.Lines = slices.Clone(record.Lines) // read-only copies of the ledger share the old slice
+	record.Lines = slices.Clone(record.Lines) // views share the old slice
 	line := &record.Lines[k]
 	ld.postBookedLine(&record, line, -1)
 	ld.markAfterReturn(line.pool())

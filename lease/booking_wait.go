@@ -82,7 +82,7 @@ func checkHold(c *HoldBooking) *Refusal {
 	return nil
 }
 
-// bookOrWait handles a request for a booking that does not exist yet. The place argument is the booking's queue entry,
+// bookOrWait handles a request for a booking that does not exist yet. The entry argument is the booking's queue entry,
 // or 0 if the booking is not waiting.
 func (ld *Ledger) bookOrWait(c *HoldBooking, entry entrySlot) Reply {
 	if entry != 0 {
@@ -180,7 +180,7 @@ func (ld *Ledger) serveBooking(entry entrySlot) bool {
 	return true
 }
 
-// endBookingEntry removes a booking's queue entry and its session. It does nothing if place is 0.
+// endBookingEntry removes a booking's queue entry and its session. It does nothing if entry is 0.
 func (ld *Ledger) endBookingEntry(entry entrySlot, reason Reason) {
 	if entry != 0 {
 		session := ld.entryAt(entry).session()

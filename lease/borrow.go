@@ -121,9 +121,9 @@ func (ld *Ledger) pinBorrowed(slot leaseSlot, held bool, term time.Duration) {
 // lent returns the data for the lease's borrow token. The function also records that the signing key must be kept until
 // the borrow token expires.
 func (ld *Ledger) lent(slot leaseSlot) *Lent {
-	g := ld.charges.At(ld.leases.At(slot).Charge)
+	ch := ld.charges.At(ld.leases.At(slot).Charge)
 	key := ld.signingKeyUntil(ld.pinAt(slot).Until)
-	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(g.Pool).Vendor, Licence: ld.licenseOf(g.Pool), Issued: ld.Calendar()}
+	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(ch.Pool).Vendor, Licence: ld.licenseOf(ch.Pool), Issued: ld.Calendar()}
 }
 
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait

@@ -8,12 +8,12 @@ import (
 
 // Every lease belongs to one charge, and the charge holds the seats. Leases that share seats belong to the same charge.
 
-// maxMembers bounds the leases that share one group of seats. The limit is one more than the maximum number of sharing
+// maxMembers bounds the leases that share one charge. The limit is one more than the maximum number of sharing
 // sessions, because a new session joins before the session that it replaces is removed.
 const maxMembers = MaxShareSessions + 1
 
-// ChargeRecord describes a group of seats in use, held by one lease or shared by several. The group has as many seats as
-// its largest lease requested.
+// ChargeRecord describes a charge, which holds the seats of one lease or of several that share them. The charge has as
+// many seats as its largest lease requested.
 type ChargeRecord struct {
 	Pool    uint32 // zero if the slot is free
 	Seats   []uint32
@@ -22,8 +22,8 @@ type ChargeRecord struct {
 	Shared  bool
 }
 
-// chargeRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all groups have one lease
-// and one seat. Larger groups store their leases and seats in a largeCharge.
+// chargeRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all charges have one lease and one seat.
+// Larger charges store their leases and seats in a largeCharge.
 type chargeRow struct {
 	Pool   poolSlot // zero if the slot is free
 	member [1]leaseSlot
@@ -32,54 +32,53 @@ type chargeRow struct {
 	many   bool // the members and seats are stored in largeCharges
 }
 
-// largeCharge holds the leases and seats of a group that has several leases or several seats. It is
-// immutable.
+// largeCharge holds the leases and seats of a charge that has several leases or several seats. It is immutable.
 type largeCharge struct {
 	members []leaseSlot
 	seats   []uint32
 }
 
-// members returns the slots of the leases that share a group of seats. The caller must not modify the result, or keep
-// it after the group changes. The same restrictions apply to the result of the seats method.
+// members returns the slots of the leases that share a charge. The caller must not modify the result, or keep it after
+// the charge changes. The same restrictions apply to the result of the seats method.
 func (t *tables) members(slot chargeSlot) []leaseSlot {
-	switch g := t.charges.At(slot); {
-	case g.many:
+	switch ch := t.charges.At(slot); {
+	case ch.many:
 		return (*t.largeCharges.At(slot)).members
-	case g.member[0] == 0:
+	case ch.member[0] == 0:
 		return nil
 	default:
-		return g.member[:]
+		return ch.member[:]
 	}
 }
 
 func (t *tables) seats(slot chargeSlot) []uint32 {
-	switch g := t.charges.At(slot); {
-	case g.many:
+	switch ch := t.charges.At(slot); {
+	case ch.many:
 		return (*t.largeCharges.At(slot)).seats
-	case g.seat[0] == 0:
+	case ch.seat[0] == 0:
 		return nil
 	default:
-		return g.seat[:]
+		return ch.seat[:]
 	}
 }
 
-// setCharge replaces the leases and seat numbers of a group. It copies both slices.
+// setCharge replaces the leases and seat numbers of a charge. It copies both slices.
 func (ld *Ledger) setCharge(slot chargeSlot, members []leaseSlot, seats []uint32) {
 	var m [1]leaseSlot
 	var s [1]uint32
 	copy(m[:], members)
 	copy(s[:], seats)
 	many := len(members) > 1 || len(seats) > 1
-	g := ld.charges.Edit(ld.gen, slot)
+	ch := ld.charges.Edit(ld.gen, slot)
 	switch {
 	case many:
 		*ld.largeCharges.Edit(ld.gen, slot) = &largeCharge{slices.Clone(members), slices.Clone(seats)}
-	case g.many:
+	case ch.many:
 		*ld.largeCharges.Edit(ld.gen, slot) = nil
 	}
-	g.member = m
-	g.seat = s
-	g.many = many
+	ch.member = m
+	ch.seat = s
+	ch.many = many
 }
 
 func (ld *Ledger) addMember(slot chargeSlot, member leaseSlot) {
@@ -91,17 +90,17 @@ func (ld *Ledger) addMember(slot chargeSlot, member leaseSlot) {
 }
 
 func (ld *Ledger) removeMember(slot chargeSlot, member leaseSlot) {
-	if g := ld.charges.Edit(ld.gen, slot); !g.many {
-		g.member = [1]leaseSlot{} // it was the only member
+	if ch := ld.charges.Edit(ld.gen, slot); !ch.many {
+		ch.member = [1]leaseSlot{} // it was the only member
 		return
 	}
 	left := slices.DeleteFunc(slices.Clone(ld.members(slot)), func(m leaseSlot) bool { return m == member })
 	ld.setCharge(slot, left, ld.seats(slot))
 }
 
-func (t *tables) chargeRecord(slot chargeSlot, g *chargeRow) ChargeRecord {
+func (t *tables) chargeRecord(slot chargeSlot, ch *chargeRow) ChargeRecord {
 	members := t.members(slot)
-	x := ChargeRecord{Pool: uint32(g.Pool), Shared: g.Shared, Seats: t.seats(slot), N: uint8(len(members))}
+	x := ChargeRecord{Pool: uint32(ch.Pool), Shared: ch.Shared, Seats: t.seats(slot), N: uint8(len(members))}
 	for i, m := range members {
 		x.Members[i] = uint32(m)
 	}
@@ -124,7 +123,7 @@ func (ld *Ledger) newCharge(pool poolSlot, shared bool) chargeSlot {
 	return slot
 }
 
-// chargeSeats adds the n lowest-numbered free seats to a group of seats in use.
+// chargeSeats adds the n lowest-numbered free seats to a charge.
 func (ld *Ledger) chargeSeats(charge chargeSlot, n int) {
 	if n == 0 {
 		return
@@ -136,29 +135,29 @@ func (ld *Ledger) chargeSeats(charge chargeSlot, n int) {
 	ld.updateHeldBack(pool)
 }
 
-// shrinkCharge runs after a lease has left a group of seats. It frees the seats that the remaining leases do not need,
-// and removes the group if no leases remain. The last two arguments are the holder and the booking number of the lease
+// shrinkCharge runs after a lease has left a charge. It frees the seats that the remaining leases do not need, and
+// removes the charge if no leases remain. The last two arguments are the holder and the booking number of the lease
 // that left.
 func (ld *Ledger) shrinkCharge(charge chargeSlot, who Principal, job uint64) {
-	g := ld.charges.Edit(ld.gen, charge)
+	ch := ld.charges.Edit(ld.gen, charge)
 	first := ld.seats(charge)[0]
 	need := ld.need(charge)
-	ld.returnSeats(g.Pool, ld.seats(charge)[need:])
+	ld.returnSeats(ch.Pool, ld.seats(charge)[need:])
 	ld.setCharge(charge, ld.members(charge), ld.seats(charge)[:need])
-	ld.updateHeldBack(g.Pool)
+	ld.updateHeldBack(ch.Pool)
 	if len(ld.members(charge)) > 0 {
 		return
 	}
-	if g.Shared && !ld.sharedByDraw(g.Pool) {
-		k := shareKeyOf(g.Pool, ld.pools.At(g.Pool).Share.By, who)
+	if ch.Shared && !ld.sharedByDraw(ch.Pool) {
+		k := shareKeyOf(ch.Pool, ld.pools.At(ch.Pool).Share.By, who)
 		k.job = job
 		ld.unindexGroup(k, seatGroup(charge), first)
 	}
-	*g = chargeRow{}
+	*ch = chargeRow{}
 	ld.chargeSlots.Put(charge)
 }
 
-// need returns how many seats a group of sharing leases needs, which is the seat count of the largest lease.
+// need returns how many seats a charge needs, which is the seat count of the largest lease.
 func (ld *Ledger) need(charge chargeSlot) (n int) {
 	for _, m := range ld.members(charge) {
 		n = max(n, int(ld.leases.At(m).Count))
@@ -166,7 +165,7 @@ func (ld *Ledger) need(charge chargeSlot) (n int) {
 	return n
 }
 
-// eachChargeIn visits each ChargeRecord that holds seats of a pool, in no particular order.
+// eachChargeIn visits each charge that holds seats of a pool, in no particular order.
 func (ld *Ledger) eachChargeIn(pool poolSlot, visit func(charge chargeSlot)) {
 	for slot := range ld.leaseIndex.inPool(pool) {
 		if charge := ld.leases.At(slot).Charge; ld.members(charge)[0] == slot {

@@ -20,8 +20,8 @@ func (ld *Ledger) Check() error {
 	return ld.checkRules()
 }
 
-// checkIndexes verifies that every session, lease and shared group of seats is indexed. The check is unnecessary right
-// after the indexes have been rebuilt.
+// checkIndexes verifies that every session, lease and shared charge is indexed. The check is unnecessary right after
+// the indexes have been rebuilt.
 func (ld *Ledger) checkIndexes() (err error) {
 	ld.eachSession(func(i sessionSlot, s *sessionRow) bool {
 		if ld.findSession(s.ID) != i {
@@ -35,8 +35,8 @@ func (ld *Ledger) checkIndexes() (err error) {
 		}
 		return err == nil
 	})
-	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
-		if g.Shared && !ld.sharedByDraw(g.Pool) && err == nil && !ld.groupIndexed(ld.shareKeyAt(i), seatGroup(i)) {
+	ld.eachCharge(func(i chargeSlot, ch *chargeRow) bool {
+		if ch.Shared && !ld.sharedByDraw(ch.Pool) && err == nil && !ld.groupIndexed(ld.shareKeyAt(i), seatGroup(i)) {
 			err = fmt.Errorf("seat allocation %d is missing from the index of shared seats", i)
 		}
 		return err == nil
@@ -76,20 +76,20 @@ func (ld *Ledger) checkLeases() (err error) {
 		live++
 		id := l.id(i)
 		s := ld.sessions.At(l.Session)
-		g := ld.charges.At(l.Charge)
+		ch := ld.charges.At(l.Charge)
 		switch {
 		case uint64(id>>slotBits) > ld.Grants:
 			err = fmt.Errorf("lease %d has an ID that has not been issued yet", id)
 		case s == nil || s.ID.IsZero():
 			err = fmt.Errorf("lease %d has no live session", id)
-		case g == nil || g.Pool == 0:
+		case ch == nil || ch.Pool == 0:
 			err = fmt.Errorf("lease %d has no seat allocation", id)
 		case l.Count < 1 || int(l.Count) > len(ld.seats(l.Charge)):
 			err = fmt.Errorf("lease %d has a count of %d, but its seat allocation has a size of %d", id, l.Count, len(ld.seats(l.Charge)))
 		case l.Token > ld.High || l.Granted > ld.Now():
 			err = fmt.Errorf("lease %d has a fencing token or grant time in the future", id)
 		default:
-			if key, ok := ld.leaseIndex.byDeadline().KeyOf(g.Pool, i); !ok || key > ld.leaseDue(i) {
+			if key, ok := ld.leaseIndex.byDeadline().KeyOf(ch.Pool, i); !ok || key > ld.leaseDue(i) {
 				err = fmt.Errorf("lease %d is missing from the expiry index, or is indexed too late", id)
 			}
 		}
@@ -103,18 +103,18 @@ func (ld *Ledger) checkLeases() (err error) {
 
 func (ld *Ledger) checkCharges() (err error) {
 	members := 0
-	ld.charges.All(func(i chargeSlot, g *chargeRow) bool {
-		if g.Pool == 0 {
+	ld.charges.All(func(i chargeSlot, ch *chargeRow) bool {
+		if ch.Pool == 0 {
 			return true
 		}
-		p := ld.pools.At(g.Pool)
+		p := ld.pools.At(ch.Pool)
 		if p == nil || p.Feature == "" || len(ld.members(i)) == 0 || len(ld.members(i)) > maxMembers {
 			err = fmt.Errorf("seat allocation %d has no pool or no lease", i)
 			return false
 		}
 		sharers := len(ld.sharers(nil, seatGroup(i)))
 		overfull := len(ld.members(i)) > 1
-		if g.Shared {
+		if ch.Shared {
 			overfull = sharers > p.Share.MaxSessions
 		}
 		if overfull || len(ld.members(i)) > sharers+1 {
@@ -134,7 +134,7 @@ func (ld *Ledger) checkCharges() (err error) {
 			if len(ld.members(i)) == 1 {
 				break // with only one lease, there are no users or hosts to compare
 			}
-			k := ld.shareKeyOfLease(g.Pool, m)
+			k := ld.shareKeyOfLease(ch.Pool, m)
 			if n > 0 && k != key {
 				err = fmt.Errorf("seat allocation %d is shared by different users or hosts", i)
 				return false
@@ -159,8 +159,8 @@ func (ld *Ledger) checkCharges() (err error) {
 
 func (ld *Ledger) checkPools() (err error) {
 	charges := map[poolSlot]int{}
-	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
-		charges[g.Pool] += len(ld.seats(i))
+	ld.eachCharge(func(i chargeSlot, ch *chargeRow) bool {
+		charges[ch.Pool] += len(ld.seats(i))
 		return true
 	})
 	ld.eachDraw(func(_ drawSlot, d *drawRow) bool {

@@ -190,7 +190,7 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	if p.draw.pool != 0 {
 		ld.payForCharge(charge, session, who, p.draw)
 	}
-	if g := ld.charges.At(charge); p.charge == 0 && g.Shared && !ld.sharedByDraw(p.pool) {
+	if ch := ld.charges.At(charge); p.charge == 0 && ch.Shared && !ld.sharedByDraw(p.pool) {
 		ld.indexGroup(ld.shareKeyAt(charge), seatGroup(charge))
 	}
 	l.Token = ld.issueToken(index, charge, l.Count)
@@ -214,7 +214,7 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		ld.markForService(p.pool)
 		ld.markForService(ld.payerOf(charge))
 	}
-	if p.lingers != 0 && p.charge != 0 { // the new lease has joined the group, so the seats stay in use
+	if p.lingers != 0 && p.charge != 0 { // the new lease has joined the charge, so the seats stay in use
 		ld.release(p.lingers, ReleasedLingerOver)
 	}
 	if p.replaces != 0 {
@@ -229,9 +229,9 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	return slot
 }
 
-// issueToken returns the fencing token for a new lease on the first n seats of a group. The token is
-// the Raft index, raised if necessary to exceed every earlier token of those seats. The token is
-// stored on those seats, and on the license tokens or suite seats that pay for them.
+// issueToken returns the fencing token for a new lease on the first n seats of a charge. The token is the Raft index,
+// raised if necessary to exceed every earlier token of those seats. The token is stored on those seats, and on the
+// license tokens or suite seats that pay for them.
 func (ld *Ledger) issueToken(index uint64, charge chargeSlot, n uint32) Token {
 	used := [2]struct {
 		pool  poolSlot

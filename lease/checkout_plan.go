@@ -9,7 +9,7 @@ type plan struct {
 	item     Item
 	pool     poolSlot
 	held     leaseSlot  // the session's existing lease for this item, if any
-	charge   chargeSlot // the group of seats that the item shares, if any
+	charge   chargeSlot // the charge that the item shares, if any
 	alone    bool       // do not share the seats, even if the license allows it
 	seats    int        // the number of free seats to take
 	lingers  leaseSlot  // the principal's lingering lease that the item reuses, if any
@@ -180,8 +180,8 @@ func (ld *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
 		}
 	}
 	d := ld.admitPlan(p, req, line, earlier)
-	// Enlarging a shared group of seats can fail because its pool of license tokens is exhausted. Try unshared seats
-	// instead, because another pool of license tokens may be able to pay for them.
+	// Enlarging a shared charge can fail because its pool of license tokens is exhausted. Try unshared seats instead,
+	// because another pool of license tokens may be able to pay for them.
 	if d.Refusal != nil && ld.mayPayAlone(p) {
 		alone := plan{item: p.item, pool: p.pool}
 		if ld.admitPlan(&alone, req, line, earlier).Refusal == nil {

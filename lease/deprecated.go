@@ -89,29 +89,29 @@ func (ld *Ledger) PlaceNamed(tenant string, h Handle) (QueueEntry, bool) {
 }
 
 // Deprecated: Use [View.Licenses].
-func (f *View) Licences() []*License { return f.Licenses() }
+func (v *View) Licences() []*License { return v.Licenses() }
 
 // Deprecated: Use [View.LicensesOf].
-func (f *View) LicencesOf(tenant string) ([]License, [][]Standing) { return f.LicensesOf(tenant) }
+func (v *View) LicencesOf(tenant string) ([]License, [][]Standing) { return v.LicensesOf(tenant) }
 
 // Deprecated: Use [View.TryLicense].
-func (f *View) TryLicence(x License) ([]PoolStatus, []Standing, *Refusal) { return f.TryLicense(x) }
+func (v *View) TryLicence(x License) ([]PoolStatus, []Standing, *Refusal) { return v.TryLicense(x) }
 
 // Deprecated: Use [View.CheckLicenseSize].
-func (f *View) CheckLicenceSize(x *License) *Refusal { return f.CheckLicenseSize(x) }
+func (v *View) CheckLicenceSize(x *License) *Refusal { return v.CheckLicenseSize(x) }
 
 // Deprecated: Use [View.QueueEntries].
-func (f *View) Places(yield func(slot uint32, r *QueueRecord) bool) { f.QueueEntries(yield) }
+func (v *View) Places(yield func(slot uint32, r *QueueRecord) bool) { v.QueueEntries(yield) }
 
 // Deprecated: Use [View.Charges].
-func (f *View) Groups(yield func(slot uint32, r *ChargeRecord) bool) { f.Charges(yield) }
+func (v *View) Groups(yield func(slot uint32, r *ChargeRecord) bool) { v.Charges(yield) }
 
 // Deprecated: Use [View.QueueMarks].
-func (f *View) Stirred() []uint32 { return f.QueueMarks() }
+func (v *View) Stirred() []uint32 { return v.QueueMarks() }
 
 // Deprecated: Use [View.ExternalCheckouts].
-func (f *View) ExternalHolders(yield func(slot uint32, r *ExternalCheckoutRecord) bool) {
-	f.ExternalCheckouts(yield)
+func (v *View) ExternalHolders(yield func(slot uint32, r *ExternalCheckoutRecord) bool) {
+	v.ExternalCheckouts(yield)
 }
 
 // Deprecated: Use [Loader.License].

@@ -65,11 +65,11 @@ type drawIndex struct {
 // drawOf returns the draw that pays for a charge, or 0 if its seats cost nothing.
 func (ld *Ledger) drawOf(charge chargeSlot) drawSlot { return ld.drawIndex.ofCharge[charge] }
 
-// DrawRecord holds the license tokens or suite seats that pay for one or more groups of seats.
+// DrawRecord holds the license tokens or suite seats that pay for one or more charges.
 type DrawRecord struct {
 	Pool    uint32 // the paying pool; zero if the slot is free
 	Seats   []uint32
-	Charges []uint32 // the groups of seats that are paid for; only suite seats can pay for more than one group
+	Charges []uint32 // the charges that are paid for; only suite seats can pay for more than one group
 }
 
 // drawRow is the stored form of a DrawRecord.
@@ -80,7 +80,7 @@ type drawRow struct {
 }
 
 // drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer
-// to a DrawRecord instead of a ChargeRecord.
+// to a draw instead of a charge.
 const drawMark = 1 << 31
 
 // payers returns the pools of license tokens or suite seats that can pay for a seat of the given pool. The pools are
@@ -145,8 +145,8 @@ func (ld *Ledger) covered(slot drawSlot, pool poolSlot, earlier []plan) (have in
 	return have
 }
 
-// payForCharge takes the license tokens or suite seats that pay for a group of seats. It creates,
-// joins or enlarges a DrawRecord. The caller must already have added the new lease to the group.
+// payForCharge takes the license tokens or suite seats that pay for a charge. It creates, joins or enlarges a draw. The
+// caller must already have added the new lease to the charge.
 func (ld *Ledger) payForCharge(charge chargeSlot, session sessionSlot, who matched, plan drawPlan) {
 	suite := ld.pools.At(ld.charges.At(charge).Pool).Draw.Suite
 	slot := ld.drawOf(charge)
@@ -184,9 +184,9 @@ func (ld *Ledger) drawToJoin(session sessionSlot, plan drawPlan) drawSlot {
 	return ld.findDraw(ld.holderKeyOf(plan.pool, session, who))
 }
 
-// shrinkDraw frees the license tokens or suite seats that a group of seats no longer needs. The DrawRecord is removed
-// once it pays for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its
-// group. Free the lease's seats only after shrinkDraw returns.
+// shrinkDraw frees the license tokens or suite seats that a charge no longer needs. The draw is removed once it pays
+// for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its charge. Free
+// the lease's seats only after shrinkDraw returns.
 func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched) {
 	slot := ld.drawOf(charge)
 	if slot == 0 {
@@ -194,7 +194,7 @@ func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched
 	}
 	d := ld.draws.Edit(ld.gen, slot)
 	if len(ld.members(charge)) == 0 {
-		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g chargeSlot) bool { return g == charge })
+		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(ch chargeSlot) bool { return ch == charge })
 		delete(ld.drawIndex.ofCharge, charge)
 	}
 	if len(d.Charges) == 0 && ld.pools.At(d.Pool).Suite {
@@ -208,10 +208,10 @@ func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched
 	}
 }
 
-// drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a DrawRecord.
+// drawNeed returns how many license tokens or suite seats are needed to pay for all leases of a draw.
 func (ld *Ledger) drawNeed(d *drawRow) (n int) {
-	for _, g := range d.Charges {
-		n = max(n, ld.pools.At(ld.charges.At(g).Pool).Draw.cost(ld.need(g)))
+	for _, ch := range d.Charges {
+		n = max(n, ld.pools.At(ld.charges.At(ch).Pool).Draw.cost(ld.need(ch)))
 	}
 	return n
 }
@@ -238,8 +238,8 @@ func (ld *Ledger) indexDraws() {
 	ld.drawIndex = drawIndex{ofCharge: map[chargeSlot]drawSlot{}}
 	ld.eachDraw(func(i drawSlot, d *drawRow) bool {
 		ld.drawIndex.slots.MarkTaken(i)
-		for _, g := range d.Charges {
-			ld.drawIndex.ofCharge[g] = i
+		for _, ch := range d.Charges {
+			ld.drawIndex.ofCharge[ch] = i
 		}
 		if ld.pools.At(d.Pool).Suite {
 			ld.indexDraw(i)
@@ -262,7 +262,7 @@ func (ld *Ledger) uncounted(p *PoolRecord) bool {
 	return false
 }
 
-// payerOf returns the pool that pays for a group of seats, or 0 if the seats cost nothing.
+// payerOf returns the pool that pays for a charge, or 0 if the seats cost nothing.
 func (ld *Ledger) payerOf(charge chargeSlot) poolSlot {
 	if slot := ld.drawOf(charge); slot != 0 {
 		return ld.draws.At(slot).Pool
@@ -287,7 +287,7 @@ func (ld *Ledger) costOf(slot leaseSlot) int {
 	return 0
 }
 
-// eachDrawOf visits each DrawRecord that holds license tokens or suite seats of a tenant, in no particular order.
+// eachDrawOf visits each draw that holds license tokens or suite seats of a tenant, in no particular order.
 func (ld *Ledger) eachDrawOf(tenant string, visit func(draw drawSlot)) {
 	for _, pool := range ld.poolsOf(tenant) {
 		if ld.pools.At(pool).Draw.Of == "" {
@@ -322,15 +322,15 @@ func (ld *Ledger) checkDraws() (err error) {
 			return false
 		}
 		var key holderKey
-		for n, g := range d.Charges {
+		for n, ch := range d.Charges {
 			paid++
-			of := ld.pools.At(ld.charges.At(g).Pool)
+			of := ld.pools.At(ld.charges.At(ch).Pool)
 			sharesTokens := !p.Suite && n > 0
-			if ld.drawOf(g) != i || !of.paidBy(p) || sharesTokens {
-				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, g)
+			if ld.drawOf(ch) != i || !of.paidBy(p) || sharesTokens {
+				err = fmt.Errorf("license token allocation %d cannot pay for seat allocation %d", i, ch)
 				return false
 			}
-			for _, m := range ld.members(g) {
+			for _, m := range ld.members(ch) {
 				session := ld.leases.At(m).Session
 				k := ld.holderKeyOf(d.Pool, session, ld.principalOf(session))
 				if p.Suite && key != (holderKey{}) && k != key {
@@ -355,8 +355,8 @@ func (ld *Ledger) checkDraws() (err error) {
 	if err != nil {
 		return err
 	}
-	ld.eachCharge(func(i chargeSlot, g *chargeRow) bool {
-		if ld.pools.At(g.Pool).Draw.Of != "" {
+	ld.eachCharge(func(i chargeSlot, ch *chargeRow) bool {
+		if ld.pools.At(ch.Pool).Draw.Of != "" {
 			paid--
 			if ld.drawOf(i) == 0 {
 				err = fmt.Errorf("seat allocation %d is not paid for", i)

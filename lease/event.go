@@ -186,7 +186,7 @@ func (ld *Ledger) LiveUsage(tenant string) []UsageRecord {
 }
 
 // usageEvent returns an Ended event for a lease. The draw argument is the slot of the lease's payment, or 0. The method
-// needs no index, so it also works on a frozen view.
+// needs no index, so it also works on a View.
 func (ld *Ledger) usageEvent(slot leaseSlot, draw drawSlot) Event {
 	e := ld.leaseEvent(Ended, slot)
 	e.Shareable = ld.charges.At(chargeSlot(e.Charge)).Shared
@@ -221,8 +221,8 @@ func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
 
 // LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
 // license or overdraft. Each event is valid only until yield returns.
-func (f *View) LiveLeases(yield func(*Event) bool) {
-	ld := f.withoutIndexes()
+func (v *View) LiveLeases(yield func(*Event) bool) {
+	ld := v.withoutIndexes()
 	drawOf := map[chargeSlot]drawSlot{}
 	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {
 		for _, charge := range d.Charges {
@@ -231,7 +231,7 @@ func (f *View) LiveLeases(yield func(*Event) bool) {
 		return true
 	})
 	licensed := map[featureKey]ExternalSource{}
-	for _, p := range f.t.eachExternalPool {
+	for _, p := range v.t.eachExternalPool {
 		if p.Licensed {
 			licensed[p.feature()] = cmp.Or(licensed[p.feature()], p.source())
 		}

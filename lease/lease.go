@@ -55,14 +55,14 @@ type Lease struct {
 	External *ExternalLease
 }
 
-// ID identifies a lease and is never reused within a cluster. An ID combines the lease's row number with a count of
-// all leases that the cluster has granted.
+// ID identifies a lease and is never reused within a cluster. An ID combines the lease's slot with a count of all
+// leases that the cluster has granted.
 type ID uint64
 
 func (id ID) String() string { return strconv.FormatUint(uint64(id), 10) }
 
-// A lease ID has two parts. The low bits hold the lease's row number in the lease table, and the high bits hold the
-// number of leases granted so far.
+// A lease ID has two parts. The low bits hold the lease's slot in the lease table, and the high bits hold the number of
+// leases granted so far.
 const (
 	slotBits = table.SlotBits
 	maxSlot  = table.MaxSlot
@@ -276,9 +276,9 @@ type LeaseRecord struct {
 	RequestedWait    time.Duration
 }
 
-// leaseRow is the stored form of a LeaseRecord and takes 48 bytes. A lease ID normally ends with the lease's row
-// number, which need not be stored in the row itself. To save space, the row uses those bits to link to the session's
-// next lease.
+// leaseRow is the stored form of a LeaseRecord and takes 48 bytes. A lease ID normally ends with the lease's slot,
+// which need not be stored in the row itself. To save space, the row uses those bits to link to the session's next
+// lease.
 type leaseRow struct {
 	grantAndNext uint64 // zero if the slot is free
 	Token        Token

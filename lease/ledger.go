@@ -219,8 +219,8 @@ func (ld *Ledger) reindex() error {
 	return nil
 }
 
-// MaxLeases and MaxSessions bound the size of the ledger. Both limits are well below the number of table rows that a
-// lease ID can address.
+// MaxLeases and MaxSessions bound the size of the ledger. Both limits are well below the number of slots that a lease
+// ID can address.
 const (
 	MaxLeases   = 10_000_000
 	MaxSessions = 10_000_000

@@ -141,15 +141,15 @@ func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
 }
 
 // Cutoffs returns the cutoffs of a tenant, or of all tenants if the name is empty. The caller must not change them.
-func (f *View) Cutoffs(tenant string) []*Cutoff { return f.t.cutoffsOf(tenant) }
+func (v *View) Cutoffs(tenant string) []*Cutoff { return v.t.cutoffsOf(tenant) }
 
 // Revocations returns the headers of the revocations that are in effect for a tenant, or for all tenants if the name is
 // empty.
-func (f *View) Revocations(tenant string) (list []License) {
-	for _, c := range f.t.cutoffsOf(tenant) {
+func (v *View) Revocations(tenant string) (list []License) {
+	for _, c := range v.t.cutoffsOf(tenant) {
 		if c.Kind == Revocation {
 			x := License{Tenant: c.Tenant, Vendor: c.Vendor, ID: c.Name, Issued: c.Issued, Revoked: true}
-			final := f.t.findCutoff(&x, FinalIssue)
+			final := v.t.findCutoff(&x, FinalIssue)
 			x.Final = final != nil && final.Issued == c.Issued
 			list = append(list, x)
 		}
@@ -158,22 +158,22 @@ func (f *View) Revocations(tenant string) (list []License) {
 }
 
 // InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
-func (f *View) InstallWarnings(x *License) (list []string) {
-	if at, found := f.t.findLicense(x); found && x.Issued < f.t.licenses[at].Issued {
+func (v *View) InstallWarnings(x *License) (list []string) {
+	if at, found := v.t.findLicense(x); found && x.Issued < v.t.licenses[at].Issued {
 		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
-			dayText(x.Issued), dayText(f.t.licenses[at].Issued), x.Vendor))
+			dayText(x.Issued), dayText(v.t.licenses[at].Issued), x.Vendor))
 	}
-	if c := f.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
+	if c := v.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
 		list = append(list, fmt.Sprintf("%s revoked license %s on %s; check that your contract still covers it", x.Vendor, x.ID, dayText(c.Issued)))
 	}
-	if _, found := f.t.findLicense(x); x.Revoked && !found && f.t.findCutoff(x, Revocation) == nil {
+	if _, found := v.t.findLicense(x); x.Revoked && !found && v.t.findCutoff(x, Revocation) == nil {
 		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
 	}
-	return slices.Concat(list, f.notSuperseded(x), f.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x))
+	return slices.Concat(list, v.notSuperseded(x), v.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x))
 }
 
 // notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.
-func (f *View) notSuperseded(x *License) []string {
+func (v *View) notSuperseded(x *License) []string {
 	cutoff := map[string]Date{}
 	for i := range x.Entitlements {
 		for _, name := range x.Entitlements[i].Supersedes {
@@ -181,14 +181,14 @@ func (f *View) notSuperseded(x *License) []string {
 		}
 	}
 	var names []string
-	for _, old := range f.t.licensesOf(x.Tenant) {
+	for _, old := range v.t.licensesOf(x.Tenant) {
 		if len(cutoff) == 0 || old.Vendor != x.Vendor || old.ID == x.ID {
 			continue
 		}
 		old.eachLine(func(line *Entitlement, pkg string) {
 			date, named := cutoff[line.Feature]
 			survives := between(old.issued(line), cutoff[cmp.Or(pkg, line.Feature)], date)
-			if named && survives && line.StandingAt(f.t.Calendar) != Expired {
+			if named && survives && line.StandingAt(v.t.Calendar) != Expired {
 				names = append(names, old.ID)
 			}
 		})
@@ -200,12 +200,12 @@ func (f *View) notSuperseded(x *License) []string {
 }
 
 // RemovalWarnings says which superseded licenses would provide seats again after a removal.
-func (f *View) RemovalWarnings(c RemoveLicense) []string {
-	return f.revived(c.Tenant, func(old *License) bool { return old.ID == c.ID && (c.Vendor == "" || old.Vendor == c.Vendor) })
+func (v *View) RemovalWarnings(c RemoveLicense) []string {
+	return v.revived(c.Tenant, func(old *License) bool { return old.ID == c.ID && (c.Vendor == "" || old.Vendor == c.Vendor) })
 }
 
-func (f *View) revived(tenant string, removed func(*License) bool, added ...*License) []string {
-	t := &f.t
+func (v *View) revived(tenant string, removed func(*License) bool, added ...*License) []string {
+	t := &v.t
 	kept := slices.DeleteFunc(slices.Clone(t.licensesOf(tenant)), removed)
 	before := t.superseded(tenant, t.licensesOf(tenant))
 	after := t.superseded(tenant, slices.Concat(kept, added))

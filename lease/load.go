@@ -105,7 +105,7 @@ func (l *Loader) Pin(r PinRecord) {
 	}
 }
 
-// Charge adds a group of seats in use at the given slot.
+// Charge adds a charge at the given slot.
 func (l *Loader) Charge(row uint32, r ChargeRecord) {
 	slot := chargeSlot(row)
 	l.fresh("seat allocation", row, r.Pool != 0, l.ledger.charges.Edit(l.ledger.gen, slot).Pool == 0)
@@ -118,7 +118,7 @@ func (l *Loader) Charge(row uint32, r ChargeRecord) {
 	}
 }
 
-// Draw adds a payment of license tokens or suite seats at the given slot. The pools, groups and leases that it refers
+// Draw adds a payment of license tokens or suite seats at the given slot. The pools, charges and leases that it refers
 // to may be added in any order.
 func (l *Loader) Draw(slot uint32, d DrawRecord) {
 	to := l.ledger.draws.Edit(l.ledger.gen, drawSlot(slot))
@@ -186,7 +186,7 @@ func (l *Loader) Policy(p *Policy) {
 	l.ledger.policies = append(l.ledger.policies, p)
 }
 
-// QueueEntry loads a queue entry into the given table row.
+// QueueEntry loads a queue entry into the given slot.
 func (l *Loader) QueueEntry(row uint32, r QueueRecord) {
 	slot := entrySlot(row)
 	l.fresh("queue entry", row, r.Ticket != 0, l.ledger.entryAt(slot) == nil)
@@ -321,9 +321,9 @@ func (l *Loader) checkSessions() {
 }
 
 func (l *Loader) checkCharges() {
-	l.ledger.eachCharge(func(i chargeSlot, g *chargeRow) bool {
+	l.ledger.eachCharge(func(i chargeSlot, ch *chargeRow) bool {
 		members := l.ledger.members(i)
-		if p := l.ledger.pools.At(g.Pool); p == nil || p.Feature == "" || len(members) < 1 || len(members) > maxMembers {
+		if p := l.ledger.pools.At(ch.Pool); p == nil || p.Feature == "" || len(members) < 1 || len(members) > maxMembers {
 			l.fail("seat allocation %d has no pool or no lease", i)
 			return false
 		}
@@ -339,8 +339,8 @@ func (l *Loader) checkCharges() {
 func (l *Loader) checkLeases() {
 	l.ledger.eachLease(func(i leaseSlot, x *leaseRow) bool {
 		s := l.ledger.sessions.At(x.Session)
-		g := l.ledger.charges.At(x.Charge)
-		if s == nil || s.ID.IsZero() || g == nil || g.Pool == 0 {
+		ch := l.ledger.charges.At(x.Charge)
+		if s == nil || s.ID.IsZero() || ch == nil || ch.Pool == 0 {
 			l.fail("lease %d has no session or no seat allocation", i)
 			return false
 		}
@@ -411,7 +411,7 @@ func (l *Loader) checkBookings() {
 	})
 }
 
-// checkDraws verifies that every DrawRecord refers only to pools and groups of seats that exist.
+// checkDraws verifies that every draw refers only to pools and charges that exist.
 func (l *Loader) checkDraws() {
 	seen := map[chargeSlot]bool{}
 	l.ledger.eachDraw(func(i drawSlot, d *drawRow) bool {
@@ -419,11 +419,11 @@ func (l *Loader) checkDraws() {
 			l.fail("record %d of spent license tokens names no pool or pays for no seat", i)
 			return false
 		}
-		for _, g := range d.Charges {
-			if x := l.ledger.charges.At(g); x == nil || x.Pool == 0 || seen[g] || l.ledger.pools.At(x.Pool).Draw.Of == "" {
-				l.fail("license token allocation %d pays for seat allocation %d, which does not exist, costs nothing or is already paid for", i, g)
+		for _, ch := range d.Charges {
+			if x := l.ledger.charges.At(ch); x == nil || x.Pool == 0 || seen[ch] || l.ledger.pools.At(x.Pool).Draw.Of == "" {
+				l.fail("license token allocation %d pays for seat allocation %d, which does not exist, costs nothing or is already paid for", i, ch)
 			}
-			seen[g] = true
+			seen[ch] = true
 		}
 		return l.err == nil
 	})

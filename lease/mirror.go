@@ -80,7 +80,7 @@ type MirrorRecord struct {
 	// AnyHost matches checkouts to jobs by user alone.
 	AnyHost  bool
 	Problems []MirrorProblem
-	// Legacy is true if a process of an earlier release runs the mirror; see legacy_mirror.go.
+	// Legacy is true if a process of an earlier release runs the mirror; see v4_mirror.go.
 	Legacy bool
 }
 

@@ -270,7 +270,7 @@ func sum(list []int) (n int) {
 	return n
 }
 
-// closed reports whether a group grants no seats at all.
+// grantsNothing reports whether a group grants no seats at all.
 func (ld *Ledger) grantsNothing(g *mirrorGroup) bool { return g.conflict || ld.staleRecord(g) != nil }
 
 func (ld *Ledger) staleRecord(g *mirrorGroup) *ExternalPoolRecord {

@@ -232,8 +232,8 @@ type pinnedStep struct {
 	seats int
 }
 
-// pinnedSteps lists the fixed times at which a group's seats become free, latest first, with the number of seats for
-// each time. A seat that several leases share counts once.
+// pinnedSteps lists the fixed times at which the seats of a charge or draw become free, latest first, with the number
+// of seats for each time. A seat that several leases share counts once.
 func (ld *Ledger) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
@@ -275,9 +275,9 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 	return seats
 }
 
-// postPins adds the seats of a group that stay in use until a fixed time to the counters (sign 1), or subtracts them
-// (sign -1). The license tokens or suite seats that pay for the group are counted too. Only setPin needs to call
-// postPins, because a lease never has a fixed end time when it joins or leaves a group.
+// postPins adds the seats of a charge that stay in use until a fixed time to the counters (sign 1), or subtracts them
+// (sign -1). The license tokens or suite seats that pay for the charge are counted too. Only setPin needs to call
+// postPins, because a lease never has a fixed end time when it joins or leaves a charge.
 func (ld *Ledger) postPins(charge chargeSlot, sign int) {
 	ld.postPinsOf(ld.charges.At(charge).Pool, seatGroup(charge), sign)
 	if draw := ld.drawOf(charge); draw != 0 {

@@ -324,9 +324,8 @@ func (x *poolRules) countsHolders() bool {
 	return x != nil && len(x.rules[RuleMax])+len(x.rules[RuleReserve]) > 0
 }
 
-// postCharge adds a group of seats to the counters of MAX limits and reservations (sign 1), or
-// subtracts it (sign -1). Code that changes a group must subtract it first and add it again
-// afterward.
+// postCharge adds a charge to the counters of MAX limits and reservations (sign 1), or subtracts it (sign -1). Code
+// that changes a charge must subtract it first and add it again afterward.
 func (ld *Ledger) postCharge(slot chargeSlot, sign int, who matched) {
 	pool := ld.charges.At(slot).Pool
 	if x := ld.rulesOf(pool); x.countsHolders() && len(ld.members(slot)) > 0 {

@@ -144,7 +144,7 @@ func (ld *Ledger) compilePolicy(p *Policy) {
 }
 
 // setRecounting begins or ends a recount of the tenant's seats. During a recount, the unused part of each reservation
-// is computed once at the end, instead of after each group of seats.
+// is computed once at the end, instead of after each charge.
 func (t *tenantRules) setRecounting(on bool) {
 	for _, x := range t.reserved {
 		x.counting = on

@@ -174,15 +174,15 @@ func (e *explainer) count() {
 	pools := map[poolSlot]*poolRules{}
 	shares := map[capKey]int{}
 	compiler := e.ld.newPoolCompiler(e.t)
-	e.ld.eachCharge(func(slot chargeSlot, g *chargeRow) bool {
-		p := e.ld.pools.At(g.Pool)
+	e.ld.eachCharge(func(slot chargeSlot, ch *chargeRow) bool {
+		p := e.ld.pools.At(ch.Pool)
 		if p.Tenant != e.p.Tenant {
 			return true
 		}
-		x, known := pools[g.Pool]
+		x, known := pools[ch.Pool]
 		if !known {
-			x = compiler.compile(g.Pool)
-			pools[g.Pool] = x
+			x = compiler.compile(ch.Pool)
+			pools[ch.Pool] = x
 		}
 		if x == nil || len(e.ld.members(slot)) == 0 {
 			return true

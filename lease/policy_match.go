@@ -330,9 +330,9 @@ func (ld *Ledger) matchHolder(slot leaseSlot) matched {
 	return ld.matchSession(ld.leases.At(slot).Session)
 }
 
-// holderOfCharge returns the holder of the first lease in a group of seats. The whole group counts toward the MAX
-// limits and reservations of this holder. The holder is usually the client that sent the command, so the function
-// reuses that client's policy match if it can.
+// holderOfCharge returns the holder of the first lease in a charge. The whole group counts toward the MAX limits and
+// reservations of this holder. The holder is usually the client that sent the command, so the function reuses that
+// client's policy match if it can.
 func (ld *Ledger) holderOfCharge(x *poolRules, charge chargeSlot, who matched) matched {
 	first := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {

@@ -255,7 +255,7 @@ func newPoolIndex() poolIndex {
 // catalog holds the data that is computed from the licenses of one tenant. With this data, a report or a change of
 // licenses or policy need not scan other tenants.
 type catalog struct {
-	pools      []poolSlot              // sorted by row number
+	pools      []poolSlot              // sorted by slot
 	packages   map[string]*Entitlement // the last license line that defines each package
 	superseded map[vendorFeature]Date
 	// nextDate is the next date when one of the tenant's license lines starts or expires, or 0 if there is none.
@@ -314,7 +314,7 @@ func (ld *Ledger) indexPool(i poolSlot, p *PoolRecord) {
 	}
 }
 
-// poolsOf returns the row numbers of a tenant's pools in ascending order. The caller must not change the slice.
+// poolsOf returns the slots of a tenant's pools in ascending order. The caller must not change the slice.
 func (ld *Ledger) poolsOf(tenant string) []poolSlot {
 	if c := ld.poolIndex.catalogs[tenant]; c != nil {
 		return c.pools
@@ -331,7 +331,7 @@ func (ld *Ledger) tenantsMatching(tenant string) []string {
 	return slices.Sorted(maps.Keys(ld.poolIndex.catalogs))
 }
 
-// slotsOfPools returns the row numbers of a tenant's pools in ascending order. An empty tenant means all tenants.
+// slotsOfPools returns the slots of a tenant's pools in ascending order. An empty tenant means all tenants.
 func (ld *Ledger) slotsOfPools(tenant string) (slots []poolSlot) {
 	for _, name := range ld.tenantsMatching(tenant) {
 		slots = append(slots, ld.poolsOf(name)...)
@@ -383,7 +383,7 @@ func (ld *Ledger) componentsOf(tenant, name string) string {
 // seatNumbers returns the allocator of a pool's seat numbers.
 func (x *poolIndex) seatNumbers(pool poolSlot) *table.Numbers[uint32] { return &x.states[pool].seats }
 
-// mirroredIn returns the group of a pool, or nil if the pool is not mirrored or is 0.
+// mirroredIn returns the mirror group of a pool, or nil if the pool is not mirrored or is 0.
 func (ld *Ledger) mirroredIn(pool poolSlot) *mirrorGroup {
 	if int(pool) >= len(ld.poolIndex.states) {
 		return nil

@@ -135,7 +135,7 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 	return true
 }
 
-// price returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
+// tokenCost returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
 // seat pays for all components. The second result is false if the client cannot possibly get the item by the deadline.
 func (ld *Ledger) tokenCost(pool poolSlot, who matched, it Item, by deadline) (tokens int, ok bool) {
 	p := ld.pools.At(pool)

@@ -15,12 +15,12 @@ type queueIndex struct {
 	slots table.Numbers[entrySlot]
 	due   table.Due[entrySlot, Time]
 	n     int
-	// The "of" map lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry
-	// waits for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
+	// ofSession lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry waits
+	// for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
 	ofSession map[sessionSlot][]entrySlot
 	poolsOf   map[entrySlot][]poolSlot
 	waitlists map[poolSlot]*waitlist
-	// The "named" map finds a queue entry by its handle.
+	// byHandle finds a queue entry by its handle.
 	byHandle map[Handle]entrySlot
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
 	ofBooking map[bookingKey]entrySlot

@@ -449,11 +449,11 @@ func (ld *Ledger) reuses(pool poolSlot, session sessionSlot) bool {
 		if ld.canShare(pool, session, who) {
 			return true
 		}
-	case p.Suite: // a suite's seats are recorded in a DrawRecord instead of a ChargeRecord
+	case p.Suite: // a suite's seats are recorded in a draw instead of a charge
 		d := ld.findDraw(ld.holderKeyOf(pool, 0, who))
 		return d != 0 && !ld.drawFullV1(d, 0)
 	default:
-		if g := ld.findCharge(shareKeyOf(pool, p.Share.By, who)); g != 0 && (len(ld.members(g)) < p.Share.MaxSessions || ld.lingeringMember(g) != 0) {
+		if ch := ld.findCharge(shareKeyOf(pool, p.Share.By, who)); ch != 0 && (len(ld.members(ch)) < p.Share.MaxSessions || ld.lingeringMember(ch) != 0) {
 			return true
 		}
 	}

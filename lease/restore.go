@@ -163,8 +163,8 @@ func (ld *Ledger) restorePools(old *Ledger, pools []poolSlot) {
 	}
 }
 
-// samePool converts a pool's row number in another ledger to its row number in this ledger. It returns 0 if this
-// ledger does not have the pool.
+// samePool converts a pool's slot in another ledger to its slot in this ledger. It returns 0 if this ledger does not
+// have the pool.
 func (ld *Ledger) samePool(other *Ledger, pool poolSlot) poolSlot {
 	if pool == 0 {
 		return 0
@@ -315,9 +315,9 @@ func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 	}
 }
 
-// copyBorrowed copies borrowed leases from the old ledger into the same table rows of the restored ledger. The row
-// numbers must be given in ascending order. The rows are free, because dropEnded has already removed the leases that
-// ended after the backup.
+// copyBorrowed copies borrowed leases from the old ledger into the same slots of the restored ledger. The slots must be
+// given in ascending order. The rows are free, because dropEnded has already removed the leases that ended after the
+// backup.
 func (ld *Ledger) copyBorrowed(old *Ledger, slots []leaseSlot) {
 	var skipped []leaseSlot
 	for _, slot := range slots {
@@ -387,8 +387,8 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSl
 	return kept
 }
 
-// shareOn returns the group of leases on a seat, if the given client can join the group. It returns 0 if the client
-// cannot share the seat.
+// shareOn returns the charge on a seat, if the given client can join it. It returns 0 if the client cannot share the
+// seat.
 func (ld *Ledger) shareOn(pool poolSlot, seat uint32, who Principal) chargeSlot {
 	g := ld.groupOn(pool, seat)
 	if g == 0 || g.draw() != 0 {

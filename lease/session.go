@@ -272,7 +272,7 @@ func (ld *Ledger) TenantOf(id SessionID) string {
 	return ""
 }
 
-// findSession returns the table row of a live or closed session, or 0 if the session is unknown.
+// findSession returns the slot of a live or closed session, or 0 if the session is unknown.
 func (ld *Ledger) findSession(id SessionID) sessionSlot {
 	h := maphash.Bytes(ld.sessionIndex.byID.Seed(), id[:])
 	return ld.sessionIndex.byID.Find(h, func(slot sessionSlot) bool { return ld.sessions.At(slot).ID == id })

@@ -75,15 +75,14 @@ type Heartbeat struct {
 func (RenewMany) isCommand() {}
 
 // RenewAt is a compact form of RenewMany that the leader creates with Locate. RenewAt identifies each session by its
-// table row instead of its ID. The command is therefore a third of the size, and replicas need not look up the
-// sessions.
+// slot instead of its ID. The command is therefore a third of the size, and replicas need not look up the sessions.
 //
 // A RenewAt gives the same results as the original RenewMany, with one exception. If a session ended after Locate and
 // was reopened with the same ID, RenewAt may report the session as unknown.
 type RenewAt struct{ Sessions []SessionAt }
 
-// SessionAt identifies a session by its table row (Slot), which is the same on all replicas. Mark is a fingerprint of
-// the session, and detects that a later session has reused the row.
+// SessionAt identifies a session by its slot (Slot), which is the same on all replicas. Mark is a fingerprint of the
+// session, and detects that a later session has reused the row.
 type SessionAt struct {
 	Slot        uint32
 	Mark        uint64
@@ -122,8 +121,8 @@ func (ld *Ledger) Named(c RenewAt) RenewMany {
 	return many
 }
 
-// mark returns a fingerprint that tells a session apart from later sessions in the same table row. The fingerprint
-// need not be secret, because the leader has already authenticated the request.
+// mark returns a fingerprint that tells a session apart from later sessions in the same slot. The fingerprint need not
+// be secret, because the leader has already authenticated the request.
 func (r *sessionRow) mark() uint64 {
 	return binary.LittleEndian.Uint64(r.ID[:8]) ^ bits.RotateLeft64(binary.LittleEndian.Uint64(r.ID[8:]), 32) ^ binary.LittleEndian.Uint64(r.Digest[:8])
 }
@@ -352,7 +351,7 @@ func (ld *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 	return list
 }
 
-// uncharged returns how many more seats of a feature its licenses could cover now.
+// unusedSeats returns how many more seats of a feature its licenses could cover now.
 func (ld *Ledger) unusedSeats(k featureKey) (seats int) {
 	for _, i := range ld.serving(k) {
 		free := ld.freeSeats(i)

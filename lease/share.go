@@ -9,13 +9,13 @@ import (
 // Sessions can share a seat if they match in the fields that the license names, such as user and host. The values of
 // these fields form the session's share key. The license also limits how many sessions share one seat.
 //
-// The sessions that share the same seats form a group. Among the groups that are not full, a new session joins the one
-// with the most seats. If all groups are full, the new session replaces a session whose TTL has passed, starting with
-// the one that expired first. If no session can be replaced, the new session takes another seat. Ties go to the lowest
-// seat number, so that all replicas choose the same group.
+// The sessions that share the same seats form a share group. Among the groups that are not full, a new session joins
+// the one with the most seats. If all groups are full, the new session replaces a session whose TTL has passed,
+// starting with the one that expired first. If no session can be replaced, the new session takes another seat. Ties go
+// to the lowest seat number, so that all replicas choose the same group.
 //
-// Sessions share either the seats of one feature (a ChargeRecord) or the seats of a whole suite (a DrawRecord). A
-// seatGroup can refer to either kind of record.
+// Sessions share either the seats of one feature (a charge) or the seats of a whole suite (a draw). A seatGroup can
+// refer to either.
 
 // Mask selects the client details, such as user and host, that must be equal for two leases to share seats. The zero
 // Mask disables sharing.
@@ -53,8 +53,8 @@ const (
 // host share a seat.
 var DefaultShareRule = ShareRule{By: MaskUser | MaskHost, MaxSessions: 4}
 
-// seatGroup identifies the ChargeRecord or DrawRecord that holds a seat. The value is the record's row number, with the
-// drawMark bit set for a DrawRecord. SeatRecord.Group uses the same encoding.
+// seatGroup identifies the charge or draw that holds a seat. The value is its slot, with the drawMark bit set for a
+// draw. SeatRecord.Group uses the same encoding.
 type seatGroup uint32
 
 func groupOfDraw(slot drawSlot) seatGroup { return seatGroup(slot | drawMark) }
@@ -62,7 +62,7 @@ func groupOfDraw(slot drawSlot) seatGroup { return seatGroup(slot | drawMark) }
 // charge returns the slot of the charge that g refers to. It is valid only if g.draw() is 0.
 func (g seatGroup) charge() chargeSlot { return chargeSlot(g) }
 
-// draw returns the row number of the DrawRecord that g refers to, or 0 if g refers to a ChargeRecord.
+// draw returns the slot of the draw that g refers to, or 0 if g refers to a charge.
 func (g seatGroup) draw() drawSlot {
 	if g&drawMark == 0 {
 		return 0
@@ -249,7 +249,7 @@ func (ld *Ledger) evictSharer(slot leaseSlot) {
 
 // replaceLease handles a lease that has lost its shared seat to another session. A lingering lease is released. A
 // holder that stopped sending heartbeats may keep working until its grace period ends, so its lease keeps the seat in
-// use until then. If several leases in one group have been replaced, only the one with the most seats is kept. The
+// use until then. If several leases in one charge have been replaced, only the one with the most seats is kept. The
 // kept lease lasts until the latest of their end times.
 func (ld *Ledger) replaceLease(slot leaseSlot) {
 	if ld.lingers(slot) {
@@ -349,13 +349,13 @@ func (ld *Ledger) planSuiteSharing(p *plan, session sessionSlot, who Principal, 
 // sharing limit. The second result is a lingering lease that must end to make room, or 0.
 func (ld *Ledger) chargeOn(draw drawSlot, pool poolSlot, leaves leaseSlot) (charge chargeSlot, lingers leaseSlot) {
 	most := ld.pools.At(pool).Share.MaxSessions
-	for _, g := range ld.draws.At(draw).Charges {
-		if x := ld.charges.At(g); x.Pool != pool || !x.Shared {
+	for _, ch := range ld.draws.At(draw).Charges {
+		if x := ld.charges.At(ch); x.Pool != pool || !x.Shared {
 			continue
 		}
 		n := 0
 		idle := leaseSlot(0)
-		for _, m := range ld.members(g) {
+		for _, m := range ld.members(ch) {
 			switch {
 			case ld.replaced(m), leaves != 0 && ld.pinAt(m) == nil && ld.leases.At(m).Session == ld.leases.At(leaves).Session:
 				continue
@@ -365,10 +365,10 @@ func (ld *Ledger) chargeOn(draw drawSlot, pool poolSlot, leaves leaseSlot) (char
 			n++
 		}
 		if n < most {
-			return g, 0
+			return ch, 0
 		}
 		if idle != 0 && charge == 0 {
-			charge = g
+			charge = ch
 			lingers = idle
 		}
 	}

@@ -256,14 +256,12 @@ func (ld *Ledger) drawIndexed(k holderKey, slot drawSlot) bool {
 	return ld.groupIndexed(k.share, groupOfDraw(slot))
 }
 
-// findCharge returns the row number of the group with the given share key. It returns 0 unless the key has exactly one
-// group.
+// findCharge returns the slot of the charge with the given share key. It returns 0 unless the key has exactly one.
 func (ld *Ledger) findCharge(k shareKey) chargeSlot {
 	return ld.shareIndex.charges.Find(ld.shareHash(k), func(slot chargeSlot) bool { return ld.shareKeyAt(slot) == k })
 }
 
-// shareKeyAt returns the share key of a shared group of seats. All leases of the group have the
-// same key.
+// shareKeyAt returns the share key of a shared charge. All leases of the charge have the same key.
 func (ld *Ledger) shareKeyAt(slot chargeSlot) shareKey {
 	return ld.shareKeyOfLease(ld.charges.At(slot).Pool, ld.members(slot)[0])
 }
@@ -291,7 +289,7 @@ func (ld *Ledger) shareHash(k shareKey) uint64 {
 // the same share key.
 func (ld *Ledger) indexSharedCharges() error {
 	shared := func(yield func(slot chargeSlot) bool) {
-		ld.eachCharge(func(i chargeSlot, g *chargeRow) bool { return !g.Shared || ld.sharedByDraw(g.Pool) || yield(i) })
+		ld.eachCharge(func(i chargeSlot, ch *chargeRow) bool { return !ch.Shared || ld.sharedByDraw(ch.Pool) || yield(i) })
 	}
 	sameKey := func(x, y chargeSlot) bool { return ld.shareKeyAt(x) == ld.shareKeyAt(y) }
 	duplicates := ld.shareIndex.charges.Fill(shared, ld.chargeHash, sameKey)

@@ -258,7 +258,7 @@ func (ld *Ledger) checkTenants() error {
 	return nil
 }
 
-// slotsByTenant holds a set of row numbers for each tenant.
+// slotsByTenant holds a set of slots for each tenant.
 type slotsByTenant[S table.Slot] map[string]map[S]bool
 
 func (s slotsByTenant[S]) add(tenant string, slot S) {

@@ -242,7 +242,7 @@ func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal 
 }
 
 // planSharingV1 looks for seats to share under the rules of log version 1. In that version, sessions that may share
-// seats can have only one group of seats between them.
+// seats can have only one charge between them.
 func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 	share := ld.pools.At(p.pool).Share
 	p.charge = ld.findCharge(shareKeyOf(p.pool, share.By, who))
@@ -264,8 +264,8 @@ func (ld *Ledger) drawFullV1(slot drawSlot, session sessionSlot) bool {
 		return false
 	}
 	var sessions []sessionSlot
-	for _, g := range d.Charges {
-		for _, m := range ld.members(g) {
+	for _, ch := range d.Charges {
+		for _, m := range ld.members(ch) {
 			switch at := ld.leases.At(m).Session; {
 			case ld.lingers(m):
 			case at == session:

@@ -200,7 +200,7 @@ type newSeats struct {
 	n    int
 }
 
-// borrowedInCharge returns how many seats of a group are borrowed. A shared seat counts once.
+// borrowedInCharge returns how many seats of a charge are borrowed. A shared seat counts once.
 func (ld *Ledger) borrowedInCharge(charge chargeSlot) (n int) {
 	for _, slot := range ld.members(charge) {
 		if p := ld.pinAt(slot); p != nil && p.Kind == PinBorrowed {

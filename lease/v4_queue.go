@@ -243,7 +243,7 @@ func (ld *Ledger) rebookV4() {
 	})
 	for _, slot := range slots {
 		own := *ld.bookingAt(slot)
-		own.Lines = slices.Clone(own.Lines) // read-only copies of the ledger share the old slice
+		own.Lines = slices.Clone(own.Lines) // views share the old slice
 		for k := range own.Lines {
 			if ld.needsNewPool(own.Lines[k]) {
 				ld.rebookItem(&own, k)

@@ -26,7 +26,7 @@ const (
 	// Before log version 2, the rule could hold suite seats, which were useless to users who requested the feature.
 	reserveFeatureBeforeSuite ruleChange = 2
 	// handleSequence numbers leases and queue entries from one sequence of handles. Before log version 2, a lease's
-	// handle was its table row number, which the next lease could reuse immediately.
+	// handle was its table slot, which the next lease could reuse immediately.
 	handleSequence ruleChange = 2
 	// nextSeat is the rule for a shared seat that already has the maximum number of sessions. A new session replaces
 	// a session that has stopped sending heartbeats, or takes another seat. Before log version 2, the new session was
