@@ -2,32 +2,68 @@
 // happens when a lease is not renewed. Its main type is [Ledger], the ledger, which is the state that Raft
 // replicates.
 //
+// # Where to start
+//
+// Every change is a [Command] that [Ledger.Apply] executes (ledger.go). To follow a seat through the ledger, read these
+// files in order:
+//
+//  1. checkout.go handles a checkout, and checkout_plan.go works out which seats it would take.
+//  2. admit.go decides whether a request may have those seats. Every request for seats goes through admit.
+//  3. session_heartbeat.go renews the lease. release.go ends it on request, and expiry.go ends it if heartbeats stop.
+//  4. queue.go makes a request wait if no seat is free, and queue_serve.go serves the waiters when seats become free.
+//  5. license_install.go installs a license, and license_change.go decides what a change does to running leases.
+//
+// DESIGN.md gives the reasons for the rules.
+//
 // # Terms
 //
-//   - A tenant installs licenses. Each license has entitlements (license lines), and these add up to pools of
-//     numbered seats.
+//   - A tenant installs licenses. Each license has entitlements, which the manual calls license entries. The ledger
+//     expands them into license lines, one for each feature that they provide. The lines add up to pools of numbered
+//     seats.
 //   - A session is one run of a client process. Its principal is the user, host and project for which it runs.
 //   - A checkout gives a session a lease, which carries a fencing token. Each heartbeat of the session extends
-//     the lease by one TTL ([Profile].Lifespan). If the TTL passes, the seats stay in use for a grace period
-//     and are then reclaimed.
-//   - A charge ([ChargeRecord]) holds the seats of one lease, or of several leases that share seats. "Charged"
-//     in an identifier means "in use".
-//   - A draw ([DrawRecord]) holds the license tokens or suite seats that pay for a charge. They come from a
-//     second pool, the paying pool.
-//   - A pinned lease ([Pin]) ends at a fixed time that heartbeats do not extend. Borrowed and lingering leases
-//     are pinned.
-//   - A queue entry ([QueueEntry]) is a request that waits for seats. It has a claim on the waitlist of each pool
-//     that could serve it.
+//     the lease by one TTL. If the TTL passes, the seats stay in use for a grace period and are then reclaimed.
+//   - A charge holds the seats of one lease, or of several leases that share seats.
+//   - A draw holds the license tokens or suite seats that pay for a charge. They come from a second pool, the payer.
+//   - A share group is the sessions that share a charge, or the draw of a suite seat.
+//   - A pinned lease ends at a fixed time that heartbeats do not extend. Borrowed and lingering leases are pinned.
+//   - A queue entry is a request that waits for seats. It has a claim on the waitlist of each pool that could serve it.
+//   - A cap is the limit that a MAX rule of the policy sets.
 //   - A booking holds seats for a job that a scheduler is about to start.
-//   - A mirror reports the seats of a third-party license server, which the ledger stores as external pools.
-//   - A slot is the index of a row in one of the ledger's tables. Slot 0 means "none".
+//   - A mirror reports the seats of a third-party license server, which the ledger stores as external pools and
+//     external checkouts.
+//   - A slot is the number of a row in one of the ledger's tables. Slot 0 means "none".
+//
+// Exported struct fields keep the names with which they were released. In those names, Lifespan is the TTL, Group is a
+// charge, Charged is the seats in use, Place is a queue entry, and Licence is a license.
 //
 // # Files
 //
-// File names begin with their subject: book (the tables, and how they are loaded and checked), checkout,
-// session, release, seats (free, oversold, lingering, pinned and reclaimed seats), share, draw, queue, booking,
-// borrow, licence, policy, external (mirrors), query, restore and fence. Start with checkout.go and admission.go. The legacy_*.go
-// files hold the rules of log versions 1 to 4.
+// A file's name begins with its subject. The file that is named after the subject alone declares its main types.
+//
+//	ledger, tables     the ledger and its commands, and the tables that hold its state
+//	view, load, check  reading the state for a snapshot or report, loading a snapshot, and verifying the state
+//	time, belief       cluster time and the license calendar, and how long a client may rely on a lease
+//	session*           sessions, duplicate requests, heartbeats and lost leases
+//	lease, handle      leases, and the short numbers by which people refer to them
+//	charge, draw       the seats that leases hold, and the license tokens or suite seats that pay for them
+//	checkout*, admit   planning, admitting, granting and denying a checkout
+//	release, expiry    check-ins and kills, and reclaiming what has expired
+//	share*             sessions that share a seat
+//	pin, borrow        leases that end at a fixed time, lingering seats, and offline use
+//	queue*             the wait queue: its entries, who may overtake whom, and serving the waiters
+//	booking*           seats that are held for a scheduler's jobs
+//	license*, pool*    licenses and their changes, and the pools of seats that they add up to
+//	policy*            the administrator's rules: access, caps, reservations and lease settings
+//	mirror*            seats of third-party license servers
+//	tenant             the counters and limits of each tenant
+//	restore, fence     restoring a backup, and blocking checkouts afterward
+//	query              lists of leases, and previews of checkouts
+//	event, alarms      facts for the usage history, and conditions that need an operator
+//	refusal            the reasons why a command is refused
+//	note, price        replicated data that has no effect on licensing
+//	versions, v4_*     the table of rule changes by log version, and the rules of versions 1 to 4
+//	deprecated         the names of earlier releases
 //
 // # Determinism
 //

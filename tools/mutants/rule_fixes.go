@@ -6,37 +6,37 @@ var ruleFixes = []mutant{
 	// Bookings.
 	{
 		name: "booking-uncounted", what: "booked seats count toward no cap or reservation",
-		edits: []edit{{"lease/post.go", "!b.legacy() && b.rulesOf(pool).countsHolders() && l.Used < l.Item.Count", "false"}},
+		edits: []edit{{"lease/policy_admit.go", "ld.applies(bookingsCountTowardPolicy) && ld.rulesOf(pool).countsHolders() && l.Used < l.Item.Count", "false"}},
 		tests: []test{invariant("allocation"), invariant("book-then-checkout")},
 	},
 	{
 		name: "booking-stranded", what: "a partly used booking stays on a replaced license",
-		edits: []edit{{"lease/booking_move.go", "b.moveLine(slot, k)", "if line.Used == 0 { b.moveLine(slot, k) }"}},
+		edits: []edit{{"lease/booking_seats.go", "ld.moveLine(slot, k)", "if line.Used == 0 { ld.moveLine(slot, k) }"}},
 		tests: []test{invariant("jobs")},
 	},
 	{
 		name: "booking-unshared", what: "the processes of a job do not share booked seats",
-		edits: []edit{{"lease/checkout_grant.go", "(p.booked.Seats == 0 || !b.legacy())", "p.booked.Seats == 0"}},
+		edits: []edit{{"lease/checkout.go", "(p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats))", "p.booked.Seats == 0"}},
 		tests: []test{invariant("jobs")},
 	},
 	{
 		name: "booking-joined", what: "anybody can share a job's booked seats",
-		edits: []edit{{"lease/checkout_reuse.go", "found, refusal := b.findOpening(key, who)", "found, refusal := b.findOpening(key, who)\nfor n := b.Bookings; n > 0 && found.group == 0 && req.Booking == \"\"; n-- { key.job = n; found, refusal = b.findOpening(key, who) }\nif req.Booking == \"\" { key.job = 0 }"}},
+		edits: []edit{{"lease/checkout_plan.go", "found, refusal := ld.findOpening(key, who)", "found, refusal := ld.findOpening(key, who)\nfor n := ld.Bookings; n > 0 && found.group == 0 && req.Booking == \"\"; n-- { key.job = n; found, refusal = ld.findOpening(key, who) }\nif req.Booking == \"\" { key.job = 0 }"}},
 		tests: []test{invariant("jobs")},
 	},
 	{
 		name: "booked-tokens", what: "booked tokens do not pay for token features",
-		edits: []edit{{"lease/booking_use.go", "line.Seats == 0 && p.Draw.Of != \"\" && !p.Draw.Suite && !b.legacy()", "false"}},
+		edits: []edit{{"lease/booking_seats.go", "line.Seats == 0 && p.Draw.costsTokens() && ld.applies(bookedTokensPay)", "false"}},
 		tests: []test{invariant("jobs")},
 	},
 	{
 		name: "booked-tokens-claimed", what: "waiters keep a job from its booked tokens",
-		edits: []edit{{"lease/seats_free.go", "open == 0 || b.limitedByPayer(pool)", "open == 0"}},
+		edits: []edit{{"lease/admit.go", "open == 0 || ld.limitedByPayer(pool)", "open == 0"}},
 		tests: []test{invariant("jobs")},
 	},
 	{
 		name: "hold-drops-waiter", what: "a hold without items drops a waiting booking",
-		edits: []edit{{"lease/booking_wait.go", "c.Wait == 0 && !b.legacy()", "false"}},
+		edits: []edit{{"lease/booking_wait.go", "c.Wait == 0 && ld.applies(extendedBookingKeepsWaiting)", "false"}},
 		tests: []test{invariant("queue-order")},
 	},
 
@@ -44,56 +44,56 @@ var ruleFixes = []mutant{
 	{
 		name: "borrow-checkin", what: "a check-in without a fencing token frees a borrowed seat",
 		edits: []edit{
-			{"lease/release.go", "r.Token == 0 && slot != 0 && !b.legacy()", "false"},
-			{"lease/lease_end.go", "pin != nil && pin.Kind == PinBorrowed && c != returned", "pin != nil && pin.Kind == PinBorrowed && c != checkedIn && c != returned"},
+			{"lease/release.go", "r.Token == 0 && slot != 0 && ld.applies(checkInFindsBorrowedByID)", "false"},
+			{"lease/release.go", "pin != nil && pin.Kind == PinBorrowed && c != returned", "pin != nil && pin.Kind == PinBorrowed && c != checkedIn && c != returned"},
 		},
 		tests: []test{invariant("borrowing")},
 	},
 	{
 		name: "borrow-today", what: "borrowed seats need to fit only today's license",
-		edits: []edit{{"lease/borrow_fit.go", "if date < now ||", "if date != now ||"}},
+		edits: []edit{{"lease/borrow.go", "if date < now ||", "if date != now ||"}},
 		tests: []test{invariant("borrowing")},
 	},
 	{
 		name: "borrow-payer", what: "borrowed seats need not fit the tokens that pay for them",
-		edits: []edit{{"lease/admission.go", "if req.borrow > 0 {", "if req.borrow > 0 && !u.pays {"}},
+		edits: []edit{{"lease/admit.go", "if req.borrow > 0 {", "if req.borrow > 0 && !u.pays {"}},
 		tests: []test{invariant("borrowing")},
 	},
 	{
 		name: "borrow-siblings", what: "seats that were borrowed under a replaced license do not count",
-		edits: []edit{{"lease/borrow_fit.go", "k != nil {", "false {"}},
+		edits: []edit{{"lease/borrow.go", "siblings != nil {", "false {"}},
 		tests: []test{invariant("borrowing")},
 	},
 	{
 		name: "borrow-renewal", what: "a borrow is renewed without a check",
-		edits: []edit{{"lease/borrow.go", "refusal = b.admitHeld(&req, slot)", "refusal = nil"}},
+		edits: []edit{{"lease/borrow.go", "refusal = ld.admitHeld(&req, slot)", "refusal = nil"}},
 		tests: []test{invariant("borrowing")},
 	},
 	{
 		name: "borrow-low-payer", what: "borrow_low_water ignores suites and tokens",
-		edits: []edit{{"lease/borrow_fit.go", "lowWater == nil ||", "lowWater == nil || u.pays ||"}},
+		edits: []edit{{"lease/borrow.go", "lowWater == nil ||", "lowWater == nil || u.pays ||"}},
 		tests: []test{invariant("borrowing")},
 	},
 
 	// Vendor terms.
 	{
 		name: "kill-terms", what: "kill ignores the signed linger and minimum checkout",
-		edits: []edit{{"lease/lease_end.go", "kept.Kind = PinKilled", "kept.End = 0"}},
+		edits: []edit{{"lease/release.go", "kept.Kind = PinKilled", "kept.End = 0"}},
 		tests: []test{invariant("vendor-terms")},
 	},
 	{
 		name: "kill-reused", what: "a user reuses its killed seat while the seat is still in use",
-		edits: []edit{{"lease/lease_end.go", "kept.Kind = PinKilled", "kept.Kind = PinLingering"}},
+		edits: []edit{{"lease/release.go", "kept.Kind = PinKilled", "kept.Kind = PinLingering"}},
 		tests: []test{invariant("vendor-terms")},
 	},
 	{
 		name: "return-terms", what: "an early return ignores the signed terms",
-		edits: []edit{{"lease/lease_end.go", "if kept.End <= b.Now() {", "if kept.End <= b.Now() || c == returned {"}},
+		edits: []edit{{"lease/release.go", "if kept.End <= ld.Now() {", "if kept.End <= ld.Now() || c == returned {"}},
 		tests: []test{invariant("vendor-terms")},
 	},
 	{
 		name: "idle-terms", what: "an idle timeout ignores the signed terms",
-		edits: []edit{{"lease/lease_end.go", "if kept.End <= b.Now() {", "if kept.End <= b.Now() || c == idled {"}},
+		edits: []edit{{"lease/release.go", "if kept.End <= ld.Now() {", "if kept.End <= ld.Now() || c == idled {"}},
 		tests: []test{invariant("vendor-terms")},
 	},
 	{
@@ -103,7 +103,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "payer-terms", what: "the signed terms of license tokens do not bind the features that they pay for",
-		edits: []edit{{"lease/lease_end.go", "payer != 0 && !b.legacy()", "payer != 0 && false"}},
+		edits: []edit{{"lease/release.go", "payer != 0 && ld.applies(termsOfPayersApply)", "payer != 0 && false"}},
 		tests: []test{invariant("vendor-terms")},
 	},
 	{
@@ -113,29 +113,29 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "reclaim-alarm", what: "no alarm reports that killed seats were granted again",
-		edits: []edit{{"lease/lease_end.go", "excess > 0 {", "false {"}},
+		edits: []edit{{"lease/session_heartbeat.go", "excess > 0 {", "false {"}},
 		tests: []test{invariant("vendor-terms")},
 	},
 
 	// Tokens, suites and caps.
 	{
 		name: "payer-overdraft", what: "token and suite features cannot use the payer's overdraft",
-		edits: []edit{{"lease/license_totals.go", "b.seatsOf(payer) * p.Draw.Per", "b.state[payer].total * p.Draw.Per"}},
+		edits: []edit{{"lease/pool_totals.go", "ld.seatsOf(payer) * p.Draw.Per", "ld.poolIndex.total(payer) * p.Draw.Per"}},
 		tests: []test{invariant("forms")},
 	},
 	{
 		name: "payer-overdraft-flag", what: "a lease does not show its payer's overdraft",
-		edits: []edit{{"lease/checkout_grant.go", "x.Overdraft || b.state[d.Pool].overdrawn(d.Seats)", "x.Overdraft || d == nil"}},
+		edits: []edit{{"lease/lease.go", "x.Overdraft || ld.poolIndex.overdrawn(d.Pool, d.Seats)", "x.Overdraft || d == nil"}},
 		tests: []test{invariant("allocation")},
 	},
 	{
 		name: "token-linger", what: "a token feature does not reuse its lingering seats",
-		edits: []edit{{"lease/checkout_reuse.go", "payer != 0 && !b.state[payer].valid", "payer != 0"}},
+		edits: []edit{{"lease/checkout_plan.go", "payer != 0 && !ld.poolIndex.valid(payer)", "payer != 0"}},
 		tests: []test{invariant("lingering")},
 	},
 	{
 		name: "suite-linger", what: "a suite does not reuse its lingering seats",
-		edits: []edit{{"lease/checkout_reuse.go", "b.planSuiteLingering(p, req, earlier)", ""}},
+		edits: []edit{{"lease/checkout_plan.go", "ld.planSuiteLingering(p, req, earlier)", ""}},
 		tests: []test{invariant("lingering")},
 	},
 	{
@@ -145,29 +145,29 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "cap-plus-reserve", what: "one request adds its reservation to its cap",
-		edits: []edit{{"lease/admission.go", "\t\tn += u.seats\n\t}\n\tif n > limit {", "\t\tn += u.seats\n\t}\n\tif n = b.outsideReservations(req, x, uses); n > limit {"}},
+		edits: []edit{{"lease/policy_admit.go", "\t\tn += u.seats\n\t}\n\tif n > limit {", "\t\tn += u.seats\n\t}\n\tif n = ld.outsideReservations(req, x, uses); n > limit {"}},
 		tests: []test{invariant("allocation")},
 	},
 	{
 		name: "cap-first-only", what: "a request waits for one cap although it can never fit another",
-		edits: []edit{{"lease/admission.go", "d.Refusal != nil && d.Final {", "d.Refusal != nil {"}},
+		edits: []edit{{"lease/policy_admit.go", "d.Refusal != nil && d.Final {", "d.Refusal != nil {"}},
 		tests: []test{invariant("book-then-checkout")},
 	},
 
 	// The queue.
 	{
 		name: "queue-deadlock", what: "a holder waits behind a request that needs its seats",
-		edits: []edit{{"lease/queue_claims.go", "if b.stalled(x, stalls) {", "if b.stalled(x, stalls) && false {"}},
+		edits: []edit{{"lease/queue_claims.go", "if ld.stalled(x, stalls) {", "if ld.stalled(x, stalls) && false {"}},
 		tests: []test{invariant("queue-progress")},
 	},
 	{
 		name: "queue-impossible", what: "a request that cannot be served in time blocks others",
-		edits: []edit{{"lease/queue_claims.go", "case pinned == nil || by.at == 0:", "case true:"}},
+		edits: []edit{{"lease/pin.go", "case p == nil || by.at == 0:", "case true:"}},
 		tests: []test{invariant("queue-order")},
 	},
 	{
 		name: "queue-cap-order", what: "later requests pass one that waits for the same cap",
-		edits: []edit{{"lease/queue_caps.go", "len(waiters) == 0 || req.moves", "true"}},
+		edits: []edit{{"lease/queue_claims.go", "len(waiters) == 0 || req.moves", "true"}},
 		tests: []test{invariant("queue-order")},
 	},
 	{
@@ -177,94 +177,94 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-own-booking", what: "a step that waits inside its booking claims other seats",
-		edits: []edit{{"lease/queue_claims.go", " && !b.waitsInsideBooking(req)", ""}},
+		edits: []edit{{"lease/queue_claims.go", " && !ld.waitsInsideBooking(req)", ""}},
 		tests: []test{invariant("queue-progress")},
 	},
 	{
 		name: "queue-own-tokens", what: "a step that waits for its booked tokens claims other tokens",
-		edits: []edit{{"lease/queue_claims.go", "pool == l.Pool &&", "pool == l.Pool && l.Item.Feature == it.Feature &&"}},
+		edits: []edit{{"lease/queue_claims.go", "pool == l.pool() &&", "pool == l.pool() && l.Item.Feature == it.Feature &&"}},
 		tests: []test{invariant("queue-progress")},
 	},
 	{
 		name: "queue-cancel", what: "a cancelled waiter keeps its claim",
-		edits: []edit{{"lease/queue_cancel.go", "b.leaveWaitlists(slot, true)", ""}},
+		edits: []edit{{"lease/queue.go", "ld.leaveWaitlists(slot, true)\n\tp.Cancelled = true", "p.Cancelled = true"}},
 		tests: []test{invariant("queue-order")},
 	},
 	{
 		name: "queue-rivals", what: "the owners of a reservation are served out of order",
-		edits: []edit{{"lease/queue_round.go", "r.include(mark &^ resumeMark)", "if mark == b.toServe[0] { r.include(mark &^ resumeMark) } else { r.later.add(mark) }"}},
+		edits: []edit{{"lease/queue_serve.go", "r.include(mark &^ resumeMark)", "if mark == ld.toServe[0] { r.include(mark &^ resumeMark) } else { r.later.add(mark) }"}},
 		tests: []test{regression("TestOwnersOfReservedTokensAreServedInOrderAcrossFeatures")},
 	},
 	{
 		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
-		edits: []edit{{"lease/queue_round.go", "b.freeSeats(pool) > free[i]", "b.freeSeats(pool) < free[i] && false"}},
+		edits: []edit{{"lease/queue_serve.go", "ld.freeSeats(pool) > free[i]", "ld.freeSeats(pool) < free[i] && false"}},
 		tests: []test{regression("TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter")},
 	},
 	{
 		name: "queue-cap-filled", what: "a waiter keeps its claims after its cap has filled",
-		edits: []edit{{"lease/queue_caps.go", "b.markForReviewOf(i)", ""}},
+		edits: []edit{{"lease/queue_claims.go", "ld.markForReviewOf(i)", ""}},
 		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap")},
 	},
 	{
 		name: "queue-own-cap", what: "a waiter keeps its claims after its own session has filled its cap",
-		edits: []edit{{"lease/checkout_grant.go", " && slices.Contains(x.Items, p.item)", ""}},
+		edits: []edit{{"lease/checkout.go", " && slices.Contains(x.Items, p.item)", ""}},
 		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap")},
 	},
 	{
 		name: "queue-cap-turn", what: "a waiter loses its turn at one cap when another fills",
-		edits: []edit{{"lease/admission.go", " || d.cap != 0 && d.cap == b.claimedCap(req)", ""}},
+		edits: []edit{{"lease/policy_admit.go", " || d.cap != 0 && d.cap == ld.claimedCap(req)", ""}},
 		tests: []test{regression("TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills")},
 	},
 	{
 		name: "queue-reopened", what: "a reservation that reopens does not serve its owner",
-		edits: []edit{{"lease/post.go", "!x.counting && n < 0 && !b.legacy()", "false"}},
+		edits: []edit{{"lease/policy_admit.go", "!x.counting && n < 0 && ld.applies(reservationsWakeWaiters)", "false"}},
 		tests: []test{regression("TestAReservationThatReopensServesItsOwnerFromAnotherVersion")},
 	},
 	{
 		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
-		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
+		edits: []edit{{"lease/queue_serve.go", "return x.by.at < pin.End", "return false"}},
 		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach")},
 	},
 	{
 		name: "queue-unbooked", what: "the end of a booking does not offer its lingering seats",
-		edits: []edit{{"lease/booking.go", "l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy()", "false"}},
+		edits: []edit{{"lease/booking.go", "l.Used > 0 && !ld.lingering.empty() && ld.applies(lingeringPaymentsAreReused)", "false"}},
 		tests: []test{regression("TestAWaiterReusesItsLingeringSeatOnceTheBookingOfItsTokensEnds")},
 	},
 	{
 		name: "borrow-component", what: "borrowed components exceed the count of their suite",
-		edits: []edit{{"lease/borrow_fit.go", "return min(seats, covered)", "return seats"}},
+		edits: []edit{{"lease/borrow.go", "return min(seats, covered)", "return seats"}},
 		tests: []test{regression("TestBorrowedComponentsFitTheCountOfTheirSuite")},
 	},
 	{
 		name: "borrow-sharer", what: "a sharer borrows seats that no longer fit the license",
-		edits: []edit{{"lease/borrow_fit.go", " || date < u.borrowedUntil {", " || more == 0 {"}},
+		edits: []edit{{"lease/borrow.go", " || date < u.borrowedUntil {", " || more == 0 {"}},
 		tests: []test{regression("TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense")},
 	},
 	{
 		name: "quota-places", what: "all tenants share one quota of queue entries",
-		edits: []edit{{"lease/queue.go", "b.queue.n >= MaxQueueEntries && b.legacy()", "b.queue.n >= MaxQueueEntries"}},
+		edits: []edit{{"lease/queue.go", "ld.queue.n >= MaxQueueEntries && !ld.applies(tenantsHaveOwnLimits)", "ld.queue.n >= MaxQueueEntries"}},
 		tests: []test{quotas},
 	},
 	{
 		name: "quota-bookings", what: "all tenants share one quota of bookings",
-		edits: []edit{{"lease/booking.go", "len(b.booking.ofTenant[tenant])+len(b.queue.bookingsOfTenant[tenant])", "b.BookingCounts()"}},
+		edits: []edit{{"lease/booking.go", "len(ld.booking.ofTenant[tenant])+ld.queue.waitingBookingsOf(tenant)", "ld.BookingCounts()"}},
 		tests: []test{quotas},
 	},
 
 	// Restores.
 	{
 		name: "fence-global", what: "the longest lease time of any tenant fences all features",
-		edits: []edit{{"lease/fence.go", "b.FenceUntil, b.fences = b.Now().Add(minimum), nil", "for _, d := range times { minimum = max(minimum, d) }\nb.FenceUntil, b.fences = b.Now().Add(minimum), nil"}},
+		edits: []edit{{"lease/fence.go", "ld.FenceUntil = ld.Now().Add(minimum)", "for _, d := range times { minimum = max(minimum, d) }\nld.FenceUntil = ld.Now().Add(minimum)"}},
 		tests: []test{invariant("fences"), invariant("tenants")},
 	},
 	{
 		name: "fence-payer", what: "a fence does not cover the payer of a feature",
-		edits: []edit{{"lease/fence.go", "if k.feature != \"\" {", "if k == p.feature() {"}},
+		edits: []edit{{"lease/fence.go", `if k.feature != "" {`, "if k == p.feature() {"}},
 		tests: []test{invariant("fences")},
 	},
 	{
 		name: "fence-policy", what: "a fence ignores the lease times of the policy",
-		edits: []edit{{"lease/fence.go", "t.cover(p, p.boundProfile(&x.tenant.policy.Rules[rule]))", "_ = rule"}},
+		edits: []edit{{"lease/fence.go", "t.cover(p, p.boundProfile(rule))", "_ = rule"}},
 		tests: []test{invariant("fences")},
 	},
 	{
@@ -274,22 +274,22 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "fence-lift", what: "lifting a fence has no effect",
-		edits: []edit{{"lease/fence.go", "case b.fences[at].Lifted:", "case false:"}},
+		edits: []edit{{"lease/fence.go", "case ld.fences[at].Lifted:", "case false:"}},
 		tests: []test{invariant("fences")},
 	},
 	{
 		name: "restore-revives", what: "a restore revives cancelled bookings",
-		edits: []edit{{"lease/restore.go", "b.endBooking(slot)", ""}},
+		edits: []edit{{"lease/restore.go", "ld.endBooking(slot)", ""}},
 		tests: []test{invariant("mixture")},
 	},
 	{
 		name: "restore-bookings", what: "a restore loses newer bookings",
-		edits: []edit{{"lease/restore.go", "b.copyBookings(later)", ""}},
+		edits: []edit{{"lease/restore.go", "ld.copyBookings(later)", ""}},
 		tests: []test{invariant("mixture")},
 	},
 	{
 		name: "restore-borrowed", what: "a restore invalidates newer borrow tokens",
-		edits: []edit{{"lease/restore_borrowed.go", "if sameIDs {", "if false {"}},
+		edits: []edit{{"lease/restore.go", "if sameIDs {", "if false {"}},
 		tests: []test{invariant("mixture")},
 	},
 }

@@ -16,19 +16,19 @@ var single = []mutant{
 	{
 		name: "expire-time", what: "a lease is reclaimed before its grace period is over",
 		edits: []edit{
-			{"lease/due.go", "DueBy(b.Now(), limit, dueStep, b.leaseDue)", "DueBy(b.Now().Add(1e9), limit, dueStep, b.leaseDue)"},
-			{"lease/release.go", "case b.leaseDue(slot) > b.Now():", "case false:"},
+			{"lease/expiry.go", "DueBy(ld.Now(), limit, dueStep, ld.leaseDue)", "DueBy(ld.Now().Add(1e9), limit, dueStep, ld.leaseDue)"},
+			{"lease/expiry.go", "case ld.leaseDue(slot) > ld.Now():", "case false:"},
 		},
 		tests: []test{model, simulator("L4", "")},
 	},
 	{
 		name: "expire-rev", what: "an expiry ignores a renewal that came first",
-		edits: []edit{{"lease/release.go", "case b.sessions.At(l.Session).Rev != c.Rev && b.pinAt(slot) == nil:", "case false:"}},
+		edits: []edit{{"lease/expiry.go", "case ld.sessions.At(l.Session).Rev != c.Rev && ld.pinAt(slot) == nil:", "case false:"}},
 		tests: []test{model, simulator("L4", "")},
 	},
 	{
 		name: "expire-token", what: "an expiry ignores the fencing token of the lease",
-		edits: []edit{{"lease/release.go", "case l.Token != c.Token:", "case false:"}},
+		edits: []edit{{"lease/expiry.go", "case l.Token != c.Token:", "case false:"}},
 		tests: []test{model, simulator("L4", "")},
 	},
 	{
@@ -53,26 +53,26 @@ var single = []mutant{
 	},
 	{
 		name: "reattach", what: "a session gets a second lease on a feature that it holds",
-		edits: []edit{{"lease/checkout_plan.go", "held := b.heldBy(req.row, it); held != 0", "held := b.heldBy(req.row, it); false"}},
+		edits: []edit{{"lease/checkout_plan.go", "held := ld.heldBy(req.row, it); held != 0", "held := ld.heldBy(req.row, it); false"}},
 		tests: []test{model, simulator("L1", "")},
 	},
 	{
 		name: "capacity", what: "a pool grants one seat more than it has",
-		edits: []edit{{"lease/seats_free.go", "b.seatsOf(i)-int(b.pools.At(i).Charged)", "b.seatsOf(i)+1-int(b.pools.At(i).Charged)"}},
+		edits: []edit{{"lease/admit.go", "ld.seatsOf(i)-int(ld.pools.At(i).Charged)", "ld.seatsOf(i)+1-int(ld.pools.At(i).Charged)"}},
 		tests: []test{model, policies, simulator("L1", "")},
 	},
 	{
 		name: "token", what: "fencing tokens do not increase",
 		edits: []edit{{
-			"lease/checkout_grant.go",
-			"t = max(t, b.pools.At(u.pool).Seats.At(number).Last+1)\n\t\t}\n\t}",
-			"t = max(t, b.pools.At(u.pool).Seats.At(number).Last+1)\n\t\t}\n\t}\n\tt = Token(b.liveLeases + 1)",
+			"lease/checkout.go",
+			"t = max(t, ld.pools.At(u.pool).Seats.At(number).Last+1)\n\t\t}\n\t}",
+			"t = max(t, ld.pools.At(u.pool).Seats.At(number).Last+1)\n\t\t}\n\t}\n\tt = Token(ld.leaseIndex.liveCount() + 1)",
 		}},
 		tests: []test{model, simulator("L3", "")},
 	},
 	{
 		name: "release", what: "a check-in frees no seats",
-		edits: []edit{{"lease/release.go", "b.acceptOffer(l)", "continue"}},
+		edits: []edit{{"lease/release.go", "ld.acceptOffer(l)", "continue"}},
 		tests: []test{model, simulator("L7 I4 U1", "")},
 	},
 	{
@@ -81,22 +81,22 @@ var single = []mutant{
 		edits: []edit{{
 			"lease/release.go",
 			"if len(c.Refs) == 0 {\n\t\t\treturn slots, nil",
-			"set := make(map[uint32]bool, 64)\nfor _, slot := range slots { set[slot] = true }\nslots = nil\nfor slot := range set { slots = append(slots, slot) }\nif len(c.Refs) == 0 { return slots, nil",
+			"set := make(map[leaseSlot]bool, 64)\nfor _, slot := range slots { set[slot] = true }\nslots = nil\nfor slot := range set { slots = append(slots, slot) }\nif len(c.Refs) == 0 { return slots, nil",
 		}},
 	},
 	{
 		name: "heard", what: "a session that renews in time loses its shared seat",
-		edits: []edit{{"lease/share.go", "case p == nil:\n\t\treturn b.deadlineOf(slot)", "case p == nil: return 0"}},
+		edits: []edit{{"lease/share.go", "case p == nil:\n\t\treturn ld.deadlineOf(slot)", "case p == nil: return 0"}},
 		tests: []test{model},
 	},
 	{
 		name: "silent", what: "the seat of a replaced session is freed before its grace period is over",
-		edits: []edit{{"lease/share.go", "if b.lingers(slot) {\n\t\tb.release(", "if true { b.release("}},
+		edits: []edit{{"lease/share.go", "if ld.lingers(slot) {\n\t\tld.release(", "if true { ld.release("}},
 		tests: []test{model},
 	},
 	{
 		name: "linger", what: "a lingering seat is freed immediately",
-		edits: []edit{{"lease/lease_end.go", "if kept.End <= b.Now() {", "if true {"}},
+		edits: []edit{{"lease/release.go", "if kept.End <= ld.Now() {", "if true {"}},
 		tests: []test{{pkg: "lease", run: "^TestASeatLingersForItsPrincipal$"}, ruledSimulator("L4")},
 	},
 
@@ -108,7 +108,7 @@ var single = []mutant{
 	},
 	{
 		name: "carry", what: "seats in use under a replaced license do not count against the new one",
-		edits: []edit{{"lease/seats_free.go", "-b.state[i].heldBack)", ")"}},
+		edits: []edit{{"lease/admit.go", "-ld.poolIndex.heldBack(i))", ")"}},
 		tests: []test{licenseChanges},
 	},
 	{
@@ -121,9 +121,9 @@ var single = []mutant{
 	{
 		name: "held", what: "returned seats still count against caps and reservations",
 		edits: []edit{{
-			"lease/post.go",
-			"x := b.rulesOf(pool)\n\tfor _, rule := range x.rules[RuleMax] {",
-			"if n < 0 { return }\nx := b.rulesOf(pool)\nfor _, rule := range x.rules[RuleMax] {",
+			"lease/policy_admit.go",
+			"x := ld.rulesOf(pool)\n\tfor _, rule := range x.rules[RuleMax] {",
+			"if n < 0 { return }\nx := ld.rulesOf(pool)\nfor _, rule := range x.rules[RuleMax] {",
 		}},
 		tests: []test{policies},
 	},
@@ -134,22 +134,22 @@ var single = []mutant{
 	},
 	{
 		name: "reserve-first", what: "MAX and INCLUDE rules deny users their own reserved seats",
-		edits: []edit{{"lease/admission.go", "if n == 0 || len(x.reserve) == 0 ||", "if true ||"}},
+		edits: []edit{{"lease/policy_admit.go", "if n == 0 || len(x.reserve) == 0 {", "if true {"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "exclude", what: "EXCLUDE rules are ignored",
-		edits: []edit{{"lease/admission.go", "x.firstRule(RuleExclude, who.is); at >= 0", "x.firstRule(RuleExclude, who.is); false"}},
+		edits: []edit{{"lease/policy_admit.go", "x.firstRule(RuleExclude, who.is); at >= 0", "x.firstRule(RuleExclude, who.is); false"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "max", what: "MAX rules are ignored",
-		edits: []edit{{"lease/admission.go", "if u.seats > 0 && who.is.has(x.tenant.who[rule]) {", "if false {"}},
+		edits: []edit{{"lease/policy_admit.go", "if u.seats > 0 && who.is.has(x.tenant.who[rule]) {", "if false {"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "include", what: "INCLUDE rules are ignored",
-		edits: []edit{{"lease/admission.go", "if x.notIncluded(who.is) && (", "if false && ("}},
+		edits: []edit{{"lease/policy_admit.go", "if x.notIncluded(who.is) && (", "if false && ("}},
 		tests: []test{policies, queue},
 	},
 
@@ -159,15 +159,15 @@ var single = []mutant{
 		edits: []edit{{
 			"lease/borrow.go",
 			"if p.Revoked {\n\t\treturn\n\t}",
-			"if !p.Revoked { b.release(slot, ReleasedByAdmin) }\nif true { return }",
+			"if !p.Revoked { ld.release(slot, ReleasedByAdmin) }\nif true { return }",
 		}},
 		tests: []test{borrowing, ruledSimulator("L4 L2")},
 	},
 	{
 		name: "lent-kept", what: "a check-in returns a borrowed seat",
 		edits: []edit{
-			{"lease/release.go", "return slot != 0 && b.leases.At(slot).Session == session", "return slot != 0 && false"},
-			{"lease/lease_end.go", "b.quarantine(slot)\n\t\treturn out", "if c == checkedIn { return b.releaseMatched(slot, why, who) }\nb.quarantine(slot)\nreturn out"},
+			{"lease/release.go", "return slot != 0 && ld.leases.At(slot).Session == session", "return slot != 0 && false"},
+			{"lease/release.go", "ld.quarantine(slot)\n\t\treturn out", "if c == checkedIn { return ld.releaseMatched(slot, why, who) }\nld.quarantine(slot)\nreturn out"},
 		},
 		tests: []test{borrowing},
 	},
@@ -178,22 +178,22 @@ var single = []mutant{
 	},
 	{
 		name: "serve", what: "free seats are not offered to the queue",
-		edits: []edit{{"lease/queue_round.go", "for work := serveWork;", "b.toServe = nil\nfor work := serveWork;"}},
+		edits: []edit{{"lease/queue_serve.go", "for work := serveWork;", "ld.toServe = nil\nfor work := serveWork;"}},
 		tests: []test{queue},
 	},
 	{
 		name: "offer", what: "an offer from the queue never expires",
-		edits: []edit{{"lease/queue_serve.go", "b.pin(slot, Pin{Kind: PinOffered, End: b.Now().Add(b.profileOf(slot).Lifespan)})", "_ = slot"}},
+		edits: []edit{{"lease/queue_serve.go", "ld.pin(slot, Pin{Kind: PinOffered, End: ld.Now().Add(ld.profileOf(slot).Lifespan)})", "_ = slot"}},
 		tests: []test{queue, ruledSimulator("L4 L7")},
 	},
 	{
 		name: "lack", what: "a queue entry that got one item does not wait for the next",
-		edits: []edit{{"lease/queue_waitlist.go", "if lacks(p.Items[p.Short]) {", "if true {"}},
+		edits: []edit{{"lease/queue_index.go", "if lacks(p.Items[p.Short]) {", "if true {"}},
 		tests: []test{queue},
 	},
 	{
 		name: "booked", what: "booked seats are granted to other users",
-		edits: []edit{{"lease/booking.go", "return b.booking.kept[pool]", "return 0"}},
+		edits: []edit{{"lease/booking_index.go", "return x.kept[pool]", "return 0"}},
 		tests: []test{queue},
 	},
 
