@@ -17,7 +17,7 @@ var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", 
 
 // ownOrder are types that keep the same in an order of their own: by a seed, or by what was last
 // asked. Their owners check them.
-var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "crowds", "matcher"}
+var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher"}
 
 // differentlyDerived gives the first field in which two ledgers differ, and both.
 func differentlyDerived(a, b *lease.Ledger) (field, x, y string) {
@@ -51,7 +51,7 @@ func derivedText(v reflect.Value) string {
 		}
 		return derivedText(v.Elem())
 	case reflect.Struct:
-		if v.Type().Name() == "Numbers" {
+		if strings.HasPrefix(v.Type().Name(), "Numbers[") {
 			return freeNumbers(v)
 		}
 		var parts []string
