@@ -1,6 +1,8 @@
 package lease_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -64,4 +66,151 @@ func TestABookingIsRefusedWhereItsJobWouldBe(t *testing.T) {
 	w.refused(lease.MaxReached, book("ann", "", seats("cad", 1)))
 	w.wait(time.Hour) // nobody renewed the seats: they are in nobody's way
 	w.must(book("ann", "", seats("cad", 1)))
+}
+
+func TestBookingsFillTheirOwnersReservationOnce(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("bob"), 5))
+	for i := range 5 {
+		w.must(bookingFor("ann", fmt.Sprint("job", i), "cad", 1))
+	}
+	w.refused(lease.ReservedForOthers, bookingFor("ann", "sixth", "cad", 1))
+	w.must(by(1, "bob", "cad", 5))
+
+	w = newWorld(t, feature("cad", 4))
+	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 2))
+	w.must(bookingFor("ann", "job", "cad", 2))
+	w.must(by(1, "bob", "cad", 2))
+	w.must(withBooking(by(2, "ann", "cad", 2), "job"))
+}
+
+func TestBookedSeatsCountTowardACap(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 2))
+	w.must(bookingFor("ann", "job", "cad", 2))
+	w.refused(lease.MaxReached, by(1, "ann", "cad", 1))
+	w.refused(lease.MaxReached, bookingFor("ann", "other", "cad", 1))
+	w.must(withBooking(by(1, "ann", "cad", 2), "job"))
+}
+
+func TestABookingFollowsALicenseUpgradeWhileItsJobRuns(t *testing.T) {
+	for _, running := range []int{1, 2} {
+		w := newWorld(t, feature("cad", 2))
+		w.must(bookingFor("ann", "job", "cad", 2))
+		w.must(withBooking(by(1, "ann", "cad", running), "job"))
+		newer := feature("cad", 2)
+		newer.Version = "2027.0"
+		w.replaceLicense(newer)
+		w.must(lease.CheckIn{Session: session(1)})
+		w.refused(lease.NoSeats, by(2, "bob", "cad", 1))
+		w.must(withBooking(by(3, "ann", "cad", 2), "job"))
+	}
+}
+
+func TestTheProcessesOfAJobShareItsBookedSeat(t *testing.T) {
+	w := newWorld(t, shared("cad", 1, 4))
+	w.must(bookingFor("ann", "job", "cad", 1))
+	w.must(withBooking(by(1, "ann", "cad", 1), "job"))
+	w.must(withBooking(by(2, "ann", "cad", 1), "job"))
+	w.refused(lease.NoSeats, by(3, "ann", "cad", 1)) // not part of the job
+	w.must(lease.CheckIn{Session: session(1)})
+	w.equal("used of the booking", w.ListBookings("", 1)[0].Lines[0].Used, 1)
+	w.must(lease.CheckIn{Session: session(2)})
+	w.refused(lease.NoSeats, by(4, "bob", "cad", 1))
+	w.must(withBooking(by(5, "ann", "cad", 1), "job"))
+}
+
+func TestBookingsDoNotBypassTheLicensesSessionLimit(t *testing.T) {
+	cad := shared("cad", 5, 1)
+	cad.Share.Total = 2
+	w := newWorld(t, cad)
+	w.must(by(1, "ann", "cad", 1))
+	w.must(bookingFor("ann", "a", "cad", 1))
+	w.must(bookingFor("ann", "b", "cad", 1))
+	w.must(withBooking(by(2, "ann", "cad", 1), "a"))
+	w.refused(lease.SessionsExceeded, withBooking(by(3, "ann", "cad", 1), "b"))
+	w.refused(lease.SessionsExceeded, by(3, "ann", "cad", 1))
+}
+
+func TestABookingKeepsSeatsForItsJob(t *testing.T) {
+	w := newWorld(t, feature("cad", 3))
+	w.must(checkout(1, "cad", 1))
+	book := lease.MakeBooking{ID: "job-7", Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour, By: "slurm"}
+	w.must(book)
+	w.equal("again", w.must(book).Replayed, true)
+	book.Items = []lease.Item{{Feature: "cad", Count: 1}}
+	w.refused(lease.Invalid, book)
+	w.equal("reserved", w.Pools("")[0].Reserved, 2)
+	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	job := checkout(3, "cad", 1)
+	job.Booking = "job-7"
+	w.must(job)
+	w.equal("reserved", w.Pools("")[0].Reserved, 1)
+	w.equal("used", w.ListBookings("", 10)[0].Lines[0].Used, 1)
+	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.must(lease.CheckIn{Session: session(3)}) // one step of the job is over: the seat is the job's still
+	w.equal("reserved", w.Pools("")[0].Reserved, 2)
+	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.must(job)
+	w.wait(time.Hour)
+	w.expireDue() // also the lease of session 1, and the job's
+	w.equal("bookings", w.BookingCounts(), 0)
+	w.refused(lease.BookingUnknown, job)
+	w.must(checkout(2, "cad", 3))
+}
+
+func TestWhoMayUseABooking(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour, Only: lease.Principal{User: "ann"}})
+	job := as(checkout(1, "cad", 1), "bob", "ws")
+	job.Booking = "j"
+	w.refused(lease.Forbidden, job)
+	w.must(as(job, "ann", "ws"))
+	w.must(lease.CancelBooking{ID: "j"})
+	w.refused(lease.BookingUnknown, lease.CancelBooking{ID: "j"})
+	w.hold("cad", 1) // what is leased stays
+}
+
+func TestBadBookings(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	item := []lease.Item{{Feature: "cad", Count: 1}}
+	for name, c := range map[string]struct {
+		want lease.Reason
+		cmd  lease.MakeBooking
+	}{
+		"no name":       {lease.Invalid, lease.MakeBooking{Items: item, For: time.Hour}},
+		"no feature":    {lease.Invalid, lease.MakeBooking{ID: "j", For: time.Hour}},
+		"too short":     {lease.Invalid, lease.MakeBooking{ID: "j", Items: item}},
+		"too long":      {lease.Invalid, lease.MakeBooking{ID: "j", Items: item, For: 8 * day}},
+		"too many":      {lease.TooManyRequested, lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour}},
+		"unknown":       {lease.NoFeature, lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "none", Count: 1}}, For: time.Hour}},
+		"named twice":   {lease.Invalid, lease.MakeBooking{ID: "j", Items: append(slices.Clone(item), item...), For: time.Hour}},
+		"by display":    {lease.Invalid, lease.MakeBooking{ID: "j", Items: item, For: time.Hour, Only: lease.Principal{Display: ":0"}}},
+		"count of 0":    {lease.Invalid, lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad"}}, For: time.Hour}},
+		"name too long": {lease.Invalid, lease.MakeBooking{ID: string(make([]byte, 200)), Items: item, For: time.Hour}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if r := w.do(c.cmd); r.Refusal == nil || r.Refusal.Reason != c.want {
+				t.Errorf("got %+v, want %s", r.Refusal, c.want)
+			}
+		})
+	}
+}
+
+// A job whose principal has a lingering seat takes that up, and is charged in full.
+func TestAJobMayTakeUpALingeringSeat(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
+	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
+	job := as(checkout(2, "cad", 2), "ann", "ws")
+	job.Booking = "job"
+	l := w.must(job).Leases[0]
+	w.equal("seats", len(l.Seats), 2)
+	w.equal("charged", w.used("cad"), 2)
+	w.equal("used of the booking", w.ListBookings("", 1)[0].Lines[0].Used, 1)
+	w.must(lease.CheckIn{Session: session(2), Close: true})
+	w.wait(time.Minute)
+	w.expireDue()
+	w.equal("charged", w.used("cad"), 0)
 }

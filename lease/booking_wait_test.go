@@ -154,3 +154,48 @@ func TestFreeSeatsAreThoseThatTokensPayFor(t *testing.T) {
 	w.equal("draft", w.Pools("")[0].Free, 2)
 	w.equal("units", w.Pools("")[1].Free, 7)
 }
+
+func TestARestartedStepWaitsInsideItsBooking(t *testing.T) {
+	w := newWorld(t, feature("cad", 8))
+	w.must(bookingFor("ann", "job", "cad", 5))
+	w.must(withBooking(by(1, "ann", "cad", 5), "job")) // this step is killed
+	restarted := withBooking(by(2, "ann", "cad", 5), "job")
+	restarted.Wait = time.Hour
+	w.queued(1, restarted)
+	w.must(by(3, "bob", "cad", 3))
+	w.wait(3 * time.Minute)
+	w.queued(1, restarted)
+	w.must(lease.Renew{Session: session(3)})
+	w.wait(time.Minute)
+	w.expireDue()
+	w.hold("cad", 2, 3)
+}
+
+func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(checkout(1, "cad", 1))
+	w.refused(lease.InQueue, waitingBooking("ann", "job", 1))
+	w.refused(lease.InQueue, lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: "job", For: time.Hour}})
+	w.equal("waiting", w.QueueCounts(), 1)
+}
+
+// A booking passes nobody who waits, and those who wait do not get what is booked.
+func TestBookingsAndTheQueue(t *testing.T) {
+	w := newWorld(t, feature("cad", 2))
+	w.must(checkout(1, "cad", 2))
+	w.queued(1, waiting(checkout(2, "cad", 1)))
+	one := lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour}
+	w.refused(lease.NoSeats, one)
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2)
+	w.must(one)
+	w.queued(1, waiting(checkout(3, "cad", 1)))
+	job := checkout(4, "cad", 1)
+	job.Booking = "j"
+	w.must(job) // not held up by who waits
+	w.must(lease.CheckIn{Session: session(4)})
+	w.hold("cad", 2)
+	w.waits(3)
+	w.must(lease.CancelBooking{ID: "j"})
+	w.hold("cad", 2, 3)
+}

@@ -355,3 +355,13 @@ func TestPrivateHalfIsNotPrinted(t *testing.T) {
 		}
 	}
 }
+
+func TestALicenseForbidsReclaimingABorrowedSeat(t *testing.T) {
+	cad := lendable("cad", 1, 168)
+	cad.NoBorrowReclaim = true
+	w := lendingWorld(t, cad)
+	lent := w.must(borrow(1, "cad", day)).Leases[0]
+	w.refused(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
+	w.must(lease.RevokeBorrow{ID: lent.ID})
+	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+}

@@ -209,3 +209,42 @@ func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
 		w.must(lease.CheckIn{Session: session(1)})
 	}
 }
+
+func TestAPartialCheckoutTakesWhatThereIs(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
+	w.must(checkout(1, "mesh", 1))
+	c := and(and(checkout(2, "cad", 1), "mesh", 1), "none", 1)
+	w.refused(lease.NoSeats, c)
+	c.Partial = true
+	r := w.must(numbered(c, 1))
+	w.equal("leases", len(r.Leases), 1)
+	w.equal("refused", len(r.Refused), 2)
+	w.equal("mesh", r.Refused[0].Refusal.Reason, lease.NoSeats)
+	w.equal("none", r.Refused[1].Refusal.Reason, lease.NoFeature)
+	again := w.must(numbered(c, 1))
+	w.equal("replayed", again.Replayed && len(again.Refused) == 2 && again.Leases[0].Ref == r.Leases[0].Ref, true)
+	d := and(checkout(3, "cad", 1), "mesh", 1)
+	d.Partial = true
+	w.refused(lease.NoSeats, d)
+	d.Wait = time.Minute
+	w.refused(lease.Invalid, d)
+}
+
+// An item that a partial checkout does not get takes nothing: it pays for no other item
+// and leaves its seats to them.
+func TestARefusedItemOfAPartialCheckoutTakesNothing(t *testing.T) {
+	w := newWorld(t, bundle("studio", 1, true, part("paint", 1), part("post", 1)), feature("units", 3), tokens("cad", 3, "units"), tokens("cam", 2, "units"))
+	w.must(checkout(1, "paint", 1))
+	some := and(checkout(2, "paint", 1), "post", 1)
+	some.Partial = true
+	w.refused(lease.NoSeats, some)
+	w.equal("charged", w.pool("studio").InUse, 1)
+
+	w.must(checkout(3, "units", 1))
+	some = and(checkout(4, "cad", 1), "cam", 1)
+	some.Partial = true
+	got := w.must(some)
+	w.equal("got", len(got.Leases), 1)
+	w.equal("feature", got.Leases[0].Feature, "cam")
+	w.equal("charged", w.pool("units").InUse, 3)
+}

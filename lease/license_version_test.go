@@ -34,19 +34,6 @@ func TestOnlyDecimalsAreVersions(t *testing.T) {
 	}
 }
 
-func TestSessionIDsAreReadStrictly(t *testing.T) {
-	hex := "00112233445566778899aabbccddeeff"
-	for s, ok := range map[string]bool{
-		hex: true, strings.ToUpper(hex): true, "00112233-4455-6677-8899-aabbccddeeff": true,
-		"": false, hex[1:]: false, hex + "0": false, "g" + hex[1:]: false, strings.Repeat("0", 32): false,
-	} {
-		id, err := lease.ParseSessionID(s)
-		if (err == nil) != ok || ok && id.String() != hex {
-			t.Errorf("%q: %v %v", s, id, err)
-		}
-	}
-}
-
 // FuzzVersions: versions that are accepted are in one order, whatever zeros they are
 // written with.
 func FuzzVersions(f *testing.F) {

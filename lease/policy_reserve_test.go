@@ -1,121 +1,238 @@
-package lease
+package lease_test
 
 import (
-	"fmt"
-	"maps"
-	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// As many seats are reserved and not filled as the set of reservations lacks that its holders
-// can fill least (Hall's theorem, counted over all sets).
-func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
-	for range 20_000 {
-		want, held := make([]int, 1+rnd.IntN(6)), map[class]int{}
-		for r := range want {
-			want[r] = rnd.IntN(4)
-		}
-		for range rnd.IntN(8) {
-			held[class{rnd.Uint64N(1 << len(want))}] += 1 + rnd.IntN(3)
-		}
-		most := 0
-		for set := range uint64(1) << len(want) {
-			lacks := 0
-			for r, n := range want {
-				lacks += n * int(set>>r&1)
-			}
-			for c, n := range held {
-				if c[0]&set != 0 {
-					lacks -= n
-				}
-			}
-			most = max(most, lacks)
-		}
-		left := 0
-		for _, n := range fill(want, held) {
-			left += n
-		}
-		if left != most {
-			t.Fatalf("reserved %v, held %v: %d are unfilled, not %d", want, held, left, most)
-		}
+// A booking that names no user is for ann's job, and ann has a reserved seat. When the job starts, its seat is what
+// was reserved: the other one is kept for nobody any more.
+func TestAJobThatFillsAReservationLetsWaitersIn(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
+	w.must(as(checkout(1, "cad", 1), "zoe", "ws"))
+	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
+	w.queued(1, waiting(as(checkout(2, "cad", 1), "bob", "ws")))
+	job := as(checkout(3, "cad", 1), "ann", "ws")
+	job.Booking = "job"
+	w.must(job)
+	w.hold("cad", 1, 2, 3)
+	w.waits()
+}
+
+// The same with what a job pays.
+func TestAJobWhoseTokensFillAReservationLetsWaitersIn(t *testing.T) {
+	draft := feature("draft", 0)
+	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 2)}}, feature("units", 6), draft)
+	w.must(as(checkout(1, "units", 2), "zoe", "ws"))
+	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "draft", Count: 1}}, For: time.Hour})
+	w.queued(1, waiting(as(checkout(2, "draft", 1), "bob", "ws")))
+	job := as(checkout(3, "draft", 1), "ann", "ws")
+	job.Booking = "job"
+	w.must(job)
+	w.hold("draft", 2, 3)
+}
+
+// Seats are reserved of the feature, not of a version: whichever their holder has counts, and
+// the rest is kept where it serves for every version.
+func TestAReservationIsOneForAllVersions(t *testing.T) {
+	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
+	fresh2027 := func(c lease.Checkout) lease.Checkout { c.Items[0].Version = "2027.0"; return c }
+	reserved := func(feature, who string) lease.Rule { return rule(lease.RuleReserve, feature, user(who), 1) }
+	t.Run("filled in the new one", func(t *testing.T) {
+		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
+		w.must(fresh2027(as(checkout(1, "cad", 1), "ann", "ws")))
+		w.must(as(checkout(2, "cad", 1), "bob", "ws"))
+	})
+	t.Run("kept in the new one", func(t *testing.T) {
+		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
+		w.refused(lease.ReservedForOthers, fresh2027(as(checkout(1, "cad", 1), "bob", "ws")))
+		w.must(as(checkout(2, "cad", 1), "bob", "ws"))
+		w.must(fresh2027(as(checkout(3, "cad", 1), "ann", "ws")))
+	})
+	t.Run("filled in the old one, while somebody waits for the new one", func(t *testing.T) {
+		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
+		w.queued(1, waiting(fresh2027(as(checkout(1, "cad", 1), "bob", "ws"))))
+		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
+		w.hold("cad", 1, 2)
+	})
+	t.Run("not filled with what another can have in no other", func(t *testing.T) {
+		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann"), reserved("cad:VERSION=2027.0", "bob")}}, old, fresh)
+		w.refused(lease.ReservedForOthers, fresh2027(as(checkout(1, "cad", 1), "ann", "ws")))
+		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
+		w.must(fresh2027(as(checkout(3, "cad", 1), "bob", "ws")))
+	})
+}
+
+// What fills a reservation of the asker needs no other leave, when it is taken up again or
+// shared as when it was taken.
+func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
+	rules := []lease.Rule{
+		rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleInclude, "cad", user("bob"), 0),
+		span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute),
+	}
+	t.Run("lingering", func(t *testing.T) {
+		w := ruled(t, lease.Policy{Rules: rules}, feature("cad", 2))
+		w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+		w.must(lease.CheckIn{Session: session(1)})
+		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
+		w.equal("charged", w.used("cad"), 1)
+		w.refused(lease.ReservedForOthers, as(checkout(3, "cad", 1), "ann", "ws")) // until she gives it back
+	})
+	t.Run("shared", func(t *testing.T) {
+		w := ruled(t, lease.Policy{Rules: rules}, shared("cad", 2, 4))
+		w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
+		w.refused(lease.NotIncluded, as(checkout(3, "cad", 2), "ann", "ws"))
+		w.refused(lease.NotIncluded, as(checkout(4, "cad", 1), "zoe", "ws"))
+	})
+	t.Run("half lingering", func(t *testing.T) {
+		two := append([]lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}, rules...)
+		w := ruled(t, lease.Policy{Rules: two}, feature("cad", 3))
+		w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+		w.must(lease.CheckIn{Session: session(1)})
+		w.must(as(checkout(2, "cad", 2), "ann", "ws"))
+		w.equal("charged", w.used("cad"), 2)
+	})
+}
+
+// Ann waits for two things and may have no more of the second: that she waits for the first
+// as well keeps it from nobody, until she gives back what her cap counts.
+func TestACapOnOneItemKeepsTheOthersFromNobody(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 2), feature("mesh", 3))
+	held := w.must(as(and(checkout(1, "mesh", 1), "cad", 1), "ann", "ws")).Leases[0]
+	w.must(as(checkout(3, "cad", 1), "zoe", "ws"))
+	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
+	w.queued(2, waiting(as(checkout(4, "cad", 1), "bob", "ws"))) // behind somebody who claims nothing
+	w.must(lease.CheckIn{Session: session(3)})
+	w.hold("cad", 1, 4)
+
+	w.queued(2, waiting(as(checkout(5, "cad", 1), "eve", "ws")))
+	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{held.Ref}}) // now she claims both
+	w.must(lease.CheckIn{Session: session(4)})
+	w.hold("cad", 1)
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2)
+	w.waits(5)
+}
+
+// A place that turns aside when its client asks again lets others pass at once.
+func TestAPlaceThatACapReachesLetsOthersPass(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 3), feature("mesh", 3))
+	w.must(as(checkout(3, "cad", 2), "zoe", "ws"))
+	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
+	w.queued(2, waiting(as(checkout(4, "cad", 1), "bob", "ws"))) // one is free, and ann's
+	w.must(as(checkout(1, "mesh", 1), "ann", "ws"))
+	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
+	w.hold("cad", 3, 4)
+}
+
+// Who waits for what he could not have if every seat came back keeps nothing from others.
+func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
+	tokens := func(name string, cost int) lease.Entitlement {
+		e := feature(name, 0)
+		e.Uncounted, e.Draw = true, lease.Draw{Of: "units", Cost: cost, Per: 1}
+		return e
+	}
+	for _, c := range []struct {
+		name     string
+		reserved int // of cad, for somebody else
+		asks     lease.Checkout
+		other    string
+	}{
+		{"more than is not reserved", 3, checkout(1, "cad", 3), "cad"},
+		{"something that is reserved", 5, and(checkout(1, "mesh", 1), "cad", 1), "mesh"},
+		{"more tokens than there are", 0, and(checkout(1, "draft", 1), "solver", 1), "draft"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), max(1, c.reserved))}},
+				feature("cad", 5), feature("mesh", 1), feature("units", 10), tokens("draft", 6), tokens("solver", 6))
+			w.queued(1, waiting(c.asks))
+			held := w.must(checkout(2, c.other, 1)).Leases[0]
+			w.must(lease.CheckIn{Session: session(2), Refs: []lease.Ref{held.Ref}}) // it is looked at again
+			w.must(checkout(3, c.other, 1))
+		})
 	}
 }
 
-// Whatever versions the reservations of a feature mean, no checkout takes a seat that was kept
-// for another and can be kept nowhere else.
-func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
-	for seed := range uint64(40) {
-		rnd := rand.New(rand.NewPCG(seed, 3))
-		ld, index := NewLedger(), uint64(0)
-		lost := func() int { // reserved seats that are neither filled nor kept
-			x := ld.rulesOf(1)
-			if x == nil {
-				return 0
-			}
-			seats := maps.Clone(x.held)
-			for _, i := range x.pools {
-				seats[ld.rulesOf(i).keeps] += ld.freeSeats(i)
-			}
-			return x.shortOf(seats)
-		}
-		do := func(c Command) {
-			was := lost()
-			index++
-			r := ld.Apply(index, c)
-			if _, ok := c.(Checkout); ok && lost() > was {
-				t.Fatalf("seed %d, command %d: %+v\ngot %+v: of the reserved seats %d cannot be had, not %d", seed, index, c, r.Leases, lost(), was)
-			}
-			check(t, ld)
-		}
-		x := License{ID: "L", Vendor: "v", Tenant: DefaultTenant}
-		for v := range 3 {
-			x.Entitlements = append(x.Entitlements, Entitlement{Feature: "cad", Version: fmt.Sprint(v + 1), Count: 1 + rnd.IntN(3), Serial: fmt.Sprint(v), Profile: DefaultProfile})
-		}
-		do(InstallLicense{Licence: x})
-		for range 150 {
-			n := 1 + rnd.IntN(12)
-			switch rnd.IntN(20) {
-			case 0:
-				p := Policy{Rules: []Rule{{Kind: RuleMax, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "x"}, Seats: 1}}} // rules about each pool
-				for range rnd.IntN(5) {
-					which := []string{"cad", "cad", "cad:VERSION=1", "cad:VERSION=2", "cad:VERSION=3"}[rnd.IntN(5)]
-					p.Rules = append(p.Rules, Rule{Kind: RuleReserve, Feature: which, Who: Subject{Type: SubjectUser, Name: fmt.Sprint("u", rnd.IntN(4))}, Seats: 1 + rnd.IntN(3)})
-				}
-				do(ApplyPolicy{Policy: p, Expected: AnyVersion})
-			case 1, 2, 3, 4, 5, 6, 7:
-				do(CheckIn{Session: one(n)})
-			default:
-				do(Checkout{
-					Session: one(n), Principal: Principal{User: fmt.Sprint("u", n%6)}, Wait: time.Duration(rnd.IntN(2)) * time.Hour,
-					Items: []Item{{Feature: "cad", Version: fmt.Sprint(1 + rnd.IntN(3)), Count: 1 + rnd.IntN(2)}},
-				})
-			}
-		}
+// He is served as soon as another policy lets him be.
+func TestWhoWaitsForWhatIsReservedGetsItWhenItIsNot(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 3)}}, feature("cad", 5))
+	w.queued(1, waiting(checkout(1, "cad", 3)))
+	w.must(lease.ApplyPolicy{Expected: lease.AnyVersion})
+	w.hold("cad", 1)
+}
+
+// Whom an allow list leaves out waits for a seat that is reserved for him, and keeps no other.
+func TestAFilledReservationIsWaitedFor(t *testing.T) {
+	w := ruled(t, lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
+		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleInclude, "cad", user("zoe"), 0)}}, feature("cad", 2))
+	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+	w.queued(1, waiting(as(checkout(2, "cad", 1), "bob", "ws")))
+	w.must(as(checkout(3, "cad", 1), "zoe", "ws"))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2, 3)
+}
+
+// A refusal says how many seats the asker could have.
+func TestARefusalSaysHowManySeatsCanBeHad(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, feature("cad", 5))
+	for n, want := range []string{
+		"feature cad: the request needs 4 free seats, but only 3 are available (1 reserved for others: user vip); request fewer, or try again later",
+		"feature cad: requested 4 seats, but only 2 are available (2 of 5 in use); request fewer, or try again later",
+	} {
+		w.must(checkout(byte(1+n), "cad", 1))
+		w.equal("refusal", w.do(checkout(9, "cad", 4)).Refusal.Message, want)
 	}
 }
 
-// Who is in several groups with reservations makes a class of holders of its own. There may
-// be thousands, and each checkout waits for this on every node: it takes a millisecond or
-// two, and took minutes when each search in vain was made anew.
-func TestManyClassesOfHoldersAreCountedQuickly(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
-	want, held := make([]int, MaxReservations), map[class]int{}
-	for r := range want {
-		want[r] = 5
-	}
-	want[0] = 10_000 // more than there are who could
-	for range 5000 {
-		var c class
-		for range 4 {
-			c.add(1 + rnd.IntN(MaxReservations-1))
+// Of two versions one is reserved, whichever that is: who waits for both keeps neither from others.
+func TestWhoWaitsForAllVersionsKeepsNoneThatOthersMayHave(t *testing.T) {
+	old, next := feature("cad", 1), feature("cad", 1)
+	old.Version, next.Version = "1.0", "2.0"
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, old, next)
+	both := checkout(1, "cad", 1)
+	both.Items = []lease.Item{{Feature: "cad", Version: "2.0", Count: 1}, {Feature: "cad", Version: "1.0", Count: 1}}
+	w.queued(1, waiting(both))
+	w.must(checkout(2, "cad", 1))
+}
+
+// A suite may have the name of a feature that is sold alone. What is reserved of the name is
+// reserved of the feature, where that has seats.
+func TestSeatsOfASuiteAreNotReservedForThoseWhoUseTheFeature(t *testing.T) {
+	suite := inVersion(feature("studio", 2), "2027.0")
+	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
+	reserved := lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "studio", user("ann"), 1)}}
+	t.Run("it is kept in the feature", func(t *testing.T) {
+		w := ruled(t, reserved, suite, feature("studio", 1))
+		w.must(as(checkout(1, "paint", 2), "bob", "ws"))
+		w.refused(lease.ReservedForOthers, as(checkout(2, "studio", 1), "bob", "ws"))
+		w.must(as(checkout(3, "studio", 1), "ann", "ws"))
+	})
+	t.Run("a seat of the suite does not fill it", func(t *testing.T) {
+		w := ruled(t, reserved, suite, feature("studio", 1))
+		w.must(as(checkout(1, "paint", 1), "ann", "ws"))
+		w.refused(lease.ReservedForOthers, as(checkout(2, "studio", 1), "bob", "ws"))
+	})
+	t.Run("a released ledger keeps it in the suite until its log version rises", func(t *testing.T) {
+		w := ruled(t, reserved, suite, feature("studio", 1))
+		set := func(version uint32) {
+			if err := w.SetLogVersion(version); err != nil {
+				t.Fatal(err)
+			}
 		}
-		held[c]++
-	}
-	start := time.Now()
-	left := fill(want, held)
-	if took := time.Since(start); left[0] != want[0] || took > time.Minute {
-		t.Fatalf("%d of %d are unfilled, after %v", left[0], want[0], took)
-	}
+		set(1)
+		w.must(as(checkout(1, "studio", 1), "bob", "ws"))
+		w.must(lease.CheckIn{Session: session(1), Close: true})
+		set(2)
+		w.refused(lease.ReservedForOthers, as(checkout(2, "studio", 1), "bob", "ws"))
+	})
+	t.Run("where there is only the suite, it is kept there", func(t *testing.T) {
+		w := ruled(t, reserved, suite)
+		w.must(as(checkout(1, "paint", 1), "bob", "ws"))
+		w.refused(lease.ReservedForOthers, as(checkout(2, "paint", 1), "bob", "ws"))
+		w.must(as(checkout(3, "paint", 1), "ann", "ws"))
+	})
 }

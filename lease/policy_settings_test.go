@@ -212,3 +212,16 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 	w.equal("idle group", list[1].Now, "no rule uses this group")
 	w.equal("policy", w.Policy("").Version, uint64(0)) // nothing changed
 }
+
+func TestALicenseBoundsTheLeaseTimeOfAPolicy(t *testing.T) {
+	cad := withLeaseTime(feature("cad", 1), 30*time.Second)
+	cad.MaxLeaseTime = 20 * time.Second
+	w := newWorld(t)
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", cad)})
+	cad.MaxLeaseTime = time.Minute
+	w.replaceLicense(cad)
+	w.policy(lease.Rule{Kind: lease.RuleProfile, Time: 40 * time.Second, Grace: day})
+	l := w.must(checkout(1, "cad", 1)).Leases[0]
+	w.equal("TTL", l.Remaining, 40*time.Second)
+	w.equal("grace period", l.Grace, 20*time.Second)
+}

@@ -179,3 +179,13 @@ func TestAPoolEndsOnTheClockOfTheLicenseThatEndsLast(t *testing.T) {
 		}
 	}
 }
+
+func TestAPreviewSaysWhereOneWouldStand(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(checkout(1, "cad", 1))
+	w.queued(1, waiting(checkout(2, "cad", 1)))
+	items, ok := w.Preview(and(checkout(3, "cad", 1), "none", 1))
+	w.equal("granted", ok, false)
+	w.equal("position", items[0].Position, 2)
+	w.equal("no use to wait", items[1].Position, 0)
+}

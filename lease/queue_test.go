@@ -470,92 +470,6 @@ func TestAMintedSessionGoesWithItsPlace(t *testing.T) {
 	w.equal("sessions", sessions, 1)
 }
 
-func TestABookingKeepsSeatsForItsJob(t *testing.T) {
-	w := newWorld(t, feature("cad", 3))
-	w.must(checkout(1, "cad", 1))
-	book := lease.MakeBooking{ID: "job-7", Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour, By: "slurm"}
-	w.must(book)
-	w.equal("again", w.must(book).Replayed, true)
-	book.Items = []lease.Item{{Feature: "cad", Count: 1}}
-	w.refused(lease.Invalid, book)
-	w.equal("reserved", w.Pools("")[0].Reserved, 2)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
-	job := checkout(3, "cad", 1)
-	job.Booking = "job-7"
-	w.must(job)
-	w.equal("reserved", w.Pools("")[0].Reserved, 1)
-	w.equal("used", w.ListBookings("", 10)[0].Lines[0].Used, 1)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
-	w.must(lease.CheckIn{Session: session(3)}) // one step of the job is over: the seat is the job's still
-	w.equal("reserved", w.Pools("")[0].Reserved, 2)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
-	w.must(job)
-	w.wait(time.Hour)
-	w.expireDue() // also the lease of session 1, and the job's
-	w.equal("bookings", w.BookingCounts(), 0)
-	w.refused(lease.BookingUnknown, job)
-	w.must(checkout(2, "cad", 3))
-}
-
-func TestWhoMayUseABooking(t *testing.T) {
-	w := newWorld(t, feature("cad", 1))
-	w.must(lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour, Only: lease.Principal{User: "ann"}})
-	job := as(checkout(1, "cad", 1), "bob", "ws")
-	job.Booking = "j"
-	w.refused(lease.Forbidden, job)
-	w.must(as(job, "ann", "ws"))
-	w.must(lease.CancelBooking{ID: "j"})
-	w.refused(lease.BookingUnknown, lease.CancelBooking{ID: "j"})
-	w.hold("cad", 1) // what is leased stays
-}
-
-func TestBadBookings(t *testing.T) {
-	w := newWorld(t, feature("cad", 1))
-	item := []lease.Item{{Feature: "cad", Count: 1}}
-	for name, c := range map[string]struct {
-		want lease.Reason
-		cmd  lease.MakeBooking
-	}{
-		"no name":       {lease.Invalid, lease.MakeBooking{Items: item, For: time.Hour}},
-		"no feature":    {lease.Invalid, lease.MakeBooking{ID: "j", For: time.Hour}},
-		"too short":     {lease.Invalid, lease.MakeBooking{ID: "j", Items: item}},
-		"too long":      {lease.Invalid, lease.MakeBooking{ID: "j", Items: item, For: 8 * day}},
-		"too many":      {lease.TooManyRequested, lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour}},
-		"unknown":       {lease.NoFeature, lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "none", Count: 1}}, For: time.Hour}},
-		"named twice":   {lease.Invalid, lease.MakeBooking{ID: "j", Items: append(slices.Clone(item), item...), For: time.Hour}},
-		"by display":    {lease.Invalid, lease.MakeBooking{ID: "j", Items: item, For: time.Hour, Only: lease.Principal{Display: ":0"}}},
-		"count of 0":    {lease.Invalid, lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad"}}, For: time.Hour}},
-		"name too long": {lease.Invalid, lease.MakeBooking{ID: string(make([]byte, 200)), Items: item, For: time.Hour}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			if r := w.do(c.cmd); r.Refusal == nil || r.Refusal.Reason != c.want {
-				t.Errorf("got %+v, want %s", r.Refusal, c.want)
-			}
-		})
-	}
-}
-
-// A booking passes nobody who waits, and those who wait do not get what is booked.
-func TestBookingsAndTheQueue(t *testing.T) {
-	w := newWorld(t, feature("cad", 2))
-	w.must(checkout(1, "cad", 2))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
-	one := lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour}
-	w.refused(lease.NoSeats, one)
-	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
-	w.must(one)
-	w.queued(1, waiting(checkout(3, "cad", 1)))
-	job := checkout(4, "cad", 1)
-	job.Booking = "j"
-	w.must(job) // not held up by who waits
-	w.must(lease.CheckIn{Session: session(4)})
-	w.hold("cad", 2)
-	w.waits(3)
-	w.must(lease.CancelBooking{ID: "j"})
-	w.hold("cad", 2, 3)
-}
-
 // Who shares a seat with a user that got one, or has one that lingers, needs none that is free:
 // be it behind others who do.
 func TestWhoNeedsNoFreeSeatIsNotLeftWaiting(t *testing.T) {
@@ -596,32 +510,25 @@ func TestWhoNeedsNoFreeSeatIsNotLeftWaiting(t *testing.T) {
 	w.waits(2)
 }
 
-func TestAPartialCheckoutTakesWhatThereIs(t *testing.T) {
-	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
-	w.must(checkout(1, "mesh", 1))
-	c := and(and(checkout(2, "cad", 1), "mesh", 1), "none", 1)
-	w.refused(lease.NoSeats, c)
-	c.Partial = true
-	r := w.must(numbered(c, 1))
-	w.equal("leases", len(r.Leases), 1)
-	w.equal("refused", len(r.Refused), 2)
-	w.equal("mesh", r.Refused[0].Refusal.Reason, lease.NoSeats)
-	w.equal("none", r.Refused[1].Refusal.Reason, lease.NoFeature)
-	again := w.must(numbered(c, 1))
-	w.equal("replayed", again.Replayed && len(again.Refused) == 2 && again.Leases[0].Ref == r.Leases[0].Ref, true)
-	d := and(checkout(3, "cad", 1), "mesh", 1)
-	d.Partial = true
-	w.refused(lease.NoSeats, d)
-	d.Wait = time.Minute
-	w.refused(lease.Invalid, d)
-}
-
-func TestAPreviewSaysWhereOneWouldStand(t *testing.T) {
-	w := newWorld(t, feature("cad", 1))
+func TestAnOperatorCancelsAWaiter(t *testing.T) {
+	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
-	items, ok := w.Preview(and(checkout(3, "cad", 1), "none", 1))
-	w.equal("granted", ok, false)
-	w.equal("position", items[0].Position, 2)
-	w.equal("no use to wait", items[1].Position, 0)
+	large := waiting(checkout(2, "cad", 2))
+	place := w.queued(1, numbered(large, 1))
+	w.queued(2, waiting(checkout(3, "cad", 1)))
+
+	w.refused(lease.Invalid, lease.CancelWaiter{Tenant: "lab", Handle: place.Handle})
+	w.must(lease.CancelWaiter{Handle: place.Handle})
+	w.hold("cad", 1, 3)
+	w.waits()
+	w.refused(lease.Invalid, lease.CancelWaiter{Handle: place.Handle})
+
+	// Its client waits with unnumbered requests and then asks with a number. It may queue again later.
+	w.Ledger = w.backup()
+	for _, seq := range []uint64{0, 0, 2, 2} {
+		if r := w.do(numbered(large, seq)).Refusal; r == nil || r.Reason != lease.NoSeats || !r.Final {
+			t.Fatalf("request %d: got %+v, want a final refusal", seq, r)
+		}
+	}
+	w.queued(1, numbered(large, 3))
 }

@@ -7,30 +7,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// D1: after a restore nothing is checked out before the fence lifts; renewals go on.
-func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
-	wan := feature("cad", 2)
-	wan.Profile = lease.Profiles["wan"]
-	w := newWorld(t, wan)
-	a := w.must(checkout(1, "cad", 1)).Leases[0]
-	w.must(lease.Fence{})
-	span := wan.Profile.Lifespan + wan.Profile.Grace
-	for range 10 {
-		r := w.do(checkout(2, "cad", 1))
-		if r.Refusal == nil || r.Refusal.Reason != lease.Overloaded || r.Refusal.Final || r.Refusal.RetryAfter != span {
-			t.Fatalf("%+v", r.Refusal)
-		}
-		w.equal("alarms", len(w.Alarms("")), 1)
-		w.must(lease.Renew{Session: session(1)})
-		w.wait(time.Minute)
-		span -= time.Minute
-	}
-	if b := w.must(checkout(2, "cad", 1)).Leases[0]; b.Token <= a.Token+1<<32-1 {
-		t.Fatalf("token %d after the fence, %d before", b.Token, a.Token)
-	}
-	w.equal("alarms", len(w.Alarms("")), 0)
-}
-
 // L3: tokens of a seat grow strictly, whatever happens between two grants.
 func TestFencingTokensGrowPerSeat(t *testing.T) {
 	var last lease.Token

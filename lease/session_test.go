@@ -2,6 +2,7 @@ package lease_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -188,4 +189,25 @@ func TestExpireSessionIsJudgedAgain(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Hour)
 	w.refused(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4}) // its lease goes first
+}
+
+func TestARequestNumberCannotBeReusedForAnotherFeature(t *testing.T) {
+	w := newWorld(t, feature("cad", 2), feature("mesh", 2))
+	w.must(numbered(checkout(1, "cad", 1), 1))
+	w.refused(lease.StaleRequest, numbered(checkout(1, "mesh", 1), 1))
+	w.refused(lease.StaleRequest, numbered(checkout(1, "cad", 2), 1))
+	w.equal("replayed", w.must(numbered(checkout(1, "cad", 1), 1)).Replayed, true)
+}
+
+func TestSessionIDsAreReadStrictly(t *testing.T) {
+	hex := "00112233445566778899aabbccddeeff"
+	for s, ok := range map[string]bool{
+		hex: true, strings.ToUpper(hex): true, "00112233-4455-6677-8899-aabbccddeeff": true,
+		"": false, hex[1:]: false, hex + "0": false, "g" + hex[1:]: false, strings.Repeat("0", 32): false,
+	} {
+		id, err := lease.ParseSessionID(s)
+		if (err == nil) != ok || ok && id.String() != hex {
+			t.Errorf("%q: %v %v", s, id, err)
+		}
+	}
 }

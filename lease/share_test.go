@@ -300,3 +300,49 @@ func TestAKilledMemberLeavesTheOthersTheirSeat(t *testing.T) {
 	w.must(lease.Kill{Refs: []lease.Ref{b.Ref}})
 	w.equal("in use", w.used("cad"), 0)
 }
+
+// Whose programs are all closed has no session too many: what lingers makes way in the share
+// group, also for somebody who comes from another display, and of what costs something else.
+func TestWhatLingersLeavesRoomInAShareGroup(t *testing.T) {
+	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
+	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, part("cad", 1), part("post", 1))
+	cad.Share, studio.Share = two, two
+	for _, c := range []struct {
+		name string
+		ents []lease.Entitlement
+	}{{"seats", []lease.Entitlement{shared("cad", 4, 2)}}, {"tokens", []lease.Entitlement{feature("units", 9), cad}}, {"suite", []lease.Entitlement{studio}}} {
+		t.Run(c.name, func(t *testing.T) {
+			w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, c.ents...)
+			open := func(n byte) lease.Checkout {
+				x := as(checkout(n, "cad", 1), "ann", "ws")
+				x.Principal.Display = string('0' + rune(n))
+				return x
+			}
+			for n := byte(1); n <= 4; n++ {
+				w.must(open(n))
+				w.must(lease.CheckIn{Session: session(n), Close: true})
+			}
+			w.must(open(5))
+			w.must(open(6))
+			w.equal("charged", w.used("cad"), 1)
+			w.must(open(7)) // two are at work
+			w.equal("charged", w.used("cad"), 2)
+		})
+	}
+}
+
+// A seat that lingers after a job is none of the share group's, so it makes no way in it: a
+// group with a session too many is in no snapshot that can be read. It is taken up as a seat of its own.
+func TestAJobsLingeringSeatLetsNobodyIntoAFullShareGroup(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
+	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
+	job := as(checkout(1, "cad", 1), "ann", "ws")
+	job.Booking = "job"
+	w.must(job)
+	w.must(as(checkout(2, "cad", 1), "ann", "ws"))
+	w.must(as(checkout(3, "cad", 1), "ann", "ws"))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.must(lease.CancelBooking{ID: "job"})
+	w.must(as(checkout(4, "cad", 1), "ann", "ws"))
+	w.equal("charged", w.used("cad"), 2)
+}

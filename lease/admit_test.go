@@ -7,8 +7,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Regression tests for combinations of rules that the property tests in fsm/invariants found to be wrong.
-
 func (w *world) setRules(rules ...lease.Rule) {
 	w.t.Helper()
 	w.must(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: rules}})
@@ -100,4 +98,47 @@ func TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(first)
 	w.refused(lease.InQueue, second)
+}
+
+// A cap counts what one item pays with beside what another item takes, in either order.
+func TestACapCountsPaymentAndSeatsOfOneRequest(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
+	w.refused(lease.MaxReached, as(and(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
+	w.refused(lease.MaxReached, as(and(checkout(1, "units", 2), "cad", 1), "ann", "ws"))
+	w.must(as(and(checkout(1, "cad", 1), "units", 1), "ann", "ws"))
+	w.equal("charged", w.pool("units").InUse, 3)
+}
+
+// Of two versions in one request, or one booking, a rule counts those seats that it is about.
+func TestARuleCountsItsVersionsOfOneRequest(t *testing.T) {
+	both := []lease.Item{{Feature: "cad", Version: "2026.0", Count: 1}, {Feature: "cad", Version: "2027.0", Count: 1}}
+	only := rule(lease.RuleInclude, "cad", user("bob"), 0)
+	for _, c := range []struct {
+		name  string
+		rules []lease.Rule
+		want  lease.Reason // empty: granted
+	}{
+		{"a cap on one", []lease.Rule{rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
+		{"a cap on both", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}, lease.MaxReached},
+		{"a cap on both, one is reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.MaxReached},
+		{"a cap on both, both are reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
+		{"for others, both are reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
+		{"for others, each is reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad:VERSION=2026.0", user("ann"), 1), rule(lease.RuleReserve, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
+		{"for others, one is reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.NotIncluded},
+		{"one for others, which is reserved", []lease.Rule{rule(lease.RuleInclude, "cad:VERSION=2027.0", user("bob"), 0), rule(lease.RuleReserve, "cad", user("ann"), 1)}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			for _, cmd := range []lease.Command{
+				lease.Checkout{Session: session(1), Principal: lease.Principal{User: "ann", Host: "ws"}, Items: both},
+				lease.MakeBooking{ID: "job", Items: both, For: time.Hour, Only: lease.Principal{User: "ann", Host: "ws"}},
+			} {
+				w := ruled(t, lease.Policy{Rules: c.rules}, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
+				if c.want == "" {
+					w.must(cmd)
+				} else {
+					w.refused(c.want, cmd)
+				}
+			}
+		})
+	}
 }

@@ -222,3 +222,71 @@ func TestReservationsKeepOnlyWhatIsNotHeldBack(t *testing.T) {
 	w.must(as(checkout(5, "cad", 1), "zoe", "ws2"))
 	w.equal("in use", w.used("cad"), 3)
 }
+
+// endingSoon is a line whose leases end when it expires, ten seconds after the launch.
+func endingSoon(name string, count int) lease.Entitlement {
+	e := feature(name, count)
+	e.EndAtExpiry, e.Expiry, e.LingerMin = true, launch+10_000, time.Hour
+	return e
+}
+
+// survivors renews the sessions, and returns how many still have a lease.
+func (w *world) survivors(sessions ...byte) (n int) {
+	for _, s := range sessions {
+		r := w.must(lease.Renew{Session: session(s)})
+		if n += len(r.Leases); len(r.Leases) == 0 {
+			w.equal("reason", r.Lost[0].Reason.String(), "license_expired")
+		}
+	}
+	return n
+}
+
+func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
+	renewal := func(count int, version, edition string) lease.Entitlement {
+		e := variant(edition, endingSoon("cad", count))
+		e.Version, e.Expiry = version, launch+1000_000
+		return e
+	}
+	for name, c := range map[string]struct {
+		renewals []lease.Entitlement
+		want     int
+	}{
+		"no renewal":      {nil, 0},
+		"same pool":       {[]lease.Entitlement{renewal(3, "2026.0", "")}, 3},
+		"fewer seats":     {[]lease.Entitlement{renewal(2, "2026.0", "")}, 2},
+		"higher version":  {[]lease.Entitlement{renewal(2, "2027.0", "")}, 2},
+		"lower version":   {[]lease.Entitlement{renewal(3, "2025.0", "")}, 0},
+		"another edition": {[]lease.Entitlement{renewal(3, "2026.0", "basic")}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, endingSoon("cad", 3))
+			for s := range byte(3) {
+				w.must(checkout(s+1, "cad", 1))
+			}
+			if c.renewals != nil {
+				w.replace(license("renewal", c.renewals...))
+			}
+			w.equal("leases before the expiry", w.survivors(1, 2, 3), 3)
+			w.wait(time.Minute)
+			w.equal("leases", w.survivors(3, 2, 1), c.want)
+			if leases, _ := w.Leases(lease.Filter{}, 0, 9); c.want > 0 {
+				w.equal("the license that a lease shows", leases[0].Origin.Licence, "renewal")
+			}
+		})
+	}
+}
+
+func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
+	solve := feature("solve", 9)
+	solve.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
+	w := newWorld(t, endingSoon("units", 9), solve, feature("plain", 1))
+	w.must(checkout(1, "solve", 1))
+	w.must(checkout(2, "units", 1))
+	w.must(checkout(3, "plain", 1))
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
+	s := session(1)
+	batch := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: s.ID, Digest: s.Digest, Incarnation: 1}}}).Renewed[0]
+	w.equal("a batch asks for a full heartbeat", batch.News, true)
+	w.refused(lease.LicenseExpired, checkout(2, "units", 1))
+	w.equal("leases without the term", w.survivors(1, 2, 3), 1)
+}

@@ -98,48 +98,6 @@ func TestACheckoutWaitsForItsCap(t *testing.T) {
 	w.hold("cad", 2)
 }
 
-func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
-	w := newWorld(t, feature("cad", 1))
-	w.must(checkout(1, "cad", 1))
-	w.refused(lease.InQueue, waitingBooking("ann", "job", 1))
-	w.refused(lease.InQueue, lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: "job", For: time.Hour}})
-	w.equal("waiting", w.QueueCounts(), 1)
-}
-
-func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
-	const features = lease.MaxQueueEntries / lease.MaxQueue
-	w := newWorld(t, feature("cad", 2))
-	ents := []lease.Entitlement{feature("large", lease.MaxBookings+1)}
-	for i := range features + 1 {
-		ents = append(ents, feature(fmt.Sprint("f", i), 1))
-	}
-	lab := license("L-2", ents...)
-	lab.Tenant = "lab"
-	w.must(lease.InstallLicense{Licence: lab})
-	ask := func(n, feature int) *lease.Refusal {
-		c := waiting(manyCheckout(1000 + n))
-		c.Tenant, c.Items = "lab", []lease.Item{{Feature: fmt.Sprint("f", feature), Count: 1}}
-		return w.Apply(1, c).Refusal
-	}
-	book := func(n int) *lease.Refusal {
-		c := bookingFor("", fmt.Sprint(n), "large", 1)
-		c.Tenant = "lab"
-		return w.Apply(1, c).Refusal
-	}
-	for n := range lease.MaxQueueEntries + features {
-		ask(n, n%features)
-	}
-	for n := range lease.MaxBookings {
-		book(n)
-	}
-	ask(-1, features)
-	w.equal("one more waiter of the tenant", ask(-2, features).Reason, lease.Overloaded)
-	w.equal("one more booking of the tenant", book(-1).Reason, lease.Overloaded)
-
-	w.must(bookingFor("ann", "job", "cad", 2))
-	w.queued(1, waiting(checkout(1, "cad", 1)))
-}
-
 // The waiters at the head are tried in vain and use up the work of one command.
 func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 	const blocked = 80

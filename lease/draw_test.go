@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -171,100 +172,6 @@ func TestAPackageBringsSeatsOfItsComponents(t *testing.T) {
 	}
 }
 
-func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
-	e := feature("viewer", 0)
-	e.Uncounted = true
-	w := newWorld(t, e)
-	for n := range byte(40) {
-		w.must(as(checkout(n+1, "viewer", 30), "ann", "ws"))
-	}
-	p := w.pool("viewer")
-	w.equal("uncounted", p.Uncounted, true)
-	w.equal("in use", p.InUse, 1200)
-	all, _ := w.Leases(lease.Filter{Feature: "viewer", User: "ann"}, 0, 100)
-	w.equal("listed", len(all), 40)
-	w.refused(lease.TooManyRequested, as(checkout(60, "viewer", lease.MaxUncounted+1), "ann", "ws"))
-	w.wait(10 * time.Minute)
-	w.expireDue()
-	w.equal("in use", w.used("viewer"), 0)
-}
-
-func TestALicenseInItsGraceStaysUsableAndSaysSo(t *testing.T) {
-	e := feature("cad", 2)
-	e.Expiry, e.GraceDays = launch+lease.Date(day/time.Millisecond), 3
-	w := newWorld(t, e)
-	w.equal("grace", w.pool("cad").InGrace, 0)
-	w.wait(day + time.Hour)
-	w.must(checkout(1, "cad", 1))
-	w.equal("grace", w.pool("cad").InGrace, 2)
-	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.InGrace)
-	if a := w.Alarms(""); len(a) != 1 || !strings.Contains(a[0], "cad") || !strings.Contains(a[0], "2026-03-05") {
-		t.Fatalf("alarms %q", a)
-	}
-	w.wait(3 * day)
-	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
-	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Expired)
-}
-
-func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
-	hour := lease.Date(time.Hour / time.Millisecond)
-	older, newer, same := license("L-1", feature("cad", 10), feature("mesh", 4)), license("L-2", feature("cad", 3)), license("L-3", feature("cad", 1))
-	older.Issued, newer.Issued, same.Issued = launch-2*hour, launch-hour, launch-hour
-	newer.Entitlements[0].Supersedes = []string{"cad"}
-	newer.Entitlements[0].Start = launch + hour
-	elsewhere := license("L-4", feature("cad", 7))
-	elsewhere.Vendor, elsewhere.Issued = "other", launch-2*hour
-	w := newWorld(t)
-	for _, l := range []lease.License{older, newer, same, elsewhere} {
-		w.must(lease.InstallLicense{Licence: l})
-	}
-	w.equal("another vendor's", w.Pools("")[1].Total, 7)
-	w.equal("before its start", w.pool("cad").Total, 11)
-	w.wait(time.Hour)
-	w.equal("cad", w.pool("cad").Total, 4)
-	w.equal("mesh", w.pool("mesh").Total, 4)
-	w.equal("another vendor's", w.Pools("")[1].Total, 7)
-	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Superseded)
-	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-2"})
-	w.equal("cad again", w.pool("cad").Total, 11)
-}
-
-// Lines join in one pool when all of the pool key agrees, and only then. Dates, serials,
-// counts and overdraft are no part of it.
-func TestTermsKeepSeatsApart(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(l *lease.License, e *lease.Entitlement)
-		pools  int
-	}{
-		"nothing":          {func(*lease.License, *lease.Entitlement) {}, 1},
-		"expiry":           {func(_ *lease.License, e *lease.Entitlement) { e.Expiry = launch + 1<<40 }, 1},
-		"overdraft":        {func(_ *lease.License, e *lease.Entitlement) { e.Overdraft = 3 }, 1},
-		"days of grace":    {func(_ *lease.License, e *lease.Entitlement) { e.Expiry, e.GraceDays = launch+1<<40, 3 }, 1},
-		"vendor":           {func(l *lease.License, _ *lease.Entitlement) { l.Vendor = "other" }, 2},
-		"version":          {func(_ *lease.License, e *lease.Entitlement) { e.Version = "2027.0" }, 2},
-		"profile":          {func(_ *lease.License, e *lease.Entitlement) { e.Profile = lease.Profiles["wan"] }, 2},
-		"share rule":       {func(_ *lease.License, e *lease.Entitlement) { e.Share = lease.DefaultShareRule }, 2},
-		"borrow hours":     {func(_ *lease.License, e *lease.Entitlement) { e.BorrowHours = 24 }, 2},
-		"linger":           {func(_ *lease.License, e *lease.Entitlement) { e.LingerMin = time.Minute }, 2},
-		"idle floor":       {func(_ *lease.License, e *lease.Entitlement) { e.IdleFloor = time.Hour }, 2},
-		"minimum checkout": {func(_ *lease.License, e *lease.Entitlement) { e.MinCheckout = time.Hour }, 2},
-		"variant":          {func(_ *lease.License, e *lease.Entitlement) { e.Variant = "VENDOR_STRING=eu" }, 2},
-		"price":            {func(_ *lease.License, e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1} }, 2},
-		"uncounted":        {func(_ *lease.License, e *lease.Entitlement) { e.Count, e.Uncounted = 0, true }, 2},
-	} {
-		w := newWorld(t, feature("cad", 1))
-		l := license("L-2", feature("cad", 2))
-		c.change(&l, &l.Entitlements[0])
-		w.must(lease.InstallLicense{Licence: l})
-		if got := len(w.Pools("")); got != c.pools {
-			t.Errorf("%s differs: %d pools, want %d", name, got, c.pools)
-		}
-		if c.pools == 1 && w.pool("cad").Total != 3 {
-			t.Errorf("%s differs: %d seats in all, want 3", name, w.pool("cad").Total)
-		}
-	}
-}
-
 func TestAnotherVendorsTokensPayForNothing(t *testing.T) {
 	w := newWorld(t, tokens("cad", 5, "units"))
 	l := license("L-2", feature("units", 50))
@@ -287,31 +194,6 @@ func TestASmallerLicenseTakesNoTokensAway(t *testing.T) {
 		t.Fatalf("token %d after %d", second.Token, first.Token)
 	}
 	w.equal("units", w.used("units"), 8)
-}
-
-func TestTermsThatMeanNothingAreRefused(t *testing.T) {
-	set := func(e lease.Entitlement, f func(e *lease.Entitlement)) lease.Entitlement { f(&e); return e }
-	cad := feature("cad", 1)
-	for name, e := range map[string]lease.Entitlement{
-		"uncounted with a count": set(cad, func(e *lease.Entitlement) { e.Uncounted = true }),
-		"negative overdraft":     set(cad, func(e *lease.Entitlement) { e.Overdraft = -1 }),
-		"overdraft of nothing":   set(tokens("cad", 1, "units"), func(e *lease.Entitlement) { e.Overdraft = 1 }),
-		"a year of grace":        set(cad, func(e *lease.Entitlement) { e.GraceDays = 365 }),
-		"borrowed for ever":      set(cad, func(e *lease.Entitlement) { e.BorrowHours = lease.MaxBorrowHours + 1 }),
-		"negative linger":        set(cad, func(e *lease.Entitlement) { e.LingerMin = -1 }),
-		"tokens of itself":       tokens("cad", 1, "cad"),
-		"free of charge":         tokens("cad", 0, "units"),
-		"empty suite":            set(cad, func(e *lease.Entitlement) { e.Package.Suite = true }),
-		"package in itself":      bundle("cad", 1, false, part("cad", 1)),
-		"component twice":        bundle("studio", 1, false, part("cad", 1), part("cad", 2)),
-		"component of none":      bundle("studio", 1, false, part("cad", 0)),
-		"suite seats by hand":    set(cad, func(e *lease.Entitlement) { e.Suite = true }),
-		"no such zone":           set(cad, func(e *lease.Entitlement) { e.Zone = 15 * 60 }),
-	} {
-		t.Run(name, func(t *testing.T) {
-			newWorld(t).refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", e)})
-		})
-	}
 }
 
 func TestADamagedDrawIsNotLoaded(t *testing.T) {
@@ -338,4 +220,47 @@ func TestADamagedDrawIsNotLoaded(t *testing.T) {
 	if _, err := load.Finish(); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestTokenFeaturesUseTheOverdraftOfTheirPayer(t *testing.T) {
+	units, suite := feature("units", 10), studio(2)
+	units.Overdraft, suite.Overdraft = 10, 1
+	w := newWorld(t, units, tokenPriced("render", 5), tokenPriced("mesh", 5), suite)
+	w.policy(rule(lease.RuleMaxOverdraft, "units", lease.Subject{}, 10), rule(lease.RuleMaxOverdraft, "studio", lease.Subject{}, 1))
+	for i, step := range []struct {
+		feature   string
+		overdraft bool
+	}{{"render", false}, {"render", false}, {"render", true}, {"mesh", true}, {"paint", false}, {"paint", false}, {"paint", true}} {
+		w.equal(fmt.Sprint("overdraft of checkout ", i), w.must(checkout(byte(1+i), step.feature, 1)).Leases[0].Overdraft, step.overdraft)
+	}
+	w.refused(lease.NoSeats, checkout(20, "render", 1))
+	w.refused(lease.NoSeats, checkout(20, "post", 1))
+}
+
+func TestLingeringTokensAndSuiteSeatsAreReused(t *testing.T) {
+	for _, features := range [][]string{{"render", "render", "render"}, {"paint", "paint", "post", "paint"}} {
+		w := newWorld(t, feature("units", 5), tokenPriced("render", 5), studio(1))
+		w.policy(span(lease.RuleLinger, "", lease.Subject{}, 10*time.Minute))
+		for i, name := range features {
+			n := byte(1 + i)
+			w.must(by(n, "ann", name, 1))
+			w.must(lease.CheckIn{Session: session(n), Close: true})
+			w.refused(lease.NoSeats, by(20, "bob", name, 1))
+		}
+	}
+}
+
+func TestTheTermsOfLicenseTokensBindTheFeaturesTheyPayFor(t *testing.T) {
+	units := withLeaseTime(feature("units", 5), 30*time.Second)
+	units.LingerMin, units.MaxLeaseTime, units.NoBorrowReclaim = 5*time.Minute, time.Minute, true
+	w := lendingWorld(t, units, tokenPriced("render", 5))
+	w.policy(lease.Rule{Kind: lease.RuleProfile, Feature: "render", Time: day, Grace: day})
+	l := w.must(by(1, "ann", "render", 1)).Leases[0]
+	w.equal("TTL plus grace period", l.Remaining+l.Grace, time.Minute)
+
+	w.must(lease.Kill{Refs: []lease.Ref{l.Ref}})
+	w.refused(lease.NoSeats, by(2, "bob", "render", 1))
+	w.wait(5 * time.Minute)
+	lent := w.must(borrow(3, "render", day)).Leases[0]
+	w.refused(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
 }

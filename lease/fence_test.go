@@ -92,3 +92,57 @@ func TestARestoreKeepsCurrentBookingsAndBorrowTokens(t *testing.T) {
 	w.must(checkout(2, "cad", 4))
 	w.must(withBooking(by(3, "ann", "cad", 2), "running"))
 }
+
+func TestLiftingAFenceRaisesAnAlarm(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("units", 5), withLeaseTime(tokenPriced("render", 5), time.Hour))
+	w.refused(lease.Invalid, lease.LiftFence{})
+	w.restore(w.backup(), false)
+	w.refused(lease.Invalid, lease.LiftFence{Tenant: "lab"})
+
+	w.must(lease.LiftFence{Feature: "render", By: "root"})
+	w.must(checkout(1, "render", 1))
+	w.fencedFor(4*time.Minute, "cad")
+	w.must(lease.LiftFence{By: "root"})
+	w.must(checkout(2, "cad", 1))
+	w.equal("alarm of the fence", w.hasAlarm(lease.AlarmRestored), false)
+
+	w.Ledger = w.backup()
+	w.wait(59 * time.Minute)
+	w.equal("alarm", w.hasAlarm(lease.AlarmFenceLifted), true)
+	w.wait(time.Minute)
+	w.equal("alarm after the fence would have ended", w.hasAlarm(lease.AlarmFenceLifted), false)
+}
+
+func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
+	w := newWorld(t, withLeaseTime(feature("units", 10), time.Hour), withLeaseTime(tokenPriced("render", 5), 30*time.Second))
+	w.restore(w.backup(), true)
+	w.fencedFor(time.Hour, "render")
+	w.wait(time.Minute)
+	for _, p := range w.Pools("") {
+		w.equal("free seats of "+p.Feature, p.Free, 0)
+	}
+}
+
+// D1: after a restore nothing is checked out before the fence lifts; renewals go on.
+func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
+	wan := feature("cad", 2)
+	wan.Profile = lease.Profiles["wan"]
+	w := newWorld(t, wan)
+	a := w.must(checkout(1, "cad", 1)).Leases[0]
+	w.must(lease.Fence{})
+	span := wan.Profile.Lifespan + wan.Profile.Grace
+	for range 10 {
+		r := w.do(checkout(2, "cad", 1))
+		if r.Refusal == nil || r.Refusal.Reason != lease.Overloaded || r.Refusal.Final || r.Refusal.RetryAfter != span {
+			t.Fatalf("%+v", r.Refusal)
+		}
+		w.equal("alarms", len(w.Alarms("")), 1)
+		w.must(lease.Renew{Session: session(1)})
+		w.wait(time.Minute)
+		span -= time.Minute
+	}
+	if b := w.must(checkout(2, "cad", 1)).Leases[0]; b.Token <= a.Token+1<<32-1 {
+		t.Fatalf("token %d after the fence, %d before", b.Token, a.Token)
+	}
+	w.equal("alarms", len(w.Alarms("")), 0)
+}

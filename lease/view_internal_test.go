@@ -1,0 +1,71 @@
+package lease
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+)
+
+// A session that loses one lease after another shares what it remembers with the views that were
+// frozen meanwhile; each keeps what it had.
+func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
+	ld := NewLedger()
+	l := License{ID: "L", Vendor: "v", Tenant: "default"}
+	var items []Item
+	for i := range 6 {
+		name := fmt.Sprintf("f%d", i)
+		l.Entitlements = append(l.Entitlements, Entitlement{Feature: name, Version: "1", Count: 1, Serial: name, Profile: DefaultProfile})
+		items = append(items, Item{Feature: name, Count: 1})
+	}
+	ld.Apply(1, InstallLicense{Licence: l})
+	r := ld.Apply(2, Checkout{Session: one(1), Items: items})
+	if r.Refusal != nil {
+		t.Fatal(r.Refusal)
+	}
+	lostIn := func(f *View) (text string) {
+		f.Sessions(func(_ uint32, s *SessionRecord) bool { text = fmt.Sprint(s.Lost, s.Told); return true })
+		return text
+	}
+	var views []*View
+	var was []string
+	for i, x := range r.Leases {
+		if i == 3 {
+			ld.Apply(uint64(20+i), Renew{Session: one(1)}) // is told of three, which it still believes in or not
+		}
+		ld.Apply(uint64(30+i), Kill{Refs: []Ref{x.Ref}})
+		views = append(views, ld.Freeze())
+		was = append(was, lostIn(views[i]))
+	}
+	for i, f := range views {
+		if got := lostIn(f); got != was[i] {
+			t.Errorf("view %d has %s, and had %s", i, got, was[i])
+		}
+		if i > 0 && was[i] == was[i-1] {
+			t.Errorf("view %d has nothing that the one before had not", i)
+		}
+	}
+}
+
+// A frozen view stays as it is, whatever happens to the ledger.
+func TestFrozenViewStaysAsItIs(t *testing.T) {
+	ld := busy(t)
+	dump := func(f *View) (out []any) {
+		f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })
+		f.Charges(func(i uint32, r *ChargeRecord) bool { x := *r; out = append(out, i, x); return true })
+		f.Leases(func(i uint32, r *LeaseRecord) bool { out = append(out, i, *r); return true })
+		f.Pools(func(i uint32, p *PoolRecord) bool {
+			p.EachSeat(func(n uint32, s SeatRecord) bool { out = append(out, n, s); return true })
+			return true
+		})
+		return append(out, f.Header())
+	}
+	f := ld.Freeze()
+	before := dump(f)
+	end(ld)
+	if !reflect.DeepEqual(dump(f), before) {
+		t.Error("the view changed")
+	}
+	if reflect.DeepEqual(dump(ld.Freeze()), before) {
+		t.Error("the ledger did not")
+	}
+}

@@ -1,0 +1,47 @@
+package lease_test
+
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Shorthand for the commands and license entries that the tests of several subjects use.
+
+func (w *world) policy(rules ...lease.Rule) {
+	w.t.Helper()
+	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: rules}, Expected: lease.AnyVersion})
+}
+
+func (w *world) replaceLicense(ents ...lease.Entitlement) {
+	w.t.Helper()
+	w.must(lease.InstallLicense{Licence: license("L-1", ents...), Replace: true})
+}
+
+func (w *world) hasAlarm(kind string) bool {
+	return slices.ContainsFunc(w.Raised(""), func(a lease.Alarm) bool { return a.Kind == kind })
+}
+
+// by is a checkout of session n for a user.
+func by(n byte, name, feature string, count int) lease.Checkout {
+	return as(checkout(n, feature, count), name, "ws")
+}
+
+func bookingFor(name, id, feature string, count int) lease.MakeBooking {
+	c := booking(id, lease.Item{Feature: feature, Count: count})
+	c.Only.User = name
+	return c
+}
+
+// tokenPriced is an uncounted feature whose seats cost units.
+func tokenPriced(name string, cost int) lease.Entitlement {
+	e := priced(name, 0, cost)
+	e.Uncounted, e.BorrowHours = true, 720
+	return e
+}
+
+func studio(count int) lease.Entitlement {
+	e := lendable("studio", count, 720)
+	e.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}, {Feature: "post", Count: 1}}}
+	return e
+}
