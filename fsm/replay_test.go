@@ -98,7 +98,7 @@ func recordedSubjects(t *testing.T, version uint32) map[string]bool {
 	for _, file := range files {
 		replica := &transcriber{t: t}
 		replica.FSM = fsm.New(fsm.Options{
-			Step: func(_ *raft.Log, c *logv1.Command, reply lease.Reply, _ *lease.Book, _ []lease.Event) {
+			Step: func(_ *raft.Log, c *logv1.Command, reply lease.Reply, _ *lease.Ledger, _ []lease.Event) {
 				succeeded := reply.Refusal == nil || reply.Place != nil
 				if succeeded && c.GetRestorePart() == nil && replica.LogVersion() <= version {
 					addSubjects(seen, fsm.FromCommand(c))
@@ -119,7 +119,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		seen[subject] = seen[subject] || present
 	}
 	switch c := command.(type) {
-	case lease.InstallLicence:
+	case lease.InstallLicense:
 		add("signed license", c.Licence.Provenance().Keys != "")
 		add("bound license", c.Licence.Provenance().Bound)
 		add("final file", c.Licence.Final)
