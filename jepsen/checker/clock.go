@@ -100,21 +100,8 @@ func (r *Run) timeNotFast(vb *verdictBuilder) {
 // timeMoves checks that in each interval without faults, cluster time advances at 90% of real time or faster. For each
 // leader change, cluster time may fall behind by the maximum clock step plus the duration of one election.
 func (r *Run) timeMoves(vb *verdictBuilder) (healthy int) {
-	for _, s := range r.faultFreeIntervals() {
-		var first, last *ack
-		for i := range r.acks {
-			a := &r.acks[i]
-			if a.read || a.pair.Invoke.Time < s[0] || a.pair.Done.Time > s[1] {
-				continue
-			}
-			if first == nil {
-				first = a
-			}
-			last = a
-		}
-		if first == nil || last.pair.Invoke.Time-first.pair.Done.Time < 5*r.Limits.TickNS {
-			continue
-		}
+	for _, sample := range r.rateSamples() {
+		first, last := sample.first, sample.last
 		t0, ok0 := r.log.now(first.index)
 		t1, ok1 := r.log.now(last.index)
 		if !ok0 || !ok1 {
@@ -137,6 +124,30 @@ func (r *Run) timeMoves(vb *verdictBuilder) (healthy int) {
 		vb.inconclusive("no interval without faults is long enough to measure the rate of cluster time")
 	}
 	return healthy
+}
+
+// rateSample holds the first and the last write of an interval without faults.
+type rateSample struct{ first, last *ack }
+
+// rateSamples returns one sample for each interval without faults whose writes are far enough apart.
+func (r *Run) rateSamples() (list []rateSample) {
+	for _, s := range r.faultFreeIntervals() {
+		var first, last *ack
+		for i := range r.acks {
+			a := &r.acks[i]
+			if a.read || a.pair.Invoke.Time < s[0] || a.pair.Done.Time > s[1] {
+				continue
+			}
+			if first == nil {
+				first = a
+			}
+			last = a
+		}
+		if first != nil && last.pair.Invoke.Time-first.pair.Done.Time >= rateTicks*r.Limits.TickNS {
+			list = append(list, rateSample{first, last})
+		}
+	}
+	return list
 }
 
 // faultFreeIntervals returns the intervals without a fault. Each interval starts after the preceding fault has ended

@@ -39,16 +39,6 @@ func CheckEnough(r *Run) Verdict {
 	return vb.done("%d operations, %d completed, %d faults", len(r.Pairs), answered, len(r.Faults))
 }
 
-// Lacks lists the kinds of response that have not yet occurred as often as the run requires.
-func (r *Run) Lacks() (list []string) {
-	r.enoughAnswers(func(where, what string, have, want int) {
-		if have < want {
-			list = append(list, fmt.Sprintf("%s%s: %d of %d", where, what, have, want))
-		}
-	})
-	return list
-}
-
 func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 	count := r.tally()
 	for _, key := range slices.Sorted(maps.Keys(r.Require.Overall)) {
@@ -90,17 +80,9 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *ve
 		need("fault "+family+": ", "injections that took effect", bit[family], want[family])
 	}
 	inside := make([]int, len(r.Faults))
-	before, after := 0, 0
-	healed := r.healed()
 	invoked := make([]int64, len(r.Pairs)) // already sorted, because r.Pairs is in invocation order
 	for n, p := range r.Pairs {
 		invoked[n] = p.Invoke.Time
-		if p.OK() && p.Done.Time < first {
-			before++
-		}
-		if p.OK() && p.Invoke.Time > healed {
-			after++
-		}
 	}
 	for i := range r.Faults {
 		from, _ := slices.BinarySearch(invoked, r.Faults[i].From)
@@ -108,8 +90,28 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *ve
 		inside[i] = to - from
 		need(fmt.Sprintf("fault %s (%s): ", r.Faults[i].ID, r.Faults[i].Family), "operations during the fault", inside[i], r.Require.PerFault)
 	}
-	need("before the first fault: ", "completed operations", before, r.Require.Healthy)
-	need("after the last fault: ", "completed operations", after, r.Require.Healthy)
+	need("before the first fault: ", "completed operations", r.completedBefore(first), r.Require.Healthy)
+	need("after the last fault: ", "completed operations", r.completedSince(r.healed()), r.Require.Healthy)
+}
+
+// completedBefore counts the operations that got a response before the given time.
+func (r *Run) completedBefore(at int64) (n int) {
+	for _, p := range r.Pairs {
+		if p.OK() && p.Done.Time < at {
+			n++
+		}
+	}
+	return n
+}
+
+// completedSince counts the operations that started after the given time and got a response.
+func (r *Run) completedSince(at int64) (n int) {
+	for _, p := range r.Pairs {
+		if p.OK() && p.Invoke.Time > at {
+			n++
+		}
+	}
+	return n
 }
 
 // tally counts the responses by operation and result, such as "checkout/no_seats". Responses that name a

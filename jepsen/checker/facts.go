@@ -3,6 +3,7 @@ package checker
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
@@ -86,6 +87,20 @@ type Limits struct {
 func DefaultLimits() Limits {
 	const second = int64(1e9)
 	return Limits{TickNS: second, MaxStepNS: 3 * second, ElectionNS: 5 * second, GapNS: 15 * second}
+}
+
+// rateTicks is how many ticks two writes must be apart for check C11 to measure the rate of cluster time between them.
+const rateTicks = 5
+
+// TimeToMeasureRate returns how long after a fault check C11 needs writes, at least.
+func (l Limits) TimeToMeasureRate() time.Duration {
+	return time.Duration(l.ElectionNS + rateTicks*l.TickNS)
+}
+
+// TimeToReclaim returns how long check C5 allows for reclaiming an abandoned lease. The term is the lease's TTL plus its
+// grace period.
+func (l Limits) TimeToReclaim(term time.Duration) time.Duration {
+	return term + term/100 + time.Duration(2*l.TickNS+l.ElectionNS)
 }
 
 // Require is the minimum activity that a run needs for a conclusive verdict. The keys of PerPool and Overall have the

@@ -3,6 +3,7 @@ package checker
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
@@ -32,7 +33,7 @@ func CheckLeaks(r *Run) Verdict {
 	empty := map[string]int{}
 	for i := range r.Pools {
 		p := &r.Pools[i]
-		wait := p.term() + p.term()/100 + 2*r.Limits.TickNS + r.Limits.ElectionNS
+		wait := int64(r.Limits.TimeToReclaim(time.Duration(p.term())))
 		var mine []holdInterval
 		for _, s := range holdIntervals {
 			if s.feature == p.Feature {

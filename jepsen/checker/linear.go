@@ -52,9 +52,7 @@ func CheckLinear(r *Run, dir string) Verdict {
 		patched += l.whole(p, steps[p.Feature], until)
 		w := l.windows(p, min(until, l.r.beforeRestores()))
 		windows, crowded, vague = windows+w.searched, crowded+w.crowded, vague+w.vague
-		// The steady holders all check out at once, and the history omits their heartbeats, so only the search with
-		// the log can cover their pool.
-		if w.searched <= w.vague && p.Feature != r.Steady.Feature {
+		if r.tooFewWindows(p, w) {
 			l.vb.inconclusive("pool %s: too few windows could be checked without the log: %d were searched, %d had more than %d processes, and %d had too many unknown outcomes",
 				p.Feature, w.searched, w.crowded, windowProcesses, w.vague)
 		}
@@ -63,6 +61,13 @@ func CheckLinear(r *Run, dir string) Verdict {
 		}
 	}
 	return l.vb.done("%d operations checked with the log, %d windows without it (skipped: %d with too many processes, %d with too many unknown outcomes)", patched, windows, crowded, vague)
+}
+
+// tooFewWindows reports whether the search without the log has covered too little of a pool's history. The steady
+// holders all check out at once, and the history omits their heartbeats, so only the search with the log can cover
+// their pool.
+func (r *Run) tooFewWindows(p *Pool, w windowCount) bool {
+	return w.searched <= w.vague && p.Feature != r.Steady.Feature
 }
 
 type linear struct {

@@ -12,12 +12,7 @@ import (
 // faults, so no fault excuses a loss.
 func CheckSteady(r *Run) Verdict {
 	vb := newVerdictBuilder("C13", "healthy holders keep their seats")
-	first := map[string]*history.Belief{}
-	for i := range r.Beliefs { // sorted by start time
-		if b := &r.Beliefs[i]; b.Lease.Feature == r.Steady.Feature && first[b.Client] == nil {
-			first[b.Client] = b
-		}
-	}
+	first := r.firstSteadyBeliefs()
 	faultsBegin := r.End
 	if len(r.Faults) > 0 {
 		faultsBegin = r.Faults[0].From
@@ -42,6 +37,17 @@ func CheckSteady(r *Run) Verdict {
 		return vb.done("%d holders; the least time left at a renewal was %s", len(first), seconds(margin))
 	}
 	return vb.done("%d holders", len(first))
+}
+
+// firstSteadyBeliefs returns the first belief of each steady holder, by client name.
+func (r *Run) firstSteadyBeliefs() map[string]*history.Belief {
+	first := map[string]*history.Belief{}
+	for i := range r.Beliefs { // sorted by start time
+		if b := &r.Beliefs[i]; b.Lease.Feature == r.Steady.Feature && first[b.Client] == nil {
+			first[b.Client] = b
+		}
+	}
+	return first
 }
 
 // latestFault names the last fault that began before the given time.

@@ -29,7 +29,7 @@ func diskFamilies() []Family {
 		{Name: "bit-flip-log", For: 5 * time.Second, begin: func(_ context.Context, a *attempt) (*active, error) {
 			return a.damage(a.logFile(), flipBits)
 		}},
-		{Name: "bit-flip-snapshot", For: 5 * time.Second, Needs: hasSnapshot, begin: func(_ context.Context, a *attempt) (*active, error) {
+		{Name: "bit-flip-snapshot", For: 5 * time.Second, Needs: hasSnapshot, needsLoad: true, begin: func(_ context.Context, a *attempt) (*active, error) {
 			return a.damage("snapshots/*/state.bin", flipBits)
 		}},
 		{Name: "truncate-log", For: 5 * time.Second, begin: func(_ context.Context, a *attempt) (*active, error) {

@@ -26,6 +26,8 @@ type World struct {
 	// Clients are the network namespaces that workers connect from. Spare is a namespace without workers.
 	Clients []*node.Group
 	Spare   *node.Group
+	// MinOperations is how many operations the clients must start during each fault. A fault is extended until they have.
+	MinOperations int
 	// Log receives every event. Progress receives one line for each fault and one for each problem.
 	Log, Progress func(format string, args ...any)
 }
@@ -39,6 +41,8 @@ type Family struct {
 	Alone bool
 	// Needs returns the reason why the fault cannot be injected in this run, or "" if it can. Needs may be nil.
 	Needs func(*World) string
+	// needsLoad means that the workload satisfies Needs after some time.
+	needsLoad bool
 	// begin chooses the targets and prepares the fault.
 	begin func(context.Context, *attempt) (*active, error)
 }
@@ -147,8 +151,10 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 	n.claim(a, &fault)
 	n.record(history.FStart, fault)
 	n.w.Log("%s begins: %s", name, strings.Join(append(fault.Nodes, fault.CutOff...), " "))
+	invoked := n.w.Rec.Invoked()
 	made := a.make(ctx)
 	return func() bool {
+		n.awaitOperations(invoked)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healWait)
 		defer cancel()
 		bit, proof, err := a.end(ctx)
@@ -175,6 +181,16 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 		n.w.Progress("%-20s %s", f.Name, outcome)
 		return bit
 	}, nil
+}
+
+// operationsWait limits how long a fault is extended. Without a quorum, every client may be waiting for a response, and
+// starts its next operation only after a timeout.
+const operationsWait = 10 * time.Second
+
+// awaitOperations waits until the clients have started enough operations. The argument is their number at the start of
+// the fault.
+func (n *Nemesis) awaitOperations(before int) {
+	waitUntil(context.Background(), operationsWait, func() bool { return n.w.Rec.Invoked()-before >= n.w.MinOperations })
 }
 
 // claim marks the fault's nodes as busy, and determines whether a quorum remains.
@@ -212,6 +228,9 @@ func (n *Nemesis) release(a *active) {
 // recoverWait is how long the cluster may take to become healthy after a fault.
 const recoverWait = 40 * time.Second
 
+// loadWait is how long the workload may take to create what a fault needs.
+const loadWait = 90 * time.Second
+
 // Once injects one fault of each kind in sequence, and waits for the cluster to recover after each fault. A fault that
 // has no effect is tried up to three times.
 func (n *Nemesis) Once(ctx context.Context, families []Family) error {
@@ -220,6 +239,9 @@ func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	for _, f := range families {
 		if ctx.Err() != nil {
 			break
+		}
+		if f.needsLoad {
+			waitUntil(ctx, loadWait, func() bool { return f.missing(n.w) == "" })
 		}
 		if why := f.missing(n.w); why != "" {
 			n.Note("%-20s skipped: %s", f.Name, why)
@@ -239,7 +261,8 @@ func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	return errors.Join(errs...)
 }
 
-// Harmless returns the kinds of fault that were injected but never took effect.
+// Harmless returns the kinds of fault that were injected but never took effect. If nothing was injected, it returns all
+// kinds.
 func (n *Nemesis) Harmless(families []Family) []Family {
 	made, bit := map[string]bool{}, map[string]bool{}
 	for _, e := range n.Events() {
@@ -247,6 +270,9 @@ func (n *Nemesis) Harmless(families []Family) []Family {
 			made[e.Fault.Family] = true
 			bit[e.Fault.Family] = bit[e.Fault.Family] || e.Fault.Bit
 		}
+	}
+	if len(made) == 0 {
+		return families
 	}
 	return slices.DeleteFunc(slices.Clone(families), func(f Family) bool { return !made[f.Name] || bit[f.Name] })
 }
@@ -305,7 +331,7 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 	slots := make(chan struct{}, atOnce)
 	var mu sync.Mutex
 	var errs []error
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && len(families) > 0 {
 		f := families[n.rng.IntN(len(families))]
 		seed, pause := n.rng.Uint64(), time.Duration(500+n.rng.IntN(3000))*time.Millisecond
 		last := f.For/2 + time.Duration(n.rng.Int64N(int64(f.For)))
@@ -365,6 +391,14 @@ func (n *Nemesis) Heal(ctx context.Context) error {
 	}
 	errs = append(errs, n.w.Probe.WaitHealthy(ctx, recoverWait, n.w.Cluster.Nodes...))
 	return errors.Join(errs...)
+}
+
+// waitUntil waits until the condition is true, the limit has passed, or ctx is done.
+func waitUntil(ctx context.Context, limit time.Duration, condition func() bool) {
+	const pollEvery = 50 * time.Millisecond
+	for end := time.Now().Add(limit); !condition() && ctx.Err() == nil && time.Now().Before(end); {
+		wait(ctx, pollEvery)
+	}
 }
 
 func wait(ctx context.Context, d time.Duration) {

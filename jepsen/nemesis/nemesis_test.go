@@ -3,15 +3,20 @@
 package nemesis
 
 import (
+	"context"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
 func attemptOn(t *testing.T, nodes int, seed uint64) *attempt {
@@ -155,5 +160,38 @@ func TestAFamilyThatNeverBitIsKnown(t *testing.T) {
 	}
 	if !slices.Equal(names, []string{"a"}) {
 		t.Errorf("families without effect: %v", names)
+	}
+}
+
+func TestAMixedPhaseWithoutFaultsIsRepeatedInSequence(t *testing.T) {
+	n := New(&World{Progress: t.Logf, Rec: workload.NewRecorder(history.NewWriter(io.Discard, func() time.Duration { return 0 }), 1)}, 1)
+	families := []Family{{Name: "a", Needs: func(*World) string { return "not yet" }}}
+	if err := n.Mixed(t.Context(), families, 2); err != nil {
+		t.Fatal(err)
+	}
+	if again := n.Harmless(families); len(again) != 1 {
+		t.Errorf("%d kinds of fault are tried again, want 1", len(again))
+	}
+}
+
+func TestAFaultIsExtendedWhileClientsStartNoOperations(t *testing.T) {
+	for required, want := range map[int]time.Duration{0: 0, 5: operationsWait} {
+		synctest.Test(t, func(t *testing.T) {
+			rec := workload.NewRecorder(history.NewWriter(io.Discard, func() time.Duration { return 0 }), 1)
+			n := New(&World{Cluster: &node.Cluster{}, Probe: &Probe{}, Rec: rec, MinOperations: required, Log: t.Logf, Progress: t.Logf}, 1)
+			fault := &active{
+				make: func(context.Context) error { return nil },
+				end:  func(context.Context) (bool, string, error) { return true, "", nil },
+			}
+			end, err := n.begin(t.Context(), Family{begin: func(context.Context, *attempt) (*active, error) { return fault, nil }}, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			end()
+			if took := time.Since(began); took != want {
+				t.Errorf("with %d required operations, the fault was extended by %v, want %v", required, took, want)
+			}
+		})
 	}
 }

@@ -60,14 +60,8 @@ type Config struct {
 	Progress func(line string)
 }
 
-// Durations of the phases of a run.
+// Timeouts of a run.
 const (
-	warmFor = 5 * time.Second
-	// healedFor is the minimum time that the workload continues after the last fault.
-	healedFor = 6 * time.Second
-	// quietFor is how long clients request no new leases, so that all abandoned leases expire. The period exceeds the
-	// sum of the TTL, the grace period, two intervals between the leader's expiry checks, and one election.
-	quietFor = maxTerm + 8*time.Second
 	// closeWait is the timeout for closing all sessions.
 	closeWait = 60 * time.Second
 	// startWait is the timeout for starting the cluster.
@@ -146,8 +140,12 @@ func Execute(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	spare := w.cluster.Group("spare")
-	nem = nemesis.New(&nemesis.World{Cluster: w.cluster, Probe: w.probe, Rec: w.rec, Workers: load, Clients: w.cluster.Groups[:3],
-		Spare: spare, Log: w.log.detail, Progress: w.log.progress}, cfg.Seed)
+	target := &nemesis.World{Cluster: w.cluster, Probe: w.probe, Rec: w.rec, Workers: load, Clients: w.cluster.Groups[:3],
+		Spare: spare, Log: w.log.detail, Progress: w.log.progress}
+	if cfg.Scene == nil && !cfg.Idle {
+		target.MinOperations = w.test.Require.PerFault
+	}
+	nem = nemesis.New(target, cfg.Seed)
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	go w.probe.Watch(watching, w.rec.Now)
@@ -309,24 +307,32 @@ func (w *world) describe(load workload.Config, concurrency int) {
 	for _, f := range w.cfg.Families {
 		w.test.Nemesis = append(w.test.Nemesis, f.Name)
 	}
+	w.test.Pools = w.poolTerms()
+}
+
+// poolTerms describes the pools for the checkers.
+func (w *world) poolTerms() (list []checker.Pool) {
 	for _, p := range w.pools() {
-		w.test.Pools = append(w.test.Pools, checker.Pool{Tenant: "default", Feature: p.Feature, Version: "1.0", Total: p.Count,
+		list = append(list, checker.Pool{Tenant: "default", Feature: p.Feature, Version: "1.0", Total: p.Count,
 			LifespanNS: int64(p.Lifespan), GraceNS: int64(p.Grace)})
 	}
+	return list
 }
 
 // phases takes the run through its phases, from warm-up to the final reads.
 func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload.Workers) error {
 	var errs []error
+	s := scheduleFor(w.test.Limits)
 	w.rec.Phase(history.PhaseWarm)
-	sleep(ctx, warmFor)
+	sleep(ctx, s.warm)
+	errs = append(errs, w.untilEnough(ctx, w.lacksBeforeFaults))
 	w.rec.Phase(history.PhaseFaults)
 	load.Control.SetSurge(true)
 	if w.cfg.Mixed > 0 {
 		within, cancel := context.WithTimeout(ctx, w.cfg.Mixed)
 		errs = append(errs, nem.Mixed(within, w.cfg.Families, w.cfg.AtOnce))
 		cancel()
-		errs = append(errs, nem.Once(ctx, nem.Harmless(w.cfg.Families))) // retry the faults that never took effect
+		errs = append(errs, nem.Once(ctx, nem.Harmless(w.cfg.Families))) // check C0 requires that each injected kind took effect
 	} else {
 		errs = append(errs, nem.Once(ctx, w.cfg.Families))
 	}
@@ -338,16 +344,12 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		errs = append(errs, fmt.Errorf("the cluster did not recover after the last fault: %w", err))
 	}
 	w.rec.Phase(history.PhaseHealed)
-	if !w.cfg.Balanced { // that scenario is meant to be short, and its readers and holders stay active in the next phase
-		sleep(ctx, healedFor)
-	}
-	if !w.cfg.Idle {
-		errs = append(errs, w.untilEnough(ctx))
-	}
+	sleep(ctx, s.healed)
+	errs = append(errs, w.untilEnough(ctx, w.lacksAfterFaults))
 	load.Control.SetMode(workload.Quiet)
 	w.rec.Phase(history.PhaseQuiet)
 	last := workload.NewObserver(w.rec, workload.Place{Name: "spare", Dial: w.cluster.Group("spare").Namespace.DialContext}, w.cluster.Addresses())
-	sleep(ctx, quietFor)
+	sleep(ctx, s.quiet)
 	last.Look(ctx)
 	load.Control.SetMode(workload.Closing)
 	ended := make(chan error, 1)
@@ -359,7 +361,7 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		return errors.Join(append(errs, fmt.Errorf("a client did not close its session within %v", closeWait))...)
 	}
 	w.rec.Phase(history.PhaseClosed)
-	sleep(ctx, quietFor)
+	sleep(ctx, s.quiet)
 	last.Look(ctx)
 	w.rec.Phase(history.PhaseEnd)
 	return errors.Join(append(errs, ctx.Err())...)

@@ -249,9 +249,12 @@ func (w *worker) retryUntil(ctx context.Context, enough func() bool) {
 	}
 }
 
-// waitBriefly waits for the given duration, but at most one second. The wait ends early if Control wakes the worker.
+// MaxPause is the longest time that a worker waits without looking for something to do.
+const MaxPause = time.Second
+
+// waitBriefly waits for the given duration, but at most MaxPause. The wait ends early if Control wakes the worker.
 func (w *worker) waitBriefly(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(min(max(d, time.Millisecond), time.Second))
+	t := time.NewTimer(min(max(d, time.Millisecond), MaxPause))
 	defer t.Stop()
 	select {
 	case <-ctx.Done():

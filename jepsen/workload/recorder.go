@@ -15,6 +15,7 @@ type Recorder struct {
 	w           *history.Writer
 	concurrency int
 	workers     atomic.Int64
+	invoked     atomic.Int64
 
 	mu     sync.Mutex
 	counts map[Count]int
@@ -54,6 +55,9 @@ func (r *Recorder) Answered() (n int) {
 	}
 	return n
 }
+
+// Invoked returns how many operations have been started.
+func (r *Recorder) Invoked() int { return int(r.invoked.Load()) }
 
 // Now returns the current time on the history's clock.
 func (r *Recorder) Now() int64 { return r.w.Now() }
@@ -103,6 +107,7 @@ type outcome struct {
 func (v *recording) do(op history.Op, call func() outcome) outcome {
 	op.Process, op.Type, op.Client, op.Transport = v.process, history.Invoke, v.client, v.transport
 	v.r.w.Append(op)
+	v.r.invoked.Add(1)
 	o := call()
 	done := op
 	done.RaftIndex, done.Term, done.Node, done.Value = o.index, o.term, o.node, o.value

@@ -174,6 +174,9 @@ func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 	case plain:
 		return c.run(ctx, mixed, families, plain)
 	case rules:
+		if len(ruled) == 0 {
+			return c.fail("the rules workload does not support restores and recoveries; select another fault, or use the plain workload")
+		}
 		return c.run(ctx, mixed, ruled, rules)
 	case balanced:
 		if !fits {
@@ -181,7 +184,12 @@ func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 		}
 		return c.run(ctx, 0, scenario.families, balanced)
 	case "both", "all":
-		if parts = both; c.workload == "all" && fits {
+		parts = both
+		if len(ruled) == 0 {
+			fmt.Fprintln(c.out, "Skipping the rules workload, because it supports none of the selected faults.")
+			parts = both[:1]
+		}
+		if c.workload == "all" && fits {
 			parts = append(parts, scenario)
 		}
 	default:

@@ -1,0 +1,117 @@
+package run
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/jepsen/checker"
+	"github.com/seatkeeper/seatkeeper/jepsen/history"
+	"github.com/seatkeeper/seatkeeper/jepsen/nemesis"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
+)
+
+// The checks C5 and C11 need time without faults. The phases must provide that time by themselves, because the faults
+// can follow each other closely, and because no client has to write once the load has stopped.
+func TestEveryScheduleLeavesTimeForTheChecks(t *testing.T) {
+	seeds := []uint64{1798437536829721424}
+	for seed := range uint64(100) {
+		seeds = append(seeds, seed)
+	}
+	for name, cfg := range map[string]Config{
+		"plain":    {},
+		"rules":    {Ruled: true},
+		"balancer": {Balanced: true, Families: BalancedFaults()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, seed := range seeds {
+				cfg.Seed = seed
+				for _, v := range checker.Judge(sparseRun(t, cfg), checker.Options{Only: []string{"C5", "C11"}}).Verdicts {
+					if v.Result != checker.Valid {
+						t.Fatalf("seed %d: %s is %s: %q", seed, v.Name, v.Result, v.Evidence)
+					}
+				}
+			}
+		})
+	}
+}
+
+// sparseRun makes up the history of a correct cluster that follows the schedule. It has a single worker, which often
+// pauses for as long as a worker can. Unless the config has faults, the seed selects some.
+func sparseRun(t *testing.T, cfg Config) *checker.Run {
+	rng := rand.New(rand.NewPCG(cfg.Seed, 0))
+	if all := nemesis.All(); cfg.Families == nil {
+		for _, i := range rng.Perm(len(all))[:1+rng.IntN(5)] {
+			cfg.Families = append(cfg.Families, all[i])
+		}
+	}
+	limits := checker.DefaultLimits()
+	s := scheduleFor(limits)
+	h := &sparseHistory{rng: rng, pools: (&world{cfg: cfg}).poolTerms()}
+	h.load(s.warm)
+	for i, f := range cfg.Families {
+		fault := &history.Fault{ID: fmt.Sprint(i), Family: f.Name, Bit: true}
+		h.mark(history.FStart, fault)
+		h.now += f.For
+		h.mark(history.FStop, fault)
+		h.load(time.Duration(rng.Int64N(int64(3 * time.Second)))) // the cluster recovers
+	}
+	h.mark(history.FPhase, &history.Phase{Name: history.PhaseHealed})
+	h.load(s.healed)
+	h.now += s.quiet
+	h.mark(history.FPhase, &history.Phase{Name: history.PhaseClosed})
+	h.now += s.quiet
+	h.readStatus()
+	for i := range h.ops {
+		h.ops[i].Index = int64(i)
+	}
+	limits.MaxStepNS = 0 // the log has no ticks
+	r, err := checker.NewRun(checker.Test{Ruled: cfg.Ruled, Pools: h.pools, Limits: limits}, h.ops, []*history.Audit{&h.audit})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+type sparseHistory struct {
+	rng   *rand.Rand
+	pools []checker.Pool
+	now   time.Duration
+	ops   []history.Op
+	audit history.Audit
+}
+
+func (h *sparseHistory) mark(f history.F, value any) {
+	h.ops = append(h.ops, history.Op{Time: int64(h.now), Process: history.Nemesis, Type: history.Info, F: f, Value: value})
+}
+
+func (h *sparseHistory) load(d time.Duration) {
+	end := h.now + d
+	for {
+		h.now += min(workload.MaxPause, time.Duration(h.rng.ExpFloat64()*float64(workload.MaxPause)))
+		if h.now >= end {
+			h.now = end
+			return
+		}
+		h.call(history.FRenew, &history.Renew{Result: history.Done})
+	}
+}
+
+func (h *sparseHistory) readStatus() {
+	status := &history.Status{Result: history.Done}
+	for _, p := range h.pools {
+		status.Pools = append(status.Pools, history.PoolUse{Feature: p.Feature, Total: p.Total})
+	}
+	h.call(history.FStatus, status)
+}
+
+// call adds an operation that completes immediately, and its log entry.
+func (h *sparseHistory) call(f history.F, value any) {
+	index := uint64(len(h.audit.Entries) + 1)
+	h.audit.Entries = append(h.audit.Entries, history.Entry{Index: index, Term: 1, NowNS: int64(h.now)})
+	op := history.Op{Time: int64(h.now), Type: history.Invoke, F: f, Value: value}
+	h.ops = append(h.ops, op)
+	op.Type, op.RaftIndex = history.OK, index
+	h.ops = append(h.ops, op)
+}
