@@ -48,10 +48,17 @@ func TestSharedLibraryHasAVersionedName(t *testing.T) {
 	}
 }
 
-// releasedFile returns a file of the C library from the last release.
-func releasedFile(t *testing.T, path string) []byte {
-	const commit = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
-	content, err := exec.Command("git", "show", commit+":rpc/client/c/"+path).Output()
+// cRelease describes the C library of a release.
+type cRelease struct{ commit, directory, soname string }
+
+var cReleases = []cRelease{
+	{"0cf3ca9d417dd584b947f5d3483467eed705d94d", "rpc/client/c", "libseatkeeper.so"}, // log version 4
+	{"1526bf820668ca23c4b666708eb107a81da94235", "sdk/c", "libseatkeeper.so.1"},      // log version 5
+}
+
+// file returns a source file of the released library.
+func (r cRelease) file(t *testing.T, path string) []byte {
+	content, err := exec.Command("git", "show", r.commit+":"+r.directory+"/"+path).Output()
 	if err != nil && os.Getenv("REQUIRE_RELEASED_COMMITS") == "" {
 		t.Skipf("cannot read the released commit; fetch the full history (git fetch --unshallow): %v", err)
 	}
@@ -59,19 +66,27 @@ func releasedFile(t *testing.T, path string) []byte {
 	return content
 }
 
+func releasedProgramsRun(m *machine) {
+	for _, release := range cReleases {
+		m.t.Logf("release %.7s", release.commit)
+		releasedProgramRuns(m, release)
+		m.awaitLeases(0)
+	}
+}
+
 // The released driver is linked against an import library that has the released name and functions but no code. The
 // result is the same program as with the released library, which would take minutes to build.
-func releasedProgramRuns(m *machine) {
+func releasedProgramRuns(m *machine, release cRelease) {
 	t, dir := m.t, m.t.TempDir()
-	header := releasedFile(t, "include/seatkeeper.h")
+	header := release.file(t, "include/seatkeeper.h")
 	var functions string
 	for _, match := range regexp.MustCompile(`(?m)^SEATKEEPER_API .*?(seatkeeper_\w+)\(`).FindAllSubmatch(header, -1) {
 		functions += "void " + string(match[1]) + "(void) {}\n"
 	}
 	must(t, os.WriteFile(dir+"/seatkeeper.h", header, 0o600))
-	must(t, os.WriteFile(dir+"/driver.c", releasedFile(t, "test/driver.c"), 0o600))
+	must(t, os.WriteFile(dir+"/driver.c", release.file(t, "test/driver.c"), 0o600))
 	must(t, os.WriteFile(dir+"/imports.c", []byte(functions), 0o600))
-	tool(t, "cc", "-shared", "-fPIC", "-Wl,-soname,libseatkeeper.so", "-o", dir+"/libseatkeeper.so", dir+"/imports.c")
+	tool(t, "cc", "-shared", "-fPIC", "-Wl,-soname,"+release.soname, "-o", dir+"/libseatkeeper.so", dir+"/imports.c")
 	tool(t, "cc", "-I"+dir, "-o", filepath.Join(m.folder, "driver"), dir+"/driver.c", "-L"+dir, "-lseatkeeper", "-Wl,-z,now")
 
 	libraries, err := filepath.Abs(cPrefix + "/lib")

@@ -49,7 +49,7 @@ func oldHistoryFiles(n *dev.Node) []string {
 func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	for _, commit := range []string{firstRelease, latestRelease} {
+	for _, commit := range []string{firstRelease, version4Release} {
 		t.Run(commit[:7], func(t *testing.T) {
 			t.Parallel()
 			h := &historyCluster{story: startRelease(t, commit, fmt.Sprintf("snapshots: {entries: %d}\n", config.MinSnapshotEntries))}

@@ -22,10 +22,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// buildAgainstRelease builds a program from testdata with the SDK of the latest release.
-func buildAgainstRelease(t *testing.T, name string) string {
+// buildAgainstRelease builds a program from testdata with the SDK of a release.
+func buildAgainstRelease(t *testing.T, commit, name string) string {
 	t.Helper()
-	source, program := releasedSource(t, latestRelease), filepath.Join(t.TempDir(), name)
+	source, program := releasedSource(t, commit), filepath.Join(t.TempDir(), name)
 	if err := os.CopyFS(filepath.Join(source, name), os.DirFS("testdata/"+name)); err != nil {
 		t.Fatal(err)
 	}
@@ -48,11 +48,14 @@ type customer struct {
 	*secureStory
 	admin, program map[string]string
 	request        string
-	released       string
+	released       map[string]string // the path of a program, by the commit of its SDK
 }
 
 func startCustomer(t *testing.T, trusted ...string) *customer {
-	c := &customer{released: buildAgainstRelease(t, "shippedprogram")}
+	c := &customer{released: map[string]string{}}
+	for _, commit := range sdkReleases {
+		c.released[commit] = buildAgainstRelease(t, commit, "shippedprogram")
+	}
 	c.secureStory = startSecure(t, func(cfg *config.Config) { cfg.TrustedKeys = trusted })
 	leader := c.ready(c.settings("ann", ""))
 	token, _ := c.cli(0, c.settings("ann", ""), "acl", "bootstrap")
@@ -119,16 +122,18 @@ func (c *customer) starts(want string, key keyPair, more ...client.Option) *clie
 	return l
 }
 
-// releasedStarts is like starts, for a program that was built with the released SDK and exits immediately.
+// releasedStarts is like starts, for programs that were built with the released SDKs and exit immediately.
 func (c *customer) releasedStarts(want string, key keyPair) {
 	c.t.Helper()
-	cmd := exec.CommandContext(c.t.Context(), c.released, "draw", key.public)
-	cmd.Env = dev.WithoutSettings(os.Environ())
-	for name, value := range c.program {
-		cmd.Env = append(cmd.Env, name+"="+value)
-	}
-	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
-		c.t.Fatalf("a released program got %s, want %s (%v)", out, want, err)
+	for commit, program := range c.released {
+		cmd := exec.CommandContext(c.t.Context(), program, "draw", key.public)
+		cmd.Env = dev.WithoutSettings(os.Environ())
+		for name, value := range c.program {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
+			c.t.Fatalf("a program of release %.7s got %s, want %s (%v)", commit, out, want, err)
+		}
 	}
 }
 

@@ -60,7 +60,7 @@ func replaceReport(t *testing.T, name, text string) {
 	}
 }
 
-// Each case uses only commands and config keys that the latest release has too.
+// Each case uses only commands and config keys that the release of log version 4 has too.
 func TestMirroredSites(t *testing.T) {
 	inFull(t)
 	t.Parallel()

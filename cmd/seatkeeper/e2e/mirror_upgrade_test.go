@@ -12,12 +12,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// A released mirror process keeps working while its cluster is upgraded. A new process then takes over with the same
-// config file, and a job keeps its seat throughout.
+// A mirror process of log version 4 keeps working while its cluster is upgraded. A new process then takes over with the
+// same config file, and a job keeps its seat throughout.
 func TestAReleasedMirrorSurvivesTheUpgradeAndIsTakenOver(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	s := startRelease(t, latestRelease)
+	s := startRelease(t, version4Release)
 	server := lmstatFile{t, write(t, "lmstat.txt", ""), 10}
 	server.list("eve ws9")
 	args := []string{"mirror", "--addr", s.Address(), "--config", write(t, "mirror.yaml",

@@ -47,7 +47,14 @@ const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-
 func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	program := buildAgainstRelease(t, "vendorprogram")
+	for _, commit := range sdkReleases {
+		t.Run(commit[:7], func(t *testing.T) {
+			acceptsTheNewVendorTerms(t, buildAgainstRelease(t, commit, "vendorprogram"))
+		})
+	}
+}
+
+func acceptsTheNewVendorTerms(t *testing.T, program string) {
 	s := startSite(t, t.TempDir(), "other")
 	s.applyLicense(t, "terms", block("cad", 1, newTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
@@ -64,7 +71,7 @@ func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
 func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	s := startRelease(t, latestRelease)
+	s := startRelease(t, version4Release)
 	s.applyLicense(t, "plain", block("cad", 10, "borrow: 96h"))
 	_, version, _ := run(t, nil, "version")
 	upgraded := s.leaderLast(t)[0]

@@ -21,11 +21,15 @@ import (
 
 // Releases are named by commit, because a clone may lack the tags.
 const (
-	firstRelease  = "d9d2096626b90fcce831feaf1a9ffd819c680610" // log version 1
-	latestRelease = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
+	firstRelease    = "d9d2096626b90fcce831feaf1a9ffd819c680610" // log version 1
+	version4Release = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
+	latestRelease   = "1526bf820668ca23c4b666708eb107a81da94235"
 
-	latestReleaseLogVersion = 4
+	latestReleaseLogVersion = 5
 )
+
+// sdkReleases are the releases whose SDKs the tests link into vendors' programs.
+var sdkReleases = []string{version4Release, latestRelease}
 
 // releasedSource unpacks the source of a release from the history of this repository. If the
 // commit is missing, as in a shallow clone, the test is skipped. CI sets
@@ -127,12 +131,22 @@ func startRelease(t *testing.T, commit string, configLines ...string) *story {
 func TestRollingUpgradeFromTheLatestRelease(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	s := startRelease(t, latestRelease)
+	rollingUpgradeFrom(t, latestRelease, latestReleaseLogVersion)
+}
+
+func TestRollingUpgradeFromLogVersion4(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	rollingUpgradeFrom(t, version4Release, 4)
+}
+
+func rollingUpgradeFrom(t *testing.T, commit string, logVersion uint32) {
+	s := startRelease(t, commit)
 	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", crowdSeats, profileOf(crowdProfile)))
 	s.applyLicense(t, "proved", provedBlock)
 	program := s.newProgram(t, "prover", false)
 	program.checkout(t, "proved", 1)
-	s.upgradeUnderLoad(t, latestReleaseLogVersion, program)
+	s.upgradeUnderLoad(t, logVersion, program)
 }
 
 // A rule that the first release had wrong is corrected on all nodes at once, when the last of
