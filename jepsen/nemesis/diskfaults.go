@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/disk"
@@ -107,11 +108,17 @@ type change struct {
 // damage stops a node, corrupts one of its files and restarts it. When the fault ends, the file is repaired,
 // except for bytes that the server has overwritten since.
 func (a *attempt) damage(pattern string, do func(*attempt, string) (change, error)) (*active, error) {
+	files := func(x *node.Node) []string {
+		found, _ := filepath.Glob(x.Disk.Path("data/" + pattern))
+		return found
+	}
+	// The nodes write their first snapshots at different times.
+	a.free = slices.DeleteFunc(a.free, func(x *node.Node) bool { return len(files(x)) == 0 })
 	x := a.anyFree()
 	if x == nil {
 		return nil, errNotNow
 	}
-	found, _ := filepath.Glob(x.Disk.Path("data/" + pattern))
+	found := files(x)
 	if len(found) == 0 {
 		return nil, errNotNow
 	}
