@@ -89,11 +89,17 @@ func lyingFsync(_ context.Context, a *attempt) (*active, error) {
 
 func hasSnapshot(w *World) string {
 	for _, x := range w.Cluster.Nodes {
-		if found, _ := filepath.Glob(x.Disk.Path("data/snapshots/*/state.bin")); len(found) > 0 {
+		if len(dataFiles(x, "snapshots/*/state.bin")) > 0 {
 			return ""
 		}
 	}
 	return "no node has a snapshot yet"
+}
+
+// dataFiles returns the files of a node that match a pattern. It leaves out a snapshot that is still being written.
+func dataFiles(x *node.Node, pattern string) []string {
+	found, _ := filepath.Glob(x.Disk.Path("data/" + pattern))
+	return slices.DeleteFunc(found, func(path string) bool { return filepath.Ext(filepath.Dir(path)) == ".tmp" })
 }
 
 // change describes the damage to a file and holds the file's original contents.
@@ -108,17 +114,13 @@ type change struct {
 // damage stops a node, corrupts one of its files and restarts it. When the fault ends, the file is repaired,
 // except for bytes that the server has overwritten since.
 func (a *attempt) damage(pattern string, do func(*attempt, string) (change, error)) (*active, error) {
-	files := func(x *node.Node) []string {
-		found, _ := filepath.Glob(x.Disk.Path("data/" + pattern))
-		return found
-	}
 	// The nodes write their first snapshots at different times.
-	a.free = slices.DeleteFunc(a.free, func(x *node.Node) bool { return len(files(x)) == 0 })
+	a.free = slices.DeleteFunc(a.free, func(x *node.Node) bool { return len(dataFiles(x, pattern)) == 0 })
 	x := a.anyFree()
 	if x == nil {
 		return nil, errNotNow
 	}
-	found := files(x)
+	found := dataFiles(x, pattern)
 	if len(found) == 0 {
 		return nil, errNotNow
 	}
