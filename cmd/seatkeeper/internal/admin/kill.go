@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -94,10 +95,23 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 	default:
 		answer, err = c.Cluster.Kill(ctx, req)
 	}
+	if client.ReasonOf(err) == client.UnknownOutcome && len(req.LeaseIds) == 0 {
+		return killOutcomeUnknown(err)
+	}
 	if err != nil {
 		return cli.APIError(err)
 	}
+	if ended := len(found) - len(answer.Killed); ended > 0 {
+		fmt.Fprintf(a.Stderr, "seatkeeper: %s had already ended, possibly through an earlier attempt whose response was lost\n", cli.Plural(ended, "lease"))
+	}
 	return errors.Join(a.Print(answer, func(t *cli.Table) { drawKilled(t, answer.Killed, req.DryRun) }), missing)
+}
+
+func killOutcomeUnknown(err error) error {
+	const advice = "; the leases may have been revoked. Check with `seatkeeper leases` before you retry, " +
+		"because a retry also revokes leases that were granted in the meantime"
+	refusal, _ := errors.AsType[*client.Error](err)
+	return &cli.ExitError{Code: cli.ExitUnreachable, Err: &cli.Refused{Reason: string(refusal.Reason), Message: refusal.Message + advice}}
 }
 
 // RemoveItThere tells the user how to end a checkout on a third-party server.

@@ -350,22 +350,27 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 		return err
 	}
 	defer c.Close()
-	var held []*pb.Lease
+	var renewed *pb.RenewResponse
 	if len(ids) == 0 { // the check-in response omits borrowed leases, so list the leases first
-		renewed, err := c.Seats.Renew(ctx, &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant})
+		// Errors other than Unreachable are ignored here, because the check-in below reports them.
+		renewed, err = c.Seats.Renew(ctx, &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant})
 		if client.ReasonOf(err) == client.Unreachable {
 			return s.explain(err)
 		}
-		held = renewed.GetLeases() // ignore other errors here, because the check-in below reports them
 	}
+	wasOpen := renewed != nil
 	answer, err := c.Seats.Checkin(ctx, &pb.CheckinRequest{
 		SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Seq: seq,
 		LeaseIds: ids, Close: len(ids) == 0, Tenant: a.Cfg.Client.Tenant,
 	})
+	if wasOpen && client.ReasonOf(err) == lease.SessionUnknown {
+		// The first attempt closed the session, its response was lost, and the retry was refused.
+		answer, err = releasedByClose(renewed.Leases), nil
+	}
 	if err != nil {
 		return s.explain(err)
 	}
-	for _, l := range held {
+	for _, l := range renewed.GetLeases() {
 		if l.State == lease.Borrowed.String() {
 			fmt.Fprintf(a.Stderr, "seatkeeper: lease %d of %s is still borrowed until %s; run `seatkeeper return %[2]s` to release it\n", l.Id, l.Feature, cli.LocalTime(l.GetUntil()))
 		}
@@ -381,6 +386,20 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 			t.Row(r.Id, r.Feature, r.Count, r.Reason)
 		}
 	})
+}
+
+// releasedByClose returns the response to a check-in that closes a session with these leases.
+func releasedByClose(held []*pb.Lease) *pb.CheckinResponse {
+	response := &pb.CheckinResponse{}
+	for _, l := range held {
+		if l.State == lease.Borrowed.String() {
+			continue
+		}
+		response.Released = append(response.Released, &pb.ReleasedLease{
+			Id: l.Id, FencingToken: l.FencingToken, Feature: l.Feature, Count: l.Count, Reason: lease.ReleasedNormal.String(),
+		})
+	}
+	return response
 }
 
 func PreviewCommand(a *cli.App) *cobra.Command {
