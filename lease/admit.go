@@ -92,7 +92,7 @@ func (ld *Ledger) available(pool poolSlot, req *request) int {
 	return ld.availableWith(pool, req, int(ld.bookedIn(pool, req, nil).Seats))
 }
 
-// availableWith is like available, for a request whose booking holds seats of the pool.
+// availableWith is like available, but the caller says how many of the pool's seats are booked for the request.
 func (ld *Ledger) availableWith(pool poolSlot, req *request, booked int) int {
 	free := ld.freeSeats(pool)
 	if req.who.is == nil && ld.queue.empty() && !ld.booking.keepsSeats() && ld.mirroredIn(pool) == nil {

@@ -28,6 +28,8 @@
 //   - A share group is the sessions that share a charge, or the draw of a suite seat.
 //   - A pinned lease ends at a fixed time that heartbeats do not extend. Borrowed and lingering leases are pinned.
 //   - A queue entry is a request that waits for seats. It has a claim on the waitlist of each pool that could serve it.
+//   - An offer is a lease that the queue has granted and that its client has not yet collected.
+//   - A cutoff records that a vendor has withdrawn the licenses that it issued before a date.
 //   - A cap is the limit that a MAX rule of the policy sets.
 //   - A booking holds seats for a job that a scheduler is about to start.
 //   - A mirror reports the seats of a third-party license server, which the ledger stores as external pools and
@@ -35,7 +37,8 @@
 //   - A slot is the number of a row in one of the ledger's tables. Slot 0 means "none".
 //
 // Exported struct fields keep the names with which they were released. In those names, Lifespan is the TTL, Group is a
-// charge, Charged is the seats in use, Place is a queue entry, and Licence is a license.
+// charge, Charged is the seats in use, Place is a queue entry, and Licence is a license. Error messages call a charge a
+// seat allocation, and a draw a license token allocation.
 //
 // # Files
 //
@@ -47,7 +50,7 @@
 //	session*           sessions, duplicate requests, heartbeats and lost leases
 //	lease, handle      leases, and the short numbers by which people refer to them
 //	charge, draw       the seats that leases hold, and the license tokens or suite seats that pay for them
-//	checkout*, admit   planning, admitting, granting and denying a checkout
+//	checkout*, admit   planning, admitting, granting and denying a checkout, and issuing fencing tokens
 //	release, expiry    check-ins and kills, and reclaiming what has expired
 //	share*             sessions that share a seat
 //	pin, borrow        leases that end at a fixed time, lingering seats, and offline use
@@ -64,6 +67,13 @@
 //	note, price        replicated data that has no effect on licensing
 //	versions, v4_*     the table of rule changes by log version, and the rules of versions 1 to 4
 //	deprecated         the names of earlier releases
+//
+// A test file is named after the file or subject that it tests. The world_* test files hold the shared test helpers, and
+// the model_* files compare the ledger with a naive model on random programs.
+//
+// The ledger's data structures are in internal/table. The other subpackages are not part of the ledger: license and
+// policyfile parse files, proof and offline verify signatures, access stores access tokens, usage and plan analyze the
+// usage history, and flexnet, strictyaml and timetext define text formats.
 //
 // # Determinism
 //

@@ -89,9 +89,7 @@ func (ld *Ledger) recount() {
 // When a license is replaced, its seats may move to a different pool because the version or terms have changed. Leases
 // in the old pool stay valid until they are released. For each seat that is still in use in the old pool, the
 // feature's other pools withhold (hold back) one seat. The pools together therefore never grant more seats than are
-// licensed.
-//
-// All data in this file is derived from the seats in use and the licensed totals.
+// licensed. The withheld seats are derived from the seats in use and the licensed totals, so snapshots omit them.
 
 // siblings lists the pools of one feature and vendor, lowest version first. A feature with only one pool has no such
 // list, and neither have external pools, because each is limited by its own server.
@@ -260,7 +258,8 @@ func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*sib
 }
 
 // A lease stays in its pool when its license expires or is replaced. If the renewal has a higher version or other terms,
-// its seats are in another pool. This file finds those pools, and ends the leases that the vendor no longer covers.
+// its seats are in another pool. The functions below find those pools, and end the leases that the vendor no longer
+// covers.
 
 // renewalsOf returns the other pools whose valid licenses could cover the leases of a pool.
 func (ld *Ledger) renewalsOf(pool poolSlot) (list []poolSlot) {

@@ -111,8 +111,8 @@ func (ld *Ledger) serveUnfit(index uint64) {
 }
 
 // When a command may have freed seats, it adds the affected waitlists to a to-do list (toServe). Each element of this
-// list is called a mark. serveQueue works through the list before the command returns. The list is part of the
-// replicated state, because a snapshot may be taken while the list still has elements.
+// list is called a mark. serveQueue may leave marks for the next command, so the list is part of the replicated
+// state.
 
 // queueMark is an element of toServe. It is a pool's slot, which may be combined with the flags below.
 type queueMark uint32

@@ -13,8 +13,9 @@ type ruleChange uint32
 // applies reports whether a rule change applies at the ledger's log version.
 func (h *Header) applies(change ruleChange) bool { return h.LogVersion >= uint32(change) }
 
-// This table lists every rule change. To change a rule, add a row for the new log version, and test it with applies
-// wherever the two rules differ. If an old rule needs more than a few lines, it is in one of the v4_*.go files.
+// This table lists every rule change. To change a rule, raise LatestLogVersion if that version has been released, add a
+// row for the new version, and call applies wherever the two rules differ. If an old rule needs more than a few lines,
+// it is in one of the v4_*.go files. Log version 3 added commands and changed no rule.
 const (
 	// Log version 2.
 

@@ -66,7 +66,7 @@ var limitRows = map[string]string{
 	"lease.MaxQueue":                  "Queue entries per pool",
 	"lease.MaxQueueEntriesPerSession": "Queue entries per session",
 	"lease.MaxQueueEntries":           "Queue entries per tenant",
-	"lease.maxClusterEntries":          "Queue entries per cluster",
+	"lease.maxClusterEntries":         "Queue entries per cluster",
 	"lease.MaxBookings":               "Bookings per tenant",
 	"lease.maxClusterBookings":        "Bookings per cluster",
 	"lease.MaxOverdrawn":              "Borrowed leases per tenant that an operator reclaimed and that have not yet expired",
