@@ -122,6 +122,8 @@ func bytesOf(t testing.TB, f *fsm.FSM) []byte {
 	return buf.Bytes()
 }
 
+func readerOf(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
+
 func restore(t testing.TB, snap []byte) *fsm.FSM {
 	t.Helper()
 	f := fsm.New(fsm.Options{})

@@ -6,14 +6,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // lastRecordedVersion is the latest released log version.
@@ -32,47 +34,104 @@ func TestRecordLogs(t *testing.T) {
 		for seed := range *recordSeeds {
 			file := filepath.Join(*recordings, fmt.Sprintf("v%d-%d.gz", version, seed))
 			if _, err := os.Stat(file); err != nil {
-				writeRecording(t, file, recordedInputs(t, version, uint64(seed)))
+				writeRecording(t, file, recordedInputs(t, version, uint64(seed), 700))
 			}
 		}
 	}
 }
 
-// recordedInputs runs a random mixture at one log version, and then upgrades it to the latest released
-// version. Two of three mixtures compete for a few features, so that queues and bookings are busy.
-func recordedInputs(t *testing.T, version uint32, seed uint64) []string {
-	m := newMixture(1000*uint64(version) + seed)
-	m.version, m.unjudged, m.diverges = version, true, version == fsm.FirstVersion
-	m.features = [][]string{nil, {"cad", "cad", "mesh"}, {"draft", "solver", "units", "paint"}}[seed%3]
-	check := func(err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
+// A new log version is recorded only once, so this test keeps the recorder working in the meantime.
+func TestNewRecordingsReplay(t *testing.T) {
+	for _, version := range []uint32{fsm.FirstVersion + 1, lastRecordedVersion} {
+		file := filepath.Join(t.TempDir(), "new.gz")
+		writeRecording(t, file, recordedInputs(t, version, 0, 50))
+		replay(t, readRecording(t, file))
 	}
-	added := version5Mixture{mixture: m}
-	steps := func(n int) {
-		for range n {
-			check(m.step())
-			if m.version >= 5 && m.chance(2) {
-				check(added.step())
+}
+
+// recordedInputs runs a random program at one log version, and then upgrades it to the latest released version.
+func recordedInputs(t *testing.T, version uint32, seed uint64, steps int) []string {
+	c := &recorder{state: fsm.New(fsm.Options{})}
+	program := proptest.Property{Run: func(r *proptest.Run) {
+		c.Elect()
+		c.Propose(fsm.RaiseVersion{Version: version}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+		g := generator.New(r, c, generator.Everything&^generator.Malformed, generator.Tenants...)
+		run := func(steps int) {
+			for range r.Steps(steps) {
+				g.Step()
 			}
 		}
-	}
-	check(m.start())
-	steps(500)
-	token := access.Token{ID: "0123456789abcdef", Digest: access.Digest{1}, Role: access.Admin}
-	check(m.apply(0, fsm.CreateToken{Token: token, First: true}, fsm.RevokeToken{ID: token.ID}, lease.Fence{}))
-	for _, c := range fsm.EveryCommand() {
-		if encoded, err := fsm.EncodeCommand(c); err == nil && encoded.Needs() <= version {
-			check(m.apply(time.Second, c))
+		run(steps)
+		for _, cmd := range fsm.EveryCommand() {
+			if encoded, err := fsm.EncodeCommand(cmd); err == nil && encoded.Needs() <= version {
+				c.clock.Wait(time.Second)
+				c.Propose(cmd)
+			}
 		}
+		run(steps / 5)
+		c.Propose(fsm.RaiseVersion{Version: lastRecordedVersion})
+		run(steps / 10)
+	}}
+	if failure := program.Try(1000*uint64(version) + seed); failure != nil {
+		t.Fatal(failure)
 	}
-	steps(100)
-	m.version = lastRecordedVersion
-	check(m.apply(0, fsm.RaiseVersion{Version: m.version}))
-	steps(50)
-	return m.inputs
+	return c.inputs
 }
+
+// A recorder is a generator.Cluster that keeps its log in the format of a recording.
+type recorder struct {
+	state       *fsm.FSM
+	clock       generator.Clock
+	index, term uint64
+	inputs      []string
+}
+
+func (c *recorder) State() *fsm.FSM { return c.state }
+
+func (c *recorder) Clock() *generator.Clock { return &c.clock }
+
+func (c *recorder) apply(data []byte, err error) fsm.Outcome {
+	proptest.Require(err == nil, "cannot encode a log entry: %v", err)
+	c.index++
+	c.inputs = append(c.inputs, fmt.Sprintf("entry %d %d %x", c.index, c.term, data))
+	return c.state.Apply(&raft.Log{Index: c.index, Term: c.term, Data: data}).(fsm.Outcome)
+}
+
+func (c *recorder) Propose(cmds ...lease.Command) []lease.Reply {
+	return c.apply(fsm.EncodeBatch(c.state.Status().Epoch.Index, c.clock.Now, c.clock.Date(), cmds)).Replies
+}
+
+func (c *recorder) ExpireAll() {
+	for cmds := []lease.Command{lease.Tick{}}; len(cmds) > 0; cmds = c.state.Due(100) {
+		c.Propose(cmds...)
+	}
+}
+
+func (c *recorder) Elect() {
+	c.term++
+	c.apply(fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: "c1"}, c.clock.Date()))
+}
+
+func (c *recorder) Recover() {
+	c.index++
+	c.inputs = append(c.inputs, fmt.Sprintf("recover %d %d", c.index, c.term))
+	c.state.Recover(recordedRecovery(c.index, c.term))
+	c.Elect()
+}
+
+// recordedRecovery returns the recovery for which a line "recover INDEX TERM" stands.
+func recordedRecovery(index, term uint64) fsm.Recovery {
+	return fsm.Recovery{Index: index, Term: term, Lineage: "l", Fence: time.Second}
+}
+
+func (c *recorder) Backup() generator.Backup {
+	backup, err := generator.TakeBackup(c.state)
+	proptest.Require(err == nil, "cannot take a backup: %v", err)
+	return backup
+}
+
+// ReloadReplica does nothing, because the replay has its own replica.
+func (c *recorder) ReloadReplica() {}
 
 func writeRecording(t *testing.T, file string, inputs []string) {
 	const entriesPerSnapshot = 100
@@ -108,31 +167,4 @@ func addRecordKinds(t *testing.T, kinds map[string]bool, snapshot []byte) {
 	for _, r := range records {
 		kinds[kindOf("record", r)] = true
 	}
-}
-
-// forVersion removes from a command what a leader would not propose at an older log version.
-func forVersion(cmd lease.Command, version uint32) lease.Command {
-	if version >= 4 {
-		return cmd
-	}
-	switch c := cmd.(type) {
-	case lease.InstallLicense:
-		c.Licence.Entitlements = slices.Clone(c.Licence.Entitlements)
-		for i := range c.Licence.Entitlements {
-			e := &c.Licence.Entitlements[i]
-			if e.Attributes = nil; version < 2 {
-				e.Share.Total = 0
-			}
-		}
-		return c
-	case lease.ApplyPolicy:
-		c.Policy.Rules = slices.Clone(c.Policy.Rules)
-		for i := range c.Policy.Rules {
-			c.Policy.Rules[i].Vendor, c.Policy.Rules[i].Per = "", lease.Everybody
-		}
-		return c
-	case lease.HoldBooking:
-		return c.MakeBooking
-	}
-	return cmd
 }

@@ -287,7 +287,7 @@ func (r *transcriber) apply(input string) []string {
 		if _, err := fmt.Sscanf(input, "recover %d %d", &index, &term); err != nil {
 			r.t.Fatal(err)
 		}
-		r.Recover(mixtureRecovery(index, term))
+		r.Recover(recordedRecovery(index, term))
 	} else {
 		r.Apply(parseEntry(r.t, input))
 	}

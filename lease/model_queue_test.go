@@ -1,7 +1,6 @@
 package lease_test
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -98,7 +97,8 @@ type queueStep struct {
 	ofJobs        map[lease.ID]bool
 }
 
-func (s *queueStep) judge() error {
+// check returns the invariants that the command violates.
+func (s *queueStep) check() []error {
 	errs := []error{s.orderHolds(), s.nobodyStarves(), s.conserved(), s.refusedRightly()}
 	for i, e := range s.events {
 		if e.Kind != lease.Granted {
@@ -112,7 +112,7 @@ func (s *queueStep) judge() error {
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return errs
 }
 
 // orderHolds wants the queue sorted by priority and arrival. A place keeps its first priority.
@@ -228,7 +228,7 @@ func (v *view) asksPlainly(x lease.QueueEntry) bool {
 	return true
 }
 
-// policyAllows judges the grant at events[i], which may come from the queue, by the policy in force.
+// policyAllows validates the grant at events[i], which may come from the queue, by the policy in force.
 func (s *queueStep) policyAllows(i int, pool string) error {
 	who, now := s.events[i].Principal, s.after.pools[pool]
 	reserved := len(now.rulesFor(lease.RuleReserve, who)) > 0

@@ -155,6 +155,23 @@ func (m *model) old(s *modelSession, seq uint64, kind string) *expected {
 	return again
 }
 
+// answers reports whether the leases of a session's last checkout can be the response to a request for the items.
+// The ledger knows only the feature of a lease that was lost, and nothing about one that was checked in.
+func (m *model) answers(s *modelSession, items []lease.Item) bool {
+	for _, l := range s.done.granted {
+		live := m.live(l.Ref) != nil
+		lost := slices.ContainsFunc(s.lost, func(x lease.Lost) bool { return x.ID == l.ID })
+		requested := slices.ContainsFunc(items, func(it lease.Item) bool {
+			fits := it.Count == l.count && number(it.Version) <= number(l.pool.ent.Version)
+			return it.Feature == l.pool.ent.Feature && (fits || !live)
+		})
+		if (live || lost) && !requested {
+			return false
+		}
+	}
+	return len(items) == len(s.done.granted)
+}
+
 func (s *modelSession) note(seq uint64, kind string, e *expected) {
 	if seq != 0 {
 		s.ref.Seq, s.doneKind, s.done = seq, kind, e
@@ -220,6 +237,9 @@ func (m *model) checkout(index uint64, c lease.Checkout) *expected {
 			return no(lease.Forbidden)
 		}
 		if again := m.old(s, c.Session.Seq, "checkout"); again != nil {
+			if again.reason == "" && !m.answers(s, c.Items) {
+				return no(lease.StaleRequest)
+			}
 			return again
 		}
 	}

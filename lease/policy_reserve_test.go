@@ -236,3 +236,20 @@ func TestSeatsOfASuiteAreNotReservedForThoseWhoUseTheFeature(t *testing.T) {
 		w.must(as(checkout(3, "paint", 1), "ann", "ws"))
 	})
 }
+
+func TestReservedTokensAreKeptForWhomTheyAreReserved(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 5), rule(lease.RuleMax, "units", user("bob"), 6)}},
+		feature("units", 12), tokens("cad", 3, "units"))
+	w.must(as(checkout(1, "cad", 2), "bob", "ws"))
+	w.refused(lease.MaxReached, as(checkout(2, "cad", 1), "bob", "ws"))
+	w.refused(lease.ReservedForOthers, as(checkout(3, "cad", 1), "eve", "ws"))
+	w.must(as(checkout(4, "cad", 1), "ann", "ws"))
+	w.refused(lease.NoSeats, as(checkout(3, "cad", 2), "eve", "ws"))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.must(as(checkout(3, "cad", 2), "eve", "ws")) // 2 of 12 are still kept for ann
+	w.must(lease.CheckIn{Session: session(4)})
+	w.refused(lease.ReservedForOthers, as(checkout(5, "cad", 1), "dan", "ws"))
+	w.wait(10 * time.Minute)
+	w.expireDue()
+	w.must(as(checkout(5, "cad", 2), "dan", "ws"))
+}

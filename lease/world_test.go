@@ -146,3 +146,57 @@ func (w *world) equal(what string, got, want any) {
 		w.t.Fatalf("%s: got %v, want %v", what, got, want)
 	}
 }
+
+// inFull returns the first value in a full run of the tests, and the second with -short.
+func inFull[T any](full, short T) T {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
+// reloaded returns a copy of the ledger that was loaded from its records, as from a snapshot.
+func reloaded(b *lease.Ledger) (*lease.Ledger, error) {
+	f := b.Freeze()
+	load := lease.NewLoader(f.Header())
+	restate(f, load, func(*lease.DrawRecord) {})
+	return load.Finish()
+}
+
+// restate passes the records of a view to a loader, and lets a function change the draws. It omits mirrors and settings.
+func restate(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
+	for _, x := range f.Licenses() {
+		load.License(x)
+	}
+	for _, x := range f.Policies() {
+		load.Policy(x)
+	}
+	f.Pools(func(i uint32, x *lease.PoolRecord) bool {
+		r := *x
+		empty := lease.PoolRecord{}
+		r.Seats = empty.Seats
+		load.Pool(i, r)
+		x.EachSeat(func(n uint32, s lease.SeatRecord) bool { load.Seat(i, n, s); return true })
+		return true
+	})
+	f.Sessions(func(i uint32, x *lease.SessionRecord) bool { load.Session(i, *x); return true })
+	f.Charges(func(i uint32, x *lease.ChargeRecord) bool { load.Charge(i, *x); return true })
+	f.Leases(func(i uint32, x *lease.LeaseRecord) bool { load.Lease(i, *x); return true })
+	f.Draws(func(i uint32, x *lease.DrawRecord) bool {
+		r := *x
+		change(&r)
+		load.Draw(i, r)
+		return true
+	})
+	f.Pins(func(r *lease.PinRecord) bool { load.Pin(*r); return true })
+	f.QueueEntries(func(i uint32, x *lease.QueueRecord) bool { load.QueueEntry(i, *x); return true })
+	f.Bookings(func(i uint32, x *lease.BookingRecord) bool { load.Booking(i, *x); return true })
+	f.BookedLeases(func(i uint32, x lease.BookedLease) bool { load.BookedLease(i, x); return true })
+	load.QueueMarks(f.QueueMarks())
+	for _, fence := range f.Fences() {
+		load.Fence(fence)
+	}
+	for _, k := range f.BorrowKeys() {
+		load.BorrowKey(*k)
+	}
+}

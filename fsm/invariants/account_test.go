@@ -1,9 +1,12 @@
 package invariants
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -20,6 +23,10 @@ type account struct {
 	// forgotten are leases that a restore dropped. Their holders do not know yet.
 	forgotten []*holding
 	grants    int
+	// bookings are those from just before a restore.
+	bookings []lease.Booking
+	// shrunk lists the requests to shrink a booking that have succeeded.
+	shrunk []lease.HoldBooking
 }
 
 // A holding is a lease between its Granted and Ended events.
@@ -49,7 +56,7 @@ type holding struct {
 func newAccount(r *run) *account {
 	return &account{
 		configuration: configuration{map[[2]string]lease.License{}, map[string][]lease.Rule{}},
-		run:           r, now: lease.Time(time.Second), terms: map[product]lease.Entitlement{},
+		run:           r, terms: map[product]lease.Entitlement{},
 	}
 }
 
@@ -120,12 +127,15 @@ func (a *account) usage(p product, leases []*holding) (total int) {
 	return total
 }
 
-// record updates the account with one step and checks the invariants of safety_test.go.
-func (a *account) record(s step) {
+// record updates the account with one command and checks the invariants of safety_test.go.
+func (a *account) record(s result) {
 	a.forgotten = slices.DeleteFunc(a.forgotten, func(h *holding) bool { return h.usableUntil <= a.now })
 	before := slices.Clone(a.held)
 	if s.ok() && !s.Replayed {
 		a.recordCommand(s)
+	}
+	if hold, ok := s.cmd.(lease.HoldBooking); ok && hold.Shrink && s.ok() {
+		a.shrunk = append(a.shrunk, hold)
 	}
 	var granted, ended []*holding
 	for _, e := range s.events {
@@ -134,7 +144,7 @@ func (a *account) record(s step) {
 			a.grants++
 			h := &holding{
 				Ref: e.Lease, product: product{e.Tenant, e.Vendor, e.Feature}, number: a.grants, version: e.Version,
-				count: e.Count, client: clientNumber(e.Session), who: e.Principal, charge: int(e.Charge), granted: a.now,
+				count: e.Count, client: generator.ClientNumber(e.Session), who: e.Principal, charge: int(e.Charge), granted: a.now,
 			}
 			a.checkSharing(h)
 			a.held, granted = append(a.held, h), append(granted, h)
@@ -157,7 +167,7 @@ func (a *account) record(s step) {
 	}
 }
 
-func (a *account) recordCommand(s step) {
+func (a *account) recordCommand(s result) {
 	switch c := s.cmd.(type) {
 	case lease.InstallLicense:
 		x := c.Licence
@@ -179,7 +189,7 @@ func (a *account) recordCommand(s step) {
 	case lease.CheckIn:
 		for _, h := range a.held {
 			named := len(c.Refs) == 0 || c.Close || slices.ContainsFunc(c.Refs, func(r lease.Ref) bool { return r.ID == h.ID })
-			if named && h.client == clientNumber(c.Session.ID) && h.borrowedUntil == 0 {
+			if named && h.client == generator.ClientNumber(c.Session.ID) && h.borrowedUntil == 0 {
 				a.release(h)
 			}
 		}
@@ -227,7 +237,7 @@ func (a *account) release(h *holding) {
 }
 
 // recordLease notes what a response told the holder of a lease.
-func (a *account) recordLease(s step, h *holding, l lease.Lease) {
+func (a *account) recordLease(s result, h *holding, l lease.Lease) {
 	if l.State == lease.Active {
 		h.usableUntil, h.grace = a.now.Add(l.Remaining+l.Grace), l.Grace
 		bound := a.terms[h.product].MaxLeaseTime
@@ -245,6 +255,46 @@ func (a *account) recordLease(s step, h *holding, l lease.Lease) {
 	}
 }
 
+// recordRestore follows the commands of a restore. Unlike other commands, a restore is checked with listings,
+// because its events do not say what remains.
+func (a *account) recordRestore(s result, ledger *lease.Ledger) {
+	cmd, restores := s.cmd.(fsm.Restore)
+	if !restores {
+		a.bookings = ledger.ListBookings("", 10_000)
+		return
+	}
+	require(s.ok(), "the restore was refused: %v", s.Refusal)
+	saved := a.run.backups[cmd.Sum]
+	a.configuration = saved.clone()
+	if s.foreign {
+		return
+	}
+	shrunk := a.shrunk[saved.shrinks:]
+	before := describeBookings(a.bookings, shrunk)
+	after := describeBookings(ledger.ListBookings("", 10_000), shrunk)
+	require(slices.Equal(before, after), "a restore changed the bookings from %v to %v", before, after)
+	a.run.Note("restore with bookings", len(after) > 0)
+	listed, _ := ledger.Leases(lease.Filter{}, 0, 10_000)
+	a.restored(listed)
+}
+
+// describeBookings describes the bookings that have not expired, as an operator sees them.
+func describeBookings(bookings []lease.Booking, shrunkSinceBackup []lease.HoldBooking) (list []string) {
+	for _, x := range bookings {
+		text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Job, x.Remaining)
+		for _, line := range x.Lines {
+			if !restoreUndoesShrinking(x, shrunkSinceBackup) {
+				text += fmt.Sprint(" ", line.Feature, "*", line.Count)
+			}
+		}
+		if x.Remaining > 0 {
+			list = append(list, text)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
 // restored compares the account with the leases that are listed after a restore in the same cluster.
 func (a *account) restored(listed []lease.Lease) {
 	charges := map[lease.Ref]int{}
@@ -254,7 +304,7 @@ func (a *account) restored(listed []lease.Lease) {
 	}
 	for _, h := range a.borrowed() {
 		require(charges[h.Ref] != 0, "a restore invalidated the borrow token of lease %v", h.ID)
-		a.run.note("restore with borrowed seats", true)
+		a.run.Note("restore with borrowed seats", true)
 	}
 	kept := map[int]int{} // new charges by old ones
 	for _, h := range a.held {
@@ -268,7 +318,7 @@ func (a *account) restored(listed []lease.Lease) {
 			h.charge, held = charge, append(held, h)
 		} else if !h.released && kept[h.charge] == 0 {
 			h.charge, a.forgotten = -h.charge, append(a.forgotten, h)
-			a.run.note("restore forgets a lease", true)
+			a.run.Note("restore forgets a lease", true)
 		}
 	}
 	a.held = held

@@ -12,17 +12,17 @@ var allocationCases = []string{"only the reservation has room", "reserved for ot
 // reservation, others get the rest up to their caps, and booked seats count like leases.
 func allocation(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
-	line := seats("cad", r.between(4, 10))
+	line := seats("cad", r.Between(4, 10))
 	line.Overdraft = pick(r, 0, 0, 2)
 	rules := []lease.Rule{{Kind: lease.RuleMaxOverdraft, Feature: f.counted(), Seats: 2}}
 	reserved, caps, unreserved := map[string]int{}, map[string]int{}, line.Count
 	for _, name := range users {
-		if n := r.between(1, 3); r.oneIn(2) && n <= unreserved {
+		if n := r.Between(1, 3); r.OneIn(2) && n <= unreserved {
 			reserved[name], unreserved = n, unreserved-n
 			rules = append(rules, lease.Rule{Kind: lease.RuleReserve, Feature: f.counted(), Who: user(name), Seats: n})
 		}
-		if r.oneIn(3) {
-			caps[name] = r.between(1, 4)
+		if r.OneIn(3) {
+			caps[name] = r.Between(1, 4)
 			rules = append(rules, lease.Rule{Kind: lease.RuleMax, Feature: f.counted(), Who: user(name), Seats: caps[name]})
 		}
 	}
@@ -32,13 +32,13 @@ func allocation(r *run) {
 	}
 	c.must(install(tenant, "acme", "a", lines...))
 	flagged := map[lease.ID]bool{}
-	c.observe = func(s step) {
+	c.observe = func(s result) {
 		for _, l := range s.Leases {
 			flagged[l.ID] = l.Overdraft
 		}
 		if c.usage(product{tenant, "acme", f.counted()}, c.held) > line.Count {
 			require(slices.ContainsFunc(c.held, func(h *holding) bool { return flagged[h.ID] }), "%s: the overdraft is in use, but no lease is flagged", f)
-			r.note("overdraft", true)
+			r.Note("overdraft", true)
 		}
 	}
 	c.must(policy(tenant, rules...))
@@ -49,14 +49,14 @@ func allocation(r *run) {
 		booked, running bool
 	}
 	var claims []*claim
-	for n := range 80 {
-		if x := pick(r, claims...); x != nil && r.oneIn(2) {
+	for n := range r.Steps(80) {
+		if x := pick(r, claims...); x != nil && r.OneIn(2) {
 			switch {
-			case x.booked && !x.running && !r.oneIn(3):
-				request := x.checkout(cad(r.between(1, x.count)))
+			case x.booked && !x.running && !r.OneIn(3):
+				request := x.checkout(cad(r.Between(1, x.count)))
 				request.Booking, x.running = x.job(), true
 				c.must(request)
-				r.note("job starts", true)
+				r.Note("job starts", true)
 			case x.booked && !x.running:
 				c.must(x.cancel())
 				x.booked = false
@@ -67,7 +67,7 @@ func allocation(r *run) {
 			claims = slices.DeleteFunc(claims, func(x *claim) bool { return !x.booked && !x.running })
 			continue
 		}
-		x := &claim{client: client{n, tenant, r.person()}, count: pick(r, 1, 1, 2, 3), booked: f != suite && r.oneIn(2)}
+		x := &claim{client: client{n, tenant, r.person()}, count: pick(r, 1, 1, 2, 3), booked: f != suite && r.OneIn(2)}
 		x.running = !x.booked
 		taken, total := map[string]int{x.who.User: x.count}, x.count
 		for _, other := range claims {
@@ -82,7 +82,7 @@ func allocation(r *run) {
 		capped := caps[x.who.User] > 0 && own > max(caps[x.who.User], reserved[x.who.User])
 		want := needed <= limit && !capped
 
-		var s step
+		var s result
 		if x.booked {
 			s = c.do(x.book(cad(x.count)))
 		} else {
@@ -93,9 +93,9 @@ func allocation(r *run) {
 		if want {
 			claims = append(claims, x)
 		}
-		r.note("only the reservation has room", want && needed == limit && own <= reserved[x.who.User])
-		r.note("reserved for others", total <= limit && needed > limit)
-		r.note("at the cap", capped && needed <= limit)
-		r.note("booking refused", x.booked && !want)
+		r.Note("only the reservation has room", want && needed == limit && own <= reserved[x.who.User])
+		r.Note("reserved for others", total <= limit && needed > limit)
+		r.Note("at the cap", capped && needed <= limit)
+		r.Note("booking refused", x.booked && !want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -20,14 +21,14 @@ func borrowing(r *run) {
 	versions := pick(r, []string{"1"}, []string{"1", "2"})
 	license := func() {
 		var lines []lease.Entitlement
-		for range r.between(1, 3) {
-			line := seats("cad", r.between(1, 4))
+		for range r.Between(1, 3) {
+			line := seats("cad", r.Between(1, 4))
 			line.Version = pick(r, versions...)
-			if !r.oneIn(3) {
-				line.Expiry, line.GraceDays = dateAt(c.now.Add(time.Duration(r.between(3, 12))*day)), pick(r, 0, 0, 5)
+			if !r.OneIn(3) {
+				line.Expiry, line.GraceDays = generator.DateAt(c.now.Add(time.Duration(r.Between(3, 12))*day)), pick(r, 0, 0, 5)
 			}
-			if r.oneIn(5) {
-				line.Start = dateAt(c.now.Add(2 * day))
+			if r.OneIn(5) {
+				line.Start = generator.DateAt(c.now.Add(2 * day))
 			}
 			lines = append(lines, line)
 		}
@@ -37,8 +38,8 @@ func borrowing(r *run) {
 	if lowWater > 0 {
 		c.must(policy(tenant, lease.Rule{Kind: lease.RuleBorrowLow, Feature: f.counted(), Seats: lowWater}))
 	}
-	for n := range 50 {
-		h, term := pick(r, c.borrowed()...), time.Duration(r.between(1, 14))*day-time.Hour
+	for n := range r.Steps(50) {
+		h, term := pick(r, c.borrowed()...), time.Duration(r.Between(1, 14))*day-time.Hour
 		switch x := r.IntN(20); {
 		case x < 8 || h == nil && x < 15:
 			borrower, count := client{n, tenant, r.person()}, pick(r, 1, 1, 2)
@@ -46,35 +47,35 @@ func borrowing(r *run) {
 			after := append(c.borrowed(), wanted)
 			_, expires := c.overLent(counted, after, 0, c.now, wanted.borrowedUntil)
 			_, tooFewStay := c.overLent(counted, after, lowWater, c.now, wanted.borrowedUntil)
-			today, _ := c.licensed(counted, dateAt(c.now))
+			today, _ := c.licensed(counted, generator.DateAt(c.now))
 			used := c.usage(counted, after)
 			s := c.do(borrower.borrow(cad(count), term))
 			require(!s.ok() || !tooFewStay, "%s: a borrow leaves fewer than %d seats online at some date of its term", f, lowWater)
 			// With several versions the seats are in several pools, and a request must fit into one.
 			fits := len(versions) == 1 && !tooFewStay
 			require(s.ok() || !fits, "%s: a borrow that fits the licenses was refused: %v", f, s.Refusal)
-			r.note("borrowed", s.ok())
-			r.note("refused because seats expire", expires && used <= today-lowWater)
-			r.note("refused at the low-water mark", !expires && used > today-lowWater)
+			r.Note("borrowed", s.ok())
+			r.Note("refused because seats expire", expires && used <= today-lowWater)
+			r.Note("refused at the low-water mark", !expires && used > today-lowWater)
 		case x < 12:
 			s := c.do(lease.RenewBorrow{Ref: h.Ref, For: term})
-			r.note("renewed", s.ok())
-			r.note("renewal refused", !s.ok())
+			r.Note("renewed", s.ok())
+			r.Note("renewal refused", !s.ok())
 		case x < 13:
 			c.must(lease.ReturnEarly{Ref: h.Ref})
 		case x < 15:
 			request := client{number: h.client}.checkIn()
-			request.Refs, request.Close = pick(r, nil, []lease.Ref{h.Ref}, []lease.Ref{{ID: h.ID}}), r.oneIn(4)
+			request.Refs, request.Close = pick(r, nil, []lease.Ref{h.Ref}, []lease.Ref{{ID: h.ID}}), r.OneIn(4)
 			c.do(request)
-			r.note("check-in of a borrowed seat", slices.Contains(c.held, h))
+			r.Note("check-in of a borrowed seat", slices.Contains(c.held, h))
 		case x < 16:
 			license()
 		case x < 17:
-			if len(c.licenses) > 1 || r.oneIn(4) {
+			if len(c.licenses) > 1 || r.OneIn(4) {
 				c.do(lease.RemoveLicense{Tenant: tenant, ID: "file-1"})
 			}
 		default:
-			c.advance(time.Duration(r.between(1, 48)) * time.Hour)
+			c.advance(time.Duration(r.Between(1, 48)) * time.Hour)
 		}
 	}
 }

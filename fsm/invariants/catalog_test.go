@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -79,26 +80,18 @@ func install(tenant, vendor, id string, lines ...lease.Entitlement) lease.Instal
 	return lease.InstallLicense{Replace: true, Licence: lease.License{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
 }
 
-var users = []string{"ann", "bob", "cy", "dee"}
+var users = generator.Users
 
-func (d dice) person() lease.Principal {
-	return lease.Principal{User: pick(d, users...), Host: pick(d, "h1", "h2")}
-}
+func (r *run) person() lease.Principal { return generator.Person(r.Run) }
 
 func user(name string) lease.Subject { return lease.Subject{Type: lease.SubjectUser, Name: name} }
 
-// subject returns a user, a host or one of two overlapping groups.
-func (d dice) subject() lease.Subject {
-	return pick(d, user(pick(d, users...)), user(pick(d, users...)), lease.Subject{Type: lease.SubjectHost, Name: "h1"},
-		lease.Subject{Type: lease.SubjectGroup, Name: pick(d, "left", "right")})
-}
-
 // limits returns random caps and reservations, which may overlap.
-func (d dice) limits(feature string) (rules []lease.Rule) {
-	for range d.IntN(4) {
-		rule := lease.Rule{Kind: pick(d, lease.RuleMax, lease.RuleReserve), Feature: feature, Who: d.subject(), Seats: d.between(1, 3)}
-		if rule.Kind == lease.RuleMax && d.oneIn(3) {
-			rule.Who, rule.Per = lease.Subject{}, pick(d, lease.SubjectUser, lease.SubjectHost)
+func (r *run) limits(feature string) (rules []lease.Rule) {
+	for range r.IntN(4) {
+		rule := lease.Rule{Kind: pick(r, lease.RuleMax, lease.RuleReserve), Feature: feature, Who: generator.Subject(r.Run), Seats: r.Between(1, 3)}
+		if rule.Kind == lease.RuleMax && r.OneIn(3) {
+			rule.Who, rule.Per = lease.Subject{}, pick(r, lease.SubjectUser, lease.SubjectHost)
 		}
 		rules = append(rules, rule)
 	}
@@ -106,9 +99,7 @@ func (d dice) limits(feature string) (rules []lease.Rule) {
 }
 
 func policy(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
-	return lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: tenant, Rules: rules, Groups: []lease.PolicyGroup{
-		{Name: "left", Members: []string{"ann", "bob"}}, {Name: "right", Members: []string{"bob", "cy"}},
-	}}}
+	return lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: tenant, Rules: rules, Groups: generator.Groups()}}
 }
 
 // A product is a feature of one vendor in one tenant, in any version.

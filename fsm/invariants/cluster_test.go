@@ -1,72 +1,111 @@
 package invariants
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// launch is the calendar date at cluster time 0.
-var launch = lease.DateOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+// clusterID is the ID with which every cluster starts.
+const clusterID = "c"
 
-func dateAt(t lease.Time) lease.Date { return launch + lease.Date(t/1e6) }
+// reloadInterval is the number of log entries after which the method "do" restores the replica from a snapshot.
+const reloadInterval = 50
 
-func timeAt(d lease.Date) lease.Time { return lease.Time(d-launch) * 1e6 }
+func timeAt(d lease.Date) lease.Time { return lease.Time(d-generator.Launch) * 1e6 }
 
-// A cluster drives one state machine. It records every command in its account, which checks
-// the invariants that hold in all programs.
+// checks selects what a cluster verifies after each command. It always compares its replica (replica_test.go).
+type checks uint
+
+const (
+	// accountChecks compare the responses and events with the tests' own record of the leases (account_test.go).
+	accountChecks checks = 1 << iota
+	// listingChecks compare the ledger's listings before and after the command (listing_test.go).
+	listingChecks
+	// consistencyChecks run the ledger's own check, which every cluster runs at the end of its program. They also
+	// make ReloadReplica compare everything that the replica derives from the snapshot.
+	consistencyChecks
+	// interferenceChecks verify that queries, snapshots and batching change no result (interference_test.go).
+	interferenceChecks
+)
+
+// A cluster runs the commands of a program on a state machine and on its replica, and checks the results.
 type cluster struct {
 	*account
-	fsm         *fsm.FSM
-	index, term uint64
-	events      []lease.Event // of the last entry
-	steps       []step
-	// observe, if set, is called after each command, including the expiries that advance proposes.
-	observe func(step)
+	checks       checks
+	fsm          *fsm.FSM
+	replica      *replica
+	listings     *listingChecker // nil without listingChecks
+	interference *interference   // nil without interferenceChecks
+	clock        generator.Clock
+	index, term  uint64
+	history      history
+	// observe, if set, is called after each command, including the expiries. It must not call the state machine.
+	observe func(result)
+
+	// These fields describe the entry that is being applied.
+	commands []lease.Command
+	results  []result
+	id       string // of the cluster before the entry
 }
 
-// A step is one command and its result.
-type step struct {
+// A result is one command with its response and events.
+type result struct {
 	at  lease.Time
-	cmd any
+	cmd lease.Command
 	lease.Reply
 	events []lease.Event
+	// foreign is true if the command restored the backup of another cluster.
+	foreign bool
 }
 
-func (s step) ok() bool { return s.Refusal == nil }
+func (s result) ok() bool { return s.Refusal == nil }
 
-func (s step) reason() lease.Reason {
+func (s result) reason() lease.Reason {
 	if s.ok() {
 		return "ok"
 	}
 	return s.Refusal.Reason
 }
 
-func (r *run) newCluster() *cluster {
-	c := &cluster{account: newAccount(r)}
-	r.clusters = append(r.clusters, c)
-	c.fsm = c.newFSM()
-	c.elect()
-	c.must(fsm.RaiseVersion{Version: r.version})
-	c.must(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
-	return c
+// restored reports whether the command replaced the state with a backup.
+func (s result) restored() bool {
+	_, restores := s.cmd.(fsm.Restore)
+	return restores && s.ok()
 }
 
-func (c *cluster) newFSM() *fsm.FSM {
-	return fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
-		c.events = slices.Clone(events)
-	}})
+// has reports whether the command caused an event of the given kind for the session.
+func (s result) has(kind lease.EventKind, session lease.SessionID) bool {
+	return slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == kind && e.Session == session })
+}
+
+func (r *run) newCluster() *cluster { return r.newClusterWith(accountChecks) }
+
+func (r *run) newClusterWith(checks checks) *cluster { return r.newClusterAt(r.version, checks) }
+
+func (r *run) newClusterAt(version uint32, checks checks) *cluster {
+	c := &cluster{account: newAccount(r), checks: checks, replica: newReplica(), clock: generator.Clock{Now: lease.Time(time.Second)}}
+	c.fsm = fsm.New(fsm.Options{Step: c.afterCommand})
+	if checks&listingChecks != 0 {
+		c.listings = newListingChecker(r)
+	}
+	if checks&interferenceChecks != 0 {
+		c.interference = newInterference()
+	}
+	r.clusters = append(r.clusters, c)
+	c.Elect()
+	c.must(fsm.RaiseVersion{Version: version})
+	c.must(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+	c.history = history{{note: fmt.Sprint("the cluster starts with log version ", version)}}
+	return c
 }
 
 func check(err error) {
@@ -75,44 +114,104 @@ func check(err error) {
 	}
 }
 
-func (c *cluster) elect() {
-	data, err := fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: "c"}, 0)
+func (c *cluster) State() *fsm.FSM { return c.fsm }
+
+func (c *cluster) Clock() *generator.Clock { return &c.clock }
+
+func (c *cluster) Elect() {
+	c.history.note("a leader is elected")
+	data, err := fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: clusterID}, c.clock.Date())
 	check(err)
-	c.index++
 	c.term++
-	c.fsm.Apply(&raft.Log{Index: c.index, Term: c.term, Data: data})
+	c.apply(data, nil)
 }
 
-// commit applies a command without recording it in the account.
-func (c *cluster) commit(cmd lease.Command) step {
-	data, err := fsm.EncodeBatch(c.fsm.Status().Epoch.Index, c.now, dateAt(c.now), []lease.Command{cmd})
+func (c *cluster) Propose(cmds ...lease.Command) []lease.Reply {
+	data, err := fsm.EncodeBatch(c.fsm.Status().Epoch.Index, c.clock.Now, c.clock.Date(), cmds)
 	check(err)
-	c.index++
-	outcome := c.fsm.Apply(&raft.Log{Index: c.index, Term: c.term, Data: data}).(fsm.Outcome)
-	return step{c.now, cmd, outcome.Replies[0], c.events}
+	if c.listings != nil {
+		c.fsm.Read(func(ledger *lease.Ledger) { c.listings.beforeEntry(ledger, c.clock.Now, cmds) })
+	}
+	return c.apply(data, cmds).Replies
 }
 
-func (c *cluster) do(cmd lease.Command) step {
-	s := c.commit(cmd)
-	c.steps = append(c.steps, s)
-	c.record(s)
+func (c *cluster) apply(data []byte, cmds []lease.Command) fsm.Outcome {
+	c.index++
+	c.now = c.clock.Now
+	c.commands = cmds
+	c.results = nil
+	c.id = c.fsm.Status().ClusterID
+	entry := &raft.Log{Index: c.index, Term: c.term, Data: data}
+	outcome := c.fsm.Apply(entry).(fsm.Outcome)
+	require(!outcome.Stale, "log entry %d was ignored as stale", c.index)
+	c.replica.follow(entry, outcome, c.results)
+	if c.interference != nil {
+		c.interference.afterEntry(c, entry)
+	}
+	return outcome
+}
+
+// afterCommand runs while the state machine applies an entry, so that it sees the effect of each single command.
+func (c *cluster) afterCommand(_ *raft.Log, _ *logv1.Command, reply lease.Reply, ledger *lease.Ledger, events []lease.Event) {
+	s := result{at: c.now, cmd: c.commands[len(c.results)], Reply: reply, events: slices.Clone(events)}
+	if s.restored() {
+		s.foreign = c.run.backups[s.cmd.(fsm.Restore).Sum].clusterID != c.id
+	}
+	c.history.add(s, len(c.results) > 0, c.clock.Error)
+	c.results = append(c.results, s)
+	if c.checks&consistencyChecks != 0 {
+		checkConsistency(ledger)
+	}
+	if c.checks&accountChecks != 0 {
+		switch s.cmd.(type) {
+		case fsm.RestorePart, fsm.Restore:
+			c.recordRestore(s, ledger)
+		default:
+			c.record(s)
+		}
+	}
+	if c.listings != nil {
+		c.listings.afterCommand(s, ledger)
+	}
 	if c.observe != nil {
 		c.observe(s)
 	}
-	return s
 }
 
-func (c *cluster) must(cmd lease.Command) step {
+func checkConsistency(ledger *lease.Ledger) {
+	err := ledger.Check()
+	require(err == nil, "the state is inconsistent: %v", err)
+}
+
+// commit applies one command.
+func (c *cluster) commit(cmd lease.Command) result {
+	c.Propose(cmd)
+	return c.results[0]
+}
+
+// do applies one command, and sometimes restores the replica first.
+func (c *cluster) do(cmd lease.Command) result {
+	if c.index%reloadInterval == 0 {
+		c.reload()
+	}
+	return c.commit(cmd)
+}
+
+func (c *cluster) must(cmd lease.Command) result {
 	s := c.do(cmd)
 	require(s.ok(), "%T was refused: %v", cmd, s.Refusal)
 	return s
 }
 
-// advance lets time pass and proposes the expiries that are due, as a leader does. It sorts them
-// by age, so that their order does not depend on the slots that the implementation chose.
+// advance lets time pass and proposes the expiries that are due, as a leader does.
 func (c *cluster) advance(d time.Duration) {
-	c.now = c.now.Add(d)
-	c.do(lease.Tick{})
+	c.clock.Wait(d)
+	c.ExpireAll()
+}
+
+// ExpireAll sorts the expiries by age, so that their order does not depend on the slots that the ledger chose.
+func (c *cluster) ExpireAll() {
+	c.commit(lease.Tick{})
 	rank := func(cmd lease.Command) uint64 {
 		switch cmd := cmd.(type) {
 		case lease.Dequeue:
@@ -129,182 +228,88 @@ func (c *cluster) advance(d time.Duration) {
 	for round := 0; ; round++ {
 		due := c.fsm.Due(10_000)
 		if len(due) == 0 {
-			return
+			break
 		}
 		require(round < 100, "commands stay due although they were applied: %+v", due)
 		slices.SortStableFunc(due, func(a, b lease.Command) int { return cmp.Compare(rank(a), rank(b)) })
 		for _, cmd := range due {
-			c.do(cmd)
+			c.commit(cmd)
 		}
+	}
+	if c.listings != nil {
+		c.listings.last.checkNothingOverdue()
 	}
 }
 
-// restart replaces the state machine with one that is loaded from a snapshot.
-func (c *cluster) restart() {
-	var snapshot bytes.Buffer
-	_, err := c.fsm.WriteTo(&snapshot)
-	check(err)
-	c.fsm = c.newFSM()
-	c.steps = append(c.steps, step{at: c.now, cmd: "restart"})
-	err = c.fsm.Restore(io.NopCloser(&snapshot))
-	require(err == nil, "a snapshot does not load: %v", err)
+func (c *cluster) reload() {
+	c.history.note("the replica is restored from a snapshot")
+	c.replica.reload(c.fsm)
 }
 
-func (c *cluster) checkState() {
-	var err error
-	c.fsm.Read(func(b *lease.Ledger) { err = b.Check() })
-	require(err == nil, "the state is inconsistent: %v", err)
+func (c *cluster) ReloadReplica() {
+	c.reload()
+	if c.checks&consistencyChecks != 0 {
+		c.replica.compareViews(c.fsm)
+	}
 }
 
-// A backup is a backup file and the configuration that it contains.
+func (c *cluster) Recover() { c.recoverWithFence(time.Second) }
+
+// recoverWithFence continues as after the loss of quorum. A fence of 0 selects the default.
+func (c *cluster) recoverWithFence(fence time.Duration) {
+	c.history.note("the cluster is recovered after the loss of quorum")
+	c.index++
+	recovery := fsm.Recovery{Index: c.index, Term: c.term, Lineage: "l", Fence: fence}
+	c.fsm.Recover(recovery)
+	c.replica.fsm.Recover(recovery)
+	if c.interference != nil {
+		c.interference.unbatched.Recover(recovery)
+	}
+	if c.listings != nil {
+		c.fsm.Read(c.listings.afterRecovery)
+	}
+	c.Elect()
+}
+
+// A backup is what the tests know about a backup file.
 type backup struct {
-	file []byte
-	sum  [32]byte
+	clusterID string
 	configuration
+	// shrinks is the length of account.shrunk at the time of the backup.
+	shrinks int
 }
 
-func (c *cluster) backup() *backup {
-	var file bytes.Buffer
-	_, err := c.fsm.Backup("n", "test", time.Unix(0, 0)).WriteTo(&file)
-	check(err)
-	c.steps = append(c.steps, step{at: c.now, cmd: "backup"})
-	read, err := fsm.ReadBackup(bytes.NewReader(file.Bytes()))
+func (c *cluster) Backup() generator.Backup {
+	b, err := generator.TakeBackup(c.fsm)
 	require(err == nil, "a backup does not load: %v", err)
-	return &backup{file.Bytes(), read.Sum, c.configuration.clone()}
+	c.history.note(fmt.Sprintf("the backup 0x%x... is taken", b.Sum[:4]))
+	c.run.backups[b.Sum] = backup{c.fsm.Status().ClusterID, c.configuration.clone(), len(c.shrunk)}
+	return b
 }
 
-// load makes a backup the state and gives the cluster a name. A backup that was taken under
-// another name counts as one of another cluster.
-func (c *cluster) load(b *backup, name string) {
-	for at := 0; at < len(b.file); at += fsm.MaxPart {
-		c.commit(fsm.RestorePart{Sum: b.sum, Offset: uint64(at), Data: b.file[at:min(len(b.file), at+fsm.MaxPart)]})
+// restore makes a backup the state and gives the cluster an ID. A backup that was taken under an ID other than the
+// current one is another cluster's.
+func (c *cluster) restore(b generator.Backup, id string) {
+	for _, cmd := range b.Commands(id) {
+		s := c.commit(cmd)
+		require(s.ok(), "the restore was refused: %v", s.Refusal)
 	}
-	s := c.commit(fsm.Restore{Sum: b.sum, Size: uint64(len(b.file)), ClusterID: name})
-	s.cmd = "restore"
-	c.steps = append(c.steps, s)
-	require(s.ok(), "the restore was refused: %v", s.Refusal)
-	c.configuration = b.configuration.clone()
 }
 
-// restore loads a backup of the same cluster and checks what remains.
-func (c *cluster) restore(b *backup) {
-	before := c.bookings()
-	c.load(b, "c")
-	after := c.bookings()
-	require(slices.Equal(before, after), "a restore changed the bookings from %v to %v", before, after)
-	c.run.note("restore with bookings", len(before) > 0)
-	var listed []lease.Lease
-	c.fsm.Read(func(b *lease.Ledger) { listed, _ = b.Leases(lease.Filter{}, 0, 10_000) })
-	c.restored(listed)
+// finish checks the state at the end of a program.
+func (c *cluster) finish() {
+	c.fsm.Read(checkConsistency)
+	c.replica.compareSnapshots(c.fsm)
 }
 
-// bookings lists the bookings that have not expired, as an operator sees them.
-func (c *cluster) bookings() (list []string) {
-	c.fsm.Read(func(b *lease.Ledger) {
-		for _, x := range b.ListBookings("", 10_000) {
-			text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Job, x.Remaining)
-			for _, line := range x.Lines {
-				text += fmt.Sprint(" ", line.Feature, "*", line.Count)
-			}
-			if x.Remaining > 0 {
-				list = append(list, text)
-			}
-		}
-	})
-	slices.Sort(list)
-	return list
+func (c *cluster) pools() (pools []lease.PoolStatus) {
+	c.fsm.Read(func(ledger *lease.Ledger) { pools = ledger.Pools("") })
+	return pools
 }
 
 func (c *cluster) alarmRaised(kind string) (raised bool) {
-	c.fsm.Read(func(b *lease.Ledger) {
-		raised = slices.ContainsFunc(b.Raised(""), func(a lease.Alarm) bool { return a.Kind == kind })
+	c.fsm.Read(func(ledger *lease.Ledger) {
+		raised = slices.ContainsFunc(ledger.Raised(""), func(a lease.Alarm) bool { return a.Kind == kind })
 	})
 	return raised
-}
-
-// A client is one session.
-type client struct {
-	number int
-	tenant string
-	who    lease.Principal
-}
-
-// session returns the reference for an unnumbered request.
-func (c client) session() lease.SessionRef {
-	ref := lease.SessionRef{Digest: lease.SecretDigest{1}, Incarnation: 1}
-	binary.BigEndian.PutUint64(ref.ID[8:], uint64(c.number)+1)
-	return ref
-}
-
-func clientNumber(id lease.SessionID) int { return int(binary.BigEndian.Uint64(id[8:])) - 1 }
-
-func (c client) checkout(items ...lease.Item) lease.Checkout {
-	return lease.Checkout{Tenant: c.tenant, Session: c.session(), Principal: c.who, Items: items}
-}
-
-func (c client) borrow(item lease.Item, term time.Duration) lease.Borrow {
-	return lease.Borrow{Tenant: c.tenant, Session: c.session(), Principal: c.who, Item: item, For: term}
-}
-
-func (c client) checkIn() lease.CheckIn { return lease.CheckIn{Session: c.session()} }
-
-func (c client) renew() lease.Renew { return lease.Renew{Session: c.session()} }
-
-// job is the id of the booking that belongs to the client.
-func (c client) job() string { return fmt.Sprint("job-", c.number) }
-
-func (c client) book(items ...lease.Item) lease.MakeBooking {
-	return lease.MakeBooking{Tenant: c.tenant, ID: c.job(), Items: items, For: 48 * time.Hour, Only: c.who}
-}
-
-func (c client) cancel() lease.CancelBooking {
-	return lease.CancelBooking{Tenant: c.tenant, ID: c.job()}
-}
-
-// history formats all steps for a failure message.
-func (c *cluster) history() string {
-	var out strings.Builder
-	for _, s := range c.steps {
-		fmt.Fprintf(&out, "%v %s", time.Duration(s.at), describe(s.cmd))
-		if !s.ok() {
-			fmt.Fprintf(&out, " => %s: %s", s.Refusal.Reason, s.Refusal.Message)
-		}
-		for _, e := range s.events {
-			if e.Kind != lease.Denied {
-				fmt.Fprintf(&out, "\n      %v %v: client %d, %d %s/%s:%s, charge %d", e.Kind, e.Lease.ID, clientNumber(e.Session), e.Count, e.Vendor, e.Feature, e.Version, e.Charge)
-			}
-		}
-		out.WriteByte('\n')
-	}
-	return out.String()
-}
-
-func describe(cmd any) string {
-	switch c := cmd.(type) {
-	case string:
-		return c
-	case lease.Checkout:
-		return fmt.Sprintf("Checkout client %d seq %d %v %v wait=%v booking=%q partial=%v", clientNumber(c.Session.ID), c.Session.Seq, c.Principal, c.Items, c.Wait, c.Booking, c.Partial)
-	case lease.Borrow:
-		return fmt.Sprintf("Borrow client %d %v %v for %v", clientNumber(c.Session.ID), c.Principal, c.Item, c.For)
-	case lease.CheckIn:
-		return fmt.Sprintf("CheckIn client %d %v close=%v", clientNumber(c.Session.ID), c.Refs, c.Close)
-	case lease.Renew:
-		return fmt.Sprintf("Renew client %d idle=%v", clientNumber(c.Session.ID), c.Idle)
-	case lease.Leave:
-		return fmt.Sprintf("Leave client %d", clientNumber(c.Session.ID))
-	case lease.InstallLicense:
-		text := fmt.Sprintf("InstallLicense %s/%s/%s", c.Licence.Tenant, c.Licence.Vendor, c.Licence.ID)
-		for _, e := range c.Licence.Entitlements {
-			text += fmt.Sprintf("\n      %s:%s %d+%d from %d to %d+%dd %v share %v %v %v", e.Feature, e.Version, e.Count, e.Overdraft, max(0, e.Start-launch), max(0, e.Expiry-launch), e.GraceDays, e.Profile, e.Share, e.Terms, e.Package)
-		}
-		return text
-	case lease.ApplyPolicy:
-		text := fmt.Sprintf("ApplyPolicy %s %v", c.Policy.Tenant, c.Policy.Groups)
-		for _, rule := range c.Policy.Rules {
-			text += "\n      " + rule.Explain()
-		}
-		return text
-	}
-	return strings.TrimPrefix(fmt.Sprintf("%T %+v", cmd, cmd), "lease.")
 }

@@ -14,7 +14,7 @@ var formCases = []string{"overdraft", "served from the queue", "shared seat", "l
 // sells it as a package, as a suite or for one token per seat. All outcomes must be equal.
 func equivalentForms(r *run) {
 	other := pick(r, bundle, suite, tokens)
-	line := seats("cad", r.between(2, 6))
+	line := seats("cad", r.Between(2, 6))
 	line.Overdraft = pick(r, 0, 0, 2)
 	line.Share = pick(r, lease.ShareRule{}, sharedBy(2))
 	line.LingerMin = pick(r, 0, 0, 20*time.Second)
@@ -39,44 +39,44 @@ func equivalentForms(r *run) {
 		c.must(policy(tenant, rules...))
 		clusters = append(clusters, c)
 	}
-	both := func(command func(*cluster) lease.Command) step {
+	both := func(command func(*cluster) lease.Command) result {
 		a, b := clusters[0].do(command(clusters[0])), clusters[1].do(command(clusters[1]))
 		require(outcome(a) == outcome(b), "the plain feature gives %q, but as %s it gives %q", outcome(a), other, outcome(b))
-		r.note("overdraft", len(a.Leases) > 0 && a.Leases[0].Overdraft)
+		r.Note("overdraft", len(a.Leases) > 0 && a.Leases[0].Overdraft)
 		return a
 	}
-	same := func(cmd lease.Command) step { return both(func(*cluster) lease.Command { return cmd }) }
+	same := func(cmd lease.Command) result { return both(func(*cluster) lease.Command { return cmd }) }
 
 	var clients, jobs []client
-	for n := range 80 {
+	for n := range r.Steps(80) {
 		fresh, item := client{n, tenant, r.person()}, cad(pick(r, 1, 1, 1, 2))
 		old, held := pick(r, clients...), clusters[0].held
 		switch x := r.IntN(20); {
 		case x < 7 || len(held) == 0:
 			request := fresh.checkout(item)
-			request.Wait = pick(r, 0, r.seconds(5, 90))
-			if len(jobs) > 0 && r.oneIn(3) {
+			request.Wait = pick(r, 0, r.Seconds(5, 90))
+			if len(jobs) > 0 && r.OneIn(3) {
 				job := pick(r, jobs...)
 				request.Principal, request.Booking = job.who, job.job()
 			}
 			same(request)
 			clients = append(clients, fresh)
 		case x < 9:
-			r.note("borrow refused", same(fresh.borrow(item, r.seconds(10, 100))).reason() == lease.BorrowNoneLeft)
+			r.Note("borrow refused", same(fresh.borrow(item, r.Seconds(10, 100))).reason() == lease.BorrowNoneLeft)
 		case x < 10 && other != suite:
 			request := fresh.book(item)
-			request.For = r.seconds(20, 100)
+			request.For = r.Seconds(20, 100)
 			if same(request).ok() {
 				jobs = append(jobs, fresh)
-				r.note("booking made", true)
+				r.Note("booking made", true)
 			}
 		case x < 14:
 			s := same(client{number: pick(r, held...).client}.checkIn())
-			r.note("served from the queue", slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Granted }))
+			r.Note("served from the queue", slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Granted }))
 		case x < 15:
 			same(old.renew())
 		case x < 17:
-			i, kill := r.IntN(len(held)), r.oneIn(2)
+			i, kill := r.IntN(len(held)), r.OneIn(2)
 			both(func(c *cluster) lease.Command {
 				if kill {
 					return lease.Kill{Refs: []lease.Ref{c.held[i].Ref}}
@@ -84,7 +84,7 @@ func equivalentForms(r *run) {
 				return lease.ReturnEarly{Ref: c.held[i].Ref}
 			})
 		default:
-			d := r.seconds(1, 20)
+			d := r.Seconds(1, 20)
 			clusters[0].advance(d)
 			clusters[1].advance(d)
 		}
@@ -94,7 +94,7 @@ func equivalentForms(r *run) {
 }
 
 // outcome describes a response without ids, which differ between clusters.
-func outcome(s step) string {
+func outcome(s result) string {
 	text := string(s.reason())
 	for _, l := range s.Leases {
 		text += fmt.Sprint(", ", l.Count, " ", l.Feature, " ", l.State, " for ", l.Remaining, " overdraft=", l.Overdraft)
@@ -116,14 +116,14 @@ var bookingCases = []string{"granted", "no_seats", "max_reached", "reserved_for_
 // On the second, most jobs book them instead and check them out later. The same jobs must get seats.
 func bookThenCheckout(r *run) {
 	f, direct, booked := pick(r, bookableForms...), r.newCluster(), r.newCluster()
-	line, newer := seats("cad", r.between(2, 6)), seats("cad", r.between(1, 3))
+	line, newer := seats("cad", r.Between(2, 6)), seats("cad", r.Between(1, 3))
 	line.Overdraft, newer.Version = pick(r, 0, 0, 1), "2"
 	setup := []lease.Command{
 		install(tenant, "acme", "a", append(f.sell(line), seats("mesh", 3))...),
 		policy(tenant, slices.Concat(r.limits(pick(r, "cad", f.counted())), r.limits("mesh"),
 			[]lease.Rule{{Kind: lease.RuleMaxOverdraft, Feature: f.counted(), Seats: 1}})...),
 	}
-	if r.oneIn(2) {
+	if r.OneIn(2) {
 		setup = append(setup, install(tenant, pick(r, "acme", "beta"), "b", newer))
 	}
 	for _, cmd := range setup {
@@ -138,11 +138,11 @@ func bookThenCheckout(r *run) {
 	}
 	var jobs []*job
 	// ask sends a job's request to both clusters. Sending it again collects seats from the queue.
-	ask := func(j *job, wait time.Duration) step {
+	ask := func(j *job, wait time.Duration) result {
 		checkout := j.checkout(j.items...)
 		checkout.Wait = wait
 		var request lease.Command = checkout
-		if j.books && (wait > 0 || r.oneIn(2)) {
+		if j.books && (wait > 0 || r.OneIn(2)) {
 			request = lease.HoldBooking{MakeBooking: j.book(j.items...), Wait: wait}
 		} else if j.books {
 			request = j.book(j.items...)
@@ -154,29 +154,29 @@ func bookThenCheckout(r *run) {
 		j.waiting, j.started = a.reason() == lease.InQueue, a.ok() && !j.books
 		return a
 	}
-	for n := range 60 {
+	for n := range r.Steps(60) {
 		switch j := pick(r, jobs...); {
-		case j == nil || r.oneIn(2):
-			j = &job{client: client{n, tenant, r.person()}, items: []lease.Item{cad(pick(r, 1, 1, 2))}, books: !r.oneIn(4)}
+		case j == nil || r.OneIn(2):
+			j = &job{client: client{n, tenant, r.person()}, items: []lease.Item{cad(pick(r, 1, 1, 2))}, books: !r.OneIn(4)}
 			j.items[0].Version = pick(r, "", "", "", "2")
-			if r.oneIn(4) {
+			if r.OneIn(4) {
 				j.items = append(j.items, lease.Item{Feature: "mesh", Count: 1})
 			}
 			s := ask(j, pick(r, 0, 0, time.Minute))
-			r.note(string(s.reason()), true)
-			r.note("granted", s.ok())
+			r.Note(string(s.reason()), true)
+			r.Note("granted", s.ok())
 			if s.ok() || j.waiting {
 				jobs = append(jobs, j)
 			}
 		case j.waiting:
 			s := ask(j, time.Minute)
 			require(s.ok() || j.waiting, "client %d lost its place in the queue: %v", j.number, s.Refusal)
-			r.note("served from the queue", s.ok())
-		case !j.started && r.oneIn(2):
+			r.Note("served from the queue", s.ok())
+		case !j.started && r.OneIn(2):
 			request := j.checkout(j.items...)
 			request.Booking, j.started = j.job(), true
 			booked.must(request)
-			r.note("job starts late", true)
+			r.Note("job starts late", true)
 		default:
 			direct.must(j.checkIn())
 			if j.started {

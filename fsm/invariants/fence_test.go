@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -31,42 +30,40 @@ func fences(r *run) {
 		}
 	}
 	configure()
-	saved, minimum := c.backup(), time.Duration(0)
+	saved, minimum := c.Backup(), time.Duration(0)
 	switch kind := pick(r, "same cluster", "other cluster", "recovery"); kind {
 	case "same cluster":
-		if r.oneIn(2) {
+		if r.OneIn(2) {
 			configure()
 		}
-		c.restore(saved)
-		r.note(kind, true)
+		c.restore(saved, clusterID)
+		r.Note(kind, true)
 	case "other cluster":
 		c = r.newCluster()
-		c.load(c.backup(), "other")
+		c.restore(c.Backup(), "other")
 		c.advance(time.Hour)
 		c.terms = r.clusters[0].terms
-		c.load(saved, "c")
+		c.restore(saved, clusterID)
 		minimum = unknownFence
-		r.note(kind, true)
+		r.Note(kind, true)
 	case "recovery":
-		c.index++
-		c.fsm.Recover(fsm.Recovery{Index: c.index, Term: c.term, Lineage: "l"})
-		c.elect()
+		c.recoverWithFence(0)
 		minimum = unknownFence
-		r.note(kind, true)
+		r.Note(kind, true)
 	}
-	if r.oneIn(2) {
+	if r.OneIn(2) {
 		late := seats("late", 100)
 		late.Profile.Lifespan = time.Second
 		c.must(install("new", "acme", "late", late))
 		want[product{"new", "acme", "late"}] = 0
-		r.note("license installed later", minimum > 0)
+		r.Note("license installed later", minimum > 0)
 	}
 	lift := lease.LiftFence{Tenant: pick(r, "", "lab"), By: "root"}
-	lifted := r.version >= 5 && r.oneIn(4)
+	lifted := r.version >= 5 && r.OneIn(4)
 	if lifted {
 		c.must(lift)
 		require(c.alarmRaised(lease.AlarmFenceLifted), "lifting a fence raised no alarm")
-		r.note("fence lifted", true)
+		r.Note("fence lifted", true)
 	}
 	var products []product
 	times := []time.Duration{0}
@@ -82,13 +79,13 @@ func fences(r *run) {
 			products, times = append(products, p), append(times, want[p], max(0, want[p]-time.Millisecond))
 		}
 	}
-	r.note("fences differ", slices.Min(slices.Collect(maps.Values(want))) < slices.Max(times))
+	r.Note("fences differ", slices.Min(slices.Collect(maps.Values(want))) < slices.Max(times))
 	slices.Sort(times)
 	start, n := c.now, 0
 	for _, elapsed := range slices.Compact(times) {
 		c.advance(start.Add(elapsed).Sub(c.now))
-		if r.oneIn(8) {
-			c.restart()
+		if r.OneIn(8) {
+			c.ReloadReplica()
 		}
 		for _, p := range products {
 			if elapsed != 0 && elapsed != want[p] && elapsed != want[p]-time.Millisecond {
@@ -109,7 +106,7 @@ func configureLeaseTimes(c *cluster, tenant string) map[string]time.Duration {
 	var lines []lease.Entitlement
 	for _, feature := range []string{"cad", "mesh", "units", "render", "draft", "studio"} {
 		line := seats(feature, 100)
-		line.Profile = lease.Profile{Lifespan: r.seconds(10, 200), Grace: r.seconds(0, 100)}
+		line.Profile = lease.Profile{Lifespan: r.Seconds(10, 200), Grace: r.Seconds(0, 100)}
 		switch feature {
 		case "render", "draft":
 			line = pricedInTokens(line, 2)
@@ -126,7 +123,7 @@ func configureLeaseTimes(c *cluster, tenant string) map[string]time.Duration {
 	for range r.IntN(3) {
 		// Each rule names a user, so the license's own lease time still applies to the others.
 		feature := pick(r, "", "unlicensed", "cad", "mesh", "render", "units", "paint")
-		rules = append(rules, lease.Rule{Kind: lease.RuleProfile, Feature: feature, Who: user(users[len(rules)]), Time: r.seconds(10, 900), Grace: r.seconds(0, 100)})
+		rules = append(rules, lease.Rule{Kind: lease.RuleProfile, Feature: feature, Who: user(users[len(rules)]), Time: r.Seconds(10, 900), Grace: r.Seconds(0, 100)})
 	}
 	c.must(install(tenant, "acme", "a", lines...))
 	c.must(policy(tenant, rules...))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -27,30 +28,31 @@ type job struct {
 // upgrades and restores. Nobody else may take or share those seats.
 func bookedJobs(r *run) {
 	c, f := r.newCluster(), pick(r, bookableForms...)
-	line, perSeat := seats("cad", r.between(2, 6)), pick(r, 1, 2)
+	line, perSeat := seats("cad", r.Between(2, 6)), pick(r, 1, 2)
 	line.Profile.Lifespan = time.Hour
 	if perSeat > 1 {
 		line.Share = sharedBy(perSeat)
 	}
 	rules := r.limits(f.counted())
-	if r.oneIn(3) {
+	if r.OneIn(3) {
 		rules = append(rules, lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: 20 * time.Second})
 	}
 	c.must(install(tenant, "acme", "a", f.sell(line)...))
 	c.must(policy(tenant, rules...))
 
 	var jobs []*job
-	var saved *backup
+	var saved generator.Backup
 	jobOf := map[int]*job{} // by client
 	c.observe = exclusiveSeats(c, jobOf)
 	hasRoom := func(j *job) bool {
 		return j.hasRoom(c.where(func(h *holding) bool { return jobOf[h.client] == j }), line.Version, perSeat)
 	}
-	for n, version := 0, 1; n < 100; n++ {
+	version := 1
+	for n := range r.Steps(100) {
 		fresh, j := client{n, tenant, r.person()}, pick(r, jobs...)
 		switch x := r.IntN(40); {
 		case x < 5 || j == nil:
-			j = &job{client: fresh, seats: r.between(1, 3), inTokens: f == tokens && r.oneIn(2)}
+			j = &job{client: fresh, seats: r.Between(1, 3), inTokens: f == tokens && r.OneIn(2)}
 			item := cad(j.seats)
 			if j.inTokens {
 				item.Feature = "units"
@@ -69,7 +71,7 @@ func bookedJobs(r *run) {
 		case x < 29:
 			request := fresh.checkout(cad(pick(r, 1, 1, 2)))
 			request.Wait = pick(r, 0, time.Minute)
-			r.note("outsider refused", !c.do(request).ok())
+			r.Note("outsider refused", !c.do(request).ok())
 		case x < 32:
 			if h := pick(r, c.where(func(h *holding) bool { return jobOf[h.client] == nil })...); h != nil {
 				c.do(client{number: h.client}.checkIn())
@@ -87,18 +89,18 @@ func bookedJobs(r *run) {
 			c.must(install(tenant, "acme", "a", f.sell(line)...))
 			for _, j := range jobs {
 				j.upgraded = true
-				r.note("upgrade of a partly used booking", len(j.steps) > 0 && len(j.steps) < j.seats)
+				r.Note("upgrade of a partly used booking", len(j.steps) > 0 && len(j.steps) < j.seats)
 			}
-			saved = nil // restoring the old license would be a downgrade
+			saved = generator.Backup{} // restoring the old license would be a downgrade
 		case x < 37:
 			c.must(lease.HoldBooking{MakeBooking: j.book()})
-			c.restart()
+			c.ReloadReplica()
 		case x < 39:
-			c.advance(r.seconds(1, 30))
-		case saved == nil:
-			saved = c.backup()
+			c.advance(r.Seconds(1, 30))
+		case saved.File == nil:
+			saved = c.Backup()
 		default:
-			c.restore(saved)
+			c.restore(saved, clusterID)
 			for range 4 { // wait for the fence to end
 				for _, h := range slices.Clone(c.held) {
 					c.do(client{number: h.client}.renew())
@@ -144,15 +146,15 @@ func (j *job) start(c *cluster, step client) {
 	s := c.do(request)
 	require(s.ok(), "%s booked %d seats and runs %d steps, but its next step was refused: %v", j.job(), j.seats, len(j.steps), s.Refusal)
 	j.steps = append(j.steps, step)
-	c.run.note("step starts", true)
-	c.run.note("step starts after an upgrade", j.upgraded)
-	c.run.note("step starts after a restore", j.restored)
-	c.run.note("step shares a seat", s.Leases[0].Sharers > 0)
-	c.run.note("step is paid with booked tokens", j.inTokens)
+	c.run.Note("step starts", true)
+	c.run.Note("step starts after an upgrade", j.upgraded)
+	c.run.Note("step starts after a restore", j.restored)
+	c.run.Note("step shares a seat", s.Leases[0].Sharers > 0)
+	c.run.Note("step is paid with booked tokens", j.inTokens)
 }
 
 func (j *job) stop(c *cluster, i int) {
-	if c.run.oneIn(4) {
+	if c.run.OneIn(4) {
 		c.must(lease.Kill{Refs: []lease.Ref{c.of(j.steps[i])[0].Ref}})
 	} else {
 		c.must(j.steps[i].checkIn())
@@ -162,9 +164,9 @@ func (j *job) stop(c *cluster, i int) {
 
 // exclusiveSeats returns an observer which checks that nobody joins a seat that a job was the first to
 // take. A step that joins or reuses a seat from outside its booking does not make that seat the job's.
-func exclusiveSeats(c *cluster, jobOf map[int]*job) func(step) {
+func exclusiveSeats(c *cluster, jobOf map[int]*job) func(result) {
 	owners := map[lease.ID]*job{} // of the seat that a lease is on
-	return func(s step) {
+	return func(s result) {
 		for i, e := range s.events {
 			h := c.find(e.Lease.ID)
 			if e.Kind != lease.Granted || h == nil {

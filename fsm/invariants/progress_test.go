@@ -21,9 +21,9 @@ type worker struct {
 // once, so they could all finish in some order. They never give up, and all of them must be served.
 func queueProgress(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
-	cads, solvers := r.between(1, 3), r.between(1, 3)
+	cads, solvers := r.Between(1, 3), r.Between(1, 3)
 	c.must(install(tenant, "acme", "a", append(f.sell(seats("cad", cads)), seats("solver", solvers))...))
-	if r.oneIn(2) {
+	if r.OneIn(2) {
 		c.must(policy(tenant, lease.Rule{Kind: lease.RuleMax, Feature: pick(r, "cad", "solver"), Per: lease.SubjectUser, Seats: 2}))
 		cads, solvers = min(cads, 2), min(solvers, 2)
 	}
@@ -31,7 +31,7 @@ func queueProgress(r *run) {
 	newWorker := func() *worker {
 		n += 2
 		w := &worker{client: client{n, tenant, r.person()}}
-		first, second := cad(r.between(1, cads)), lease.Item{Feature: "solver", Count: r.between(1, solvers)}
+		first, second := cad(r.Between(1, cads)), lease.Item{Feature: "solver", Count: r.Between(1, solvers)}
 		wait := func(items ...lease.Item) lease.Checkout {
 			request := w.checkout(items...)
 			request.Wait = time.Hour
@@ -40,7 +40,7 @@ func queueProgress(r *run) {
 		w.release = []lease.Command{w.checkIn()}
 		w.requests = pick(r, []lease.Command{wait(first)}, []lease.Command{wait(second)}, []lease.Command{wait(first, second)},
 			[]lease.Command{wait(second, first)}, []lease.Command{wait(first), wait(second)}, []lease.Command{wait(first), wait(second)})
-		if f != suite && r.oneIn(4) {
+		if f != suite && r.OneIn(4) {
 			step := wait(first, second)
 			step.Booking = w.job()
 			w.requests = []lease.Command{lease.HoldBooking{MakeBooking: w.book(first, second), Wait: time.Minute}, step}
@@ -62,16 +62,16 @@ func queueProgress(r *run) {
 		s := c.do(w.requests[0])
 		require(s.ok() || s.Place != nil, "client %d wants to wait but got no place in the queue: %v", w.number, s.Refusal)
 		_, books := w.requests[0].(lease.HoldBooking)
-		r.note("holder asks for more", w.holds)
-		r.note("holder waits", w.holds && !s.ok())
-		r.note("booking waits", books && !s.ok())
+		r.Note("holder asks for more", w.holds)
+		r.Note("holder waits", w.holds && !s.ok())
+		r.Note("booking waits", books && !s.ok())
 		if s.ok() {
 			w.requests, w.holds = w.requests[1:], true
 		}
 		return s.ok()
 	}
-	for range 40 {
-		if len(workers) < 2 || len(workers) < 8 && r.oneIn(3) {
+	for range r.Steps(40) {
+		if len(workers) < 2 || len(workers) < 8 && r.OneIn(3) {
 			workers = append(workers, newWorker())
 		}
 		act(pick(r, workers...))
@@ -89,7 +89,7 @@ func queueProgress(r *run) {
 
 // waitInsideBooking checks that a step that waits for its own job's seats blocks nobody else.
 func waitInsideBooking(r *run) {
-	c, f, booked, spare := r.newCluster(), pick(r, bookableForms...), r.between(2, 4), 1
+	c, f, booked, spare := r.newCluster(), pick(r, bookableForms...), r.Between(2, 4), 1
 	c.must(install(tenant, "acme", "a", f.sell(seats("cad", booked+spare))...))
 	who := r.person()
 	first, second, outsider := client{1, tenant, who}, client{2, tenant, who}, client{3, tenant, r.person()}
@@ -103,5 +103,5 @@ func waitInsideBooking(r *run) {
 	require(s.ok(), "%s: a step that waits inside its booking blocks a free seat: %v", f, s.Refusal)
 	c.must(first.checkIn())
 	require(len(c.of(second)) == 1, "the second step of a job was not served when the first one finished")
-	r.note("step waits inside its booking", true)
+	r.Note("step waits inside its booking", true)
 }

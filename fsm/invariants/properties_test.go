@@ -2,178 +2,130 @@ package invariants
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
 )
 
-// A property generates one random program for each seed and checks it.
+// A property generates one random program for each seed and checks it. See proptest.Property for the fields.
 type property struct {
-	name    string
-	program func(*run)
-	// seeds is the number of fixed seeds. With -short, a tenth of them run.
-	seeds int
-	// cases must each occur in some program. Otherwise the generator misses what it is meant to test.
-	cases []string
+	name     string
+	program  func(*run)
+	seeds    int
+	cases    []string
+	minCount int
+	// passesVersion4 is true if the rules of log version 4 have no fault that the property is known to detect.
+	passesVersion4 bool
 }
 
 var properties = []property{
-	{"allocation", allocation, 400, allocationCases},
-	{"forms", equivalentForms, 300, formCases},
-	{"book-then-checkout", bookThenCheckout, 300, bookingCases},
-	{"jobs", bookedJobs, 300, jobCases},
-	{"borrowing", borrowing, 400, borrowCases},
-	{"vendor-terms", vendorTerms, 300, termCases},
-	{"lingering", lingering, 100, lingerCases},
-	{"queue-order", queueOrder, 250, queueCases},
-	{"queue-progress", queueProgress, 300, progressCases},
-	{"fences", fences, 200, fenceCases},
-	{"mixture", mixture, 100, mixtureCases},
-	{"tenants", tenantIsolation, 50, tenantCases},
+	// These properties use package generator, which combines all rules.
+	{name: "mixture", program: mixture, seeds: 60, cases: mixtureCases},
+	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases},
+	{name: "listings", program: listings, seeds: 40, cases: listingCases, passesVersion4: true},
+	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases(), passesVersion4: true},
+
+	// These properties write narrower programs, for which they can predict more.
+	{name: "allocation", program: allocation, seeds: 400, cases: allocationCases},
+	{name: "forms", program: equivalentForms, seeds: 300, cases: formCases},
+	{name: "book-then-checkout", program: bookThenCheckout, seeds: 300, cases: bookingCases},
+	{name: "jobs", program: bookedJobs, seeds: 300, cases: jobCases},
+	{name: "borrowing", program: borrowing, seeds: 400, cases: borrowCases},
+	{name: "vendor-terms", program: vendorTerms, seeds: 300, cases: termCases},
+	{name: "lingering", program: lingering, seeds: 100, cases: lingerCases},
+	{name: "queue-order", program: queueOrder, seeds: 250, cases: queueCases},
+	{name: "queue-progress", program: queueProgress, seeds: 300, cases: progressCases},
+	{name: "fences", program: fences, seeds: 200, cases: fenceCases},
+	{name: "license-changes", program: licenseChanges, seeds: 60, cases: licenseChangeCases, minCount: 20, passesVersion4: true},
+	{name: "shared-seats", program: sharedSeats, seeds: 2, cases: sharedSeatCases, passesVersion4: true},
+	{name: "mirrors", program: mirrors, seeds: 30, cases: mirrorCases, passesVersion4: true},
 }
 
-// TestProperties runs fixed seeds. These environment variables change what it runs:
-//
-//	SEATKEEPER_PROGRAMS_FOR=30m  fresh seeds; the time is divided equally among all properties
-//	SEATKEEPER_PROGRAM=seed      only this seed, or the first seed of a timed run
-//	SEATKEEPER_LOG_VERSION=4     the rules of an earlier log version
+func TestMain(m *testing.M) {
+	// The programs allocate much and keep little, so that the default setting spends a third of the time collecting.
+	debug.SetGCPercent(800)
+	m.Run()
+}
+
+// TestProperties runs fixed seeds. The environment variables that proptest.Test describes select other seeds, and
+// SEATKEEPER_LOG_VERSION=4 selects the rules of an earlier log version.
 func TestProperties(t *testing.T) {
-	version, _ := setting(t, "SEATKEEPER_LOG_VERSION", fsm.LatestVersion)
-	first, chosen := setting(t, "SEATKEEPER_PROGRAM", 0)
-	var duration time.Duration
-	if s := os.Getenv("SEATKEEPER_PROGRAMS_FOR"); s != "" {
+	command := "go test ./fsm/invariants"
+	version := uint64(fsm.LatestVersion)
+	if text := os.Getenv("SEATKEEPER_LOG_VERSION"); text != "" {
 		var err error
-		if duration, err = time.ParseDuration(s); err != nil {
-			t.Fatal("SEATKEEPER_PROGRAMS_FOR: ", err)
+		version, err = strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			t.Fatal("SEATKEEPER_LOG_VERSION: ", err)
 		}
-		if !chosen {
-			first = uint64(time.Now().UnixNano())
-		}
-		fmt.Printf("running for %v from SEATKEEPER_PROGRAM=%d\n", duration, first)
+		command = "SEATKEEPER_LOG_VERSION=" + text + " " + command
 	}
+	var list []proptest.Property
 	for _, p := range properties {
-		t.Run(p.name, func(t *testing.T) {
-			count := p.seeds
-			if chosen || duration > 0 {
-				count = 1
-			} else if testing.Short() {
-				count /= 10
-			}
-			end := time.Now().Add(duration / time.Duration(len(properties)))
-			seen, n := map[string]int{}, 0
-			for ; n < count || time.Now().Before(end); n++ {
-				seed := first + uint64(n)
-				if failure := p.try(seed, uint32(version), seen); failure != "" {
-					t.Fatalf("%s\nreproduce with: SEATKEEPER_PROGRAM=%d go test ./fsm/invariants -run TestProperties/%s", failure, seed, p.name)
-				}
-			}
-			t.Logf("%d programs; cases: %v", n, seen)
-			for _, name := range p.cases {
-				if seen[name] == 0 && n >= p.seeds {
-					t.Errorf("the case %q did not occur in %d programs", name, n)
-				}
-			}
-		})
+		list = append(list, p.at(uint32(version)))
 	}
+	proptest.Test(t, command, list)
 }
 
-// Each property must detect a fault that the rules of log version 4 are known to have.
-func TestLogVersion4ViolatesEveryProperty(t *testing.T) {
+// The properties must detect the faults that the rules of log version 4 are known to have.
+func TestPropertiesDetectTheFaultsOfLogVersion4(t *testing.T) {
 	for _, p := range properties {
-		failure := ""
-		for seed := 0; seed < p.seeds && failure == ""; seed++ {
-			failure = p.try(uint64(seed), 4, map[string]int{})
+		if p.passesVersion4 {
+			continue
 		}
-		summary, _, _ := strings.Cut(failure, "\n")
-		if failure == "" || strings.HasPrefix(failure, "panic") {
-			t.Errorf("%s found no violation: %s", p.name, failure)
+		var failure *proptest.Failure
+		for seed := 0; seed < p.seeds && failure == nil; seed++ {
+			failure = p.at(4).Try(uint64(seed))
 		}
-		t.Logf("%s: %s", p.name, summary)
-	}
-}
-
-func setting(t *testing.T, name string, fallback uint64) (value uint64, set bool) {
-	s := os.Getenv(name)
-	if s == "" {
-		return fallback, false
-	}
-	value, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return value, true
-}
-
-// try runs one program. It returns the violation and the commands that led to it, or "".
-func (p property) try(seed uint64, version uint32, seen map[string]int) (failure string) {
-	r := &run{dice: newDice(seed), version: version, seen: seen}
-	defer func() {
-		switch v := recover().(type) {
-		case nil:
-			return
-		case violation:
-			failure = string(v)
+		switch {
+		case failure == nil:
+			t.Errorf("%s found no violation", p.name)
+		case failure.Panicked:
+			t.Errorf("%s: %v", p.name, failure)
 		default:
-			failure = fmt.Sprintf("panic: %v\n%s", v, debug.Stack())
+			t.Logf("%s: %s", p.name, failure.Message)
 		}
-		for i, c := range r.clusters {
-			failure += fmt.Sprintf("\ncluster %d:\n%s", i+1, c.history())
-		}
-	}()
-	p.program(r)
-	for _, c := range r.clusters {
-		c.checkState()
 	}
-	return ""
+}
+
+// at returns the property for clusters with a log version.
+func (p property) at(version uint32) proptest.Property {
+	return proptest.Property{Name: p.name, Seeds: p.seeds, Cases: p.cases, MinCount: p.minCount, Run: func(choices *proptest.Run) {
+		r := &run{Run: choices, version: version, backups: map[[32]byte]backup{}}
+		r.DescribeWith(r.history)
+		p.program(r)
+		for _, c := range r.clusters {
+			c.finish()
+		}
+	}}
 }
 
 // A run is the execution of one program.
 type run struct {
-	dice
+	*proptest.Run
 	version  uint32
-	seen     map[string]int
 	clusters []*cluster
+	backups  map[[32]byte]backup // by checksum
 }
 
-// note counts an interesting case if it occurred.
-func (r *run) note(name string, occurred bool) {
-	if occurred {
-		r.seen[name]++
+func (r *run) history() string {
+	if len(r.clusters) == 1 {
+		return r.clusters[0].history.String()
 	}
+	var out strings.Builder
+	for i, c := range r.clusters {
+		fmt.Fprintf(&out, "cluster %d:\n%v", i+1, c.history)
+	}
+	return out.String()
 }
-
-type violation string
 
 // require stops the program if an invariant does not hold.
-func require(holds bool, format string, args ...any) {
-	if !holds {
-		panic(violation(fmt.Sprintf(format, args...)))
-	}
-}
-
-// dice is the only source of randomness, so that a seed reproduces a program.
-type dice struct{ *rand.Rand }
-
-func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 1))} }
-
-func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
-
-func (d dice) between(low, high int) int { return low + d.IntN(high-low+1) }
-
-func (d dice) seconds(low, high int) time.Duration {
-	return time.Duration(d.between(low, high)) * time.Second
-}
+func require(holds bool, format string, args ...any) { proptest.Require(holds, format, args...) }
 
 // pick returns a random element, or the zero value if there are none.
-func pick[T any](d interface{ IntN(int) int }, list ...T) (element T) {
-	if len(list) > 0 {
-		element = list[d.IntN(len(list))]
-	}
-	return element
-}
+func pick[T any](r *run, list ...T) T { return proptest.Pick(r, list...) }

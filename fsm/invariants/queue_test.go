@@ -36,27 +36,27 @@ type queueModel struct {
 // can still be served, and no request waits for seats that no earlier one can claim.
 func queueOrder(r *run) {
 	f := pick(r, allForms...)
-	q := &queueModel{cluster: r.newCluster(), total: r.between(3, 8), caps: map[string]int{"ann": r.between(2, 4), "bob": r.between(1, 3)}}
+	q := &queueModel{cluster: r.newCluster(), total: r.Between(3, 8), caps: map[string]int{"ann": r.Between(2, 4), "bob": r.Between(1, 3)}}
 	q.must(install(tenant, "acme", "a", f.sell(seats("cad", q.total))...))
 	q.must(policy(tenant,
 		lease.Rule{Kind: lease.RuleMax, Feature: f.counted(), Who: user("ann"), Seats: q.caps["ann"]},
 		lease.Rule{Kind: lease.RuleMax, Feature: f.counted(), Who: user("bob"), Seats: q.caps["bob"]},
 		lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Who: user("eve*"), Time: day}))
-	n, crowd := 0, r.oneIn(10)
+	n, crowd := 0, r.OneIn(10)
 	arrive := func(who lease.Principal, count int) *request {
 		n++
-		return &request{client: client{n, tenant, who}, count: count, books: f != suite && r.oneIn(3)}
+		return &request{client: client{n, tenant, who}, count: count, books: f != suite && r.OneIn(3)}
 	}
 	if crowd { // a long run of waiters that cannot be served must not hide those behind it
 		for range 90 {
 			q.ask(arrive(lease.Principal{User: "bob", Host: "h1"}, 1), true)
 		}
-		r.note("long queue at a cap", len(q.waiting) > 80)
+		r.Note("long queue at a cap", len(q.waiting) > 80)
 	}
-	for range 70 {
+	for range r.Steps(70) {
 		switch x := r.IntN(20); {
 		case x < 9:
-			q.ask(arrive(r.person(), pick(r, 1, 1, 2, 3, q.total)), !r.oneIn(4))
+			q.ask(arrive(r.person(), pick(r, 1, 1, 2, 3, q.total)), !r.OneIn(4))
 		case x < 15 && len(q.served) > 0:
 			i := r.IntN(len(q.served))
 			done := q.served[i]
@@ -73,13 +73,13 @@ func queueOrder(r *run) {
 		case x == 18 && q.borrowed > 0:
 			q.borrowed--
 			q.settle(q.must(lease.ReturnEarly{Ref: q.account.borrowed()[0].Ref}))
-		case x == 19 && r.oneIn(3):
-			q.restart()
+		case x == 19 && r.OneIn(3):
+			q.ReloadReplica()
 		case x == 19:
 			if w := pick(r, q.waiting...); w != nil && w.books {
 				s := q.do(lease.HoldBooking{MakeBooking: w.book()})
 				require(s.Place != nil, "a hold without items dropped a waiting booking: %v", s.Refusal)
-				r.note("hold without items", true)
+				r.Note("hold without items", true)
 				q.settle(s)
 			}
 		}
@@ -107,16 +107,16 @@ func (q *queueModel) ask(x *request, wait bool) {
 	}
 	if x.place = s.Place; x.place != nil {
 		q.waiting = append(q.waiting, x)
-		q.run.note("waits behind a claim", x.count <= q.free() && !capped)
+		q.run.Note("waits behind a claim", x.count <= q.free() && !capped)
 	}
 	q.settle(s)
 }
 
 func (q *queueModel) withdraw(x *request) {
 	var cmd lease.Command = lease.Leave{Session: x.session()}
-	if q.run.version >= 5 && q.run.oneIn(2) {
+	if q.run.version >= 5 && q.run.OneIn(2) {
 		cmd = lease.CancelWaiter{Tenant: tenant, Handle: x.place.Handle}
-		q.run.note("waiter cancelled", true)
+		q.run.Note("waiter cancelled", true)
 	} else if x.books {
 		cmd = x.cancel()
 	}
@@ -126,7 +126,7 @@ func (q *queueModel) withdraw(x *request) {
 
 // pin takes one seat out of use for a day, if the client gets one.
 func (q *queueModel) pin(c client) {
-	if q.run.oneIn(2) {
+	if q.run.OneIn(2) {
 		s := q.do(c.borrow(cad(1), day))
 		if s.ok() {
 			q.borrowed++
@@ -140,7 +140,7 @@ func (q *queueModel) pin(c client) {
 
 // settle moves the requests that a step served, lets leftover queue work finish, and checks that nobody
 // waits without a reason.
-func (q *queueModel) settle(s step) {
+func (q *queueModel) settle(s result) {
 	events := s.events
 	for range 1 + len(q.waiting)/16 {
 		events = append(events, q.do(lease.Tick{}).events...)
@@ -154,7 +154,7 @@ func (q *queueModel) settle(s step) {
 		require(e.Reason == "", "client %d lost its place in the queue: %s", x.number, e.Reason)
 		q.waiting, q.served = slices.Delete(q.waiting, i, i+1), append(q.served, x)
 		q.checkOrder(x, q.waiting[:i])
-		q.run.note("served from the queue", true)
+		q.run.Note("served from the queue", true)
 	}
 	for i, x := range q.waiting {
 		require(!q.mustBeServed(x, q.waiting[:i]), "client %d waits although no earlier request can claim the %d free seats", x.number, q.free())
@@ -209,13 +209,13 @@ func (q *queueModel) checkOrder(x *request, earlier []*request) {
 		_, capped := q.caps[w.who.User]
 		switch {
 		case !q.possible(w):
-			q.run.note("impossible waiter passed", true)
+			q.run.Note("impossible waiter passed", true)
 		case !capped:
 			claimed += w.count
 		case w.who.User == x.who.User:
 			require(!q.overCap(w.who.User, w.count-x.count), "client %d passed client %d, which waits for the same cap", x.number, w.number)
 		default:
-			q.run.note("capped waiter passed", true)
+			q.run.Note("capped waiter passed", true)
 		}
 	}
 	require(claimed <= q.free(), "client %d was served, leaving %d seats for earlier requests that need %d", x.number, q.free(), claimed)

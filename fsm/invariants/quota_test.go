@@ -13,7 +13,7 @@ import (
 // Random programs are too short to reach the quotas.
 func TestQuotasArePerTenant(t *testing.T) {
 	p := property{program: func(r *run) {
-		c := r.newCluster()
+		c := r.newClusterWith(0)
 		lines := []lease.Entitlement{seats("cad", 2*lease.MaxBookings)}
 		for i := range lease.MaxQueueEntries/lease.MaxQueue + 1 {
 			lines = append(lines, seats(fmt.Sprint("scarce-", i), 1))
@@ -23,7 +23,7 @@ func TestQuotasArePerTenant(t *testing.T) {
 			n++
 			return client{n, tenant, lease.Principal{User: "ann"}}
 		}
-		wait := func(tenant string, feature int) step {
+		wait := func(tenant string, feature int) result {
 			request := next(tenant).checkout(lease.Item{Feature: fmt.Sprint("scarce-", feature), Count: 1})
 			request.Wait = time.Hour
 			return c.commit(request)
@@ -45,7 +45,7 @@ func TestQuotasArePerTenant(t *testing.T) {
 		require(wait(tenant, 0).Place != nil, "one tenant used up the queue entries of another")
 		require(c.commit(next(tenant).book(cad(1))).ok(), "one tenant used up the bookings of another")
 	}}
-	if failure := p.try(0, fsm.LatestVersion, map[string]int{}); failure != "" {
-		t.Fatal(failure)
+	if failure := p.at(fsm.LatestVersion).Try(0); failure != nil {
+		t.Fatal(failure.Message)
 	}
 }

@@ -4,10 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The account checks the invariants in this file after every command of every program.
+// The account checks the invariants in this file after every command.
 
 // checkCapacity verifies that a grant does not raise the use of a product or its payer above the
 // license. Use may already be higher, because a smaller license takes no seat away.
@@ -16,7 +17,7 @@ func (a *account) checkCapacity(h *holding, before []*holding) {
 		if a.usage(p, a.held) <= a.usage(p, before) {
 			continue
 		}
-		limit, overdraft := a.licensed(p, dateAt(a.now))
+		limit, overdraft := a.licensed(p, generator.DateAt(a.now))
 		if slices.ContainsFunc(a.rules[p.tenant], func(r lease.Rule) bool { return r.Kind == lease.RuleMaxOverdraft }) {
 			limit += overdraft
 		}
@@ -31,7 +32,7 @@ func (a *account) checkSharing(h *holding) {
 		if other.charge == h.charge {
 			require(a.terms[h.product].Share.By != 0 && other.product == h.product && other.who == h.who,
 				"lease %v of %v shares seats with lease %v of %v", h.ID, h.who, other.ID, other.who)
-			a.run.note("shared seat", true)
+			a.run.Note("shared seat", true)
 		}
 	}
 }
@@ -49,7 +50,7 @@ func (a *account) checkEnd(h *holding, granted []*holding) {
 	reused := slices.ContainsFunc(granted, func(x *holding) bool { return x.who == h.who && a.seatOf(x) == a.seatOf(h) })
 	require(reused, "the seats of lease %v were freed %v before the signed linger or minimum checkout ends", h.ID, h.chargedUntil.Sub(a.now))
 	require(!h.killed, "the seats of killed lease %v were reused while they are still in use", h.ID)
-	a.run.note("lingering seat reused", true)
+	a.run.Note("lingering seat reused", true)
 }
 
 // seatOf returns the product of which a lease occupies a seat. All components of a suite use the same one.
@@ -81,7 +82,7 @@ func (a *account) overLent(p product, borrowed []*holding, lowWater int, from, u
 	slices.Sort(times)
 	for _, t := range times {
 		out := slices.DeleteFunc(slices.Clone(borrowed), func(h *holding) bool { return h.borrowedUntil <= t })
-		if a.usage(p, out)+lowWater > a.lendable(p, dateAt(a.now), dateAt(t)) {
+		if a.usage(p, out)+lowWater > a.lendable(p, generator.DateAt(a.now), generator.DateAt(t)) {
 			return t, true
 		}
 	}

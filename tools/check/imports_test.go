@@ -47,8 +47,10 @@ var importRules = []importRule{
 		why: "any layer may use these helpers, so they depend on none"},
 	{from: "lease/...", only: "lease/... internal/plaintext",
 		why: "the licensing rules must be testable without the rest of the server"},
-	{from: "fsm/...", only: "lease lease/access fsm/proto/...",
+	{from: "fsm/...", except: "fsm/internal/generator", only: "lease lease/access fsm/proto/...",
 		why: "the state machine only applies the rules to log entries"},
+	{from: "fsm/internal/generator", only: "lease lease/access fsm internal/proptest",
+		why: "random programs need nothing but the state machine"},
 	{from: "cluster/...", only: "lease/... fsm/... cluster/... internal/...",
 		why: "a node replicates commands regardless of how they arrive"},
 	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/...",
@@ -64,6 +66,8 @@ var importRules = []importRule{
 	{from: sharedCommandPackages, only: sharedCommandPackages + " lease/... fsm/... cluster/... rpc/... internal/...",
 		why: "helpers that all commands share must not depend on a command"},
 	{from: "...", except: "jepsen/...", deny: "cluster/sim rpc/rpctest rpc/client/clienttest internal/porttest internal/proxytest jepsen/...",
+		why: "test support must not be linked into the product"},
+	{from: "...", except: "fsm/internal/generator", deny: "internal/proptest",
 		why: "test support must not be linked into the product"},
 
 	// Clients.

@@ -114,7 +114,7 @@ var single = []mutant{
 	{
 		name: "draw", what: "the tokens or suite seats that pay for a lease do not follow its size",
 		edits: []edit{{"lease/draw.go", "if need == have {", "if need == have || have > 0 && need > 0 {"}},
-		tests: []test{tokensAndSuites, ruledSimulator("L1")},
+		tests: []test{listings, ruledSimulator("L1")},
 	},
 
 	// Policies.
@@ -161,7 +161,7 @@ var single = []mutant{
 			"if p.Revoked {\n\t\treturn\n\t}",
 			"if !p.Revoked { ld.release(slot, ReleasedByAdmin) }\nif true { return }",
 		}},
-		tests: []test{borrowing, ruledSimulator("L4 L2")},
+		tests: []test{listings, ruledSimulator("L4 L2")},
 	},
 	{
 		name: "lent-kept", what: "a check-in returns a borrowed seat",
@@ -169,7 +169,7 @@ var single = []mutant{
 			{"lease/release.go", "return slot != 0 && ld.leases.At(slot).Session == session", "return slot != 0 && false"},
 			{"lease/release.go", "ld.quarantine(slot)\n\t\treturn out", "if c == checkedIn { return ld.releaseMatched(slot, why, who) }\nld.quarantine(slot)\nreturn out"},
 		},
-		tests: []test{borrowing},
+		tests: []test{borrowing, listings},
 	},
 	{
 		name: "overtake", what: "a new request overtakes the queue",
@@ -291,18 +291,19 @@ var single = []mutant{
 	},
 }
 
-// The property-based tests of package lease.
+// The property-based tests that several mutants name.
 var (
-	model           = property("TestBookAgreesWithANaiveModel")
-	policies        = property("TestPoliciesOverRandomPrograms")
-	queue           = property("TestTheQueueIsFairWhateverHappens")
-	borrowing       = property("TestNoBorrowedSeatIsGrantedBeforeItsEnd")
-	licenseChanges  = property("TestAFeatureNeverHasMoreSeatsOutThanAreLicensed")
-	tokensAndSuites = property("TestSeatsOfTokensAndSuitesAreConserved")
+	model          = naiveModel("sessions")
+	policies       = naiveModel("policies")
+	queue          = naiveModel("queue")
+	borrowing      = invariant("borrowing")
+	licenseChanges = invariant("license-changes")
+	listings       = invariant("listings")
 )
 
-func property(name string) test {
-	return test{pkg: "lease", run: "^" + name + "$", env: []string{"SEATKEEPER_PROPERTY_SEEDS=20"}}
+// naiveModel selects one part of the naive model in package lease, with its fixed seeds.
+func naiveModel(name string) test {
+	return test{pkg: "lease", run: "^TestLedgerAgreesWithANaiveModel$/^" + name + "$", want: "reproduce with"}
 }
 
 const diskFaults = "hang-disk crash-leader crash-node isolate-node halves power-fail"

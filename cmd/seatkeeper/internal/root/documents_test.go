@@ -144,7 +144,7 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, test := range []string{"../../../../fsm/program_test.go", "../../../../fsm/invariants/properties_test.go", "../../../../lease/property_test.go"} { // docs/testing.md names theirs
+	for _, test := range []string{"../../../../fsm/invariants/properties_test.go", "../../../../internal/proptest/property.go"} { // docs/testing.md names theirs
 		for _, v := range variable.FindAllString(string(readAll(t, test)), -1) {
 			there[v] = true
 		}

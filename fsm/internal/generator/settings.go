@@ -1,0 +1,47 @@
+package generator
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+)
+
+func (g *Generator) setPrices(t *tenant) lease.Command {
+	key := lease.PriceKey{Vendor: "acme", Feature: proptest.Pick(g.r, g.features...)}
+	return lease.SetPrices{Tenant: t.name, Changes: []lease.PriceChange{{PriceKey: key, Cents: 100 * int64(g.r.Between(1, 99)), Remove: g.r.OneIn(4)}}}
+}
+
+func (g *Generator) setNote(t *tenant) lease.Command {
+	return lease.SetNote{Note: lease.Note{Tenant: t.name, Key: "status", Text: proptest.Pick(g.r, "", "busy"), Author: "root"}, Keep: g.r.Seconds(1, 600)}
+}
+
+func (g *Generator) changeKeys() {
+	n := byte(g.r.Between(1, 4))
+	g.propose(proptest.Pick[lease.Command](g.r,
+		lease.RotateBorrowKey{Kid: fmt.Sprint("k", n), Public: [32]byte{n, 1}, Seed: [32]byte{n, 2}},
+		lease.TrustKey{Key: fmt.Sprint("acme+", n), By: "root"},
+		lease.TrustKey{Key: fmt.Sprint("acme+", n), Remove: true, By: "root"},
+		lease.SetClusterKey{Seed: lease.ClusterSeed{n}}))
+}
+
+// changeAccess creates, revokes or uses an access token.
+func (g *Generator) changeAccess() {
+	roles := []access.Role{access.Admin, access.Admin, access.Join, access.Join, access.Mirror}
+	table, _ := g.cluster.State().Access()
+	if !table.Enforced() && g.usually() {
+		g.propose(fsm.CreateToken{Token: access.Token{ID: fmt.Sprintf("%016x", 0), Digest: access.Digest{1}, Role: access.Admin}, First: true})
+	}
+	n := g.r.IntN(len(roles))
+	token := access.Token{ID: fmt.Sprintf("%016x", n), Digest: access.Digest{byte(n + 1)}, Role: roles[n], Description: proptest.Pick(g.r, "", "test")}
+	if token.Role == access.Join {
+		token.Created = g.cluster.Clock().Date()
+		token.Expires = token.Created + lease.Date(time.Hour.Milliseconds())
+	}
+	create := fsm.CreateToken{Token: token}
+	join := fsm.JoinNode{TokenID: token.ID, Name: "n2", Address: "10.0.0.2"}
+	g.propose(proptest.Pick(g.r, []lease.Command{create}, []lease.Command{create, join}, []lease.Command{join}, []lease.Command{fsm.RevokeToken{ID: token.ID}})...)
+}

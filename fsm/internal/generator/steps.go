@@ -1,0 +1,76 @@
+package generator
+
+import "github.com/seatkeeper/seatkeeper/lease"
+
+// A stepKind is one kind of step. It has either a request or a run function.
+type stepKind struct {
+	weight int
+	// request returns a command for a tenant, or nil if the command has no target. Several requests can share a log entry.
+	request func(*Generator, *tenant) lease.Command
+	// run proposes its own entries, or acts on the whole cluster.
+	run   func(*Generator)
+	needs Scope
+	// essential kinds occur in every program.
+	essential bool
+}
+
+var stepKinds = []stepKind{
+	// sessions.go
+	{weight: 120, request: (*Generator).checkout, essential: true},
+	{weight: 45, request: (*Generator).checkIn, essential: true},
+	{weight: 25, request: (*Generator).renew},
+	{weight: 20, request: (*Generator).renewMany},
+	{weight: 10, request: (*Generator).kill},
+	{weight: 8, request: (*Generator).leaveQueue},
+	{weight: 4, request: (*Generator).cancelWaiter},
+	{weight: 6, request: (*Generator).forgeExpiry, needs: FaultyClients},
+	{weight: 3, request: (*Generator).forgeSessionExpiry, needs: FaultyClients},
+	{weight: 2, run: (*Generator).sendVisitors},
+
+	// generator.go
+	{weight: 30, request: (*Generator).repeat},
+
+	// borrowing.go
+	{weight: 26, request: (*Generator).borrow},
+	{weight: 7, request: (*Generator).renewBorrow},
+	{weight: 7, request: (*Generator).returnEarly},
+	{weight: 7, request: (*Generator).revokeBorrow},
+
+	// bookings.go
+	{weight: 14, request: (*Generator).makeBooking},
+	{weight: 16, request: (*Generator).holdBooking},
+	{weight: 4, request: (*Generator).shrinkBooking},
+	{weight: 5, request: (*Generator).cancelBooking},
+
+	// licenses.go and policies.go
+	{weight: 14, request: (*Generator).installLicense},
+	{weight: 4, request: (*Generator).removeLicense},
+	{weight: 12, request: (*Generator).applyPolicy},
+
+	// mirrors.go
+	{weight: 30, run: (*Generator).reportMirror, needs: Mirrors},
+	{weight: 2, request: (*Generator).reserveForMirror, needs: Mirrors},
+	{weight: 2, request: (*Generator).removeMirror, needs: Mirrors},
+
+	// time.go
+	{weight: 50, run: (*Generator).passTime, essential: true},
+	{weight: 25, run: (*Generator).expireSome, needs: LateExpiry},
+	{weight: 3, run: (*Generator).tick},
+	{weight: 5, run: (*Generator).shiftClock, needs: WrongClocks},
+
+	// cluster.go
+	{weight: 14, run: (*Generator).reloadReplica, essential: true},
+	{weight: 3, run: (*Generator).elect},
+	{weight: 10, run: (*Generator).takeBackup},
+	{weight: 5, run: (*Generator).restore},
+	{weight: 1, run: (*Generator).abandonRestore},
+	{weight: 2, run: (*Generator).recoverCluster, needs: Disasters},
+	{weight: 1, run: (*Generator).fence, needs: Disasters},
+	{weight: 2, request: (*Generator).liftFence, needs: Disasters},
+
+	// settings.go
+	{weight: 2, request: (*Generator).setPrices},
+	{weight: 1, request: (*Generator).setNote},
+	{weight: 4, run: (*Generator).changeKeys},
+	{weight: 5, run: (*Generator).changeAccess},
+}

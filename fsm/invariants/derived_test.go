@@ -1,0 +1,112 @@
+package invariants
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// The indexes that a ledger derives from its tables decide its next responses. Two ledgers with equal tables must
+// have equal indexes, whatever their history. Comparing them finds a fault long before a response differs.
+
+// notCompared are the fields of a ledger that are not part of its state, or that snapshots already compare.
+var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
+
+// ownOrder are the types whose layout depends on a random seed or on earlier queries. Ledger.Check verifies them.
+var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher"}
+
+// lazyBound is a field that may be earlier than the time at which the next mirror report becomes stale.
+const lazyBound = "nextStale"
+
+// derivedDifference describes the first difference between the indexes of two ledgers, or returns "".
+func derivedDifference(got, want *lease.Ledger) string {
+	a, b := reflect.ValueOf(got).Elem(), reflect.ValueOf(want).Elem()
+	for i := range a.NumField() {
+		name := a.Type().Field(i).Name
+		if slices.Contains(notCompared, name) {
+			continue
+		}
+		if text := difference(a.Field(i), b.Field(i)); text != "" {
+			return name + text
+		}
+	}
+	return ""
+}
+
+// difference returns the path to the first difference between two values, followed by both, or "". A nil pointer and
+// a missing element of a slice or map are equivalent to a zero value.
+func difference(a, b reflect.Value) string {
+	switch {
+	case !a.IsValid() && !b.IsValid():
+		return ""
+	case !a.IsValid():
+		a = reflect.Zero(b.Type())
+	case !b.IsValid():
+		b = reflect.Zero(a.Type())
+	}
+	name, _, _ := strings.Cut(a.Type().Name(), "[")
+	if a.IsZero() && b.IsZero() || slices.Contains(ownOrder, name) {
+		return ""
+	}
+	switch a.Kind() {
+	case reflect.Pointer:
+		return difference(a.Elem(), b.Elem())
+	case reflect.Struct:
+		return structDifference(a, b)
+	case reflect.Slice, reflect.Array:
+		for i := range max(a.Len(), b.Len()) {
+			if text := difference(element(a, i), element(b, i)); text != "" {
+				return fmt.Sprintf("[%d]%s", i, text)
+			}
+		}
+	case reflect.Map:
+		for _, key := range append(a.MapKeys(), b.MapKeys()...) {
+			if text := difference(a.MapIndex(key), b.MapIndex(key)); text != "" {
+				return fmt.Sprintf("[%v]%s", key, text)
+			}
+		}
+	default:
+		if !a.Equal(b) {
+			return fmt.Sprintf(" is %v, not %v", a, b)
+		}
+	}
+	return ""
+}
+
+func element(list reflect.Value, i int) reflect.Value {
+	if i < list.Len() {
+		return list.Index(i)
+	}
+	return reflect.Value{}
+}
+
+func structDifference(a, b reflect.Value) string {
+	if strings.HasPrefix(a.Type().Name(), "Numbers[") {
+		return difference(reflect.ValueOf(freeNumbers(a)), reflect.ValueOf(freeNumbers(b)))
+	}
+	for i := range a.NumField() {
+		if text := difference(a.Field(i), b.Field(i)); text != "" && a.Type().Field(i).Name != lazyBound {
+			return "." + a.Type().Field(i).Name + text
+		}
+	}
+	return ""
+}
+
+// freeNumbers describes which numbers of a table.Numbers are free, regardless of how they are stored.
+func freeNumbers(v reflect.Value) string {
+	next := max(v.FieldByName("next").Uint(), 1)
+	list := v.FieldByName("free")
+	var free []uint64
+	for i := range list.Len() {
+		free = append(free, list.Index(i).Uint())
+	}
+	slices.Sort(free)
+	for len(free) > 0 && free[len(free)-1] == next-1 {
+		free = free[:len(free)-1]
+		next--
+	}
+	return fmt.Sprint(free, " and from ", next)
+}

@@ -1,0 +1,120 @@
+package invariants
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
+	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// The properties in this file run the programs of package generator, and predict no response. The wider the scope
+// of a program, the fewer checks understand it.
+const (
+	// accountScope is what the account can follow.
+	accountScope = generator.LateExpiry
+	// listingScope is what the checks of listings can follow.
+	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.Editions | generator.Lifecycle |
+		generator.FaultyClients | generator.Disasters
+)
+
+// generatedCases must occur in every scope.
+var generatedCases = []string{
+	"Checkout ok", "Borrow ok", "RenewBorrow ok", "ReturnEarly ok", "RevokeBorrow ok", "Kill ok", "CheckIn ok", "Renew ok", "Leave ok",
+	"CancelWaiter ok", "MakeBooking ok", "HoldBooking ok", "CancelBooking ok", "RemoveLicense ok",
+	"replayed", "partial checkout", "served from the queue",
+}
+
+var mixtureCases = slices.Concat(generatedCases, []string{
+	"shared seat", "lingering seat reused", "restore with bookings", "restore with borrowed seats", "restore forgets a lease",
+})
+
+// mixture checks the invariants of the account in two tenants.
+func mixture(r *run) {
+	c := r.newClusterWith(accountChecks)
+	c.observe = r.noteResult
+	g := generator.New(r.Run, c, accountScope, generator.Tenants...)
+	for range r.Steps(400) {
+		g.Step()
+	}
+}
+
+var listingCases = slices.Concat(generatedCases, []string{
+	"RenewMany ok", "RenewAt ok", "Expire ok", "ExpireSession ok", "Dequeue ok", "ExpireBooking ok", "InstallLicense ok", "ApplyPolicy ok",
+	"Restore ok", "Fence ok", "Expire fenced", "Renew fenced", "Checkout forbidden", "Checkout stale_request",
+	"Checkout no_seats", "Checkout no_feature", "Checkout license_expired", "Checkout too_many_requested",
+	"Borrow no_seats", "Borrow borrow_none_left", "Borrow borrow_too_long", "RenewBorrow borrow_off",
+	"restore of another cluster's backup", "preview compared", "duplicate request", "outdated request",
+})
+
+// listings checks the invariants of listing_test.go. At the end, all clients disappear.
+func listings(r *run) {
+	c := r.newClusterWith(consistencyChecks | listingChecks)
+	c.observe = r.noteResult
+	g := generator.New(r.Run, c, listingScope, generator.Tenants...)
+	for range r.Steps(300) {
+		g.Step()
+	}
+	checkNothingLeaks(c)
+}
+
+// replicaCases requires that every kind of command in the log format succeeds at least once.
+func replicaCases() (cases []string) {
+	fields := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields()
+	for i := range fields.Len() {
+		cases = append(cases, string(fields.Get(i).Message().Name()))
+	}
+	slices.Sort(cases)
+	return slices.Compact(cases)
+}
+
+// replicas runs the widest programs, and checks only that the state is consistent and that replicas agree. Some
+// programs start with an earlier log version.
+func replicas(r *run) {
+	version := r.version
+	if r.OneIn(3) {
+		version = uint32(r.Between(fsm.FirstVersion, int(r.version)))
+	}
+	scope := generator.Everything
+	if r.OneIn(2) {
+		scope &^= generator.Malformed
+	}
+	c := r.newClusterAt(version, consistencyChecks|interferenceChecks)
+	c.observe = r.noteLogMessage
+	g := generator.New(r.Run, c, scope, generator.Tenants...)
+	upgrade := func() {
+		if c.fsm.LogVersion() < r.version {
+			c.commit(fsm.RaiseVersion{Version: r.version})
+		}
+	}
+	for range r.Steps(r.Between(10, 150)) {
+		if r.OneIn(40) {
+			upgrade()
+		}
+		g.Step()
+	}
+	upgrade()
+	c.ReloadReplica()
+}
+
+// noteResult counts each combination of a command and its outcome as a case.
+func (r *run) noteResult(s result) {
+	r.Note(fmt.Sprint(reflect.TypeOf(s.cmd).Name(), " ", s.reason()), true)
+	r.Note("replayed", s.Replayed)
+	r.Note("partial checkout", s.ok() && len(s.Refused) > 0)
+	r.Note("served from the queue", slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Dequeued && e.Reason == "" }))
+	r.Note("restore of another cluster's backup", s.foreign)
+}
+
+// noteLogMessage counts a successful command under the name of its message in the log format.
+func (r *run) noteLogMessage(s result) {
+	data, err := fsm.EncodeBatch(0, 0, 0, []lease.Command{s.cmd})
+	check(err)
+	entry, err := fsm.Decode(data)
+	check(err)
+	cmd := entry.Commands[0].ProtoReflect()
+	r.Note(string(cmd.WhichOneof(cmd.Descriptor().Oneofs().Get(0)).Message().Name()), s.ok())
+}

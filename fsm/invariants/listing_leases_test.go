@@ -1,0 +1,150 @@
+package invariants
+
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// checkEnds verifies that a lease ends only for a valid reason.
+func (c *change) checkEnds() {
+	for _, e := range c.events {
+		l := c.before.byID[e.Lease.ID]
+		if e.Kind != lease.Ended || l == nil {
+			continue
+		}
+		due := l.end <= c.at
+		if e.Release == lease.ReleasedMissedHeartbeat {
+			require(due || c.replaced(l), "lease %v was reclaimed %v before its grace period is over", l.ID, l.end.Sub(c.at))
+		}
+		if c.names(l) {
+			continue
+		}
+		switch c.cmd.(type) {
+		case lease.CheckIn, lease.Kill, lease.Expire: // only serving the queue can end other leases
+			require(len(c.before.queue) > 0, "%T ended lease %v, which it does not name correctly", c.cmd, l.ID)
+		}
+		if expire, ok := c.cmd.(lease.Expire); ok && expire.ID == l.ID {
+			require(c.grantedSomething(), "an expiry with a wrong fencing token or revision ended lease %v", l.ID)
+		}
+		require(due || c.replaced(l) || c.reused(l) || c.exceedsLicense(e), "%T ended lease %v (%v, %v) %v early", c.cmd, l.ID, l.State, e.Release, l.end.Sub(c.at))
+	}
+}
+
+// names reports whether the command asks to end a lease, and has the right to.
+func (c *change) names(l *listedLease) bool {
+	among := func(refs []lease.Ref) bool {
+		return slices.Contains(refs, l.Ref) || slices.Contains(refs, lease.Ref{ID: l.ID})
+	}
+	if l.lent() && l.end > c.at {
+		return c.endsBorrowing(l.ID)
+	}
+	switch cmd := c.cmd.(type) {
+	case lease.CheckIn:
+		return cmd.Session.ID == l.Session && (len(cmd.Refs) == 0 || cmd.Close || among(cmd.Refs))
+	case lease.Leave:
+		return cmd.Session.ID == l.Session
+	case lease.Renew:
+		return cmd.Session.ID == l.Session && cmd.Idle > 0
+	case lease.Kill:
+		return among(cmd.Refs)
+	case lease.ReturnEarly:
+		return cmd.Ref == l.Ref
+	case lease.RevokeBorrow:
+		return cmd.ID == l.ID
+	case lease.Expire:
+		return cmd.Ref == l.Ref && (cmd.Rev == l.Rev || l.pinned) && l.end <= c.at
+	}
+	return false
+}
+
+// endsBorrowing reports whether the borrower returns a lease, or an operator accepts the risk of freeing it at once.
+func (c *change) endsBorrowing(id lease.ID) bool {
+	switch cmd := c.cmd.(type) {
+	case lease.ReturnEarly:
+		return cmd.ID == id
+	case lease.RevokeBorrow:
+		return cmd.ID == id && cmd.AtOnce
+	}
+	return false
+}
+
+func (c *change) grantedSomething() bool {
+	return slices.ContainsFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Granted })
+}
+
+// replaced reports whether another session took the place of a silent one on a shared seat. A lingering lease must
+// then keep the seats for as long as the silent session may use them.
+func (c *change) replaced(l *listedLease) bool {
+	silent := l.Deadline <= c.at || l.State == lease.Lingering
+	return silent && slices.ContainsFunc(c.after.leases, func(other *listedLease) bool {
+		return other.Charge == l.Charge && other.State == lease.Lingering && other.Count >= l.Count && other.end >= l.end
+	})
+}
+
+// reused reports whether the user of a lingering lease, or somebody who may share with it, got the feature again.
+// Another component of the same suite also reuses the suite's seat.
+func (c *change) reused(l *listedLease) bool {
+	return l.State == lease.Lingering && slices.ContainsFunc(c.events, func(e lease.Event) bool {
+		entitled := e.Principal.User == l.Principal.User || mayShare(l.pool.Share, e.Principal, l.Principal)
+		granted := c.after.byID[e.Lease.ID]
+		sameSuite := granted != nil && l.pool.Draw.Suite && granted.pool.Draw.Of == l.pool.Draw.Of
+		return e.Kind == lease.Granted && entitled && (e.Feature == l.Feature || sameSuite)
+	})
+}
+
+// exceedsLicense reports whether a heartbeat ended a lease because its feature, or the one that pays for it, had
+// more seats in use than are licensed.
+func (c *change) exceedsLicense(e lease.Event) bool {
+	_, renews := c.cmd.(lease.Renew)
+	return renews && e.Release == lease.ReleasedLicenseExpired && slices.ContainsFunc(c.before.pools, func(p lease.PoolStatus) bool {
+		return p.Tenant == e.Tenant && p.Vendor == e.Vendor && (p.Feature == e.Feature || p.Feature == e.Payment.Feature) && p.InUse > p.Total
+	})
+}
+
+// checkDeadlines verifies that no deadline moves to an earlier time, unless the lease has been released.
+func checkDeadlines(before, after *listing) {
+	for _, l := range after.leases {
+		if old := before.byID[l.ID]; old != nil && l.State != lease.Lingering {
+			require(l.Deadline >= old.Deadline, "the deadline of lease %v became %v earlier", l.ID, old.Deadline.Sub(l.Deadline))
+		}
+	}
+}
+
+// checkBorrowedLeasesSurvive verifies that a restore keeps borrowed seats in use for as long as their holders may
+// use them.
+func (c *change) checkBorrowedLeasesSurvive() {
+	for _, old := range c.before.leases {
+		if !old.lent() || old.end <= c.at {
+			continue
+		}
+		kept := slices.ContainsFunc(c.after.leases, func(l *listedLease) bool {
+			return l.lent() && l.pool == old.pool && l.Principal == old.Principal && l.Count >= old.Count && l.end >= old.end
+		})
+		require(kept, "a restore forgot lease %v, which is borrowed for %v more", old.ID, old.end.Sub(c.at))
+	}
+}
+
+// checkCheckInIsComplete verifies that a session that checks in everything keeps only borrowed and lingering leases.
+func (c *change) checkCheckInIsComplete() {
+	cmd, ok := c.cmd.(lease.CheckIn)
+	if !ok || !c.ok() || c.Replayed || !cmd.Close && len(cmd.Refs) > 0 {
+		return
+	}
+	for _, l := range c.after.leases {
+		if l.Session == cmd.Session.ID && c.before.byID[l.ID] != nil {
+			require(l.lent() || l.State == lease.Lingering, "lease %v remains although its session checked in everything", l.ID)
+		}
+	}
+}
+
+// checkNothingOverdue verifies that the expiries that the ledger proposes remove every lease and session whose time
+// is over.
+func (v *listing) checkNothingOverdue() {
+	for _, l := range v.leases {
+		require(l.end > v.now, "lease %v remains after its grace period", l.ID)
+	}
+	for id, s := range v.sessions {
+		require(s.Leases > 0 || sessionEnd(s) > v.now, "the session of %s is kept beyond its TTL and grace period", describe(id))
+	}
+}

@@ -1,0 +1,107 @@
+package invariants
+
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// A previewChecker verifies that a preview predicts the checkout that follows it.
+type previewChecker struct {
+	run *run
+	// next is the preview of the next command, or nil if it has none.
+	next *preview
+}
+
+// ask previews a checkout if the result must hold. A preview reclaims nothing, does not serve the queue and ignores
+// sequence numbers.
+func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Command) {
+	checkout, ok := cmd.(lease.Checkout)
+	if !ok || checkout.Session.Seq != 0 || checkout.Partial {
+		return
+	}
+	if at == ledger.Now() && len(ledger.Due(1)) == 0 && !hasDeferredQueueWork(ledger) {
+		p := previewOf(ledger, checkout)
+		k.next = &p
+	}
+}
+
+func hasDeferredQueueWork(ledger *lease.Ledger) bool { return len(ledger.Freeze().QueueMarks()) > 0 }
+
+func (k *previewChecker) compare(c *change) {
+	p := k.next
+	if p == nil {
+		return
+	}
+	k.next = nil
+	predicted := lease.Reason("ok")
+	if i := slices.IndexFunc(p.Items, func(item lease.PreviewItem) bool { return item.Refusal != nil }); i >= 0 {
+		predicted = p.Items[i].Refusal.Reason
+	}
+	require(p.Granted == (predicted == "ok"), "a preview contradicts itself: %s", describe(*p))
+	switch c.reason() {
+	case lease.SessionUnknown, lease.Forbidden, lease.Fenced: // a preview does not authenticate the session
+		return
+	}
+	k.run.Note("preview compared", true)
+	// A request that may wait is queued instead of refused, unless one of its later items can never be served.
+	waits := c.cmd.(lease.Checkout).Wait > 0 && !p.Granted && !c.ok()
+	require(predicted == c.reason() || waits, "the preview gave %s, but the checkout gave %s", predicted, c.reason())
+}
+
+// checkNoServableWaiter verifies that nobody waits for seats that a preview would grant.
+func (c *change) checkNoServableWaiter() {
+	if len(c.after.queue) == 0 || c.ledger.FenceLeft("") > 0 || hasDeferredQueueWork(c.ledger) {
+		return
+	}
+	expired := map[uint64]bool{}
+	for _, cmd := range c.ledger.Due(10_000) {
+		if dequeue, ok := cmd.(lease.Dequeue); ok {
+			expired[dequeue.Ticket] = true
+		}
+	}
+	for _, entry := range c.after.queue {
+		if expired[entry.Ticket] || c.after.mayReplaceSharer(entry) || entry.Books != "" && c.favorsCheckouts(entry) {
+			continue
+		}
+		_, servable := c.ledger.Preview(lease.Checkout{Tenant: entry.Tenant, Session: lease.SessionRef{ID: entry.Session}, Items: entry.Items, Booking: entry.Booking})
+		require(!servable, "ticket %d waits although it could be served", entry.Ticket)
+	}
+}
+
+// mayReplaceSharer reports whether a silent session may share seats with a waiter. The waiter replaces it only when
+// it repeats its request.
+func (v *listing) mayReplaceSharer(entry lease.QueueEntry) bool {
+	return slices.ContainsFunc(v.leases, func(l *listedLease) bool {
+		return l.State == lease.Expiring && l.Tenant == entry.Tenant && mayShare(l.pool.Share, l.Principal, entry.Principal)
+	})
+}
+
+// favorsCheckouts reports whether a checkout might get what a waiting booking cannot: the seats of a suite, seats that
+// its user shares or left lingering, or the part of a cap that other bookings have.
+func (c *change) favorsCheckouts(entry lease.QueueEntry) bool {
+	wants := func(feature string) bool {
+		return slices.ContainsFunc(entry.Items, func(item lease.Item) bool { return item.Feature == feature })
+	}
+	inSuite := slices.ContainsFunc(c.after.pools, func(p lease.PoolStatus) bool { return p.Tenant == entry.Tenant && p.Draw.Suite && wants(p.Feature) })
+	hasSeats := slices.ContainsFunc(c.after.leases, func(l *listedLease) bool {
+		return wants(l.Feature) && (l.Principal.User == entry.Principal.User || l.Principal.Host == entry.Principal.Host)
+	})
+	return inSuite || hasSeats || entry.Aside && c.ledger.BookingCounts() > 0
+}
+
+// checkBookingIsUsable verifies that the job of a new booking would get its seats, if the booking says whose job it is.
+func (c *change) checkBookingIsUsable() {
+	booking, books := c.cmd.(lease.MakeBooking)
+	if hold, ok := c.cmd.(lease.HoldBooking); ok {
+		booking, books = hold.MakeBooking, true
+	}
+	if !books || !c.ok() || c.Replayed || booking.Only.User == "" || booking.Only.Host == "" || len(booking.Items) == 0 {
+		return
+	}
+	p := previewOf(c.ledger, lease.Checkout{Tenant: booking.Tenant, Principal: booking.Only, Items: booking.Items, Booking: booking.ID})
+	refusedByPolicy := slices.ContainsFunc(p.Items, func(item lease.PreviewItem) bool {
+		return item.Refusal != nil && (item.Refusal.Reason == lease.NotIncluded || item.Refusal.Reason == lease.MaxReached)
+	})
+	require(p.Granted || refusedByPolicy, "a booking was accepted, but its job would get %s", describe(p))
+}

@@ -1,0 +1,257 @@
+package invariants
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// A featurePools identifies all pools of one feature. A suite can have the name of a feature.
+type featurePools struct {
+	product
+	suite bool
+}
+
+type seatCount struct{ inUse, allowed int }
+
+func (v *listing) seatCounts() map[featurePools]seatCount {
+	counts := map[featurePools]seatCount{}
+	for _, p := range v.pools {
+		key := featurePools{product{p.Tenant, p.Vendor, p.Feature}, p.Suite}
+		counts[key] = seatCount{counts[key].inUse + p.InUse, counts[key].allowed + p.Total + p.OverdraftAllowed}
+	}
+	return counts
+}
+
+// checkCapacity verifies that no command raises the seats in use above the total and the allowed overdraft, neither
+// for a feature nor for one of its pools.
+func (c *change) checkCapacity() {
+	before := c.before.seatCounts()
+	for key, n := range c.after.seatCounts() {
+		require(n.inUse <= max(n.allowed, before[key].inUse), "%d seats of %v are in use; %d are allowed, and %d were in use before",
+			n.inUse, key.product, n.allowed, before[key].inUse)
+	}
+	for _, p := range c.after.pools {
+		if allowed := p.Total + p.OverdraftAllowed; p.InUse > allowed {
+			inUseBefore := slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
+				return old.Tenant == p.Tenant && old.Feature == p.Feature && old.Version == p.Version && old.InUse >= p.InUse
+			})
+			require(inUseBefore, "the seats in use in a pool of %s:%s rose to %d, but %d are allowed", p.Feature, p.Version, p.InUse, allowed)
+		}
+	}
+}
+
+type seat struct {
+	pool   lease.PoolKey
+	number int
+}
+
+func (v *listing) checkSeatsHaveOneCharge() {
+	charges := map[seat]uint32{}
+	for _, l := range v.leases {
+		for _, n := range l.Seats {
+			other := charges[seat{l.pool, n}]
+			require(other == 0 || other == l.Charge, "seat %d of %s belongs to the charges %d and %d", n, l.Feature, other, l.Charge)
+			charges[seat{l.pool, n}] = l.Charge
+		}
+	}
+}
+
+// checkPayments verifies that the license tokens and suite seats that are drawn equal the cost of the leases. Each
+// charge pays for itself in license tokens. One holder's leases in a suite pay once, for the largest of them.
+func (v *listing) checkPayments() {
+	type payment struct {
+		from         product
+		charge, draw uint32
+	}
+	costs := map[payment]int{}
+	payers := map[uint32]*listedLease{} // by draw
+	for _, l := range v.leases {
+		price := l.pool.Draw
+		require((price.Of != "") == (l.Drawn != nil), "lease %v costs %+v, but is paid with %+v", l.ID, price, l.Drawn)
+		if price.Of == "" {
+			continue
+		}
+		key := payment{from: product{l.Tenant, l.Vendor, price.Of}, charge: l.Charge}
+		cost := l.Count * price.Cost
+		if price.Suite {
+			key = payment{from: key.from, draw: l.Drawn.ID}
+			cost = (l.Count + price.Per - 1) / price.Per
+		}
+		costs[key] = max(costs[key], cost)
+		if other := payers[l.Drawn.ID]; other != nil {
+			require(other.Session == l.Session || mayShare(l.pool.Share, l.Principal, other.Principal),
+				"the leases %v and %v have different holders, but pay only once", other.ID, l.ID)
+		}
+		payers[l.Drawn.ID] = l
+	}
+	unpaid := map[product]int{}
+	for key, cost := range costs {
+		unpaid[key.from] += cost
+	}
+	for _, p := range v.pools {
+		unpaid[product{p.Tenant, p.Vendor, p.Feature}] -= p.Drawn
+	}
+	for p, n := range unpaid {
+		require(n == 0, "the leases cost %d more seats of %v than are drawn", n, p)
+	}
+}
+
+// mayShare reports whether a share rule treats two principals as the same.
+func mayShare(rule lease.ShareRule, a, b lease.Principal) bool {
+	display := func(p lease.Principal) string { return cmp.Or(p.Display, p.Host) }
+	same := func(field lease.Mask, x, y string) bool { return rule.By&field == 0 || x != "" && x == y }
+	return rule.By != 0 && same(lease.MaskUser, a.User, b.User) && same(lease.MaskHost, a.Host, b.Host) && same(lease.MaskDisplay, display(a), display(b))
+}
+
+// A seatChecker verifies that the fencing tokens of a seat increase, and that no seat is granted while another
+// client may believe that it holds the seat.
+type seatChecker struct {
+	tokens  map[seat]lease.Token
+	beliefs map[lease.Ref]belief
+}
+
+// A belief is what the holder of a lease was last told.
+type belief struct {
+	who   lease.Principal
+	pool  lease.PoolKey
+	seats []int
+	until lease.Time
+	// borrowed is true if the holder may be offline, so that it cannot be told about a loss.
+	borrowed bool
+}
+
+func (b belief) overlaps(l *listedLease) bool {
+	return b.pool == l.pool && slices.ContainsFunc(l.Seats, func(n int) bool { return slices.Contains(b.seats, n) })
+}
+
+func newSeatChecker() seatChecker {
+	return seatChecker{tokens: map[seat]lease.Token{}, beliefs: map[lease.Ref]belief{}}
+}
+
+func (k seatChecker) check(c *change) {
+	k.updateBeliefs(c)
+	for _, e := range c.events {
+		l := c.after.byID[e.Lease.ID]
+		if e.Kind != lease.Granted || l == nil {
+			continue
+		}
+		for _, n := range l.Seats {
+			last := k.tokens[seat{l.pool, n}]
+			require(l.Token > last, "seat %d of %s was granted with the fencing token %d after %d", n, l.Feature, l.Token, last)
+			k.tokens[seat{l.pool, n}] = l.Token
+		}
+		if l.State == lease.Quarantined { // a restore keeps the seats for their borrower
+			continue
+		}
+		for ref, b := range k.beliefs {
+			require(ref == l.Ref || !b.overlaps(l) || c.after.sharedWith(l, b.who),
+				"lease %v got the seats %v of %s, but the holder of lease %v may use %v for %v more", l.ID, l.Seats, l.Feature, ref.ID, b.seats, b.until.Sub(c.at))
+		}
+	}
+}
+
+// sharedWith reports whether a lease is on its seats together with a principal, or in its place.
+func (v *listing) sharedWith(l *listedLease, who lease.Principal) bool {
+	return mayShare(l.pool.Share, l.Principal, who) || slices.ContainsFunc(v.leases, func(other *listedLease) bool {
+		return other != l && other.Charge == l.Charge && other.Principal == who
+	})
+}
+
+func (k seatChecker) updateBeliefs(c *change) {
+	maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool { return b.until <= c.at })
+	if c.foreign { // a borrowed lease gets other seat numbers if a lease of the backup has its own
+		maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool {
+			taken := slices.ContainsFunc(c.after.leases, func(l *listedLease) bool { return b.overlaps(l) && !c.has(lease.Granted, l.Session) })
+			return b.borrowed && taken
+		})
+	}
+	for _, lost := range c.Lost {
+		if l := c.after.byID[lost.ID]; l == nil || l.State == lease.Lingering { // the reference may be another session's
+			k.endBelief(c, lost.Ref)
+		}
+	}
+	switch cmd := c.cmd.(type) {
+	case lease.LiftFence: // the operator accepts that the leases that a restore dropped may still be in use
+		maps.DeleteFunc(k.beliefs, func(ref lease.Ref, b belief) bool {
+			return c.ok() && !b.borrowed && b.pool.Tenant == cmd.Tenant && c.before.byID[ref.ID] == nil
+		})
+	case lease.Checkout, lease.Renew, lease.Borrow, lease.RenewBorrow:
+		for _, l := range c.Leases {
+			listed := c.after.byID[l.ID]
+			require(listed != nil, "the response shows lease %v, which is not listed", l.ID)
+			k.beliefs[l.Ref] = belief{l.Principal, listed.pool, l.Seats, max(listed.end, k.beliefs[l.Ref].until), listed.lent()}
+		}
+	case lease.CheckIn, lease.Leave, lease.ReturnEarly, lease.Kill, lease.RevokeBorrow:
+		for _, l := range c.Leases {
+			if l.State == lease.Lingering {
+				k.endBelief(c, l.Ref)
+			}
+		}
+		for _, released := range c.Released {
+			k.endBelief(c, released.Ref)
+		}
+	}
+}
+
+// endBelief notes that the holder or an operator has ended a lease. A restore may have given a borrowed lease a
+// different ID from the one that its holder knows.
+func (k seatChecker) endBelief(c *change, ref lease.Ref) {
+	if k.beliefs[ref].borrowed && !c.endsBorrowing(ref.ID) {
+		return
+	}
+	delete(k.beliefs, ref)
+	if l := c.before.byID[ref.ID]; l != nil && l.State == lease.Quarantined && c.endsBorrowing(l.ID) {
+		maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool { return b.overlaps(l) })
+	}
+}
+
+// checkNothingLeaks lets all clients disappear. Nothing may remain, and every licensed seat must be available again.
+func checkNothingLeaks(c *cluster) {
+	for _, tenant := range generator.Tenants {
+		c.must(policy(tenant))
+	}
+	remaining := func() (n int) {
+		c.fsm.Read(func(ledger *lease.Ledger) {
+			sessions, leases := ledger.Counts()
+			n = sessions + leases + ledger.BookingCounts() + ledger.QueueCounts()
+		})
+		return n
+	}
+	for round := 0; remaining() > 0 || c.fsm.Fence() > 0; round++ {
+		require(round < 50, "%d sessions, leases, bookings and queue entries never expire", remaining())
+		c.advance(time.Hour)
+	}
+
+	pools := c.pools()
+	uncounted := map[[2]string]bool{}
+	for _, p := range pools {
+		require(p.InUse == 0 && p.Reserved == 0 && p.HeldBack == 0, "seats remain in use, reserved or held back: %+v", p)
+		if p.Uncounted {
+			uncounted[[2]string{p.Tenant, p.Feature}] = true
+		}
+	}
+	exhaustible := func(p lease.PoolStatus) bool {
+		return p.Draw.Of == "" && !p.Suite && !uncounted[[2]string{p.Tenant, p.Feature}]
+	}
+	n := 1_000_000
+	for _, p := range pools {
+		var requests []lease.Command
+		for i := 0; i < p.Total && exhaustible(p); i++ {
+			n++
+			newcomer := client{n, p.Tenant, lease.Principal{User: fmt.Sprint("newcomer", n)}}
+			requests = append(requests, newcomer.checkout(lease.Item{Feature: p.Feature, Version: p.Version, Count: 1}))
+		}
+		if len(requests) > 0 {
+			c.Propose(requests...)
+		}
+	}
+	for _, p := range c.pools() {
+		require(!exhaustible(p) || p.InUse >= p.Total, "some licensed seats cannot be checked out: %+v", p)
+	}
+}

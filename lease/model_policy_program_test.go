@@ -1,0 +1,136 @@
+package lease_test
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var policyCases = []string{
+	"predicted ok", "predicted no_seats", "predicted excluded", "predicted not_included", "predicted max_reached",
+	"predicted reserved_for_others", "predicted too_many_requested",
+}
+
+// policyFeatures are the features of a policyProgram. The seats of "mesh" are shared.
+var policyFeatures = []string{"cad", "mesh"}
+
+// A policyProgram sends checkouts under changing policies and licenses, and compares them with the model of
+// model_policy_test.go.
+type policyProgram struct {
+	*modelRun
+	policy lease.Policy
+}
+
+func runPolicyProgram(r *proptest.Run) {
+	p := &policyProgram{modelRun: newModelRun(r)}
+	p.install()
+	for range r.Steps(400) {
+		p.wait(r.Seconds(0, 14))
+		for _, cmd := range p.ledger.Due(1000) { // the model does not predict that a denial reclaims them
+			p.do(cmd)
+		}
+		n := byte(r.Between(1, 12))
+		switch x := r.IntN(20); {
+		case x < 11:
+			p.checkout(n)
+		case x < 16:
+			p.do(lease.CheckIn{Session: session(n), Close: r.OneIn(2)})
+		case x < 17:
+			p.do(lease.Renew{Session: session(n), Idle: time.Duration(r.IntN(20)) * time.Minute})
+		case x < 18:
+			p.policy = randomPolicy(r, policyFeatures)
+			p.do(lease.ApplyPolicy{Policy: p.policy, Expected: lease.AnyVersion})
+		case x < 19:
+			p.install()
+		default:
+			p.reload()
+			p.compareCounts()
+		}
+	}
+}
+
+// randomPolicy returns overlapping rules for the users u0 to u4 and the hosts h0 to h2.
+func randomPolicy(r *proptest.Run, features []string) lease.Policy {
+	p := lease.Policy{Groups: []lease.PolicyGroup{{Name: "odd", Members: []string{"u1", "u3"}}, {Name: "low", Members: []string{"u0", "u1", "u2"}}}}
+	for range r.IntN(9) {
+		name := proptest.Pick(r, features...)
+		someUser := user(fmt.Sprint("u", r.IntN(5)))
+		who := proptest.Pick(r, someUser, someUser, group(proptest.Pick(r, "odd", "low")), lease.Subject{Type: lease.SubjectHost, Name: fmt.Sprint("h", r.IntN(3))})
+		switch r.IntN(8) {
+		case 0:
+			p.Rules = append(p.Rules, rule(lease.RuleExclude, proptest.Pick(r, name, ""), who, 0))
+		case 1:
+			p.Rules = append(p.Rules, rule(lease.RuleInclude, name, who, 0))
+		case 2:
+			p.Rules = append(p.Rules, rule(lease.RuleMax, name, who, r.IntN(4)))
+		case 3:
+			p.Rules = append(p.Rules, rule(lease.RuleMaxOverdraft, name, lease.Subject{}, r.IntN(3)))
+		case 4:
+			p.Rules = append(p.Rules, span(lease.RuleLinger, name, lease.Subject{}, r.Seconds(0, 29)))
+		default:
+			p.Rules = append(p.Rules, rule(lease.RuleReserve, name, who, r.Between(1, 3)))
+		}
+	}
+	return p
+}
+
+func (p *policyProgram) install() {
+	cad := feature("cad", p.Between(2, 7))
+	cad.Overdraft = p.IntN(3)
+	p.do(lease.InstallLicense{Licence: license("L-1", cad, shared("mesh", p.Between(2, 6), 3)), Replace: true})
+}
+
+func (p *policyProgram) do(cmd lease.Command) lease.Reply {
+	p.index++
+	reply, _ := p.apply(cmd)
+	p.compareCounts()
+	return reply
+}
+
+func (p *policyProgram) standing(feature string) standing {
+	leases, _ := p.ledger.Leases(lease.Filter{Feature: feature}, 0, 1000)
+	return standingIn(p.ledger.Pools(""), leases, p.policy, feature)
+}
+
+// compareCounts compares the seats that are listed as in use and as reserved with the model's.
+func (p *policyProgram) compareCounts() {
+	for _, name := range policyFeatures {
+		s := p.standing(name)
+		inUse := s.heldBy(lease.Subject{})
+		proptest.Require(s.status.InUse == inUse, "%d seats of %s are in use, but its leases have %d", s.status.InUse, name, inUse)
+		reserved := min(s.unfilled(lease.Principal{}, 0), max(0, s.most-inUse))
+		proptest.Require(s.status.Reserved == reserved, "%d seats of %s are reserved, but the model expects %d", s.status.Reserved, name, reserved)
+		listed := 0
+		for _, reservation := range s.status.ReservedFor {
+			listed += reservation.Seats
+		}
+		proptest.Require(listed == reserved, "%d seats of %s are reserved, but its reservations have %d", reserved, name, listed)
+	}
+}
+
+// checkout compares the response with the model's, unless the seats are shared or the session already has some.
+func (p *policyProgram) checkout(n byte) {
+	name := proptest.Pick(p, policyFeatures...)
+	count := p.Between(1, 3)
+	cmd := as(checkout(n, name, count), fmt.Sprint("u", p.IntN(5)), fmt.Sprint("h", p.IntN(3)))
+	before := p.standing(name)
+	predictable := name == "cad" && !slices.ContainsFunc(before.leases, func(l lease.Lease) bool {
+		return l.Session == cmd.Session.ID && l.State != lease.Lingering
+	})
+	who := cmd.Principal
+	for _, s := range p.ledger.Freeze().Sessions {
+		if s.ID == cmd.Session.ID {
+			who = s.Principal // a session keeps the principal of its first request
+			predictable = predictable && !s.Closed
+		}
+	}
+	got := reasonOfReply(p.do(cmd))
+	if predictable {
+		want := before.verdict(who, count)
+		proptest.Require(got == want, "%s@%s gets %s, but the model expects %s", who.User, who.Host, reasonOrOK(got), reasonOrOK(want))
+		p.Note(fmt.Sprint("predicted ", reasonOrOK(want)), true)
+	}
+}

@@ -1,0 +1,111 @@
+package lease_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Each part of the naive model understands only some commands, so each has its own kind of program. See
+// proptest.Test for how to run other seeds.
+func TestLedgerAgreesWithANaiveModel(t *testing.T) {
+	proptest.Test(t, "go test ./lease", []proptest.Property{
+		{Name: "sessions", Run: runSessionProgram, Seeds: 12, Cases: sessionCases},
+		{Name: "policies", Run: runPolicyProgram, Seeds: 60, Cases: policyCases, MinCount: 50},
+		{Name: "queue", Run: runQueueProgram, Seeds: 48, Cases: queueCases},
+	})
+}
+
+// A modelRun applies the commands of one program to a ledger, and keeps their history for a failure message.
+type modelRun struct {
+	*proptest.Run
+	ledger  *lease.Ledger
+	index   uint64
+	history []modelRunItem
+}
+
+// A modelRunItem has either a note or a command.
+type modelRunItem struct {
+	at      lease.Time
+	note    string
+	cmd     lease.Command
+	refusal *lease.Refusal
+}
+
+func newModelRun(r *proptest.Run) *modelRun {
+	m := &modelRun{Run: r, ledger: lease.NewLedger()}
+	m.ledger.Advance(0, launch)
+	r.DescribeWith(m.describeHistory)
+	return m
+}
+
+// apply applies a command in the log entry with the current index, and notes its outcome as a case.
+func (m *modelRun) apply(cmd lease.Command) (lease.Reply, []lease.Event) {
+	m.history = append(m.history, modelRunItem{at: m.ledger.Now(), cmd: cmd})
+	reply := m.ledger.Apply(m.index, cmd)
+	m.history[len(m.history)-1].refusal = reply.Refusal
+	err := m.ledger.Check()
+	proptest.Require(err == nil, "the state is inconsistent: %v", err)
+
+	outcome := fmt.Sprint(strings.TrimPrefix(fmt.Sprintf("%T", cmd), "lease."), " ", reasonOrOK(reasonOfReply(reply)))
+	if reply.Replayed {
+		outcome += " replayed"
+	}
+	m.Note(outcome, true)
+	return reply, m.ledger.TakeEvents()
+}
+
+func reasonOfReply(reply lease.Reply) lease.Reason {
+	if reply.Refusal == nil {
+		return ""
+	}
+	return reply.Refusal.Reason
+}
+
+func reasonOrOK(reason lease.Reason) lease.Reason {
+	if reason == "" {
+		return "ok"
+	}
+	return reason
+}
+
+// wait lets cluster time pass. The date stays the same.
+func (m *modelRun) wait(d time.Duration) { m.ledger.Advance(m.ledger.Now().Add(d), launch) }
+
+// reload continues with a ledger that was loaded from the records of the current one.
+func (m *modelRun) reload() {
+	m.noteInHistory("the ledger is restored from a snapshot")
+	ledger, err := reloaded(m.ledger)
+	proptest.Require(err == nil, "a snapshot does not load: %v", err)
+	m.ledger = ledger
+}
+
+func (m *modelRun) noteInHistory(text string) {
+	m.history = append(m.history, modelRunItem{at: m.ledger.Now(), note: text})
+}
+
+func (m *modelRun) describeHistory() string {
+	var out strings.Builder
+	for _, item := range m.history {
+		text := item.note
+		if item.cmd != nil {
+			text = proptest.Format(item.cmd, describeCommandPart)
+		}
+		fmt.Fprintf(&out, "%9v  %s\n", time.Duration(item.at), text)
+		if item.refusal != nil {
+			fmt.Fprintf(&out, "%12s=> %s: %s\n", "", item.refusal.Reason, item.refusal.Message)
+		}
+	}
+	return out.String()
+}
+
+func describeCommandPart(part any) string {
+	if id, ok := part.(lease.SessionID); ok {
+		return fmt.Sprint("session-", id[0])
+	}
+	return ""
+}
