@@ -1,6 +1,6 @@
 // The Leases section shows who holds seats. The server does the searching, sorting, totals and paging.
 import { h, setText, button, card } from './dom.js';
-import { NO_LICENCE, UNKNOWN, joined, number, plural, seats, span, when } from './format.js';
+import { NO_LICENSE, UNKNOWN, joined, number, plural, seats, span, when } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
 import { leaseVersion, multiTenant, serverName, tenantColumn } from './pools.js';
@@ -134,7 +134,7 @@ export function leases(app) {
     setText(count, totals?.leases ? range + summary(totals) : '');
     if (found.length && !totals) return 'The leader runs an older release. Until it is upgraded, only the first page is shown, and it is not sorted.';
     if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the operator role. You are signed in as ${app.frame.who.role}.`;
-    if (!app.status.pools.length) return NO_LICENCE;
+    if (!app.status.pools.length) return NO_LICENSE;
     return [search, feature, tenant, state].some((f) => f.value) ? 'No results.' : 'No seats are checked out.';
   }
 

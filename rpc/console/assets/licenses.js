@@ -1,6 +1,6 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
 import { h, setText, card } from './dom.js';
-import { NO_LICENCE, byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
+import { NO_LICENSE, byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get } from './api.js';
 import { ending, endsOf, tenantColumn, today } from './pools.js';
 import { featurePage } from './pages.js';
@@ -52,13 +52,13 @@ export function licenses(app) {
   let ends = '';
 
   /** @param {Api.LicenseListResponse} answer */
-  function draw({ licenses }) {
-    const lines = licenses.flatMap((license) => license.features.map((l) => ({ ...l, license, tenant: license.tenant, level: levelOf(app.status, license.tenant, l) })));
+  function draw({ licenses: installed }) {
+    const lines = installed.flatMap((license) => license.features.map((l) => ({ ...l, license, tenant: license.tenant, level: levelOf(app.status, license.tenant, l) })));
     const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.license.id, l.license.vendor, l.tenant, l.state));
     table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || byName(a.feature, b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
-    setText(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));
-    if (!matching.length) return lines.length ? 'No results.' : NO_LICENCE;
+    setText(count, joined(installed.length && `${number(installed.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));
+    if (!matching.length) return lines.length ? 'No results.' : NO_LICENSE;
     return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '';
   }
   return {
