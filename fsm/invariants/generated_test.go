@@ -32,9 +32,9 @@ var mixtureCases = slices.Concat(generatedCases, []string{
 	"shared seat", "lingering seat reused", "restore with bookings", "restore with borrowed seats", "restore forgets a lease",
 })
 
-// mixture checks the invariants of the account in two tenants.
+// mixture checks the invariants of the account and of listings in two tenants.
 func mixture(r *run) {
-	c := r.newClusterWith(accountChecks)
+	c := r.newClusterWith(accountChecks | listingChecks)
 	c.observe = r.noteResult
 	g := generator.New(r.Run, c, accountScope, generator.Tenants...)
 	for range r.Steps(400) {

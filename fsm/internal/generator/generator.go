@@ -79,6 +79,8 @@ type Generator struct {
 	features []string
 	// collidingNames selects the licenses of CollidingNames for the whole program.
 	collidingNames bool
+	// busy programs have fewer seats and slower time, so that more requests are refused or wait.
+	busy bool
 
 	kinds   []stepKind // within the scope
 	weights []int      // of the kinds, in this program
@@ -104,6 +106,7 @@ var Tenants = []string{lease.DefaultTenant, "lab"}
 func New(r *proptest.Run, cluster Cluster, scope Scope, tenants ...string) *Generator {
 	g := &Generator{r: r, cluster: cluster, scope: scope}
 	g.collidingNames = g.sometimes(CollidingNames, 2)
+	g.busy = r.OneIn(2)
 	g.features = g.chooseFeatures()
 	for _, kind := range stepKinds {
 		if g.has(kind.needs) {

@@ -92,6 +92,9 @@ func (g *Generator) line(t *tenant, feature string, most int) lease.Entitlement 
 		e = g.terms()
 	}
 	e.Feature = feature
+	if g.busy {
+		most = (most + 1) / 2
+	}
 	e.Count = r.Between(1, most)
 	e.Overdraft = r.IntN(3)
 	e.Version = proptest.Pick(r, "1", "1", "2")

@@ -161,11 +161,11 @@ func (g *Generator) checkout(t *tenant) lease.Command {
 	c := proptest.Pick(g.r, t.clients...)
 	cmd := lease.Checkout{Tenant: t.name, Session: g.numberedSession(c), Principal: c.who, Items: g.items()}
 	switch g.r.IntN(10) {
-	case 4:
+	case 2:
 		cmd.Partial = true
-	case 5:
+	case 3:
 		cmd.Tentative = true
-	case 6, 7, 8, 9:
+	case 4, 5, 6, 7, 8, 9:
 		cmd.Wait = g.r.Seconds(1, 90)
 	}
 	if g.r.OneIn(4) {

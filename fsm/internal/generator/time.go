@@ -34,6 +34,9 @@ func (g *Generator) passTime() {
 	if g.sometimes(ChangingTerms, 20) {
 		d = proptest.Pick(g.r, 5*time.Minute, 2*time.Hour, 25*time.Hour, 70*time.Hour)
 	}
+	if g.busy {
+		d /= 4
+	}
 	g.cluster.Clock().Wait(d)
 	if !g.sometimes(LateExpiry, 2) {
 		g.cluster.ExpireAll()
