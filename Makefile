@@ -27,7 +27,7 @@ SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./jep
 # These tests repeat the same code many times, which takes minutes under the race detector. make test runs them without it.
 STATISTICAL_TESTS := TestPlanAgreesWithErlang|TestPlanPredictsAWorldWithOtherCounts
 # The packages whose tests skip cases under -short. test-e2e runs them in full.
-SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
+SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin -e 'testing.Short()' -e 'proptest.Test' .))))
 # The tests of $(E2E) that "make test" also runs: one leader kill, and two that start no cluster.
 SMOKE_TESTS := TestFiftyClientsSurviveALeaderKill|TestTranscripts|TestNothingIsMissingFromTheReleasedSurface
 TOOLS := bin/tools
