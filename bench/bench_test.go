@@ -22,7 +22,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// server starts one real node with licences for two tenants.
+// server starts one real node with licenses for two tenants.
 func server(t *testing.T) *Target {
 	t.Helper()
 	signer, verifier, err := license.GenerateKey("acme")

@@ -43,7 +43,7 @@ func TestTheClockInTheMiddleCounts(t *testing.T) {
 // silent stands for a node that does not answer.
 const silent = time.Duration(1<<63 - 1)
 
-// A leader whose clock is ten years ahead ends no licence; after a weekend for which all nodes
+// A leader whose clock is ten years ahead ends no license; after a weekend for which all nodes
 // were off they have the date at once.
 func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	onWires(t, func(t *testing.T) {

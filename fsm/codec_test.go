@@ -125,7 +125,7 @@ func TestEntriesAreBounded(t *testing.T) {
 			t.Errorf("licence of %d bytes: entry of %d, %v", size, len(data), err)
 		}
 	}
-	// A licence with as many features as one may have fits too.
+	// A license with as many features as one may have fits too.
 	l.Text = nil
 	for len(l.Entitlements) < lease.MaxEntitlements {
 		e := l.Entitlements[0]

@@ -116,7 +116,7 @@ func EveryCommand() []lease.Command {
 	return out
 }
 
-// beforeVersion4 clears what log version 4 added to licences and policies.
+// beforeVersion4 clears what log version 4 added to licenses and policies.
 func beforeVersion4(cmd lease.Command) lease.Command {
 	switch c := cmd.(type) {
 	case lease.InstallLicense:

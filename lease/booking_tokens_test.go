@@ -111,7 +111,7 @@ func TestAPoolThatABookingNamesIsKept(t *testing.T) {
 }
 
 // Whatever is booked, taken and given back: what is charged and what is kept fit into the
-// licence, and a booking is always honoured.
+// license, and a booking is always honoured.
 func TestBookedTokensAreThereWhenTheJobStarts(t *testing.T) {
 	for seed := range uint64(12) {
 		rnd := rand.New(rand.NewPCG(seed, 11))

@@ -130,7 +130,7 @@ func TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense(t *testing.T) {
 	w.refused(lease.BorrowNoneLeft, ann(3, 1))
 }
 
-// What a policy says of borrowing, beside what the licence says: whichever is stricter.
+// What a policy says of borrowing, beside what the license says: whichever is stricter.
 func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 	ann := func(n byte, term time.Duration) lease.Borrow {
 		b := borrow(n, "cad", term)

@@ -179,7 +179,7 @@ func TestRenewMovesTheEndAndNeverBack(t *testing.T) {
 	w.refused(lease.Fenced, lease.RenewBorrow{Ref: l.Ref, For: time.Hour})
 }
 
-// What a licence gives by a package is of that licence too, and the token says so.
+// What a license gives by a package is of that license too, and the token says so.
 func TestATokenNamesTheLicenseOfAPackage(t *testing.T) {
 	studio := bundle("studio", 2, false, part("cad", 1))
 	studio.BorrowHours = 100
@@ -220,7 +220,7 @@ func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	w.refused(lease.BorrowNoneLeft, borrow(7, "cad", time.Hour))
 }
 
-// Without a licence nothing is lent, nor lent for longer: not even what is held or borrowed
+// Without a license nothing is lent, nor lent for longer: not even what is held or borrowed
 // already, of which no heartbeat could ever end the use offline.
 func TestWithoutItsLicenseASeatIsNotBorrowedOn(t *testing.T) {
 	uncounted := lendable("mesh", 0, 100)

@@ -171,7 +171,7 @@ func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenseComesBack(t *testing.T) {
 	w.waits()
 }
 
-// What is due of the old licence is reclaimed before a seat of the new one is denied.
+// What is due of the old license is reclaimed before a seat of the new one is denied.
 func TestADenialReclaimsSeatsOfAReplacedLicense(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))

@@ -101,7 +101,7 @@ func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
 	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 }
 
-// Tenants have licences, seats, queues and bookings of their own, by the same names.
+// Tenants have licenses, seats, queues and bookings of their own, by the same names.
 func TestTenantsShareNothing(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	theirs := license("L-1", feature("cad", 2), feature("mesh", 1))
@@ -143,7 +143,7 @@ func TestLicensesOfOnePoolAddUp(t *testing.T) {
 	}
 }
 
-// Each licence alone is within the limit: their sum must not exceed what can be charged to anybody.
+// Each license alone is within the limit: their sum must not exceed what can be charged to anybody.
 func TestAPoolHasABoundedNumberOfSeats(t *testing.T) {
 	var ents []lease.Entitlement
 	for i := range lease.MaxSeats/lease.MaxCount + 2 {
@@ -180,7 +180,7 @@ func TestLicenseDatesAreKept(t *testing.T) {
 	}
 }
 
-// Vendors choose the ids of their licences, and may choose the same: each has its own, also when one
+// Vendors choose the ids of their licenses, and may choose the same: each has its own, also when one
 // is replaced or removed.
 func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))

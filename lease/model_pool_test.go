@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The part of the model that counts seats and licences.
+// The part of the model that counts seats and licenses.
 
 func number(version string) float64 {
 	f, _ := strconv.ParseFloat(version, 64)
@@ -105,7 +105,7 @@ func (p *modelPool) shareKey(who lease.Principal) string {
 }
 
 // seat says which charge a session of a share key joins; one of that name may not be there yet. Whose
-// lease it replaces makes way. over: there are as many sessions as the licence allows.
+// lease it replaces makes way. over: there are as many sessions as the license allows.
 func (m *model) seat(p *modelPool, key string) (charge string, replaces *modelLease, over bool) {
 	sharers, all := map[string]int{}, 0
 	for _, l := range m.leases {

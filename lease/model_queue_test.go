@@ -32,7 +32,7 @@ func viewOf(b *lease.Ledger) view {
 	return v
 }
 
-// free is how many seats of a pool are neither charged nor booked; below 0 after a smaller licence.
+// free is how many seats of a pool are neither charged nor booked; below 0 after a smaller license.
 func (v *view) free(pool string) int {
 	n := v.pools[pool].most - v.pools[pool].heldBy(lease.Subject{})
 	for _, x := range v.bookings {
@@ -249,7 +249,7 @@ func (s *queueStep) policyAllows(i int, pool string) error {
 	return nil
 }
 
-// conserved wants charged, booked and reserved seats to fit into what there is. Only a licence or a
+// conserved wants charged, booked and reserved seats to fit into what there is. Only a license or a
 // policy may make an excess grow.
 func (s *queueStep) conserved() error {
 	switch s.cmd.(type) {

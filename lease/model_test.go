@@ -356,7 +356,7 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 		}
 		total, e, x := m.total(p)
 		switch {
-		case total == 0 && !e && !x: // no licence any more
+		case total == 0 && !e && !x: // no license any more
 		case number(p.ent.Version) < number(it.Version):
 			older = true
 		default:

@@ -131,7 +131,7 @@ func TestOverdraftIsWhatLicenseAndPolicyAllow(t *testing.T) {
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 9)}}, Expected: 1})
 	w.must(checkout(3, "cad", 1))
-	w.refused(lease.NoSeats, checkout(4, "cad", 1)) // never more than the licence says
+	w.refused(lease.NoSeats, checkout(4, "cad", 1)) // never more than the license says
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("flagged", w.must(checkout(4, "cad", 1)).Leases[0].Overdraft, false)
 }

@@ -164,7 +164,7 @@ func TestPagesOfManyLeases(t *testing.T) {
 	w.equal("paged", fmt.Sprint(paged), fmt.Sprint(all))
 }
 
-// A pool tells on whose clock its last day is, also of a licence that has ended.
+// A pool tells on whose clock its last day is, also of a license that has ended.
 func TestAPoolEndsOnTheClockOfTheLicenseThatEndsLast(t *testing.T) {
 	ends := func(serial string, zone int, after time.Duration) lease.Entitlement {
 		e := feature("cad", 1)

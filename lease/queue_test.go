@@ -251,7 +251,7 @@ func TestALicenseChangeServesAndDrops(t *testing.T) {
 	w.queued(1, waiting(checkout(4, "mesh", 1)))
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("cad", 2))})
 	w.hold("cad", 1, 3)
-	w.waits() // no licence has mesh any more
+	w.waits() // no license has mesh any more
 	w.refused(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
 }
 

@@ -51,7 +51,7 @@ func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 	}
 }
 
-// A token is believed whatever the backup knows of licences, and whoever had the seats then.
+// A token is believed whatever the backup knows of licenses, and whoever had the seats then.
 func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
 	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -84,7 +84,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 		if list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10); len(list) != 2 {
 			t.Errorf("%s: of cad and cam there is %+v", name, list)
 		}
-		backup.Apply(9, file) // the licence is there again, or anew
+		backup.Apply(9, file) // the license is there again, or anew
 		backup.Apply(9, CancelBooking{ID: "job"})
 		backup.pass(30 * time.Minute) // others are gone
 		for _, it := range both {

@@ -45,7 +45,7 @@ func TestAJumpAheadIsHeldThenBelieved(t *testing.T) {
 	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
 }
 
-// All nodes were off for four days: the licence that began meanwhile counts as soon as they agree.
+// All nodes were off for four days: the license that began meanwhile counts as soon as they agree.
 func TestADateOnWhichTheClocksAgreeIsBelievedAtOnce(t *testing.T) {
 	w := newWorld(t)
 	begins := feature("cad", 1)
@@ -84,7 +84,7 @@ func TestTimeLostInAnOutageIsBelievedWithinTheSlack(t *testing.T) {
 }
 
 // Cluster time is a little slow on purpose; that alone must never raise an alarm, nor
-// leave the licence dates behind.
+// leave the license dates behind.
 func TestASlowClusterClockIsNoJump(t *testing.T) {
 	w := newWorld(t)
 	wall := launch
@@ -117,7 +117,7 @@ func TestTimeNeverRunsBack(t *testing.T) {
 	w.equal("now", w.Now(), now)
 }
 
-// What is shown of a pool whose licence has ended is when it ended, not that it never does.
+// What is shown of a pool whose license has ended is when it ended, not that it never does.
 func TestAnExpiredPoolShowsWhenItEnded(t *testing.T) {
 	ends := launch + lease.Date(day/time.Millisecond)
 	e := feature("cad", 2)

@@ -130,7 +130,7 @@ func licenseWith(lines ...lease.Entitlement) lease.License {
 	return lease.License{ID: "L", Vendor: "acme", Tenant: lease.DefaultTenant, Issued: someDay, Entitlements: lines}
 }
 
-// ledgerWith installs a licence through the log.
+// ledgerWith installs a license through the log.
 func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger) {
 	t.Helper()
 	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: licenseWith(lines...)}})

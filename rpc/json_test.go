@@ -426,7 +426,7 @@ func TestLicenseFromFileToSeats(t *testing.T) {
 }
 
 // A renewal may be installed when it comes, not only on the day on which it begins; but not in the
-// place of the licence in use.
+// place of the license in use.
 func TestALicenseIsInstalledAheadOfItsTime(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {

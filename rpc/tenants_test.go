@@ -30,7 +30,7 @@ func inventLicense(t *testing.T, n *fakeNode, tenant string) {
 	}
 }
 
-// A name gets a room of its own by a licence or a token, and is taken for a stranger's
+// A name gets a room of its own by a license or a token, and is taken for a stranger's
 // otherwise.
 func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 
 		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Client, Tenant: "umbra"}})
 		room(admission.UnknownTenants, "umbra", auth.Caller{Token: &access.Token{Role: access.Client}})
-		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}}) // who brings the first licence
+		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}}) // who brings the first license
 		bound := access.Token{ID: "0011223344556677", Digest: [32]byte{1}, Role: access.Client, Tenant: "umbra"}
 		first := access.Token{ID: "0011223344556678", Digest: [32]byte{2}, Role: access.Admin}
 		for _, c := range []lease.Command{fsm.CreateToken{Token: first, First: true}, fsm.CreateToken{Token: bound}} {

@@ -71,7 +71,7 @@ func TestAFastClockIsExcusedByItsFault(t *testing.T) {
 	}
 }
 
-// Nodes need not tell everything: secrets, the licence calendar and what was reclaimed may
+// Nodes need not tell everything: secrets, the license calendar and what was reclaimed may
 // be missing, a node that was started again tells entries twice, one that caught up by a
 // snapshot starts late, and a log may end with what was never committed.
 func TestAGoodRunIsValidWhateverNodesTell(t *testing.T) {

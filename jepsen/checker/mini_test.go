@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// mini is a toy licence service on simulated time, with toy clients and one leader change.
+// mini is a toy license service on simulated time, with toy clients and one leader change.
 // It writes what a run of the harness would: a history and three audits. With a bug
 // switched on it does one thing wrong. It shares nothing with the real service.
 type mini struct {

@@ -41,7 +41,7 @@ const (
 	FLeases   F = "leases"   // *Leases
 	FVerify   F = "verify"   // *Verify
 	FWrite    F = "write"    // *Write: a write to the mock resource that checks fencing tokens
-	FLicense  F = "licence"  // *Licence: apply or remove a license file
+	FLicense  F = "licence"  // *License: apply or remove a license file
 	FTransfer F = "transfer" // *Transfer: an operator transfers leadership
 
 	// Operations that only the "rules" workload performs.

@@ -202,7 +202,7 @@ type Write struct {
 	Highest uint64 `edn:"highest,omitempty"`
 }
 
-// Licence applies a license, or removes it if Remove is set.
+// License applies a license, or removes it if Remove is set.
 type License struct {
 	ID      string `edn:"id"`
 	Remove  bool   `edn:"remove,omitempty"`

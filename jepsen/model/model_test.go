@@ -10,7 +10,7 @@ import (
 
 // The story that the tests tell and change: one pool of two seats, 4 s + 3 s.
 //
-//	2  licence           5  bob takes seat 2      9  carl is granted, seat 1
+//	2  license           5  bob takes seat 2      9  carl is granted, seat 1
 //	3  ann takes seat 1  6  carl is refused      10  bob's lease runs out
 //	4  ann renews        7  ann's retry of 3     11  a deposed leader's entry
 //	                     8  ann gives back       12  a new leader, 13 a tick

@@ -130,7 +130,7 @@ func committed(log []placed, p *pools, byPool map[pool]*usage) {
 	}
 }
 
-// licences holds the installed license files by tenant and ID.
+// licenses holds the installed license files by tenant and ID.
 type licenses map[pool]*history.LicenseFile
 
 // apply applies a license command and returns the new sizes of the affected pools.

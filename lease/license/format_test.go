@@ -66,7 +66,7 @@ func TestFormatLeavesOutWhatIsNotGiven(t *testing.T) {
 	sameLicense(t, got, l)
 }
 
-// A licence value that breaks the grammar must not become a document that is
+// A license value that breaks the grammar must not become a document that is
 // accepted and says something else.
 func TestFormatCannotSmuggleALine(t *testing.T) {
 	l := lease.License{ID: "L1\ncount: 9", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{

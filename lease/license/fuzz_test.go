@@ -12,7 +12,7 @@ import (
 )
 
 // FuzzParse: whatever the bytes, Parse either refuses with one clear line or gives a
-// licence within all limits, which the ledger takes and which Format and Parse carry
+// license within all limits, which the ledger takes and which Format and Parse carry
 // round unchanged.
 func FuzzParse(f *testing.F) {
 	released, err := os.ReadFile("testdata/v1.lic")

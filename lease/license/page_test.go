@@ -47,7 +47,7 @@ func compareRows[T lease.License | lease.Entitlement](t *testing.T, part, page s
 	}
 }
 
-// Programs that check their seats read the licence with the SDK that they were built with.
+// Programs that check their seats read the license with the SDK that they were built with.
 func TestAttributesAreCommentsToEarlierReaders(t *testing.T) {
 	l := lease.License{ID: "l", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 1, Serial: "s"}}}
 	without := Format(l)

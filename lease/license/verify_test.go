@@ -215,7 +215,7 @@ func TestVerifyAcceptsKeysAsPeopleKeepThem(t *testing.T) {
 }
 
 // A signature may be written with other base64 padding bits and still be the same
-// bytes; one licence must have one text.
+// bytes; one license must have one text.
 func TestVerifyRefusesAnotherSpellingOfTheSignature(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := bytes.TrimSuffix(signed(t, sample, signer), []byte("=\n"))

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
-// Each block is a licence of its own. Users take seats until none is left: first with what was bought,
-// then with the printed licence too.
+// Each block is a license of its own. Users take seats until none is left: first with what was bought,
+// then with the printed license too.
 func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 	const (
 		two, many = "feature: cad; count: 2", "feature: cad; count: 99"

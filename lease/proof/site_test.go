@@ -34,7 +34,7 @@ type site struct {
 	ledger   *lease.Ledger
 	signer   *Signer
 	verifier *Verifier
-	cluster  string // of the next licence
+	cluster  string // of the next license
 	index    uint64
 }
 

@@ -30,7 +30,7 @@ expiry: never
 serial: L-1-1
 `
 
-// vendorOf makes a vendor and its licence in a folder, with the image's own program, which
+// vendorOf makes a vendor and its license in a folder, with the image's own program, which
 // it puts where the page finds it. It returns the verifier key.
 func vendorOf(t *testing.T, h *host, dir string) (key, bin string) {
 	t.Helper()

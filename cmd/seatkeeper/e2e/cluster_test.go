@@ -31,7 +31,7 @@ import (
 )
 
 // The stories are acceptance tests: three server processes with a config file and a
-// disk each, spoken to over sockets as users do. Their licence has short profiles, so
+// disk each, spoken to over sockets as users do. Their license has short profiles, so
 // that nobody waits for minutes to see a heartbeat missed.
 const (
 	storyLifespan  = 3 * time.Second
@@ -78,7 +78,7 @@ var storyProfile = lease.Profile{Lifespan: storyLifespan, Grace: storyGrace}
 // loaded machine may need to reconnect or to start a process.
 var patientProfile = lease.Profile{Lifespan: storyLifespan, Grace: time.Minute}
 
-// seats is a feature of a story's licence.
+// seats is a feature of a story's license.
 func licensed(name string, count int, p lease.Profile) dev.SampleFeature {
 	return dev.SampleFeature{Name: name, Version: "1.0", Count: count, Profile: profileOf(p)}
 }

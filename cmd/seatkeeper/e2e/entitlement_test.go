@@ -27,7 +27,7 @@ func (s *story) pool(t *testing.T, feature string) *pb.PoolStatus {
 	return nil
 }
 
-// sign writes the document's lines as a licence of the sample vendor, and gives its file.
+// sign writes the document's lines as a license of the sample vendor, and gives its file.
 func (s *story) sign(t *testing.T, id, features string) string {
 	t.Helper()
 	document := filepath.Join(t.TempDir(), id+".txt")
@@ -82,7 +82,7 @@ share: none
 `
 
 // A suite's seat and tokens are charged before and after the leader dies, and a smaller
-// licence takes nothing away: what is in use beyond it is shown until it comes back.
+// license takes nothing away: what is in use beyond it is shown until it comes back.
 func TestTokensAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -201,7 +201,7 @@ func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 	}
 }
 
-// A licence with 100,000 features is refused in one line that names the limit.
+// A license with 100,000 features is refused in one line that names the limit.
 func TestALicenseOfFarTooManyFeaturesIsRefusedInOneLine(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("seatkeeper-license/1\nlicense: big\nvendor: v\ntenant: default\ncluster: any\nissued: 2026-01-01\n")

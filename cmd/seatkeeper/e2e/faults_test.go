@@ -40,7 +40,7 @@ type siteFault struct {
 
 func addConfig(line string) string { return "echo '" + line + "' >>" + nodeConfig }
 
-// applyLines installs a licence with five seats of a feature for each text of further attributes.
+// applyLines installs a license with five seats of a feature for each text of further attributes.
 func applyLines(id, feature string, lines ...string) string {
 	document := "seatkeeper-license/1\nlicense: " + id + "\nvendor: " + dev.DevVendorName + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
 	for i, line := range lines {

@@ -21,7 +21,7 @@ func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 	t.Parallel()
 	quick, slow := unshared("quick", 2, patientProfile), unshared("slow", 2, patientProfile)
 	quick.Profile += "\nidle-floor: 2s"
-	s := startStory(t, quick, slow) // slow has the floor of those whose licence names none
+	s := startStory(t, quick, slow) // slow has the floor of those whose license names none
 	policy := write(t, "policy.yaml", "groups:\n  - {name: designers, members: [ann]}\nidle_timeout:\n  - {time: 1s}\n")
 	if code, _, stderr := s.cli(t, "policy", "apply", policy); code != cli.ExitOK {
 		t.Fatalf("apply: %d %s", code, stderr)

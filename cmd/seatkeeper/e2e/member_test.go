@@ -74,7 +74,7 @@ func idOf(state *pb.AutopilotStateResponse, name string) string {
 
 // A node is lost while clients work, shows in autopilot state, and a new machine takes its
 // place with one command. Nobody loses a seat, and no more are given than there are.
-// When all three are replaced, a licence that is bound to the cluster still serves.
+// When all three are replaced, a license that is bound to the cluster still serves.
 func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	inFull(t)
 	t.Parallel()

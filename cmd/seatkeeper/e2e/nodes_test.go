@@ -26,7 +26,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Everything by hand, as an operator does it: keys, a licence, three config files,
+// Everything by hand, as an operator does it: keys, a license, three config files,
 // three servers, curl.
 func TestThreeConfigFilesAndCurl(t *testing.T) {
 	dir, port := t.TempDir(), takePorts(t)

@@ -39,7 +39,7 @@ func (s *story) newProgram(t *testing.T, user string, requireBound bool) *provin
 	return &provingProgram{s.newWeb(t, user, nil), verifier, map[string]proof.Mark{}}
 }
 
-// startProgram installs a licence that is bound to the cluster, and takes its seat.
+// startProgram installs a license that is bound to the cluster, and takes its seat.
 func (s *story) startProgram(t *testing.T) *provingProgram {
 	t.Helper()
 	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedBlock))
@@ -129,7 +129,7 @@ func wantVerdict(t *testing.T, what string, err error, reason lease.Reason) {
 	}
 }
 
-// startTrusting starts a cluster of one that accepts the licences of these keys too.
+// startTrusting starts a cluster of one that accepts the licenses of these keys too.
 func startTrusting(t *testing.T, keys func(s *story) []string) *story {
 	t.Helper()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))

@@ -96,7 +96,7 @@ func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, n
 }
 
 // The customer has made a key in the vendor's name and trusts it. The same steps succeed with the
-// vendor's licence.
+// vendor's license.
 func TestAHomeMadeLicenseIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -342,7 +342,7 @@ func (s *secureStory) post(transport http.RoundTripper, token string, n *dev.Nod
 	return nil
 }
 
-// applyLicense signs and applies a licence with these features.
+// applyLicense signs and applies a license with these features.
 func (s *secureStory) applyLicense(env map[string]string, features ...dev.SampleFeature) {
 	s.t.Helper()
 	document, signed := filepath.Join(s.Dir, "floating.txt"), filepath.Join(s.Dir, "story.lic")

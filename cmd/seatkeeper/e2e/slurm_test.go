@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// slurmConf has one node, and more licences than there are seats: only the prolog holds jobs back.
+// slurmConf has one node, and more licenses than there are seats: only the prolog holds jobs back.
 // cred_expire is also how long a requeued job rests.
 const slurmConf = `ClusterName=lab
 SlurmctldHost=localhost(127.0.0.1)

@@ -150,7 +150,7 @@ func rollingUpgradeFrom(t *testing.T, commit string, logVersion uint32) {
 }
 
 // A rule that the first release had wrong is corrected on all nodes at once, when the last of
-// them is upgraded: the suite of a licence and a feature that is sold alone have one name, and
+// them is upgraded: the suite of a license and a feature that is sold alone have one name, and
 // seats of it are reserved. The corrected rule refuses some of the clients that were served
 // before, so a node that goes over by itself would differ. No seat is lost or issued twice.
 func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
@@ -209,7 +209,7 @@ func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *provingProg
 	c.checkCharges(t)
 }
 
-// applyLicense signs and installs a licence of these blocks.
+// applyLicense signs and installs a license of these blocks.
 func (s *story) applyLicense(t *testing.T, id, blocks string) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)

@@ -323,7 +323,7 @@ var plantedFaults = []plantedFault{
 	{name: "gossip that hears nothing", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },
 		level: doctor.LevelWarn, check: "gossip", what: "node-2 receives no gossip from node-3", do: "gossip port"},
 
-	// Licences.
+	// Licenses.
 	{name: "expired licence", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
 		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
 	{name: "expired licence of another place, on older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
@@ -460,7 +460,7 @@ func (w *doctorWorld) ownTLS(cert, key, ca string) {
 	w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
 }
 
-// signedLicense writes a licence file, with one line of its text changed.
+// signedLicense writes a license file, with one line of its text changed.
 func signedLicense(w *doctorWorld, from, to string) string {
 	w.t.Helper()
 	signer, _, err := license.GenerateKey("acme")

@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A licence ends with a day of the place that it names, for who reads it anywhere.
+// A license ends with a day of the place that it names, for who reads it anywhere.
 func TestTheLastDayIsThatOfTheLicensesOwnPlace(t *testing.T) {
 	for _, c := range []struct{ instant, tz, day, lm string }{
 		{"2027-01-01T08:00:00Z", "-08:00", "2026-12-31", "31-dec-2026"},

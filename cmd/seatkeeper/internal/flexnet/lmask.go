@@ -88,7 +88,7 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 	}))
 }
 
-// The licences method lists the features of all installed licenses.
+// The licenses method lists the features of all installed licenses.
 func (u *lmutil) licenses(ctx context.Context) ([]lmLicense, error) {
 	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()

@@ -112,7 +112,7 @@ func (p *lmPool) inUse() (n int) {
 
 func (p *lmPool) lines() int { return len(p.Reservations) + len(p.Users) + len(p.Waiting) }
 
-// The licences function formats a count as "1 license" or "N licenses".
+// The licenses function formats a count as "1 license" or "N licenses".
 func licenses(n int) string { return plural(n, "license") }
 
 func plural(n int, noun string) string {
