@@ -192,6 +192,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	req.Nonce = cmp.Or(nonce, challenge.Nonce)
 	req.KnownLicenses = challenge.Known
 	adopting := s.resuming
+	overtakes := s.mayOvertakeOpening()
 	p := s.plan(0)
 	p.retryTLS = true
 	p.urgent = true
@@ -216,7 +217,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	}
 	if err != nil {
 		s.fullBeat = true // the missing response may have reported lost leases
-		return nil, s.beatFailed(gen, err)
+		return nil, s.beatFailed(gen, overtakes, err)
 	}
 	s.bindToCluster(a.cluster)
 	s.failures = 0
@@ -241,16 +242,17 @@ func (s *Session) idle() *uint64 {
 }
 
 // beatFailed handles a failed heartbeat. Depending on the error, beatFailed starts over with a new session ID, stops
-// the session or schedules a retry. The caller must hold mu.
-func (s *Session) beatFailed(gen uint64, err error) error {
+// the session or schedules a retry. overtakes is the result of mayOvertakeOpening when the heartbeat was sent. The
+// caller must hold mu.
+func (s *Session) beatFailed(gen uint64, overtakes bool, err error) error {
 	e, ok := err.(*Error)
 	if !ok {
 		return err
 	}
 	switch e.Reason {
 	case lease.SessionUnknown:
-		if now := s.c.now(); now < s.doubtUntil {
-			s.nextBeat = now.Add(lateOpenPause)
+		if overtakes || s.mayOvertakeOpening() {
+			s.nextBeat = s.c.now().Add(lateOpenPause)
 			return err
 		}
 		s.restart(gen)

@@ -13,6 +13,7 @@ type numbering struct {
 	gen, incarnation, seq uint64
 	id, secret            string
 	plan                  plan
+	overtakes             bool // see mayOvertakeOpening
 }
 
 // identity returns the session's current credentials and the retry settings for a request. The timeout includes the
@@ -22,8 +23,13 @@ func (s *Session) identity(wait time.Duration) numbering {
 	p.laps = s.c.cfg.RetryCount
 	p.bounded = true
 	p.starting = !s.answered
-	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p}
+	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p, overtakes: s.mayOvertakeOpening()}
 }
+
+// mayOvertakeOpening reports whether a request that is sent now may arrive before the request that opens the session.
+// If the cluster does not know the session at that moment, it may still know it by the time the refusal arrives. The
+// caller must hold mu.
+func (s *Session) mayOvertakeOpening() bool { return s.c.now() < s.doubtUntil }
 
 // enter waits until the session has no other checkout or check-in in flight, and assigns the next sequence number to a
 // request. The context must come from Session.within. Each successful call to enter must be followed by one call to
@@ -92,7 +98,7 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 		// for all of them. Start again with a new session ID.
 		s.mint()
 		return &Error{Reason: lease.SessionUnknown, Message: "the session does not exist on any cluster"}
-	case reason == lease.SessionUnknown && s.c.now() < s.doubtUntil:
+	case reason == lease.SessionUnknown && (n.overtakes || s.mayOvertakeOpening()):
 	case reason == lease.SessionUnknown:
 		s.restart(n.gen)
 	}

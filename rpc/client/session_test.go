@@ -542,6 +542,41 @@ func TestTheRequestThatOpensASessionMayBeOvertaken(t *testing.T) {
 	}
 }
 
+// The cluster refuses a heartbeat that overtakes the request that opens the session. That response may arrive after
+// the session has been opened and has received a lease.
+func TestALateRefusalOfAnEarlyHeartbeatKeepsTheSession(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		_, s := f.open(t, f.config("a:1"), SessionConfig{})
+		granted := make(chan struct{})
+		f.before = func(_ string, req any) error {
+			switch r := req.(type) {
+			case *pb.CheckoutRequest:
+				if r.Seq == 1 {
+					time.Sleep(120 * time.Millisecond)
+				}
+			case *pb.RenewRequest:
+				if len(r.Held) == 0 {
+					<-granted
+					return problem(codes.NotFound, lease.SessionUnknown, true, 0)
+				}
+			}
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := s.Checkout(ctx, Item{Feature: "cad"}); err == nil {
+			t.Fatal("the first checkout did not time out")
+		}
+		solver := take(t, s, "solver")
+		close(granted)
+		time.Sleep(time.Second)
+		if !solver.Valid() {
+			t.Error("the lease was lost")
+		}
+	})
+}
+
 // What a checkout took that was given up is in nobody's hands: who asks for another number of
 // the same seats could not check it in.
 func TestASeatOfACheckoutThatWasGivenUpIsNotInTheWay(t *testing.T) {

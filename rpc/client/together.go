@@ -96,7 +96,7 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 		case err == nil:
 			m.s.applyBatchResult(a.sent, resp, i, early)
 		case m.s.c.now() >= m.s.nextBeat:
-			_ = m.s.beatFailed(m.gen, err)
+			_ = m.s.beatFailed(m.gen, false, err)
 		}
 		m.s.mu.Unlock()
 	}
