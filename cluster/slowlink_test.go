@@ -62,10 +62,10 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 		size int // of an entry
 	}{
 		{"a restore, 50 Mbit", 50 * mbit, fsm.MaxPart},
-		{"large licences, 50 Mbit", 50 * mbit, largeLicense},
+		{"large licenses, 50 Mbit", 50 * mbit, largeLicense},
 		{"a restore over a link that can carry a quorum", quorumLink, fsm.MaxPart},
-		{"large licences over a link that can carry a quorum", quorumLink, largeLicense},
-		{"large licences, 10 Mbit", 10 * mbit, largeLicense},
+		{"large licenses over a link that can carry a quorum", quorumLink, largeLicense},
+		{"large licenses, 10 Mbit", 10 * mbit, largeLicense},
 		{"large licenses, 2 Mbit", 2 * mbit, largeLicense},
 	} {
 		t.Run(c.what, func(t *testing.T) {

@@ -143,7 +143,7 @@ func TestOnlyAWholeBatchIsJoined(t *testing.T) {
 // Strings out of files are no words of the API: what is not UTF-8 is refused before the log has it.
 func TestWhatComesOutOfFilesIsUTF8(t *testing.T) {
 	for name, cmd := range map[string]lease.Command{
-		"a licence":  lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
+		"a license":  lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
 		"its number": lease.RemoveLicense{Tenant: "default", ID: "a\xffb"},
 		"a policy":   lease.ApplyPolicy{Policy: lease.Policy{Tenant: "a\xffb"}},
 		"a kill":     lease.Kill{By: "a\xffb"},

@@ -168,7 +168,7 @@ func TestWhoMayUseABooking(t *testing.T) {
 	w.must(as(job, "ann", "ws"))
 	w.must(lease.CancelBooking{ID: "j"})
 	w.refused(lease.BookingUnknown, lease.CancelBooking{ID: "j"})
-	w.hold("cad", 1) // what is leased stays
+	w.hold("cad", 1) // the existing lease is kept
 }
 
 func TestBadBookings(t *testing.T) {

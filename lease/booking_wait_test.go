@@ -179,7 +179,7 @@ func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
 	w.equal("waiting", w.QueueCounts(), 1)
 }
 
-// A booking passes nobody who waits, and those who wait do not get what is booked.
+// A booking does not overtake waiters, and waiters do not get booked seats.
 func TestBookingsAndTheQueue(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))

@@ -154,7 +154,7 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 		{"another feature's rule", []lease.Rule{rule(lease.RuleExcludeBorrow, "mesh", user("ann"), 0), hours("mesh", lease.Subject{}, 0)}, time.Hour, ""},
 		{"up to the policy's hours", []lease.Rule{hours("cad", lease.Subject{}, 8)}, 8 * time.Hour, ""},
 		{"beyond the policy's hours", []lease.Rule{hours("cad", lease.Subject{}, 8)}, 8*time.Hour + 1, lease.BorrowTooLong},
-		{"beyond the licence's hours, whatever the policy says", []lease.Rule{hours("cad", lease.Subject{}, 500)}, 48*time.Hour + 1, lease.BorrowTooLong},
+		{"longer than the license allows, regardless of the policy", []lease.Rule{hours("cad", lease.Subject{}, 500)}, 48*time.Hour + 1, lease.BorrowTooLong},
 		{"her own hours count before everybody's", []lease.Rule{hours("cad", lease.Subject{}, 2), hours("cad", user("ann"), 24)}, 24 * time.Hour, ""},
 		{"no hours at all", []lease.Rule{hours("cad", lease.Subject{}, 0)}, time.Minute, lease.BorrowOff},
 		{"excluded from the feature", []lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}, time.Hour, lease.Excluded},

@@ -123,7 +123,7 @@ func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
 	}
 }
 
-// D1: after a restore nothing is checked out before the fence lifts; renewals go on.
+// D1: after a restore, checkouts are refused until the fence ends, but renewals continue.
 func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
 	wan := feature("cad", 2)
 	wan.Profile = lease.Profiles["wan"]

@@ -53,7 +53,7 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 			w := newWorld(t, feature("cad", 1))
 			w.refused(lease.Invalid, lease.InstallLicense{Licence: l})
 			if len(w.Pools("")) != 1 || len(w.Licenses("")) != 1 {
-				t.Fatalf("a refused licence left pools %+v", w.Pools(""))
+				t.Fatalf("a refused license left pools %+v", w.Pools(""))
 			}
 		})
 	}
@@ -90,7 +90,7 @@ func TestFewerSeatsThanInUseLeaveThemUntilTheyAreReturned(t *testing.T) {
 	}
 }
 
-// What is still checked out keeps its pool, but nobody has the feature any more.
+// Existing leases keep their pool, but the feature is unlicensed.
 func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
@@ -125,7 +125,7 @@ func TestTenantsShareNothing(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(3)})
 	w.waits(2)
 	w.must(lease.RemoveLicense{Tenant: "other", ID: "L-1"})
-	w.equal("licences left", len(w.Licenses("default")), 1)
+	w.equal("remaining licenses", len(w.Licenses("default")), 1)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.waits()
 }
@@ -139,11 +139,11 @@ func TestLicensesOfOnePoolAddUp(t *testing.T) {
 	w.equal("total", w.Pools("")[0].Total, 2)
 	l := w.Licenses("default")
 	if len(l) != 1 || l[0].ID != "L-2" || len(w.Licenses("other")) != 0 {
-		t.Fatalf("licences %+v", l)
+		t.Fatalf("licenses %+v", l)
 	}
 }
 
-// Each license alone is within the limit: their sum must not exceed what can be charged to anybody.
+// Each license is within a pool's seat limit, but their sum must also be within it.
 func TestAPoolHasABoundedNumberOfSeats(t *testing.T) {
 	var ents []lease.Entitlement
 	for i := range lease.MaxSeats/lease.MaxCount + 2 {
@@ -205,7 +205,7 @@ func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	seats("one is replaced", 1, 3)
 	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "initech"})
-	seats("nobody said whose", 1, 3)
+	seats("no vendor given", 1, 3)
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "acme"})
 	seats("one is removed", 0, 3)
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What can be there only once is not loaded twice: the second would hold seats that nobody finds.
+// Loading refuses duplicate records, because no index would lead to the seats of the second one.
 func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 	ld := NewLedger()
 	if err := ld.SetLogVersion(1); err != nil { // from 2 on one principal may share several charges

@@ -333,7 +333,7 @@ func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) poolSlot {
 	return slices.MinFunc(ld.groupOfRecord(h.pool()).pools, func(x, y poolSlot) int { return cmp.Compare(rank(x), rank(y)) })
 }
 
-// refuseExternalKill explains that only the third-party server can take back the seats of a listed checkout.
+// refuseExternalKill explains that only the third-party server can reclaim the seats of a listed checkout.
 func (ld *Ledger) refuseExternalKill(lease leaseSlot) *Refusal {
 	p := ld.externalPoolAt(ld.externalCheckoutAt(ld.external.checkoutsOf[lease][0]).pool())
 	return refuse(Invalid, "no lease was killed, because lease %d is a checkout on %s; remove it there with that server's own lmremove or rlmremove",

@@ -45,7 +45,7 @@ func runSessionProgram(r *proptest.Run) {
 		who := lease.Principal{User: fmt.Sprint("u", n%3), Host: fmt.Sprint("h", n%10/9)}
 		switch n % 7 {
 		case 5:
-			who.User = "" // shares with nobody
+			who.User = "" // a session without a user never shares a seat
 		case 6:
 			who.Display = ":0"
 		}

@@ -167,7 +167,7 @@ func (p *queueProgram) checkNothingOverdue() {
 	profile := lease.Profiles["ci"]
 	for _, l := range p.last.leases {
 		offer, offered := p.offers[l.ID]
-		proptest.Require(!offered || offer.At.Add(profile.Lifespan) > p.last.now, "lease %d was offered a TTL ago, and nobody has accepted it", l.ID)
+		proptest.Require(!offered || offer.At.Add(profile.Lifespan) > p.last.now, "lease %d was offered a TTL ago, and has not been accepted", l.ID)
 		proptest.Require(l.Deadline.Add(profile.Grace) > p.last.now, "lease %d remains after its grace period", l.ID)
 	}
 }

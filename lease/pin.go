@@ -31,7 +31,7 @@ const (
 	// holder may still be using the seat until the lease's grace period ends.
 	PinReplaced
 	// PinKilled marks a lease that an operator killed, but whose seats stay in use for a while because the
-	// license requires it. Nobody can reuse the seats, because the old holder may still be running.
+	// license requires it. The seats cannot be reused, because the old holder may still be running.
 	PinKilled
 )
 

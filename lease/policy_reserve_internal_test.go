@@ -98,7 +98,7 @@ func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 
 // Who is in several groups with reservations makes a class of holders of its own. There may
 // be thousands, and each checkout waits for this on every node: it takes a millisecond or
-// two, and took minutes when each search in vain was made anew.
+// two, and took minutes when failed searches were repeated.
 func TestManyClassesOfHoldersAreCountedQuickly(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want, held := make([]int, MaxReservations), map[class]int{}

@@ -52,7 +52,7 @@ func TestAReservationIsOneForAllVersions(t *testing.T) {
 		w.must(as(checkout(2, "cad", 1), "bob", "ws"))
 		w.must(fresh2027(as(checkout(3, "cad", 1), "ann", "ws")))
 	})
-	t.Run("filled in the old one, while somebody waits for the new one", func(t *testing.T) {
+	t.Run("filled in the old one, while a request waits for the new one", func(t *testing.T) {
 		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
 		w.queued(1, waiting(fresh2027(as(checkout(1, "cad", 1), "bob", "ws"))))
 		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
@@ -105,7 +105,7 @@ func TestACapOnOneItemKeepsTheOthersFromNobody(t *testing.T) {
 	held := w.must(as(and(checkout(1, "mesh", 1), "cad", 1), "ann", "ws")).Leases[0]
 	w.must(as(checkout(3, "cad", 1), "zoe", "ws"))
 	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
-	w.queued(2, waiting(as(checkout(4, "cad", 1), "bob", "ws"))) // behind somebody who claims nothing
+	w.queued(2, waiting(as(checkout(4, "cad", 1), "bob", "ws"))) // behind a waiter that claims no seats
 	w.must(lease.CheckIn{Session: session(3)})
 	w.hold("cad", 1, 4)
 
@@ -138,7 +138,7 @@ func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name     string
-		reserved int // of cad, for somebody else
+		reserved int // seats of cad, for another user
 		asks     lease.Checkout
 		other    string
 	}{

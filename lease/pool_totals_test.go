@@ -11,7 +11,7 @@ import (
 
 func TestSeatsEndUnlessTheyAreRenewed(t *testing.T) {
 	type lines = []lease.Entitlement
-	on := func(days int) lease.Date { // from today; 0 is no date
+	on := func(days int) lease.Date { // days from today; 0 means no date
 		if days == 0 {
 			return 0
 		}

@@ -212,7 +212,7 @@ func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 	switch pin := ld.pinAt(slot); {
 	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
 		kept.End = 0
-	case c == licenseEnded: // nobody can get these seats, and counting them would end further leases
+	case c == licenseEnded: // these seats cannot be granted, and counting them would end further leases
 		kept.End = 0
 	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}

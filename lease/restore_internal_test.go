@@ -51,7 +51,7 @@ func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 	}
 }
 
-// A token is believed whatever the backup knows of licenses, and whoever had the seats then.
+// A borrow token stays valid regardless of the backup's licenses and seat holders.
 func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
 	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -61,7 +61,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 	}}}
 	both := []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}
 	for name, had := range map[string][]Command{
-		"no licence":              nil,
+		"no license":              nil,
 		"others had the seats":    {file, Checkout{Session: one(9), Principal: bob, Items: both}},
 		"a full share group":      {file, Checkout{Session: one(9), Principal: ann, Items: both}},
 		"the seats kept by a job": {file, MakeBooking{ID: "job", Items: both, For: time.Hour}},
@@ -79,12 +79,12 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 				t.Fatal(r.Refusal)
 			}
 		}
-		backup.Resume(later, false) // so that what the backup has stays
+		backup.Resume(later, false) // keeps the backup's leases
 		check(t, backup)
 		if list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10); len(list) != 2 {
 			t.Errorf("%s: of cad and cam there is %+v", name, list)
 		}
-		backup.Apply(9, file) // the license is there again, or anew
+		backup.Apply(9, file) // install the license again
 		backup.Apply(9, CancelBooking{ID: "job"})
 		backup.pass(30 * time.Minute) // others are gone
 		for _, it := range both {

@@ -82,7 +82,7 @@ func (c *change) replaced(l *listedLease) bool {
 	})
 }
 
-// reused reports whether the user of a lingering lease, or somebody who may share with it, got the feature again.
+// reused reports whether the user of a lingering lease, or a user who may share with it, got the feature again.
 // Another component of the same suite also reuses the suite's seat.
 func (c *change) reused(l *listedLease) bool {
 	return l.State == lease.Lingering && slices.ContainsFunc(c.events, func(e lease.Event) bool {

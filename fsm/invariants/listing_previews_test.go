@@ -49,7 +49,7 @@ func (k *previewChecker) compare(c *change) {
 	require(predicted == c.reason() || waits, "the preview gave %s, but the checkout gave %s", predicted, c.reason())
 }
 
-// checkNoServableWaiter verifies that nobody waits for seats that a preview would grant.
+// checkNoServableWaiter verifies that no request waits for seats that a preview would grant.
 func (c *change) checkNoServableWaiter() {
 	if len(c.after.queue) == 0 || c.ledger.FenceLeft("") > 0 || hasDeferredQueueWork(c.ledger) {
 		return

@@ -120,7 +120,7 @@ func (k requestChecker) checkBatchedHeartbeats(c *change) {
 }
 
 // checkNoEffect verifies that a command granted, extended and released no lease. Any command may serve the queue, so
-// only the session's own leases are compared if somebody else was waiting.
+// only the session's own leases are compared if the queue was not empty.
 func (c *change) checkNoEffect(what string, session lease.SessionID) {
 	if c.has(lease.Dequeued, session) {
 		return

@@ -25,7 +25,7 @@ type listedLease struct {
 	pinned bool
 }
 
-// lent reports whether somebody may use the lease offline.
+// lent reports whether a client may use the lease offline.
 func (l *listedLease) lent() bool { return l.State == lease.Borrowed || l.State == lease.Quarantined }
 
 func listingOf(ledger *lease.Ledger) *listing {

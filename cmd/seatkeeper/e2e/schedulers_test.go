@@ -90,7 +90,7 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 		if !f.mirrored {
 			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
 		}
-		t.Run("remote licences of Slurm", func(t *testing.T) { syncRemoteLicenses(t, f) })
+		t.Run("Slurm remote licenses", func(t *testing.T) { syncRemoteLicenses(t, f) })
 		for _, file := range []string{"github.yml", "gitlab.yml", "Jenkinsfile"} {
 			t.Run(file, func(t *testing.T) { runPipeline(t, f, file) })
 		}

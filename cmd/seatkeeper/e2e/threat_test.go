@@ -78,7 +78,7 @@ func TestWhatIsStolenForgedOrReplayedChangesNothing(t *testing.T) {
 	t.Run("the wrong tenant", s.wrongTenant)
 	t.Run("the wrong role", s.wrongRole)
 	t.Run("a token is guessed", s.guessedTokens)
-	t.Run("a licence is forged", s.forgedLicenses)
+	t.Run("a license is forged", s.forgedLicenses)
 }
 
 // hijack: the ids of a session and of its lease are no secret; an operator's listing shows

@@ -93,7 +93,7 @@ func (g *Generator) session(c *client) lease.SessionRef {
 		return ref
 	}
 	switch g.r.IntN(4) {
-	case 0: // somebody who does not have the secret
+	case 0: // a caller with the wrong secret
 		ref.Digest[0]++
 	case 1: // a process that was replaced
 		ref.Incarnation = c.ref.Incarnation - 1

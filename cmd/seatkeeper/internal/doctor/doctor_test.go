@@ -338,9 +338,9 @@ var plantedFaults = []plantedFault{
 		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
 		w.pools[0].Total = 0
 	}, level: doctor.LevelWarn, check: "licence", what: "is not valid until 2090-01-02", do: "wait"},
-	{name: "installed licence of another cluster", plant: func(w *doctorWorld) { w.licenses[0].Cluster = "c7" },
+	{name: "installed license for another cluster", plant: func(w *doctorWorld) { w.licenses[0].Cluster = "c7" },
 		level: doctor.LevelFail, check: "licence", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
-	{name: "licence file of another cluster", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "cluster: any", "cluster: c7")} },
+	{name: "license file for another cluster", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "cluster: any", "cluster: c7")} },
 		level: doctor.LevelFail, check: "licence/file", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
 	{name: "licence file that was edited", plant: func(w *doctorWorld) {
 		file := signedLicense(w, "", "")
@@ -352,7 +352,7 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "must not be edited", code: 1},
 	{name: "licence file that is not there", plant: func(w *doctorWorld) { w.args = []string{filepath.Join(w.dir, "nosuch.lic")} },
 		level: doctor.LevelFail, check: "licence/file", what: "nosuch.lic", do: "can read", code: 1},
-	{name: "licence file of a time that is over", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "expiry: never", "expiry: 2020-01-02")} },
+	{name: "license file with a past expiry date", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "expiry: never", "expiry: 2020-01-02")} },
 		level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "ask the vendor for a new license", code: 1},
 	{name: "licence file of a vendor that nobody trusts", plant: func(w *doctorWorld) {
 		_, verifier, err := license.GenerateKey("other")
@@ -363,7 +363,7 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "licence/file", what: "signed by acme", do: "trusted_keys", code: 1},
 	{name: "licences that nobody can tell of", plant: func(w *doctorWorld) { w.leaderless = true },
 		level: doctor.LevelWarn, check: "licence", what: "cannot read the licenses", do: "a leader first"},
-	{name: "no licence", plant: func(w *doctorWorld) { w.licenses = nil },
+	{name: "no license", plant: func(w *doctorWorld) { w.licenses = nil },
 		level: doctor.LevelWarn, check: "licence", what: "has no license", do: "license apply"},
 	{name: "all seats taken", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].Queued = 5, 2 },
 		level: doctor.LevelWarn, check: "pool", what: "cad 1: no seats available (5 licensed, 5 in use, 0 reserved, 2 queued)", do: "seatkeeper leases --feature cad"},
