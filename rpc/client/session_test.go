@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -573,6 +574,36 @@ func TestALateRefusalOfAnEarlyHeartbeatKeepsTheSession(t *testing.T) {
 		time.Sleep(time.Second)
 		if !solver.Valid() {
 			t.Error("the lease was lost")
+		}
+	})
+}
+
+// The same can happen to a checkout. A heartbeat may find the open session before the checkout's refusal arrives.
+func TestALateRefusalOfAnEarlyCheckoutKeepsTheSession(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		_, s := f.open(t, f.config("a:1"), SessionConfig{})
+		var openings atomic.Int32
+		f.before = func(_ string, req any) error {
+			r, _ := req.(*pb.CheckoutRequest)
+			switch r.GetSeq() {
+			case 1:
+				openings.Add(1)
+				time.Sleep(120 * time.Millisecond)
+			case 2:
+				time.Sleep(220 * time.Millisecond)
+				return problem(codes.NotFound, lease.SessionUnknown, true, 0)
+			}
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := s.Checkout(ctx, Item{Feature: "cad"}); err == nil {
+			t.Fatal("the first checkout did not time out")
+		}
+		take(t, s, "solver")
+		if n := openings.Load(); n != 1 {
+			t.Errorf("the SDK opened %d sessions, want 1", n)
 		}
 	})
 }
