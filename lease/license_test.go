@@ -180,8 +180,7 @@ func TestLicenseDatesAreKept(t *testing.T) {
 	}
 }
 
-// Vendors choose the ids of their licenses, and may choose the same: each has its own, also when one
-// is replaced or removed.
+// Two vendors may use the same license ID. Replacing or removing one of the licenses does not affect the other.
 func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	theirs := func(n int) lease.License {

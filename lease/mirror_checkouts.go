@@ -15,8 +15,8 @@ import (
 
 // The leases that the ledger creates for listed checkouts. They last until a report no longer lists the checkout.
 const (
-	// PinExternal marks the lease of a checkout that was made directly on the third-party server. Nobody knows when it
-	// will end, so waiting requests do not keep other seats idle for it.
+	// PinExternal marks the lease of a checkout that was made directly on the third-party server. Its end time is
+	// unknown, so waiting requests do not keep other seats idle for it.
 	PinExternal PinKind = 70
 	// PinExternalJob marks the lease of a booked job. It also ends when the booking is cancelled.
 	PinExternalJob PinKind = 71

@@ -437,7 +437,7 @@ func (ld *Ledger) reindexLingering() {
 	})
 }
 
-// lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none. Nobody is using
+// lingeringMember returns a lingering lease among the leases that share a seat, or 0 if there is none. No program uses
 // a lingering lease, so a new session can replace it when the shared seat is full.
 func (ld *Ledger) lingeringMember(charge chargeSlot) leaseSlot {
 	members := ld.members(charge)

@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A booking that names no user is for ann's job, and ann has a reserved seat. When the job starts, its seat is what
-// was reserved: the other one is kept for nobody any more.
+// A booking that names no user is for ann's job, and ann has a reserved seat. When the job starts, its seat fills
+// the reservation, so another seat becomes available.
 func TestAJobThatFillsAReservationLetsWaitersIn(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(as(checkout(1, "cad", 1), "zoe", "ws"))
@@ -98,8 +98,8 @@ func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
 	})
 }
 
-// Ann waits for two things and may have no more of the second: that she waits for the first
-// as well keeps it from nobody, until she gives back what her cap counts.
+// Ann waits for two features and has reached her cap on the second. She claims no seats of the first feature until
+// she is below that cap.
 func TestACapOnOneItemKeepsTheOthersFromNobody(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 2), feature("mesh", 3))
 	held := w.must(as(and(checkout(1, "mesh", 1), "cad", 1), "ann", "ws")).Leases[0]

@@ -250,8 +250,8 @@ func (ld *Ledger) keepPins(later *Ledger) {
 	})
 }
 
-// movePins shifts the fixed end times of all leases when a restore changes the cluster time. Nobody knows how much
-// real time has passed since the backup, so each lease keeps its full remaining time.
+// movePins shifts the fixed end times of all leases when a restore changes the cluster time. The real time that has
+// passed since the backup is unknown, so each lease keeps its full remaining time.
 func (ld *Ledger) movePins(by Time) {
 	var slots []leaseSlot
 	ld.pins.All(func(i leaseSlot, p **Pin) bool {

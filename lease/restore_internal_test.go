@@ -29,8 +29,7 @@ func TestRestoredLedgerKeepsPins(t *testing.T) {
 	}
 }
 
-// What a restore brings back for a borrower is the very seat that its token names: another
-// number would let somebody else believe in it.
+// A restore keeps the seat number that a borrow token names. Otherwise, that seat could be granted to another client.
 func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 	ledger := func() *Ledger {
 		ld := NewLedger()

@@ -301,8 +301,8 @@ func TestAKilledMemberLeavesTheOthersTheirSeat(t *testing.T) {
 	w.equal("in use", w.used("cad"), 0)
 }
 
-// Whose programs are all closed has no session too many: what lingers makes way in the share
-// group, also for somebody who comes from another display, and of what costs something else.
+// A new session can replace a lingering lease in a full share group. This also applies if the session is on another
+// display, or if another pool pays for the feature.
 func TestWhatLingersLeavesRoomInAShareGroup(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, part("cad", 1), part("post", 1))
