@@ -58,7 +58,7 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 		}
 		crash(t, wrong)
 		checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "restart with an empty one")
-		propose(t, leaderOf(t, others(nodes, wrong)...))
+		commitTick(t, others(nodes, wrong)...)
 	})
 }
 

@@ -17,7 +17,7 @@ func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onWires(t, func(t *testing.T) {
 				old := startThree(t)
-				before := propose(t, leaderOf(t, old...))
+				before := commitTick(t, old...)
 				for _, n := range old {
 					crash(t, n)
 				}
@@ -30,7 +30,7 @@ func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
 				for _, n := range nodes {
 					eventually(t, "the configuration has its new address", func() bool { return nodes[0].servers()[n.ID()] == serverOf(n.self()) })
 				}
-				if after := propose(t, leaderOf(t, nodes...)); after.Index <= before.Index {
+				if after := commitTick(t, nodes...); after.Index <= before.Index {
 					t.Errorf("the log went from %d to %d", before.Index, after.Index)
 				}
 			})

@@ -148,6 +148,22 @@ func propose(t testing.TB, n *Node) Applied {
 	return a
 }
 
+// commitTick commits one entry through whichever of the nodes leads. On a busy machine, a leader can lose its leadership
+// at any moment, so the entry is proposed again after an election.
+func commitTick(t testing.TB, nodes ...*Node) (applied Applied) {
+	t.Helper()
+	eventually(t, "the nodes commit an entry", func() bool {
+		var err error
+		applied, err = leaderOf(t, nodes...).Propose(t.Context(), tick)
+		var notLeader *NotLeaderError
+		if err != nil && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotApplied) && !errors.As(err, &notLeader) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
+	return applied
+}
+
 func voters(n *Node) (voters int) {
 	for _, p := range n.Peers() {
 		if p.Voter {
@@ -163,7 +179,7 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 	if v := voters(leader); v != 3 {
 		t.Fatalf("%d voters, want 3", v)
 	}
-	a := propose(t, leader)
+	a := commitTick(t, nodes...)
 	eventually(t, "all nodes are at one state", func() bool {
 		first := nodes[0].FSM().Status()
 		for _, n := range nodes {

@@ -45,7 +45,7 @@ func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
 	leaderOf(t, first, second)
 	_, err = OpenRecovery(o)
 	checkLine(t, err, "copy of a running node's data")
-	propose(t, leaderOf(t, first, second))
+	commitTick(t, first, second)
 }
 
 // The others were away during the recovery and are a healthy cluster by now, which the recovered
@@ -60,7 +60,7 @@ func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
 	_, err := OpenRecovery(recoveryOf(nodes[0]))
 	checkLine(t, err, "still has a quorum (2 of 3 voters are reachable)")
 	endsUnserved(t, again(nodes[0], gossipAddr(a)), "has a quorum again (2 of 3 voters are reachable)")
-	propose(t, leaderOf(t, a, b))
+	commitTick(t, a, b)
 
 	crash(t, a)
 	crash(t, b)

@@ -11,8 +11,7 @@ import (
 func lostMajority(t *testing.T) (stopped []*Node) {
 	t.Helper()
 	stopped = startThree(t)
-	leader := leaderOf(t, stopped...)
-	a := propose(t, leader)
+	a := commitTick(t, stopped...)
 	for _, n := range stopped {
 		eventually(t, "all have it", func() bool { return n.FSM().Status().AppliedIndex >= a.Index })
 	}

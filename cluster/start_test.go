@@ -158,7 +158,7 @@ func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
 				cfg := victim.cfg
 				cfg.RaftAddr, cfg.GossipAddr, cfg.Join = victim.raftAddress, gossipAddr(victim), []string{gossipAddr(next)}
 				again := start(t, cfg)
-				a := propose(t, leaderOf(t, others(nodes, victim)...))
+				a := commitTick(t, others(nodes, victim)...)
 				eventually(t, "it works again after a restart", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
 				if len(gaveUp) > 0 {
 					t.Errorf("also gave up: %s", <-gaveUp)
