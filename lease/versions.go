@@ -5,7 +5,7 @@ package lease
 // switch at the same point in the log.
 
 // LatestLogVersion is the highest log version that this package implements. A new ledger uses it.
-const LatestLogVersion = 5
+const LatestLogVersion = 6
 
 // ruleChange names one change of the rules. Its value is the first log version that has the change.
 type ruleChange uint32
@@ -165,6 +165,24 @@ const (
 	restoreKeepsBorrowedIDs ruleChange = 5
 	// restoreKeepsBookings replaces the backup's bookings with those of the later state, if that state is known.
 	restoreKeepsBookings ruleChange = 5
+
+	// Log version 6: the wait queue.
+
+	// claimsFollowPolicy lets a waiter claim only the pools that it is allowed to use.
+	claimsFollowPolicy ruleChange = 6
+	// servableWaitersAreServed retries a waiter after every change that could let it be served.
+	servableWaitersAreServed ruleChange = 6
+	// queueWorkIsDeferred spreads the queue work of a license, policy or mirror change over several commands.
+	queueWorkIsDeferred ruleChange = 6
+
+	// Log version 6: bookings and jobs.
+
+	// jobsHaveOneIdentity keeps the name that a program reports beside the identity of its job.
+	jobsHaveOneIdentity ruleChange = 6
+	// restoreKeepsShrunkBookings takes the seats of a booking from the later state, and not only its expiry.
+	restoreKeepsShrunkBookings ruleChange = 6
+	// duplicateItemsHaveOneRule decides in the same way for all commands whether a request lists a feature twice.
+	duplicateItemsHaveOneRule ruleChange = 6
 )
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a
