@@ -432,12 +432,17 @@ func (ld *Ledger) shrinkBooking(slot bookingSlot, items []Item) *Refusal {
 		l := &record.Lines[k]
 		l.Item.Count = max(l.Used, min(l.Item.Count, it.Count))
 	}
-	ld.freeBookedSeats(ld.bookingAt(slot))
-	*ld.bookings.Edit(ld.gen, slot) = &record
-	for k := range record.Lines {
-		ld.postBookedLine(&record, &record.Lines[k], 1)
-	}
+	ld.replaceBooking(slot, &record)
 	return nil
+}
+
+// replaceBooking stores a booking whose counts or pools have changed.
+func (ld *Ledger) replaceBooking(slot bookingSlot, record *BookingRecord) {
+	ld.freeBookedSeats(ld.bookingAt(slot))
+	*ld.bookings.Edit(ld.gen, slot) = record
+	for k := range record.Lines {
+		ld.postBookedLine(record, &record.Lines[k], 1)
+	}
 }
 
 func (ld *Ledger) setBookingEnd(slot bookingSlot, until Time) {

@@ -114,6 +114,8 @@ func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 			ld.setBookingEnd(slot, r.Until+moved)
 		case now == nil || now.Number != r.Number:
 			ld.endBooking(slot)
+		case ld.applies(restoreKeepsShrunkBookings):
+			ld.updateBooking(slot, later, now)
 		default:
 			ld.setBookingEnd(slot, now.Until)
 		}
@@ -123,6 +125,25 @@ func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 		ld.copyBookings(later)
 	}
 	ld.rebook()
+}
+
+// updateBooking replaces a booking of the backup with its later record. The used seats are still those of the restored
+// leases. An item stays in the backup's pool if the backup has no license for the pool that the item has moved to.
+func (ld *Ledger) updateBooking(slot bookingSlot, later *Ledger, now *BookingRecord) {
+	record := *now
+	record.Lines = slices.Clone(ld.bookingAt(slot).Lines)
+	for k, l := range now.Lines {
+		line := &record.Lines[k]
+		line.Item = l.Item
+		pool := ld.samePool(later, l.pool())
+		payer := ld.samePool(later, l.payer())
+		hasPools := pool != 0 && (payer != 0 || l.payer() == 0)
+		if hasPools && !ld.lostLicense(BookedLine{Pool: uint32(pool), Payer: uint32(payer)}) {
+			line.moveTo(pool, payer)
+		}
+	}
+	ld.replaceBooking(slot, &record)
+	ld.setBookingEnd(slot, now.Until)
 }
 
 // copyBookings adds the bookings that were made after the backup. The restore loses the leases of the booked jobs, so
@@ -194,7 +215,7 @@ func (ld *Ledger) dropEnded(later *Ledger) {
 	for _, slot := range sessions {
 		s := ld.sessions.Edit(ld.gen, slot)
 		at := later.findSession(s.ID)
-		if at == 0 {
+		if at == 0 || ld.applies(restoreForgetsReopenedSessions) && ld.reopened(slot, later, at) {
 			ld.forgetSession(slot)
 			continue
 		}
@@ -206,6 +227,14 @@ func (ld *Ledger) dropEnded(later *Ledger) {
 			ld.closeSession(slot)
 		}
 	}
+}
+
+// reopened reports whether a session of the backup has expired, and a new session of the later ledger has its ID.
+func (ld *Ledger) reopened(slot sessionSlot, later *Ledger, at sessionSlot) bool {
+	was := ld.sessions.At(slot)
+	now := later.sessions.At(at)
+	differs := was.closed() && !now.closed() || was.Digest != now.Digest || ld.owner(slot) != later.owner(at)
+	return differs && was.Leases == 0
 }
 
 // endMissing runs on the ledger that a restore replaces. It ends all queue entries, and all leases that are missing

@@ -181,6 +181,8 @@ const (
 	jobsHaveOneIdentity ruleChange = 6
 	// restoreKeepsShrunkBookings takes the seats of a booking from the later state, and not only its expiry.
 	restoreKeepsShrunkBookings ruleChange = 6
+	// restoreForgetsReopenedSessions drops a session of the backup if a later session has used its ID again.
+	restoreForgetsReopenedSessions ruleChange = 6
 	// duplicateItemsHaveOneRule decides in the same way for all commands whether a request lists a feature twice.
 	duplicateItemsHaveOneRule ruleChange = 6
 )

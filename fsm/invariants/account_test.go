@@ -25,8 +25,6 @@ type account struct {
 	grants    int
 	// bookings are those from just before a restore.
 	bookings []lease.Booking
-	// shrunk lists the requests to shrink a booking that have succeeded.
-	shrunk []lease.HoldBooking
 }
 
 // A holding is a lease between its Granted and Ended events.
@@ -133,9 +131,6 @@ func (a *account) record(s result) {
 	before := slices.Clone(a.held)
 	if s.ok() && !s.Replayed {
 		a.recordCommand(s)
-	}
-	if hold, ok := s.cmd.(lease.HoldBooking); ok && hold.Shrink && s.ok() {
-		a.shrunk = append(a.shrunk, hold)
 	}
 	var granted, ended []*holding
 	for _, e := range s.events {
@@ -269,9 +264,8 @@ func (a *account) recordRestore(s result, ledger *lease.Ledger) {
 	if s.foreign {
 		return
 	}
-	shrunk := a.shrunk[saved.shrinks:]
-	before := describeBookings(a.bookings, shrunk)
-	after := describeBookings(ledger.ListBookings("", 10_000), shrunk)
+	before := describeBookings(a.bookings)
+	after := describeBookings(ledger.ListBookings("", 10_000))
 	require(slices.Equal(before, after), "a restore changed the bookings from %v to %v", before, after)
 	a.run.Note("restore with bookings", len(after) > 0)
 	listed, _ := ledger.Leases(lease.Filter{}, 0, 10_000)
@@ -279,13 +273,11 @@ func (a *account) recordRestore(s result, ledger *lease.Ledger) {
 }
 
 // describeBookings describes the bookings that have not expired, as an operator sees them.
-func describeBookings(bookings []lease.Booking, shrunkSinceBackup []lease.HoldBooking) (list []string) {
+func describeBookings(bookings []lease.Booking) (list []string) {
 	for _, x := range bookings {
 		text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Job, x.Remaining)
 		for _, line := range x.Lines {
-			if !restoreUndoesShrinking(x, shrunkSinceBackup) {
-				text += fmt.Sprint(" ", line.Feature, "*", line.Count)
-			}
+			text += fmt.Sprint(" ", line.Feature, "*", line.Count)
 		}
 		if x.Remaining > 0 {
 			list = append(list, text)

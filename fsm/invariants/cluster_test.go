@@ -275,15 +275,13 @@ func (c *cluster) recoverWithFence(fence time.Duration) {
 type backup struct {
 	clusterID string
 	configuration
-	// shrinks is the length of account.shrunk at the time of the backup.
-	shrinks int
 }
 
 func (c *cluster) Backup() generator.Backup {
 	b, err := generator.TakeBackup(c.fsm)
 	require(err == nil, "a backup does not load: %v", err)
 	c.history.note(fmt.Sprintf("the backup 0x%x... is taken", b.Sum[:4]))
-	c.run.backups[b.Sum] = backup{c.fsm.Status().ClusterID, c.configuration.clone(), len(c.shrunk)}
+	c.run.backups[b.Sum] = backup{c.fsm.Status().ClusterID, c.configuration.clone()}
 	return b
 }
 

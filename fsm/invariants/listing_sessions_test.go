@@ -158,7 +158,7 @@ func (v *listing) checkOneLeasePerPool() {
 func (c *change) checkSessionsAreSmall() {
 	for _, s := range c.after.sessions {
 		bounded := len(s.Lost) <= lease.MaxLost && len(s.Last.Granted) <= lease.MaxItems && len(s.Last.Released) <= lease.MaxLeasesPerSession
-		empty := len(s.Lost) == 0 && (s.Last.Kind == lease.DoneNothing || restoreLeftResultInClosedSession(c, s))
+		empty := len(s.Lost) == 0 && s.Last.Kind == lease.DoneNothing
 		if !bounded || s.Closed && !empty {
 			require(false, "a session stores too much: %s", describe(s))
 		}

@@ -288,6 +288,11 @@ var ruleFixes = []mutant{
 		tests: []test{invariant("mixture")},
 	},
 	{
+		name: "restore-shrunk", what: "a restore undoes the shrinking of a booking",
+		edits: []edit{{"lease/restore.go", "line.Item = l.Item", ""}},
+		tests: []test{regression("TestARestoreKeepsAShrunkBookingSmall")},
+	},
+	{
 		name: "restore-borrowed", what: "a restore invalidates newer borrow tokens",
 		edits: []edit{{"lease/restore.go", "if sameIDs {", "if false {"}},
 		tests: []test{invariant("mixture")},
