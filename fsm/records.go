@@ -40,17 +40,37 @@ func fromHeader(x *logv1.SnapshotHeader) (Status, lease.Header) {
 	}
 }
 
+func licenseRecord(l *lease.License) *logv1.SnapshotRecord {
+	x := &logv1.PartitionedLicense{License: toLicense(l)}
+	for _, p := range l.Partitions() {
+		x.Partitions = append(x.Partitions, &logv1.FeaturePartition{Feature: p.Feature, Version: p.Version, Variant: p.Variant, Partition: p.Partition})
+	}
+	if len(x.Partitions) == 0 {
+		return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: x.License}}
+	}
+	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_PartitionedLicense{PartitionedLicense: x}}
+}
+
 func poolRecord(slot uint32, p *lease.PoolRecord) *logv1.SnapshotRecord {
+	var former []*logv1.FormerLicense
+	for _, x := range p.Former {
+		former = append(former, &logv1.FormerLicense{Document: x.Document, Keys: x.Keys, Bound: x.Bound})
+	}
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Pool{Pool: &logv1.PoolRecord{
 		Slot: slot, Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
 		Lifespan: int64(p.Profile.Lifespan), Grace: int64(p.Profile.Grace),
 		ShareBy: uint32(p.Share.By), ShareMaxSessions: int64(p.Share.MaxSessions), ShareTotal: int64(p.Share.Total),
 		Charged: p.Charged, Grants: p.Grants, Releases: p.Releases, SeatMillis: p.SeatMillis,
-		Terms: toTerms(&p.Terms), Mirror: p.Source.Mirror, Server: p.Source.Server, Partition: p.Partition,
+		Terms: toTerms(&p.Terms), Mirror: p.Source.Mirror, Server: p.Source.Server, Partition: p.Partition, Former: former,
+		ReplacedBy: p.ReplacedBy,
 	}}}
 }
 
 func fromPool(x *logv1.PoolRecord) lease.PoolRecord {
+	var former []lease.FormerLicense
+	for _, f := range x.Former {
+		former = append(former, lease.FormerLicense{Document: f.Document, Provenance: lease.Provenance{Keys: f.Keys, Bound: f.Bound}})
+	}
 	return lease.PoolRecord{
 		PoolKey: lease.PoolKey{
 			Tenant: x.Tenant, Vendor: x.Vendor, Feature: x.Feature, Version: x.Version,
@@ -58,7 +78,7 @@ func fromPool(x *logv1.PoolRecord) lease.PoolRecord {
 			Share:   lease.ShareRule{By: lease.Mask(x.ShareBy), MaxSessions: int(x.ShareMaxSessions), Total: int(x.ShareTotal)},
 			Terms:   fromTerms(x.Terms), Source: lease.ExternalSource{Mirror: x.Mirror, Server: x.Server}, Partition: x.Partition,
 		},
-		Charged: x.Charged, Grants: x.Grants, Releases: x.Releases, SeatMillis: x.SeatMillis,
+		Charged: x.Charged, Grants: x.Grants, Releases: x.Releases, SeatMillis: x.SeatMillis, Former: former, ReplacedBy: x.ReplacedBy,
 	}
 }
 
@@ -134,13 +154,14 @@ func (m *groupMessage) of(slot uint32, g *lease.ChargeRecord) *logv1.SnapshotRec
 	x.Seats = g.Seats
 	x.Members = g.Members[:g.N]
 	x.Shared = g.Shared
+	x.Excess = uint32(g.Excess)
 	m.kind.Group = x
 	m.record.Kind = &m.kind
 	return &m.record
 }
 
 func fromGroup(x *logv1.GroupRecord) (lease.ChargeRecord, error) {
-	g := lease.ChargeRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, N: uint8(len(x.Members))}
+	g := lease.ChargeRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, Excess: uint8(x.Excess), N: uint8(len(x.Members))}
 	if len(x.Members) > len(g.Members) {
 		return g, fmt.Errorf("snapshot: a share group has too many members (%d)", len(x.Members))
 	}
@@ -244,6 +265,12 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	case *logv1.SnapshotRecord_Licence:
 		l := fromLicense(k.Licence)
 		load.License(&l)
+	case *logv1.SnapshotRecord_PartitionedLicense:
+		l := fromLicense(k.PartitionedLicense.GetLicense())
+		load.License(&l)
+		for _, x := range k.PartitionedLicense.GetPartitions() {
+			load.Partition(lease.FeaturePartition{Feature: x.Feature, Version: x.Version, Variant: x.Variant, Partition: x.Partition})
+		}
 	case *logv1.SnapshotRecord_Policy:
 		p := fromPolicy(k.Policy)
 		load.Policy(&p)

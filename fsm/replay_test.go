@@ -154,6 +154,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
 	seen := map[string]bool{"record end": true, "record stirred": true} // see TestASnapshotKeepsAPartlyServedQueue
+	seen["record partitioned_license"] = true                           // no release has written one yet
 	for _, file := range files {
 		for _, line := range readRecording(t, file) {
 			if text, ok := strings.CutPrefix(line, "snapshot "); ok {

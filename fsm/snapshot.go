@@ -133,7 +133,7 @@ func writeSnapshot(out io.Writer, st Status, f *lease.View, staged stage, tokens
 		w.put(trustedKeyRecord(key))
 	}
 	for _, l := range f.Licenses() {
-		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: toLicense(l)}})
+		w.put(licenseRecord(l))
 	}
 	for _, c := range f.Cutoffs("") {
 		w.put(cutoffRecord(c))

@@ -20,6 +20,8 @@ type usage struct {
 	reused int
 	// group identifies the seats in use that the item will share or already holds, or is 0.
 	group seatGroup
+	// accept is the item's restriction on pools.
+	accept Accept
 	// pays is true if the seats are license tokens or suite seats that pay for another feature. held is true if the
 	// session already has the lease.
 	pays, held bool
@@ -41,6 +43,9 @@ type denial struct {
 // detailed message.
 var notFree = refuse(NoSeats, "not enough seats are free")
 
+// notReusable is like notFree, but the request may still get seats of its own in the pool.
+var notReusable = refuse(NoSeats, "the license no longer covers the seat")
+
 // admit decides whether a request may take the given seats in addition to the seats chosen for its earlier items. admit
 // changes no state.
 func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
@@ -58,6 +63,9 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 		if d := ld.admitByPolicy(req, x, u, earlier); d.Refusal != nil {
 			return d
 		}
+	}
+	if !ld.mayReuse(u) {
+		return denial{Refusal: notReusable}
 	}
 	if u.seats == 0 {
 		return denial{}

@@ -285,6 +285,8 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
 	case !ld.poolIndex.valid(u.pool):
 		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
+	case u.held && ld.isExcess(u.group):
+		return refuse(BorrowOff, "feature %s: the license was reduced and no longer covers this seat; check the seat in and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
 	case req.borrow > longest:
@@ -295,8 +297,8 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	}
 	// Seats that were borrowed under an earlier license also count against the pools of the license that
 	// replaced it.
-	if siblings := ld.poolIndex.siblingsOf(u.pool); siblings != nil {
-		if r := ld.refuseBorrowWithin(req, u, siblings, 0); r != nil {
+	if ld.poolIndex.hasSiblings(u.pool) {
+		if r := ld.refuseBorrowWithin(req, u, ld.familyOf(u.pool), 0); r != nil {
 			return r
 		}
 	}

@@ -20,6 +20,8 @@ type ChargeRecord struct {
 	Members [maxMembers]uint32 // lease slots
 	N       uint8
 	Shared  bool
+	// Excess is 0 unless the license no longer covers the seats. A lower value means that they are kept sooner.
+	Excess uint8
 }
 
 // chargeRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all charges have one lease and one seat.
@@ -29,6 +31,7 @@ type chargeRow struct {
 	member [1]leaseSlot
 	seat   [1]uint32
 	Shared bool
+	excess keepRank
 	many   bool // the members and seats are stored in largeCharges
 }
 
@@ -100,7 +103,7 @@ func (ld *Ledger) removeMember(slot chargeSlot, member leaseSlot) {
 
 func (t *tables) chargeRecord(slot chargeSlot, ch *chargeRow) ChargeRecord {
 	members := t.members(slot)
-	x := ChargeRecord{Pool: uint32(ch.Pool), Shared: ch.Shared, Seats: t.seats(slot), N: uint8(len(members))}
+	x := ChargeRecord{Pool: uint32(ch.Pool), Shared: ch.Shared, Excess: uint8(ch.excess), Seats: t.seats(slot), N: uint8(len(members))}
 	for i, m := range members {
 		x.Members[i] = uint32(m)
 	}
@@ -108,7 +111,7 @@ func (t *tables) chargeRecord(slot chargeSlot, ch *chargeRow) ChargeRecord {
 }
 
 func (ld *Ledger) putCharge(slot chargeSlot, x *ChargeRecord) {
-	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: poolSlot(x.Pool), Shared: x.Shared}
+	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: poolSlot(x.Pool), Shared: x.Shared, excess: keepRank(x.Excess)}
 	var members [maxMembers]leaseSlot
 	for i, m := range x.Members {
 		members[i] = leaseSlot(m)

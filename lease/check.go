@@ -50,6 +50,7 @@ func (ld *Ledger) checkRules() error {
 		ld.checkCharges,
 		ld.checkPools,
 		ld.checkHeldBack,
+		ld.checkExcess,
 		ld.checkSessions,
 		ld.checkPins,
 		ld.checkDraws,

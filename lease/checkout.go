@@ -214,6 +214,7 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		ld.markForService(p.pool)
 		ld.markForService(ld.payerOf(charge))
 	}
+	ld.reviewExcess(ld.groupsOf(slot))
 	if p.lingers != 0 && p.charge != 0 { // the new lease has joined the charge, so the seats stay in use
 		ld.release(p.lingers, ReleasedLingerOver)
 	}

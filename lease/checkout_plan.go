@@ -97,6 +97,15 @@ func plannedIn(earlier []plan, pool poolSlot) bool {
 	return false
 }
 
+// othersFor returns the earlier items that count against an item in a pool. If one of them uses the same pool, none
+// counts, so that planItem can report the feature as listed twice.
+func othersFor(pool poolSlot, earlier []plan) []plan {
+	if plannedIn(earlier, pool) {
+		return nil
+	}
+	return earlier
+}
+
 // planHeld handles a request for a feature that the session has already checked out.
 func (ld *Ledger) planHeld(req *request, it Item, held leaseSlot) plan {
 	l := ld.leases.At(held)
@@ -141,24 +150,18 @@ func (ld *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 	if refusal != nil {
 		return plan{item: it, refusal: refusal}
 	}
-	if len(pools) > 1 && req.books == nil {
-		pools = ld.coveredFirst(pools, it, req, earlier)
-	}
-	if req.Booking != "" {
-		pools = ld.bookedFirst(pools, it.Accept, req)
-	}
+	ld.orderPools(pools, it, req, earlier)
 	var met obstacles
 	for _, pool := range pools {
 		p := plan{item: it, pool: pool}
-		with := earlier
-		if plannedIn(earlier, pool) { // ignore the earlier item, so that planItem can report the feature as listed twice
-			with = nil
-		}
-		d := ld.planInPool(&p, req, with)
+		d := ld.planInPool(&p, req, othersFor(pool, earlier))
 		if d.Refusal == nil {
 			return p
 		}
 		met.add(d)
+	}
+	if p, ok := ld.shareRenewedSeat(req, it, pools, earlier); ok {
+		return p
 	}
 	refused := plan{item: it, refusal: met.borrowing}
 	if met.policy != nil || met.sharing != nil || met.full {
@@ -168,6 +171,71 @@ func (ld *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 		refused.cap = met.cap
 	}
 	return refused
+}
+
+// orderPools puts the pools that can serve an item in the order in which they are tried. Pools with seats of the
+// request's booking come first. Next come the pools in which the user already has seats, so that a second program costs
+// no second seat. Otherwise the pools keep the order of fittingPools.
+func (ld *Ledger) orderPools(pools []poolSlot, it Item, req *request, earlier []plan) {
+	switch {
+	case len(pools) < 2 || req.books != nil:
+	case ld.applies(sharedSeatsComeFirst):
+		reusable := map[poolSlot]int{}
+		for _, pool := range pools {
+			if n := ld.reusableIn(pool, it, req, earlier); n > 0 {
+				reusable[pool] = n
+			}
+		}
+		if len(reusable) > 0 {
+			slices.SortStableFunc(pools, func(i, j poolSlot) int { return reusable[j] - reusable[i] })
+		}
+	default:
+		ld.coveredFirstV5(pools, it, req, earlier)
+	}
+	if req.Booking != "" {
+		ld.bookedFirst(pools, it.Accept, req)
+	}
+}
+
+// reusableIn returns how many of an item's seats would cost nothing in a pool, because the user already has them, or has
+// the suite seats that pay for them.
+func (ld *Ledger) reusableIn(pool poolSlot, it Item, req *request, earlier []plan) (seats int) {
+	x := ld.pools.At(pool)
+	p := plan{item: it, pool: pool}
+	if ld.planReuse(&p, req, false, earlier) != nil {
+		return 0
+	}
+	seats = ld.reusedSeats(&p)
+	if x.Draw.Suite {
+		for _, payer := range ld.payers(x) {
+			found, _ := ld.findDrawFor(payer, req.slot, req.who.Principal, earlier)
+			seats = max(seats, ld.covered(found.group.draw(), payer, earlier)*x.Draw.Per/x.Draw.Cost)
+		}
+	}
+	return min(seats, it.Count)
+}
+
+// shareRenewedSeat plans an item on a seat that the user got before a renewal. Such a pool has no license of its own, but
+// one of the given pools holds back seats for it. This is the last resort, because the license proof of the old pool
+// names no license, and some programs verify their seats without saying so in the request.
+func (ld *Ledger) shareRenewedSeat(req *request, it Item, fit []poolSlot, earlier []plan) (plan, bool) {
+	if !ld.applies(sharedSeatsComeFirst) || req.books != nil {
+		return plan{}, false
+	}
+	for _, pool := range ld.poolIndex.ofFeature(featureKey{req.Tenant, it.Feature}) {
+		x := ld.pools.At(pool)
+		if x.Charged == 0 || ld.poolIndex.valid(pool) || !x.reusable(it) {
+			continue
+		}
+		if !slices.ContainsFunc(fit, func(i poolSlot) bool { return ld.pools.At(i).Continues(&x.PoolKey) }) {
+			continue
+		}
+		p := plan{item: it, pool: pool}
+		if ld.planInPool(&p, req, othersFor(pool, earlier)).Refusal == nil {
+			return p, true
+		}
+	}
+	return plan{}, false
 }
 
 // planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
@@ -181,8 +249,8 @@ func (ld *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
 	}
 	d := ld.admitPlan(p, req, line, earlier)
 	// Enlarging a shared charge can fail because its pool of license tokens is exhausted. Try unshared seats instead,
-	// because another pool of license tokens may be able to pay for them.
-	if d.Refusal != nil && ld.mayPayAlone(p) {
+	// because another pool of license tokens may be able to pay for them. Also try them if the seat cannot be reused.
+	if d.Refusal != nil && ld.mayPayAlone(p) || d.Refusal == notReusable && !ld.mustReplace(p) {
 		alone := plan{item: p.item, pool: p.pool}
 		if ld.admitPlan(&alone, req, line, earlier).Refusal == nil {
 			*p = alone
@@ -198,14 +266,18 @@ func (ld *Ledger) mayPayAlone(p *plan) bool {
 	x := ld.pools.At(p.pool)
 	joinsCharge := p.charge != 0 && p.lingers == 0
 	paysTokens := p.draw.pool != 0 && !x.Draw.Suite
-	mustReplace := p.replaces != 0 && x.Share.Total != 0 // the user is at the license's limit on sessions
-	return joinsCharge && paysTokens && !mustReplace
+	return joinsCharge && paysTokens && !ld.mustReplace(p)
+}
+
+// mustReplace reports whether an item has to replace a silent session, because the license limits the user's sessions.
+func (ld *Ledger) mustReplace(p *plan) bool {
+	return p.replaces != 0 && ld.pools.At(p.pool).Share.Total != 0
 }
 
 // admitPlan works out how many free seats an item needs besides the seats that it reuses, and checks that the request
 // may take them. The line argument holds the booked seats that are available to the item.
 func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
-	own := usage{pool: p.pool, group: seatGroup(p.charge), reused: min(p.item.Count, ld.reusedSeats(p))}
+	own := usage{pool: p.pool, accept: p.item.Accept, group: seatGroup(p.charge), reused: min(p.item.Count, ld.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
 	left, tokens := ld.planBooked(p, line)
 	if !tokens {
@@ -265,7 +337,7 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 	x := ld.pools.At(p.pool)
 	pay := func(payer poolSlot, draw drawSlot, have int) denial {
 		cost := x.Draw.cost(p.item.Count)
-		u := usage{pool: payer, seats: max(0, cost-have), reused: min(cost, have), pays: true}
+		u := usage{pool: payer, accept: p.item.Accept, seats: max(0, cost-have), reused: min(cost, have), pays: true}
 		if draw != 0 {
 			u.group = groupOfDraw(draw)
 		}
@@ -336,24 +408,6 @@ func (ld *Ledger) reusedDraw(p *plan) drawSlot {
 	return 0
 }
 
-// coveredFirst moves a pool to the front of the list if the user already holds a suite seat that pays for the item in
-// that pool. The item then costs nothing extra.
-func (ld *Ledger) coveredFirst(pools []poolSlot, it Item, req *request, earlier []plan) []poolSlot {
-	at := slices.IndexFunc(pools, func(i poolSlot) bool {
-		p := ld.pools.At(i)
-		return p.Draw.Suite && slices.ContainsFunc(ld.payers(p), func(t poolSlot) bool {
-			x, _ := ld.findDrawFor(t, req.slot, req.who.Principal, earlier)
-			return ld.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
-		})
-	})
-	if at > 0 {
-		first := pools[at]
-		copy(pools[1:], pools[:at])
-		pools[0] = first
-	}
-	return pools
-}
-
 // planReuse looks for shared or lingering seats that an item can use instead of free seats. The booked argument is true
 // if the request's booking has seats for the item. planReuse returns a refusal if the user has reached the license's
 // limit on sessions.
@@ -414,7 +468,11 @@ func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
 	}
 	own, _ := ld.bookingOf(req)
 	for _, slot := range ld.lingering.of(pool, req.who.Principal) {
-		if payer := ld.payerOf(ld.leases.At(slot).Charge); payer != 0 && !ld.poolIndex.valid(payer) {
+		charge := ld.leases.At(slot).Charge
+		if payer := ld.payerOf(charge); payer != 0 && !ld.poolIndex.valid(payer) {
+			continue
+		}
+		if !ld.mayReuse(usage{pool: pool, reused: int(ld.leases.At(slot).Count), group: seatGroup(charge)}) {
 			continue
 		}
 		switch booking := ld.bookedPart(slot).booking(); {

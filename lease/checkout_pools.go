@@ -149,6 +149,9 @@ func (a Accept) Verified() Accept {
 	return Accept{Keys: a.Keys, Bound: a.Bound && a.Keys != ""}
 }
 
+// verifies reports whether the request comes from a program that will verify the license proof.
+func (a Accept) verifies() bool { return a.Bound || strings.Contains(a.Keys, "+") }
+
 // Allows reports whether a license of a vendor has an accepted signature and binding.
 func (a Accept) Allows(vendor string, p Provenance) bool {
 	if a.Bound && !p.Bound {

@@ -70,6 +70,7 @@ type DrawRecord struct {
 	Pool    uint32 // the paying pool; zero if the slot is free
 	Seats   []uint32
 	Charges []uint32 // the charges that are paid for; only suite seats can pay for more than one group
+	Excess  uint8    // see ChargeRecord.Excess
 }
 
 // drawRow is the stored form of a DrawRecord.
@@ -77,6 +78,7 @@ type drawRow struct {
 	Pool    poolSlot
 	Seats   []uint32
 	Charges []chargeSlot
+	excess  keepRank
 }
 
 // drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer

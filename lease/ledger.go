@@ -31,6 +31,7 @@ type Ledger struct {
 	shareIndex   shareIndex
 	pinned       pinIndex
 	lingering    lingerIndex
+	excess       excessIndex
 	queue        queueIndex
 	booking      bookingIndex
 	serials      serialIndex
@@ -102,8 +103,10 @@ type Reply struct {
 // Apply executes one command. The index argument is the Raft index of the log entry that contains the command.
 func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
 	r := ld.dispatch(index, cmd)
+	ld.freeIdleExcess()
 	if len(ld.toServe) > 0 || ld.queue.claimsOutdated() {
 		ld.serveQueue(index)
+		ld.freeIdleExcess()
 	}
 	ld.settleReservations()
 	return r
@@ -207,6 +210,7 @@ func (ld *Ledger) reindex() error {
 	ld.indexDraws()
 	ld.indexPins()
 	ld.reindexLingering()
+	ld.indexExcess()
 	ld.indexFences()
 	ld.reindexQueue()
 	ld.reindexBookings()

@@ -24,6 +24,8 @@ type License struct {
 	Revoked bool
 	// Partition keeps the seats of licenses apart that differ in their Provenance. The ledger assigns it.
 	Partition uint32
+	// partitions holds the features whose partition is not Partition.
+	partitions map[partitionKey]uint32
 	// Text is the signed license file, which is kept for display and backups.
 	Text []byte
 }

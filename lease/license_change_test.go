@@ -131,7 +131,7 @@ func TestWhichSeatsAreHeldBack(t *testing.T) {
 	other.Vendor = "other"
 	w.must(lease.InstallLicense{Licence: other})
 	variant := inVersion(feature("cad", 1), "3") // the same as 3.0
-	variant.Variant = "new"
+	variant.Profile = lease.Profiles["wan"]
 	w.must(replace(inVersion(feature("cad", 1), "1"), inVersion(feature("cad", 1), "2"), variant, inVersion(feature("cad", 2), "4"), inVersion(feature("cad", 3), "5")))
 	held := func() map[string]int {
 		out := map[string]int{}

@@ -66,7 +66,7 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 		return Reply{Refusal: r}
 	}
 	if ld.applies(poolsHavePartitions) {
-		x.Partition = ld.partitionFor(&x)
+		ld.assignPartitions(&x)
 	}
 	if ld.applies(expandedSizeIsLimited) {
 		if r := ld.checkLicenseSize(&x); r != nil {
@@ -75,6 +75,7 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	}
 	list := slices.Clone(ld.licenses)
 	if found {
+		ld.rememberLicense(list[at])
 		ld.serials.remove(list[at])
 		list[at] = &x
 	} else {
@@ -184,6 +185,7 @@ func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
 
 func (ld *Ledger) uninstall(at int) {
 	x := ld.licenses[at]
+	ld.rememberLicense(x)
 	ld.serials.remove(x)
 	ld.licenses = slices.Delete(slices.Clone(ld.licenses), at, at+1)
 	ld.licensesChanged(x.Tenant)

@@ -96,69 +96,6 @@ func (p Provenance) extends(other Provenance) bool {
 	return p.Bound == other.Bound && !slices.ContainsFunc(strings.Fields(other.Keys), func(key string) bool { return !slices.Contains(keys, key) })
 }
 
-// partitionFor returns the partition of a license that is being installed. A license does not join a pool whose licenses
-// all have another provenance. If its provenance stays the same or only gains a key, it never gets a new partition, and it
-// joins an existing one only while none of its seats is in use.
-func (ld *Ledger) partitionFor(x *License) uint32 {
-	own := uint32(0)
-	extended := false
-	if at, found := ld.findLicense(x); found {
-		old := ld.licenses[at]
-		inUse := false
-		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || ld.pools.At(ld.findPool(old.poolKey(e))).Charged > 0 })
-		own = old.Partition
-		extended = x.Provenance().extends(old.Provenance())
-		if extended && inUse {
-			return own
-		}
-	}
-	joinable := ld.joinablePartitions(x)
-	best := -1
-	for partition, ok := range joinable {
-		if ok {
-			best = max(best, int(partition))
-		}
-	}
-	switch _, used := joinable[own]; {
-	case best >= 0:
-		return uint32(best)
-	case !used, extended:
-		return own
-	}
-	return slices.Max(slices.Collect(maps.Keys(joinable))) + 1
-}
-
-// joinablePartitions returns the partitions in which a license would share pools with other licenses. The value is true if
-// each of those pools has a license of the same provenance.
-func (ld *Ledger) joinablePartitions(x *License) map[uint32]bool {
-	unpartitioned := func(x *License, e *Entitlement) PoolKey {
-		k := x.poolKey(e)
-		k.Partition = 0
-		return k
-	}
-	mine := map[PoolKey]bool{}
-	alike := map[PoolKey]bool{}
-	provenance := x.Provenance()
-	x.eachLine(func(e *Entitlement, _ string) { mine[unpartitioned(x, e)] = true })
-	for _, other := range ld.licensesOf(x.Tenant) {
-		if other.Vendor != x.Vendor || other.ID == x.ID {
-			continue
-		}
-		same := other.Provenance() == provenance
-		other.eachLine(func(e *Entitlement, _ string) {
-			if k := other.poolKey(e); mine[unpartitioned(other, e)] {
-				alike[k] = alike[k] || same
-			}
-		})
-	}
-	joinable := map[uint32]bool{}
-	for k, same := range alike { // the order does not affect the result
-		ok, seen := joinable[k.Partition]
-		joinable[k.Partition] = same && (ok || !seen)
-	}
-	return joinable
-}
-
 // TrustVersion is the first log version in which the cluster stores trusted keys.
 const TrustVersion = 5
 

@@ -90,7 +90,8 @@ type Backing struct {
 	// Highest is the highest seat number that the lease uses.
 	Highest int
 	// LeftOver is true if the lease's highest seat number exceeds the number of licensed seats. The lease was then
-	// granted at a time when more seats were licensed. InUse is the number of seats in use in the pool.
+	// granted at a time when more seats were licensed. InUse is the number of seats in use in the pool. It omits the
+	// excess seats, unless the lease is on one of them.
 	LeftOver bool
 	InUse    int
 	// Borrowed is set only for a borrowed lease. The first entry is the number of seats of the pool that are borrowed
@@ -128,13 +129,31 @@ func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
 	st := &ld.poolIndex.states[pool]
 	highest := int(slices.Max(seats))
 	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: ld.borrowedDuring(pool, pin),
-		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
+		Highest: highest, LeftOver: highest > st.highestSeat(), InUse: int(p.Charged)}
+	if !ld.isExcess(ld.groupOn(pool, seats[0])) {
+		x.InUse = max(ld.keptSeats(pool), len(seats))
+	}
+	if x.LeftOver && ld.hasHadOtherSigners(pool) {
+		// A forged license may have granted the seat. As a renewal, the pool's licenses keep a program running that has
+		// already verified the seat, but no program can start on it.
+		x.Renewals = []Backing{{Feature: p.Feature, Version: p.Version, Sources: x.Sources}}
+		x.Sources = nil
+	}
 	if x.LeftOver || ld.lapsed(pool) {
 		for _, i := range ld.renewalsOf(pool) {
 			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolIndex.states[i].sources})
 		}
 	}
 	return x
+}
+
+// highestSeat returns the highest seat number that the pool's licenses provide.
+func (st *poolState) highestSeat() int { return st.total + max(st.overdraft, st.paidOverdraft) }
+
+// provable reports whether the proof for a new lease on seats that are in use would pass verification.
+func (ld *Ledger) provable(pool poolSlot, g seatGroup) bool {
+	highest := ld.poolIndex.states[pool].highestSeat()
+	return int(slices.Max(ld.seatsAt(g))) <= highest || ld.keptSeats(pool) <= highest && !ld.hasHadOtherSigners(pool)
 }
 
 func (ld *Ledger) borrowedDuring(pool poolSlot, pin *Pin) []BorrowedSeats {
@@ -161,4 +180,24 @@ func (x *poolIndex) licenseID(pool poolSlot) string {
 		return st.license
 	}
 	return cmp.Or(st.origin.Licence, st.license)
+}
+
+// lapsed reports whether all of a pool's license lines have been removed or have passed their expiry date.
+func (ld *Ledger) lapsed(pool poolSlot) bool {
+	st := &ld.poolIndex.states[pool]
+	return !st.valid || st.expiry != 0 && st.expiry <= ld.Calendar()
+}
+
+// originOf returns the license that a pool's leases show. That is a renewal if the pool's own licenses have lapsed.
+func (ld *Ledger) originOf(pool poolSlot) *Origin {
+	origin := ld.poolIndex.states[pool].origin
+	if !ld.poolIndex.hasSiblings(pool) || !ld.lapsed(pool) {
+		return origin
+	}
+	for _, i := range ld.renewalsOf(pool) {
+		if other := ld.poolIndex.states[i].origin; origin.EndsBefore(other.End) {
+			origin = other
+		}
+	}
+	return origin
 }

@@ -127,7 +127,7 @@ func (l *Loader) Draw(slot uint32, d DrawRecord) {
 		l.fail("license token allocation %d is too large (seat allocations: %d, tokens: %d)", slot, len(d.Charges), len(d.Seats))
 		return
 	}
-	*to = drawRow{Pool: poolSlot(d.Pool), Seats: d.Seats, Charges: convertSlots[chargeSlot](d.Charges)}
+	*to = drawRow{Pool: poolSlot(d.Pool), Seats: d.Seats, Charges: convertSlots[chargeSlot](d.Charges), excess: keepRank(d.Excess)}
 }
 
 // Pool adds a pool at the given slot. Call Seat afterward to add its seats.
@@ -149,6 +149,15 @@ func (l *Loader) Seat(row, number uint32, s SeatRecord) {
 
 // License adds an installed license. Licenses must be added in sorted order.
 func (l *Loader) License(x *License) { l.ledger.licenses = append(l.ledger.licenses, x) }
+
+// Partition sets the partition of one feature of the license that was added last.
+func (l *Loader) Partition(p FeaturePartition) {
+	if len(l.ledger.licenses) == 0 {
+		l.fail("the partition of feature %s belongs to no license", p.Feature)
+		return
+	}
+	l.ledger.licenses[len(l.ledger.licenses)-1].setPartition(partitionKey{p.Feature, p.Version, p.Variant}, p.Partition)
+}
 
 // Cutoff adds a cutoff. Cutoffs must be added in sorted order.
 func (l *Loader) Cutoff(c Cutoff) {

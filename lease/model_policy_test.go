@@ -152,7 +152,7 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 		}
 	}
 	switch {
-	case charged+n > s.most && n > 0:
+	case charged+n > s.most: // an overused pool does not even grant a lingering seat again
 		return lease.NoSeats
 	case n > 0 && charged+n+after > max(s.most, charged+before):
 		return lease.ReservedForOthers

@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -106,20 +107,35 @@ func (p *modelPool) shareKey(who lease.Principal) string {
 
 // seat says which charge a session of a share key joins; one of that name may not be there yet. Whose
 // lease it replaces makes way. over: there are as many sessions as the license allows.
-func (m *model) seat(p *modelPool, key string) (charge string, replaces *modelLease, over bool) {
+func (m *model) seat(p *modelPool, who lease.Principal) (charge string, replaces *modelLease, over bool) {
+	key := p.shareKey(who)
+	if key == "" {
+		return "", nil, false
+	}
 	sharers, all := map[string]int{}, 0
 	for _, l := range m.leases {
-		if l.pool == p && strings.HasPrefix(l.charge, key) && l.over == 0 {
-			sharers[l.charge]++
+		own := l.pool.shareKey(who)
+		if slices.Contains(m.family(p), l.pool) && own != "" && strings.HasPrefix(l.charge, own) && l.over == 0 {
 			all++
+			if l.pool == p {
+				sharers[l.charge]++
+			}
 		}
+	}
+	preference := func(charge string) int { // larger charges come first, and excess seats last
+		if _, excess := p.excess[charge]; excess {
+			return 0
+		}
+		return len(p.charges[charge])
 	}
 	bound := p.ent.Share.Total > 0 && all >= p.ent.Share.Total
 	if !bound {
 		for name, seats := range p.charges {
 			best := p.charges[charge]
-			if strings.HasPrefix(name, key) && sharers[name] < p.ent.Share.MaxSessions &&
-				(best == nil || len(seats) > len(best) || len(seats) == len(best) && seats[0] < best[0]) {
+			if !strings.HasPrefix(name, key) || sharers[name] >= p.ent.Share.MaxSessions || preference(name) == 0 && len(seats) == 1 {
+				continue
+			}
+			if best == nil || cmp.Or(preference(charge)-preference(name), seats[0]-best[0]) < 0 {
 				charge = name
 			}
 		}
@@ -128,7 +144,7 @@ func (m *model) seat(p *modelPool, key string) (charge string, replaces *modelLe
 		}
 	}
 	for _, l := range m.leases { // who was heard longest ago
-		if l.pool != p || !strings.HasPrefix(l.charge, key) || l.over != 0 || m.deadline(l) > m.now {
+		if l.pool != p || !strings.HasPrefix(l.charge, key) || l.over != 0 || m.deadline(l) > m.now || !bound && preference(l.charge) == 0 {
 			continue
 		}
 		if replaces == nil || m.deadline(l) < m.deadline(replaces) || m.deadline(l) == m.deadline(replaces) && p.charges[l.charge][0] < p.charges[replaces.charge][0] {
@@ -138,11 +154,15 @@ func (m *model) seat(p *modelPool, key string) (charge string, replaces *modelLe
 	if replaces != nil {
 		return replaces.charge, replaces, false
 	}
+	return p.newCharge(key), nil, bound
+}
+
+func (p *modelPool) newCharge(key string) string {
 	n := 1
 	for p.charges[fmt.Sprint(key, n)] != nil {
 		n++
 	}
-	return fmt.Sprint(key, n), nil, bound
+	return fmt.Sprint(key, n)
 }
 
 // replace takes its seat from a lease whose session was not heard: it may be believed in until it would have
@@ -174,7 +194,8 @@ func (s *modelSession) lose(x lease.Lost) {
 	}
 }
 
-func (m *model) grant(index uint64, s *modelSession, p *modelPool, count int) *modelLease {
+func (m *model) grant(index uint64, s *modelSession, w modelPlan, count int) *modelLease {
+	p := w.pool
 	m.handles++
 	l := &modelLease{session: s, pool: p, count: count, since: m.now, slot: 1, handle: 100 + m.handles}
 	for slices.ContainsFunc(m.leases, func(x *modelLease) bool { return x.slot == l.slot }) {
@@ -182,8 +203,10 @@ func (m *model) grant(index uint64, s *modelSession, p *modelPool, count int) *m
 	}
 	var replaces *modelLease
 	l.charge = fmt.Sprint("alone ", l.slot)
-	if key := p.shareKey(s.who); key != "" {
-		l.charge, replaces, _ = m.seat(p, key)
+	if key := p.shareKey(s.who); w.alone {
+		l.charge = p.newCharge(key)
+	} else if key != "" {
+		l.charge, replaces, _ = m.seat(p, s.who)
 	}
 	for len(p.charges[l.charge]) < count {
 		p.charges[l.charge] = append(p.charges[l.charge], p.lowestFree())
@@ -229,7 +252,9 @@ func (m *model) release(l *modelLease, why lease.Release) lease.Lost {
 	l.pool.charges[l.charge] = l.pool.charges[l.charge][:need]
 	if need == 0 {
 		delete(l.pool.charges, l.charge)
+		delete(l.pool.excess, l.charge)
 	}
+	m.keepWhatFits(l.pool)
 	l.pool.seatNanos += uint64(l.count) * uint64(m.now-l.since)
 	end := lease.Lost{Ref: l.Ref, Feature: l.pool.ent.Feature, Reason: why}
 	if why != lease.ReleasedNormal && why != lease.ReleasedClientExit && l.over == 0 {
@@ -280,9 +305,10 @@ func (m *model) install(c lease.InstallLicense) *expected {
 	m.licenses[key] = x
 	for _, e := range x.Entitlements {
 		if !slices.ContainsFunc(m.pools, func(p *modelPool) bool { return p.is(x, e) }) {
-			m.pools = append(m.pools, &modelPool{tenant: x.Tenant, vendor: x.Vendor, ent: e, charges: map[string][]int{}, last: map[int]lease.Token{}})
+			m.pools = append(m.pools, &modelPool{tenant: x.Tenant, vendor: x.Vendor, ent: e, charges: map[string][]int{}, last: map[int]lease.Token{}, excess: map[string]int{}})
 		}
 	}
+	m.chooseExcess()
 	m.dropPools()
 	return &expected{}
 }
@@ -292,6 +318,7 @@ func (m *model) remove(c lease.RemoveLicense) *expected {
 		return no(lease.Invalid)
 	}
 	delete(m.licenses, c.Tenant+"/"+c.ID)
+	m.chooseExcess()
 	m.dropPools()
 	return &expected{}
 }

@@ -28,6 +28,7 @@ type modelPool struct {
 	charges        map[string][]int    // seats by who is charged
 	last           map[int]lease.Token // highest token of each seat
 	seatNanos      uint64
+	excess         map[string]int // the charges that the licenses do not cover, with their number of running programs
 }
 
 type modelSession struct {
@@ -266,7 +267,7 @@ func (m *model) checkout(index uint64, c lease.Checkout) *expected {
 	e := &expected{}
 	for i, w := range wanted {
 		if w.held == nil {
-			w.held = m.grant(index, s, w.pool, c.Items[i].Count)
+			w.held = m.grant(index, s, w, c.Items[i].Count)
 			e.fresh = append(e.fresh, w.held)
 		}
 		e.granted = append(e.granted, w.held)
@@ -311,6 +312,8 @@ func (m *model) open(c lease.Checkout) *modelSession {
 type modelPlan struct {
 	pool *modelPool
 	held *modelLease
+	// alone is true if the user's shared seats are excess seats, so that the item needs new ones.
+	alone bool
 }
 
 func (m *model) plan(s *modelSession, c lease.Checkout) (plans []modelPlan, reason lease.Reason) {
@@ -343,7 +346,7 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 				if l.count != it.Count {
 					return modelPlan{}, lease.Invalid
 				}
-				return modelPlan{l.pool, l}, ""
+				return modelPlan{pool: l.pool, held: l}, ""
 			}
 		}
 	}
@@ -382,23 +385,51 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 	slices.SortStableFunc(fit, func(p, q *modelPool) int {
 		return cmp.Compare(number(p.ent.Version), number(q.ent.Version))
 	})
+	shared := func(p *modelPool) int {
+		charge, _, _ := m.seat(p, who)
+		return min(it.Count, len(p.charges[charge]))
+	}
+	slices.SortStableFunc(fit, func(p, q *modelPool) int { return shared(q) - shared(p) })
 	reason := lease.NoSeats
 	for _, p := range fit {
-		need := it.Count
-		if key := p.shareKey(who); key != "" {
-			charge, _, over := m.seat(p, key)
-			if over {
-				reason = lease.SessionsExceeded
-				continue
-			}
-			need -= min(need, len(p.charges[charge]))
+		w, r := m.planIn(p, who, it.Count)
+		if r == "" {
+			return w, ""
 		}
-		total, _, _ := m.total(p)
-		if need == 0 || p.inUse()+m.heldBack(p)+need <= total {
-			return modelPlan{pool: p}, ""
+		if r == lease.SessionsExceeded {
+			reason = r
+		}
+	}
+	for _, old := range m.family(fit[0]) { // the user may still have a seat under a license that was renewed
+		renews := func(p *modelPool) bool { return number(p.ent.Version) >= number(old.ent.Version) }
+		if number(old.ent.Version) >= number(it.Version) && slices.ContainsFunc(fit, renews) {
+			if w, r := m.planIn(old, who, it.Count); r == "" {
+				return w, ""
+			}
 		}
 	}
 	return modelPlan{}, reason
+}
+
+func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan, lease.Reason) {
+	charge, replaces, over := m.seat(p, who)
+	if over {
+		return modelPlan{}, lease.SessionsExceeded
+	}
+	w := modelPlan{pool: p}
+	need := count - min(count, len(p.charges[charge]))
+	if _, excess := p.excess[charge]; excess && (count >= len(p.charges[charge]) || count > m.room(p)) {
+		if replaces != nil {
+			return modelPlan{}, lease.NoSeats
+		}
+		w.alone = true
+		need = count
+	}
+	total, _, _ := m.total(p)
+	if need > 0 && p.inUse()+m.heldBack(p)+need > total {
+		return modelPlan{}, lease.NoSeats
+	}
+	return w, ""
 }
 
 // beat is a heartbeat; before the first lease there is nothing that a revision could be of.

@@ -85,6 +85,7 @@ func (ld *Ledger) pin(slot leaseSlot, p Pin) {
 		ld.markAfterReturn(ld.payerOf(ld.leases.At(slot).Charge))
 	}
 	ld.reindexDue(slot)
+	ld.reviewExcess(ld.groupsOf(slot))
 	ld.outdateClaims(ld.leases.At(slot).Session)
 }
 

@@ -452,7 +452,7 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	}
 	ld.policies = list
 	ld.compilePolicy(&p)
-	ld.groupSiblings(p.Tenant)
+	ld.groupFamilies(p.Tenant)
 	// The policy's overdraft affects which pools a request can wait for, so the waitlists must be rebuilt.
 	if !ld.applies(changesStayInTenant) {
 		ld.rebuildWaitlists()

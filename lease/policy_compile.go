@@ -109,13 +109,13 @@ func (ld *Ledger) compilePolicies() {
 	ld.compiled = compiledPolicies{}
 	for _, p := range ld.policies {
 		ld.compilePolicy(p)
-		ld.groupSiblings(p.Tenant)
+		ld.groupFamilies(p.Tenant)
 	}
 }
 
 // compilePolicy compiles the policy of one tenant and recounts the seats under its MAX limits and reservations. The
 // work is proportional to the tenant's pools and bookings, plus the seats in use under MAX rules or reservations. The
-// caller must then call groupSiblings, because the overdraft may have changed.
+// caller must then call groupFamilies, because the overdraft may have changed.
 func (ld *Ledger) compilePolicy(p *Policy) {
 	if ld.compiled.tenants == nil {
 		ld.compiled.tenants = map[string]*tenantRules{}

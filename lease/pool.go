@@ -88,6 +88,10 @@ type PoolRecord struct {
 	Grants, Releases uint64
 	// SeatMillis is the total usage of all leases that have ended, in seats × milliseconds of cluster time.
 	SeatMillis uint64
+	// Former lists the licenses that have left the pool since all of its seats were last free.
+	Former []FormerLicense
+	// ReplacedBy is the variant that took over when the pool's own variant had seats in use but no valid license.
+	ReplacedBy *string
 }
 
 // SeatRecord is one numbered seat.
@@ -113,7 +117,7 @@ func (x *License) poolKey(e *Entitlement) PoolKey {
 		Profile:   e.Profile,
 		Share:     e.Share,
 		Terms:     e.Terms,
-		Partition: x.Partition,
+		Partition: x.partitionOf(e),
 	}
 }
 
@@ -210,7 +214,7 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 	}
 	ld.Floor = max(ld.Floor, ld.High)
 	ld.compilePools(tenant)
-	ld.groupSiblings(tenant)
+	ld.groupFamilies(tenant)
 }
 
 // takeSeats appends the n lowest free seats of a pool to a list, and assigns them to a charge or draw.
@@ -222,17 +226,24 @@ func (ld *Ledger) takeSeats(seats []uint32, pool poolSlot, n int, g seatGroup) [
 		seats = append(seats, number)
 	}
 	p.Charged += uint32(n)
+	ld.resizeExcess(g, n)
 	return seats
 }
 
 // returnSeats frees seats of a pool.
 func (ld *Ledger) returnSeats(pool poolSlot, seats []uint32) {
+	if len(seats) > 0 {
+		ld.resizeExcess(ld.groupOn(pool, seats[0]), -len(seats))
+	}
 	p := ld.pools.Edit(ld.gen, pool)
 	for _, number := range seats {
 		p.Seats.Edit(ld.gen, number).Group = 0
 		ld.poolIndex.seatNumbers(pool).Put(number)
 	}
 	p.Charged -= uint32(len(seats))
+	if p.Charged == 0 {
+		p.Former = nil
+	}
 }
 
 // poolIndex holds the data that is derived from the pools and their licenses.

@@ -84,7 +84,7 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 				Share:             p.Share,
 				Uncounted:         ld.uncounted(p),
 				OverUse:           ld.overUse(i),
-				HeldBack:          st.heldBack,
+				HeldBack:          st.heldBack + min(st.owed, max(0, ld.seatsOf(i)-int(p.Charged))),
 				Drawn:             drawn[i],
 				InGrace:           st.inGrace,
 				GraceEnd:          st.graceEnd,
@@ -178,7 +178,7 @@ func (ld *Ledger) freeForAnybody(pool poolSlot) int {
 
 // poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
 func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
-	reported := map[*siblings]int{}
+	reported := map[*family]int{}
 	for _, i := range ld.slotsOfPools(tenant) {
 		p := ld.pools.At(i)
 		if vendor != "" && p.Vendor != vendor {

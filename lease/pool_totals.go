@@ -7,8 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// This file counts the seats that the installed licenses give each pool, and finds the dates on which seats expire
-// without a renewal.
+// This file counts the seats that the installed licenses give each pool.
 
 // poolState holds the derived data of one pool.
 type poolState struct {
@@ -44,10 +43,7 @@ type poolState struct {
 	sources []Source
 	// provenances has one element, unless licenses that were installed before log version 5 share the pool.
 	provenances []Provenance
-	// siblings lists all pools of the same feature and vendor. If the feature has only one pool, siblings is nil and
-	// the next two fields are 0. See holdBack.
-	siblings       *siblings
-	over, heldBack int
+	holding
 	// mirrored is nil unless the seats belong to a third-party license server.
 	mirrored *mirrorGroup
 }
@@ -83,7 +79,7 @@ func (ld *Ledger) countTotals(tenant string) {
 			c.nextDate = earlierDate(c.nextDate, x.Start)
 		}
 	}
-	superseding := supersedingTerms(licenses)
+	superseding := supersessionsIn(licenses)
 	terms := make([]termSeats, 0, countLines(licenses...))
 	for _, x := range licenses {
 		provenance := x.Provenance()
@@ -230,14 +226,11 @@ func (st *poolState) sortTerms() {
 }
 
 // endOfLine returns when a license line expires or is superseded, or 0 if neither happens.
-func endOfLine(x *License, e *Entitlement, superseding map[vendorFeature][]term) Date {
-	end := e.Expiry
-	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
-		if s.issued > x.issued(e) && (end == 0 || s.start < end) {
-			end = s.start
-		}
+func endOfLine(x *License, e *Entitlement, superseding supersessions) Date {
+	if s := superseding.after(x, e); s != nil {
+		return earlierDate(e.Expiry, s.start)
 	}
-	return end
+	return e.Expiry
 }
 
 // largestCheckout returns the most seats that one checkout can get from the pool.
@@ -300,17 +293,6 @@ func (x *poolIndex) lineCount(pool poolSlot) int { return x.states[pool].allLine
 
 // provenances returns who signed the pool's licenses, and whether they are bound.
 func (x *poolIndex) provenances(pool poolSlot) []Provenance { return x.states[pool].provenances }
-
-// heldBack returns how many seats the pool withholds because other pools of the feature have too many in use.
-func (x *poolIndex) heldBack(pool poolSlot) int { return x.states[pool].heldBack }
-
-// siblingsOf returns all pools of the same feature and vendor, or nil if the pool is the only one.
-func (x *poolIndex) siblingsOf(pool poolSlot) []poolSlot {
-	if k := x.states[pool].siblings; k != nil {
-		return k.pools
-	}
-	return nil
-}
 
 // expiryDates appends the dates on which the pool's valid license lines expire.
 func (x *poolIndex) expiryDates(dates []Date, pool poolSlot) []Date {
@@ -376,187 +358,4 @@ func (x *poolIndex) lastEnd(pool poolSlot) Date {
 func (x *poolIndex) overdrawn(pool poolSlot, seats []uint32) bool {
 	st := &x.states[pool]
 	return st.total > 0 && slices.Max(seats) > uint32(st.total)
-}
-
-const (
-	// RenewalOverlapDays decides which license lines count as renewals, because license files do not say which line
-	// renews which. A new line counts as a renewal if it starts at most this many days before the old line expires. A
-	// line that starts earlier counts as a separate purchase.
-	RenewalOverlapDays = 60
-	// maxEnds bounds the expiry dates that are reported for one pool. Later dates appear as earlier ones pass.
-	maxEnds = 8
-)
-
-// End is a date on which seats of a pool expire without being renewed by another license line.
-type End struct {
-	Seats int
-	// At is the moment at which the seats expire. It is the end of their last day in the time zone Zone.
-	At   Date
-	Zone int
-	// GraceEnd is when the grace days after At end, or 0 if there are none.
-	GraceEnd Date
-}
-
-// term groups the license lines of one pool that have the same dates.
-type term struct {
-	pool          poolSlot
-	start, issued Date
-	end, graceEnd Date // 0 means never
-	zone          int
-	standing      Standing
-}
-
-func (t *term) begins() Date { return cmp.Or(t.start, t.issued) }
-
-// termSeats counts the seats of license lines that have the same dates. The spare field is how many of the seats have
-// not yet been matched to expiring seats as their renewal.
-type termSeats struct {
-	term
-	key          *PoolKey
-	seats, spare int
-}
-
-// continues reports whether these license lines take over without a gap when the old lines expire, and
-// cover the same versions.
-func (t *termSeats) continues(old *termSeats) bool {
-	endsLater := t.end == 0 || t.end > old.end
-	return t.start <= old.graceEnd && endsLater && t.serves(old)
-}
-
-func (t *termSeats) serves(old *termSeats) bool {
-	return CompareVersions(t.key.Version, old.key.Version) >= 0
-}
-
-func (t *termSeats) newerThan(old *termSeats) bool {
-	return t.start > old.start || t.issued > old.issued || !old.serves(t)
-}
-
-// countEnds computes the dates on which a tenant's seats expire without a renewal. All license expiry warnings are
-// based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
-// licenses.
-func (ld *Ledger) countEnds(lines []termSeats) {
-	byFeature := map[[2]string][]*termSeats{}
-	known := map[term]*termSeats{}
-	for i := range lines {
-		line := &lines[i]
-		if st := &ld.poolIndex.states[line.pool]; st.allLines == 1 && len(ld.poolIndex.ofFeature(line.key.feature())) == 1 { // no other line can renew it
-			if line.end != 0 && line.standing != Superseded {
-				st.addEnd(line, line.seats)
-			}
-		} else if sum := known[line.term]; sum != nil {
-			sum.seats = min(sum.seats+line.seats, MaxSeats)
-			sum.spare = sum.seats
-		} else {
-			k := [2]string{line.key.Vendor, line.key.Feature}
-			known[line.term] = line
-			byFeature[k] = append(byFeature[k], line)
-		}
-	}
-	for _, terms := range byFeature { // no two features share a pool, so the map order does not matter
-		slices.SortStableFunc(terms, func(x, y *termSeats) int {
-			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
-		})
-		uncounted := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return !t.key.Uncounted })
-		begun := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.standing == NotYet || t.standing == Superseded })
-		slices.Reverse(begun) // the newest line is the most likely match
-		ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
-		slices.SortStableFunc(ending, func(x, y *termSeats) int {
-			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
-		})
-		for _, old := range ending {
-			// The expiring lines are sorted by date. A new line that starts too early to renew this expiring line is
-			// also too early for all later ones.
-			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
-				terms = terms[1:]
-			}
-			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
-			// mistaken for the renewal of another line.
-			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
-				ld.poolIndex.states[old.pool].addEnd(old, seats)
-			}
-		}
-	}
-}
-
-// takeRenewals pairs expiring seats with seats of newer license lines, using each new seat only once. The result is how
-// many of the expiring seats are not renewed.
-func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
-	left = old.seats
-	for _, t := range recent {
-		if t.spare > 0 && t.continues(old) && t.newerThan(old) {
-			n := min(left, t.spare)
-			left -= n
-			t.spare -= n
-			if left == 0 {
-				break
-			}
-		}
-	}
-	return left
-}
-
-// replacedByUncounted reports whether a license line with unlimited seats takes over from the expiring lines without
-// costing additional license tokens or suite seats. The unlimited line may be older than the expiring lines.
-func replacedByUncounted(old *termSeats, uncounted []*termSeats) bool {
-	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
-		return t.continues(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
-	})
-}
-
-// shouldReport reports whether the expiry of some license lines deserves a warning. A future expiry is always reported.
-// A past expiry is reported only if no later license line has replaced the expired lines.
-func shouldReport(old *termSeats, begun []*termSeats) bool {
-	if old.standing != Expired {
-		return old.standing != Superseded
-	}
-	return !slices.ContainsFunc(begun, func(t *termSeats) bool { return (t.standing != Expired || t.end > old.end) && t.serves(old) })
-}
-
-func (st *poolState) addEnd(t *termSeats, seats int) {
-	most := MaxSeats
-	if t.standing == Valid || t.standing == InGrace {
-		most = cmp.Or(st.total, most) // there may be too few license tokens or suite seats to pay for all seats
-	}
-	end := End{Seats: min(seats, most), At: t.end, Zone: t.zone}
-	if t.graceEnd > t.end {
-		end.GraceEnd = t.graceEnd
-	}
-	switch n := len(st.ends); {
-	case n > 0 && st.ends[n-1].At == end.At:
-		last := &st.ends[n-1]
-		last.Seats = min(last.Seats+seats, most)
-		last.GraceEnd = max(last.GraceEnd, end.GraceEnd)
-	case n < maxEnds:
-		st.ends = append(st.ends, end)
-	}
-}
-
-// termOf returns the dates of an entitlement, which also apply to all components if the entitlement is a package. The
-// pool field of the result is 0.
-func termOf(x *License, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
-	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
-	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
-		if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
-			t.end = s.begins()
-			t.graceEnd = s.begins()
-			t.zone = s.zone
-		}
-	}
-	return t
-}
-
-// supersedingTerms returns, for each feature, the dates of the license lines that supersede it now or in the
-// future.
-func supersedingTerms(licenses []*License) map[vendorFeature][]term {
-	terms := map[vendorFeature][]term{}
-	for _, x := range licenses {
-		for i := range x.Entitlements {
-			e := &x.Entitlements[i]
-			for _, name := range e.Supersedes {
-				k := vendorFeature{x.Tenant, x.Vendor, name}
-				terms[k] = append(terms[k], term{start: e.Start, issued: x.issued(e), zone: e.Zone})
-			}
-		}
-	}
-	return terms
 }

@@ -178,6 +178,7 @@ const (
 	killed                 // an operator killed it
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 	licenseEnded           // its license has the term EndAtExpiry, and no longer covers it
+	outgrown               // it is lingering, and the license has no room for its seats
 )
 
 // The end method ends a lease before it expires. Every command that ends a lease early calls this method, so that the
@@ -309,6 +310,7 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	ld.leaseIndex.byDeadline().Remove(ld.charges.At(l.Charge).Pool, slot)
 	held := ld.stillHeld(slot)
 	shared := ld.groupOf(slot)
+	used := ld.groupsOf(slot)
 	ld.forgetPin(slot)
 	ld.dropProfile(slot)
 	charge := l.Charge
@@ -338,6 +340,9 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	*l = leaseRow{}
 	ld.freeHandle(slot)
 	ld.leaseIndex.remove(slot)
+	ld.reviewExcess(used)
+	ld.markSessionLimits(pool)
+	ld.markSessionLimits(payer)
 	ld.outdateClaims(session)
 	ld.markAfterReturn(pool)
 	ld.markAfterReturn(payer)

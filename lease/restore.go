@@ -90,6 +90,7 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	}
 	ld.acceptAllOffers()
 	ld.suspendMirrors()
+	ld.chooseAllExcess()
 	old.endMissing(ld)
 	ld.settleReservations()
 	old.settleReservations()

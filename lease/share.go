@@ -164,6 +164,10 @@ func (ld *Ledger) openFrom(pool poolSlot, g seatGroup) (from Time, replaces leas
 	var some [maxMembers]sharer
 	list := ld.sharers(some[:0], g)
 	switch most := ld.pools.At(pool).Share.MaxSessions; {
+	case ld.isExcess(g) && len(ld.seatsAt(g)) > 1 && len(list) < most:
+		return 0, 0 // the license may cover some of the seats, but other groups come first
+	case ld.isExcess(g):
+		return Never, 0
 	case len(list) < most:
 		return Time(-len(ld.seatsAt(g))), 0
 	case len(list) > most: // a restore can add borrowed leases beyond the limit
@@ -183,7 +187,9 @@ type opening struct {
 // sessions as the license allows.
 func (ld *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	if total := ld.pools.At(k.pool).Share.Total; total > 0 {
-		if n, x := ld.countSharers(k); n >= total {
+		n, x := ld.countSharers(k)
+		n += ld.sessionsInOtherPools(k.pool, who)
+		if n >= total {
 			if x.stays > ld.Now() {
 				return opening{}, ld.sessionsExceeded(k.pool, who, n, x.stays)
 			}
@@ -215,6 +221,33 @@ func (ld *Ledger) countSharers(k shareKey) (n int, x sharer) {
 		}
 	})
 	return n, x
+}
+
+// sessionsInOtherPools counts a user's sessions in the other pools of a pool's family.
+func (ld *Ledger) sessionsInOtherPools(pool poolSlot, who Principal) (n int) {
+	if !ld.poolIndex.hasSiblings(pool) || !ld.applies(sessionsCountAcrossPools) {
+		return 0
+	}
+	for _, i := range ld.familyOf(pool) {
+		if by := ld.pools.At(i).Share.By; i != pool && ld.shares(by, who) {
+			more, _ := ld.countSharers(shareKeyOf(i, by, who))
+			n += more
+		}
+	}
+	return n
+}
+
+// markSessionLimits runs after a lease of a pool has ended. It retries the waiters of the family's pools that limit a
+// user's sessions.
+func (ld *Ledger) markSessionLimits(pool poolSlot) {
+	if pool == 0 || ld.queue.empty() || !ld.poolIndex.hasSiblings(pool) || !ld.applies(sessionsCountAcrossPools) {
+		return
+	}
+	for _, i := range ld.familyOf(pool) {
+		if ld.pools.At(i).Share.Total > 0 {
+			ld.markForService(i)
+		}
+	}
 }
 
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last

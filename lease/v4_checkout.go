@@ -77,7 +77,7 @@ func (ld *Ledger) planItemV4(req *request, it Item, earlier []plan) plan {
 		return plan{item: it, refusal: refusal}
 	}
 	if len(pools) > 1 {
-		pools = ld.coveredFirst(pools, it, req, earlier)
+		ld.coveredFirstV5(pools, it, req, earlier)
 	}
 	if req.Booking != "" {
 		pools = ld.bookedFirst(pools, Accept{}, req)

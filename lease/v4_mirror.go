@@ -110,7 +110,7 @@ func (ld *Ledger) migrateMirrors() {
 			ld.policies[at] = &site
 		}
 		ld.compilePolicies()
-		ld.groupSiblings(site.Tenant)
+		ld.groupFamilies(site.Tenant)
 		seats := map[string][]ReservedSeats{}
 		for _, r := range reservations {
 			name := r.Who.Name[len(MirrorProjectPrefix):]

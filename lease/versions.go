@@ -166,6 +166,26 @@ const (
 	// restoreKeepsBookings replaces the backup's bookings with those of the later state, if that state is known.
 	restoreKeepsBookings ruleChange = 5
 
+	// Log version 6: several pools, and licenses that shrink.
+
+	// variantsAreSeparate counts the overuse of a pool, and its borrowed seats, only against pools of the same variant.
+	variantsAreSeparate ruleChange = 6
+	// heldBackSeatsCostTokens holds back the license tokens that held-back seats cost.
+	heldBackSeatsCostTokens ruleChange = 6
+	// excessSeatsAreChosen chooses the seats that a smaller license no longer covers. Before log version 6, the seat
+	// numbers and the order of heartbeats decided which leases ended.
+	excessSeatsAreChosen ruleChange = 6
+	// reusedSeatsAreChecked grants a shared or lingering seat again only if the license still covers it.
+	reusedSeatsAreChecked ruleChange = 6
+	// sharedSeatsComeFirst tries the pools in which a user already has a seat before the other pools.
+	sharedSeatsComeFirst ruleChange = 6
+	// sessionsCountAcrossPools applies the license's limit on a user's sessions to all pools of a family together.
+	sessionsCountAcrossPools ruleChange = 6
+	// partitionsPerFeature chooses a partition for each feature of a license, instead of one for the whole license.
+	partitionsPerFeature ruleChange = 6
+	// poolsRememberLicenses records the licenses that leave a pool while its seats are in use.
+	poolsRememberLicenses ruleChange = 6
+
 	// Log version 6: the wait queue.
 
 	// claimsFollowPolicy lets a waiter claim only the pools that it is allowed to use.
@@ -209,6 +229,7 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 	if begins(mirrorsHaveRecords) {
 		ld.migrateMirrors()
 	}
+	ld.chooseAllExcess()
 	ld.rebook() // older rules may have left bookings in pools without a license
 	ld.rebuildWaitlists()
 	ld.settleReservations()

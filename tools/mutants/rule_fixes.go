@@ -61,7 +61,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "borrow-siblings", what: "seats that were borrowed under a replaced license do not count",
-		edits: []edit{{"lease/borrow.go", "siblings != nil {", "false {"}},
+		edits: []edit{{"lease/borrow.go", "ld.poolIndex.hasSiblings(u.pool) {", "false {"}},
 		tests: []test{invariant("borrowing")},
 	},
 	{

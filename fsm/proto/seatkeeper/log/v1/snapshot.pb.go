@@ -60,6 +60,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_ExternalHolder
 	//	*SnapshotRecord_Cutoff
 	//	*SnapshotRecord_TrustedKey
+	//	*SnapshotRecord_PartitionedLicense
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -354,6 +355,15 @@ func (x *SnapshotRecord) GetTrustedKey() *TrustedKeyRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetPartitionedLicense() *PartitionedLicense {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_PartitionedLicense); ok {
+			return x.PartitionedLicense
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -470,6 +480,10 @@ type SnapshotRecord_TrustedKey struct {
 	TrustedKey *TrustedKeyRecord `protobuf:"bytes,170,opt,name=trusted_key,json=trustedKey,proto3,oneof"`
 }
 
+type SnapshotRecord_PartitionedLicense struct {
+	PartitionedLicense *PartitionedLicense `protobuf:"bytes,180,opt,name=partitioned_license,json=partitionedLicense,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -525,6 +539,8 @@ func (*SnapshotRecord_ExternalHolder) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_Cutoff) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_TrustedKey) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_PartitionedLicense) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -791,9 +807,12 @@ type PoolRecord struct {
 	ShareTotal       int64                  `protobuf:"varint,14,opt,name=share_total,json=shareTotal,proto3" json:"share_total,omitempty"`
 	Terms            *Terms                 `protobuf:"bytes,40,opt,name=terms,proto3" json:"terms,omitempty"`
 	// Set if the pool was created for an external pool.
-	Mirror        string `protobuf:"bytes,154,opt,name=mirror,proto3" json:"mirror,omitempty"`
-	Server        string `protobuf:"bytes,155,opt,name=server,proto3" json:"server,omitempty"`
-	Partition     uint32 `protobuf:"varint,156,opt,name=partition,proto3" json:"partition,omitempty"`
+	Mirror    string `protobuf:"bytes,154,opt,name=mirror,proto3" json:"mirror,omitempty"`
+	Server    string `protobuf:"bytes,155,opt,name=server,proto3" json:"server,omitempty"`
+	Partition uint32 `protobuf:"varint,156,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Added in log version 6.
+	Former        []*FormerLicense `protobuf:"bytes,157,rep,name=former,proto3" json:"former,omitempty"`
+	ReplacedBy    *string          `protobuf:"bytes,158,opt,name=replaced_by,json=replacedBy,proto3,oneof" json:"replaced_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -954,6 +973,202 @@ func (x *PoolRecord) GetPartition() uint32 {
 	return 0
 }
 
+func (x *PoolRecord) GetFormer() []*FormerLicense {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
+func (x *PoolRecord) GetReplacedBy() string {
+	if x != nil && x.ReplacedBy != nil {
+		return *x.ReplacedBy
+	}
+	return ""
+}
+
+// FormerLicense is a license that has left a pool while seats of the pool were in use.
+type FormerLicense struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Document      uint64                 `protobuf:"fixed64,1,opt,name=document,proto3" json:"document,omitempty"`
+	Keys          string                 `protobuf:"bytes,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	Bound         bool                   `protobuf:"varint,3,opt,name=bound,proto3" json:"bound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerLicense) Reset() {
+	*x = FormerLicense{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerLicense) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerLicense) ProtoMessage() {}
+
+func (x *FormerLicense) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerLicense.ProtoReflect.Descriptor instead.
+func (*FormerLicense) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *FormerLicense) GetDocument() uint64 {
+	if x != nil {
+		return x.Document
+	}
+	return 0
+}
+
+func (x *FormerLicense) GetKeys() string {
+	if x != nil {
+		return x.Keys
+	}
+	return ""
+}
+
+func (x *FormerLicense) GetBound() bool {
+	if x != nil {
+		return x.Bound
+	}
+	return false
+}
+
+// PartitionedLicense is a license whose features are not all in the same partition.
+type PartitionedLicense struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	License       *Licence               `protobuf:"bytes,1,opt,name=license,proto3" json:"license,omitempty"`
+	Partitions    []*FeaturePartition    `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartitionedLicense) Reset() {
+	*x = PartitionedLicense{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartitionedLicense) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartitionedLicense) ProtoMessage() {}
+
+func (x *PartitionedLicense) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartitionedLicense.ProtoReflect.Descriptor instead.
+func (*PartitionedLicense) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PartitionedLicense) GetLicense() *Licence {
+	if x != nil {
+		return x.License
+	}
+	return nil
+}
+
+func (x *PartitionedLicense) GetPartitions() []*FeaturePartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+type FeaturePartition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Feature       string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	Variant       string                 `protobuf:"bytes,3,opt,name=variant,proto3" json:"variant,omitempty"`
+	Partition     uint32                 `protobuf:"varint,4,opt,name=partition,proto3" json:"partition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FeaturePartition) Reset() {
+	*x = FeaturePartition{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FeaturePartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FeaturePartition) ProtoMessage() {}
+
+func (x *FeaturePartition) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FeaturePartition.ProtoReflect.Descriptor instead.
+func (*FeaturePartition) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FeaturePartition) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *FeaturePartition) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *FeaturePartition) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *FeaturePartition) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
 // SeatRecords holds a range of a pool's seats as three lists of equal length.
 type SeatRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -967,7 +1182,7 @@ type SeatRecords struct {
 
 func (x *SeatRecords) Reset() {
 	*x = SeatRecords{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1194,7 @@ func (x *SeatRecords) String() string {
 func (*SeatRecords) ProtoMessage() {}
 
 func (x *SeatRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1207,7 @@ func (x *SeatRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeatRecords.ProtoReflect.Descriptor instead.
 func (*SeatRecords) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SeatRecords) GetPool() uint32 {
@@ -1035,7 +1250,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +1262,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1275,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Refusal) GetReason() string {
@@ -1105,7 +1320,7 @@ type LostRecord struct {
 
 func (x *LostRecord) Reset() {
 	*x = LostRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1332,7 @@ func (x *LostRecord) String() string {
 func (*LostRecord) ProtoMessage() {}
 
 func (x *LostRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1345,7 @@ func (x *LostRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRecord.ProtoReflect.Descriptor instead.
 func (*LostRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LostRecord) GetRef() *Ref {
@@ -1180,7 +1395,7 @@ type ReleasedRecord struct {
 
 func (x *ReleasedRecord) Reset() {
 	*x = ReleasedRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1192,7 +1407,7 @@ func (x *ReleasedRecord) String() string {
 func (*ReleasedRecord) ProtoMessage() {}
 
 func (x *ReleasedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1205,7 +1420,7 @@ func (x *ReleasedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedRecord.ProtoReflect.Descriptor instead.
 func (*ReleasedRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReleasedRecord) GetRef() *Ref {
@@ -1250,7 +1465,7 @@ type DoneRecord struct {
 
 func (x *DoneRecord) Reset() {
 	*x = DoneRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1477,7 @@ func (x *DoneRecord) String() string {
 func (*DoneRecord) ProtoMessage() {}
 
 func (x *DoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1490,7 @@ func (x *DoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoneRecord.ProtoReflect.Descriptor instead.
 func (*DoneRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DoneRecord) GetKind() uint32 {
@@ -1348,7 +1563,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1575,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1588,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SessionRecord) GetSlot() uint32 {
@@ -1517,19 +1732,21 @@ func (x *SessionRecord) GetTold() int64 {
 }
 
 type GroupRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Pool          uint32                 `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
-	Seats         []uint32               `protobuf:"varint,3,rep,packed,name=seats,proto3" json:"seats,omitempty"`
-	Members       []uint32               `protobuf:"varint,4,rep,packed,name=members,proto3" json:"members,omitempty"`
-	Shared        bool                   `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Slot    uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Pool    uint32                 `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
+	Seats   []uint32               `protobuf:"varint,3,rep,packed,name=seats,proto3" json:"seats,omitempty"`
+	Members []uint32               `protobuf:"varint,4,rep,packed,name=members,proto3" json:"members,omitempty"`
+	Shared  bool                   `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	// Added in log version 6.
+	Excess        uint32 `protobuf:"varint,6,opt,name=excess,proto3" json:"excess,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupRecord) Reset() {
 	*x = GroupRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1758,7 @@ func (x *GroupRecord) String() string {
 func (*GroupRecord) ProtoMessage() {}
 
 func (x *GroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1771,7 @@ func (x *GroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
 func (*GroupRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupRecord) GetSlot() uint32 {
@@ -1592,6 +1809,13 @@ func (x *GroupRecord) GetShared() bool {
 	return false
 }
 
+func (x *GroupRecord) GetExcess() uint32 {
+	if x != nil {
+		return x.Excess
+	}
+	return 0
+}
+
 type LeaseRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Slot    uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -1618,7 +1842,7 @@ type LeaseRecord struct {
 
 func (x *LeaseRecord) Reset() {
 	*x = LeaseRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1854,7 @@ func (x *LeaseRecord) String() string {
 func (*LeaseRecord) ProtoMessage() {}
 
 func (x *LeaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1867,7 @@ func (x *LeaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRecord.ProtoReflect.Descriptor instead.
 func (*LeaseRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LeaseRecord) GetSlot() uint32 {
@@ -1765,7 +1989,7 @@ type PinRecord struct {
 
 func (x *PinRecord) Reset() {
 	*x = PinRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +2001,7 @@ func (x *PinRecord) String() string {
 func (*PinRecord) ProtoMessage() {}
 
 func (x *PinRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +2014,7 @@ func (x *PinRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinRecord.ProtoReflect.Descriptor instead.
 func (*PinRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PinRecord) GetSlot() uint32 {
@@ -1842,7 +2066,7 @@ type BorrowKeyRecord struct {
 
 func (x *BorrowKeyRecord) Reset() {
 	*x = BorrowKeyRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +2078,7 @@ func (x *BorrowKeyRecord) String() string {
 func (*BorrowKeyRecord) ProtoMessage() {}
 
 func (x *BorrowKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +2091,7 @@ func (x *BorrowKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowKeyRecord.ProtoReflect.Descriptor instead.
 func (*BorrowKeyRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BorrowKeyRecord) GetKid() string {
@@ -1923,7 +2147,7 @@ type OverdrawnRecord struct {
 
 func (x *OverdrawnRecord) Reset() {
 	*x = OverdrawnRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +2159,7 @@ func (x *OverdrawnRecord) String() string {
 func (*OverdrawnRecord) ProtoMessage() {}
 
 func (x *OverdrawnRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2172,7 @@ func (x *OverdrawnRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverdrawnRecord.ProtoReflect.Descriptor instead.
 func (*OverdrawnRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *OverdrawnRecord) GetRef() *Ref {
@@ -2016,18 +2240,20 @@ func (x *OverdrawnRecord) GetBy() string {
 
 // DrawRecord lists the license tokens or suite seats that the leases of one pool take from another pool.
 type DrawRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Pool          uint32                 `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
-	Seats         []uint32               `protobuf:"varint,3,rep,packed,name=seats,proto3" json:"seats,omitempty"`
-	Charges       []uint32               `protobuf:"varint,4,rep,packed,name=charges,proto3" json:"charges,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Slot    uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Pool    uint32                 `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
+	Seats   []uint32               `protobuf:"varint,3,rep,packed,name=seats,proto3" json:"seats,omitempty"`
+	Charges []uint32               `protobuf:"varint,4,rep,packed,name=charges,proto3" json:"charges,omitempty"`
+	// Added in log version 6.
+	Excess        uint32 `protobuf:"varint,5,opt,name=excess,proto3" json:"excess,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrawRecord) Reset() {
 	*x = DrawRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2265,7 @@ func (x *DrawRecord) String() string {
 func (*DrawRecord) ProtoMessage() {}
 
 func (x *DrawRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2278,7 @@ func (x *DrawRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrawRecord.ProtoReflect.Descriptor instead.
 func (*DrawRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DrawRecord) GetSlot() uint32 {
@@ -2083,6 +2309,13 @@ func (x *DrawRecord) GetCharges() []uint32 {
 	return nil
 }
 
+func (x *DrawRecord) GetExcess() uint32 {
+	if x != nil {
+		return x.Excess
+	}
+	return 0
+}
+
 // RefusedRecord is an item that a partial checkout did not get.
 type RefusedRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2094,7 +2327,7 @@ type RefusedRecord struct {
 
 func (x *RefusedRecord) Reset() {
 	*x = RefusedRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2339,7 @@ func (x *RefusedRecord) String() string {
 func (*RefusedRecord) ProtoMessage() {}
 
 func (x *RefusedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2352,7 @@ func (x *RefusedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedRecord.ProtoReflect.Descriptor instead.
 func (*RefusedRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RefusedRecord) GetItem() *Item {
@@ -2167,7 +2400,7 @@ type PlaceRecord struct {
 
 func (x *PlaceRecord) Reset() {
 	*x = PlaceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2179,7 +2412,7 @@ func (x *PlaceRecord) String() string {
 func (*PlaceRecord) ProtoMessage() {}
 
 func (x *PlaceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2192,7 +2425,7 @@ func (x *PlaceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceRecord.ProtoReflect.Descriptor instead.
 func (*PlaceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlaceRecord) GetSlot() uint32 {
@@ -2345,7 +2578,7 @@ type StirredRecord struct {
 
 func (x *StirredRecord) Reset() {
 	*x = StirredRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2590,7 @@ func (x *StirredRecord) String() string {
 func (*StirredRecord) ProtoMessage() {}
 
 func (x *StirredRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2603,7 @@ func (x *StirredRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StirredRecord.ProtoReflect.Descriptor instead.
 func (*StirredRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StirredRecord) GetPools() []uint32 {
@@ -2401,7 +2634,7 @@ type BookingRecord struct {
 
 func (x *BookingRecord) Reset() {
 	*x = BookingRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2646,7 @@ func (x *BookingRecord) String() string {
 func (*BookingRecord) ProtoMessage() {}
 
 func (x *BookingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2659,7 @@ func (x *BookingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingRecord.ProtoReflect.Descriptor instead.
 func (*BookingRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BookingRecord) GetSlot() uint32 {
@@ -2526,7 +2759,7 @@ type BookedLineRecord struct {
 
 func (x *BookedLineRecord) Reset() {
 	*x = BookedLineRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2771,7 @@ func (x *BookedLineRecord) String() string {
 func (*BookedLineRecord) ProtoMessage() {}
 
 func (x *BookedLineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2784,7 @@ func (x *BookedLineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedLineRecord.ProtoReflect.Descriptor instead.
 func (*BookedLineRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BookedLineRecord) GetItem() *Item {
@@ -2596,7 +2829,7 @@ type BookedLeaseRecord struct {
 
 func (x *BookedLeaseRecord) Reset() {
 	*x = BookedLeaseRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2841,7 @@ func (x *BookedLeaseRecord) String() string {
 func (*BookedLeaseRecord) ProtoMessage() {}
 
 func (x *BookedLeaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2854,7 @@ func (x *BookedLeaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedLeaseRecord.ProtoReflect.Descriptor instead.
 func (*BookedLeaseRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BookedLeaseRecord) GetSlot() uint32 {
@@ -2673,7 +2906,7 @@ type FenceRecord struct {
 
 func (x *FenceRecord) Reset() {
 	*x = FenceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2918,7 @@ func (x *FenceRecord) String() string {
 func (*FenceRecord) ProtoMessage() {}
 
 func (x *FenceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +2931,7 @@ func (x *FenceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRecord.ProtoReflect.Descriptor instead.
 func (*FenceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FenceRecord) GetTenant() string {
@@ -2746,7 +2979,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2991,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +3004,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SnapshotEnd) GetRecords() uint64 {
@@ -2790,7 +3023,7 @@ type TrustedKeyRecord struct {
 
 func (x *TrustedKeyRecord) Reset() {
 	*x = TrustedKeyRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2802,7 +3035,7 @@ func (x *TrustedKeyRecord) String() string {
 func (*TrustedKeyRecord) ProtoMessage() {}
 
 func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2815,7 +3048,7 @@ func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedKeyRecord.ProtoReflect.Descriptor instead.
 func (*TrustedKeyRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TrustedKeyRecord) GetKey() string {
@@ -2838,7 +3071,7 @@ type PriceRecord struct {
 
 func (x *PriceRecord) Reset() {
 	*x = PriceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +3083,7 @@ func (x *PriceRecord) String() string {
 func (*PriceRecord) ProtoMessage() {}
 
 func (x *PriceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +3096,7 @@ func (x *PriceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceRecord.ProtoReflect.Descriptor instead.
 func (*PriceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PriceRecord) GetTenant() string {
@@ -2917,7 +3150,7 @@ type CutoffRecord struct {
 
 func (x *CutoffRecord) Reset() {
 	*x = CutoffRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3162,7 @@ func (x *CutoffRecord) String() string {
 func (*CutoffRecord) ProtoMessage() {}
 
 func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3175,7 @@ func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutoffRecord.ProtoReflect.Descriptor instead.
 func (*CutoffRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CutoffRecord) GetTenant() string {
@@ -2998,7 +3231,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xb5\r\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\x90\x0e\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -3031,7 +3264,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x0fexternal_holder\x18\x9c\x01 \x01(\v2'.seatkeeper.log.v1.ExternalHolderRecordH\x00R\x0eexternalHolder\x12:\n" +
 	"\x06cutoff\x18\x9d\x01 \x01(\v2\x1f.seatkeeper.log.v1.CutoffRecordH\x00R\x06cutoff\x12G\n" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
-	"trustedKeyB\x06\n" +
+	"trustedKey\x12Y\n" +
+	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicenseB\x06\n" +
 	"\x04kind\"\xa2\x06\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -3070,7 +3304,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\alineage\x18y \x01(\tR\alineage\x12$\n" +
 	"\runknown_since\x18\x96\x01 \x01(\x03R\funknownSince\x12(\n" +
 	"\x0fserved_priority\x18\x97\x01 \x01(\x12R\x0eservedPriority\x12$\n" +
-	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\x90\x04\n" +
+	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\x82\x05\n" +
 	"\n" +
 	"PoolRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
@@ -3093,7 +3327,25 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05terms\x18( \x01(\v2\x18.seatkeeper.log.v1.TermsR\x05terms\x12\x17\n" +
 	"\x06mirror\x18\x9a\x01 \x01(\tR\x06mirror\x12\x17\n" +
 	"\x06server\x18\x9b\x01 \x01(\tR\x06server\x12\x1d\n" +
-	"\tpartition\x18\x9c\x01 \x01(\rR\tpartition\"c\n" +
+	"\tpartition\x18\x9c\x01 \x01(\rR\tpartition\x129\n" +
+	"\x06former\x18\x9d\x01 \x03(\v2 .seatkeeper.log.v1.FormerLicenseR\x06former\x12%\n" +
+	"\vreplaced_by\x18\x9e\x01 \x01(\tH\x00R\n" +
+	"replacedBy\x88\x01\x01B\x0e\n" +
+	"\f_replaced_by\"U\n" +
+	"\rFormerLicense\x12\x1a\n" +
+	"\bdocument\x18\x01 \x01(\x06R\bdocument\x12\x12\n" +
+	"\x04keys\x18\x02 \x01(\tR\x04keys\x12\x14\n" +
+	"\x05bound\x18\x03 \x01(\bR\x05bound\"\x8f\x01\n" +
+	"\x12PartitionedLicense\x124\n" +
+	"\alicense\x18\x01 \x01(\v2\x1a.seatkeeper.log.v1.LicenceR\alicense\x12C\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\v2#.seatkeeper.log.v1.FeaturePartitionR\n" +
+	"partitions\"~\n" +
+	"\x10FeaturePartition\x12\x18\n" +
+	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
+	"\avariant\x18\x03 \x01(\tR\avariant\x12\x1c\n" +
+	"\tpartition\x18\x04 \x01(\rR\tpartition\"c\n" +
 	"\vSeatRecords\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\rR\x04pool\x12\x16\n" +
 	"\x06number\x18\x02 \x03(\rR\x06number\x12\x14\n" +
@@ -3147,13 +3399,14 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\tephemeral\x18\x11 \x01(\bR\tephemeral\x12\x16\n" +
 	"\x06closed\x18\x12 \x01(\bR\x06closed\x121\n" +
 	"\x04lost\x18\x13 \x03(\v2\x1d.seatkeeper.log.v1.LostRecordR\x04lost\x12\x12\n" +
-	"\x04told\x18\x14 \x01(\x03R\x04told\"}\n" +
+	"\x04told\x18\x14 \x01(\x03R\x04told\"\x95\x01\n" +
 	"\vGroupRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
 	"\amembers\x18\x04 \x03(\rR\amembers\x12\x16\n" +
-	"\x06shared\x18\x05 \x01(\bR\x06shared\"\x83\x03\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06shared\x12\x16\n" +
+	"\x06excess\x18\x06 \x01(\rR\x06excess\"\x83\x03\n" +
 	"\vLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
@@ -3192,13 +3445,14 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x03end\x18\x06 \x01(\x03R\x03end\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12:\n" +
 	"\tprincipal\x18\b \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\tprincipal\x12\x0e\n" +
-	"\x02by\x18\t \x01(\tR\x02by\"d\n" +
+	"\x02by\x18\t \x01(\tR\x02by\"|\n" +
 	"\n" +
 	"DrawRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
-	"\acharges\x18\x04 \x03(\rR\acharges\"r\n" +
+	"\acharges\x18\x04 \x03(\rR\acharges\x12\x16\n" +
+	"\x06excess\x18\x05 \x01(\rR\x06excess\"r\n" +
 	"\rRefusedRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x124\n" +
 	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xaf\x04\n" +
@@ -3289,105 +3543,112 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
 	(*PoolRecord)(nil),           // 2: seatkeeper.log.v1.PoolRecord
-	(*SeatRecords)(nil),          // 3: seatkeeper.log.v1.SeatRecords
-	(*Refusal)(nil),              // 4: seatkeeper.log.v1.Refusal
-	(*LostRecord)(nil),           // 5: seatkeeper.log.v1.LostRecord
-	(*ReleasedRecord)(nil),       // 6: seatkeeper.log.v1.ReleasedRecord
-	(*DoneRecord)(nil),           // 7: seatkeeper.log.v1.DoneRecord
-	(*SessionRecord)(nil),        // 8: seatkeeper.log.v1.SessionRecord
-	(*GroupRecord)(nil),          // 9: seatkeeper.log.v1.GroupRecord
-	(*LeaseRecord)(nil),          // 10: seatkeeper.log.v1.LeaseRecord
-	(*PinRecord)(nil),            // 11: seatkeeper.log.v1.PinRecord
-	(*BorrowKeyRecord)(nil),      // 12: seatkeeper.log.v1.BorrowKeyRecord
-	(*OverdrawnRecord)(nil),      // 13: seatkeeper.log.v1.OverdrawnRecord
-	(*DrawRecord)(nil),           // 14: seatkeeper.log.v1.DrawRecord
-	(*RefusedRecord)(nil),        // 15: seatkeeper.log.v1.RefusedRecord
-	(*PlaceRecord)(nil),          // 16: seatkeeper.log.v1.PlaceRecord
-	(*StirredRecord)(nil),        // 17: seatkeeper.log.v1.StirredRecord
-	(*BookingRecord)(nil),        // 18: seatkeeper.log.v1.BookingRecord
-	(*BookedLineRecord)(nil),     // 19: seatkeeper.log.v1.BookedLineRecord
-	(*BookedLeaseRecord)(nil),    // 20: seatkeeper.log.v1.BookedLeaseRecord
-	(*FenceRecord)(nil),          // 21: seatkeeper.log.v1.FenceRecord
-	(*SnapshotEnd)(nil),          // 22: seatkeeper.log.v1.SnapshotEnd
-	(*TrustedKeyRecord)(nil),     // 23: seatkeeper.log.v1.TrustedKeyRecord
-	(*PriceRecord)(nil),          // 24: seatkeeper.log.v1.PriceRecord
-	(*CutoffRecord)(nil),         // 25: seatkeeper.log.v1.CutoffRecord
-	(*Licence)(nil),              // 26: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),          // 27: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),           // 28: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),               // 29: seatkeeper.log.v1.Policy
-	(*Token)(nil),                // 30: seatkeeper.log.v1.Token
-	(*Note)(nil),                 // 31: seatkeeper.log.v1.Note
-	(*MirrorRecord)(nil),         // 32: seatkeeper.log.v1.MirrorRecord
-	(*ExternalPoolRecord)(nil),   // 33: seatkeeper.log.v1.ExternalPoolRecord
-	(*ExternalHolderRecord)(nil), // 34: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 35: seatkeeper.log.v1.Terms
-	(*Ref)(nil),                  // 36: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 37: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 38: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 39: seatkeeper.log.v1.Job
+	(*FormerLicense)(nil),        // 3: seatkeeper.log.v1.FormerLicense
+	(*PartitionedLicense)(nil),   // 4: seatkeeper.log.v1.PartitionedLicense
+	(*FeaturePartition)(nil),     // 5: seatkeeper.log.v1.FeaturePartition
+	(*SeatRecords)(nil),          // 6: seatkeeper.log.v1.SeatRecords
+	(*Refusal)(nil),              // 7: seatkeeper.log.v1.Refusal
+	(*LostRecord)(nil),           // 8: seatkeeper.log.v1.LostRecord
+	(*ReleasedRecord)(nil),       // 9: seatkeeper.log.v1.ReleasedRecord
+	(*DoneRecord)(nil),           // 10: seatkeeper.log.v1.DoneRecord
+	(*SessionRecord)(nil),        // 11: seatkeeper.log.v1.SessionRecord
+	(*GroupRecord)(nil),          // 12: seatkeeper.log.v1.GroupRecord
+	(*LeaseRecord)(nil),          // 13: seatkeeper.log.v1.LeaseRecord
+	(*PinRecord)(nil),            // 14: seatkeeper.log.v1.PinRecord
+	(*BorrowKeyRecord)(nil),      // 15: seatkeeper.log.v1.BorrowKeyRecord
+	(*OverdrawnRecord)(nil),      // 16: seatkeeper.log.v1.OverdrawnRecord
+	(*DrawRecord)(nil),           // 17: seatkeeper.log.v1.DrawRecord
+	(*RefusedRecord)(nil),        // 18: seatkeeper.log.v1.RefusedRecord
+	(*PlaceRecord)(nil),          // 19: seatkeeper.log.v1.PlaceRecord
+	(*StirredRecord)(nil),        // 20: seatkeeper.log.v1.StirredRecord
+	(*BookingRecord)(nil),        // 21: seatkeeper.log.v1.BookingRecord
+	(*BookedLineRecord)(nil),     // 22: seatkeeper.log.v1.BookedLineRecord
+	(*BookedLeaseRecord)(nil),    // 23: seatkeeper.log.v1.BookedLeaseRecord
+	(*FenceRecord)(nil),          // 24: seatkeeper.log.v1.FenceRecord
+	(*SnapshotEnd)(nil),          // 25: seatkeeper.log.v1.SnapshotEnd
+	(*TrustedKeyRecord)(nil),     // 26: seatkeeper.log.v1.TrustedKeyRecord
+	(*PriceRecord)(nil),          // 27: seatkeeper.log.v1.PriceRecord
+	(*CutoffRecord)(nil),         // 28: seatkeeper.log.v1.CutoffRecord
+	(*Licence)(nil),              // 29: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 30: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 31: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 32: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 33: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 34: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 35: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 36: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 37: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 38: seatkeeper.log.v1.Terms
+	(*Ref)(nil),                  // 39: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 40: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 41: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 42: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	26, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	29, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
 	2,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
-	3,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
-	8,  // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
-	9,  // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
-	10, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
-	22, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	27, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	28, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	14, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
-	11, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	29, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
-	16, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
-	17, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
-	18, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
-	20, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
-	12, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
-	13, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	30, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	31, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
-	21, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
-	24, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	32, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
-	33, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
-	34, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
-	25, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
-	23, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
-	35, // 28: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	36, // 29: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	36, // 30: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 31: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	36, // 32: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 33: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 34: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 35: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	37, // 36: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 37: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 38: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	36, // 39: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	37, // 40: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	38, // 41: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 42: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	38, // 43: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	39, // 44: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	37, // 45: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	37, // 46: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 47: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	39, // 48: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	38, // 49: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	6,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
+	11, // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
+	12, // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
+	13, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
+	25, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
+	30, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	31, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	17, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
+	14, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
+	32, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	19, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
+	20, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
+	21, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
+	23, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
+	15, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
+	16, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
+	33, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	34, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	24, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
+	27, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
+	35, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	36, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	37, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	28, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
+	26, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
+	4,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
+	38, // 29: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	3,  // 30: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
+	29, // 31: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
+	5,  // 32: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
+	39, // 33: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	39, // 34: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	7,  // 35: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	39, // 36: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	9,  // 37: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	8,  // 38: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	18, // 39: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	40, // 40: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	10, // 41: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	8,  // 42: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	39, // 43: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	40, // 44: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	41, // 45: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	7,  // 46: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	41, // 47: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	42, // 48: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	40, // 49: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	40, // 50: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	22, // 51: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	42, // 52: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	41, // 53: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3426,14 +3687,16 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_ExternalHolder)(nil),
 		(*SnapshotRecord_Cutoff)(nil),
 		(*SnapshotRecord_TrustedKey)(nil),
+		(*SnapshotRecord_PartitionedLicense)(nil),
 	}
+	file_seatkeeper_log_v1_snapshot_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,94 @@
+package lease_test
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+)
+
+// The part of the model that chooses the seats that a smaller license no longer covers.
+
+// family returns the pools of a pool's feature, lowest version first.
+func (m *model) family(of *modelPool) (pools []*modelPool) {
+	for _, p := range m.pools {
+		if p.tenant == of.tenant && p.vendor == of.vendor && p.ent.Feature == of.ent.Feature {
+			pools = append(pools, p)
+		}
+	}
+	slices.SortFunc(pools, func(p, q *modelPool) int { return cmp.Compare(number(p.ent.Version), number(q.ent.Version)) })
+	return pools
+}
+
+// unused returns the licensed seats of a pool minus those that are in use and not excess seats.
+func (m *model) unused(p *modelPool) int {
+	n, _, _ := m.total(p)
+	for charge, seats := range p.charges {
+		if _, excess := p.excess[charge]; !excess {
+			n -= len(seats)
+		}
+	}
+	return n
+}
+
+// room returns how many more seats of a pool the licenses could cover. A license covers its own version and lower ones.
+func (m *model) room(of *modelPool) int {
+	room := math.MaxInt
+	left := 0
+	for _, p := range slices.Backward(m.family(of)) {
+		left = max(left, 0) + m.unused(p)
+		if number(p.ent.Version) <= number(of.ent.Version) {
+			room = min(room, left)
+		}
+	}
+	return room
+}
+
+func (m *model) chooseExcess() {
+	for _, last := range m.pools {
+		family := m.family(last)
+		if last != family[len(family)-1] {
+			continue
+		}
+		if m.room(last) < 0 {
+			for _, p := range family {
+				if m.unused(p) < 0 {
+					m.markAllAsExcess(p)
+				}
+				p.keep(m.unused(p))
+			}
+		}
+		m.keepWhatFits(last)
+	}
+}
+
+func (m *model) markAllAsExcess(p *modelPool) {
+	for charge := range p.charges {
+		if _, excess := p.excess[charge]; excess {
+			continue
+		}
+		p.excess[charge] = 0
+		for _, l := range m.leases {
+			if l.pool == p && l.charge == charge && l.over == 0 && m.deadline(l) > m.now {
+				p.excess[charge]++
+			}
+		}
+	}
+}
+
+func (m *model) keepWhatFits(of *modelPool) {
+	for _, p := range slices.Backward(m.family(of)) {
+		p.keep(m.room(p))
+	}
+}
+
+// keep keeps the excess seats that fit into the room. Seats with more programs come first.
+func (p *modelPool) keep(room int) {
+	order := func(x, y string) int { return cmp.Or(p.excess[y]-p.excess[x], p.charges[x][0]-p.charges[y][0]) }
+	for _, charge := range slices.SortedFunc(maps.Keys(p.excess), order) {
+		if len(p.charges[charge]) <= room {
+			room -= len(p.charges[charge])
+			delete(p.excess, charge)
+		}
+	}
+}
