@@ -25,20 +25,32 @@ type account struct {
 	grants    int
 	// bookings are those from just before a restore.
 	bookings []lease.Booking
+	// pools lists the kinds of lines that each family has ever had. Lines of one kind share a pool.
+	pools map[family][]lineKind
+	// era counts the changes after which the ledger may choose other excess seats. It was last updated at eraDate.
+	era     int
+	eraDate lease.Date
 }
 
 // A holding is a lease between its Granted and Ended events.
 type holding struct {
 	lease.Ref
-	product
+	family
 	number  int // counts the grants
 	version string
+	license string // the ID that the holder is shown
 	count   int
 	client  int
 	who     lease.Principal
 	// charge is equal for leases that share seats. Forgotten leases have negative ones.
-	charge  int
-	granted lease.Time
+	charge int
+	// drawn identifies the license tokens or suite seats that pay for the lease.
+	drawn lease.Drawn
+	// mirrored is true if the seats belong to a third-party server, so that no license applies.
+	mirrored bool
+	granted  lease.Time
+	// coveredIn is the last era in which the ledger treated the lease as covered by a license.
+	coveredIn int
 	// usableUntil is when the lease runs out according to the last response to its holder.
 	usableUntil lease.Time
 	grace       time.Duration // the last part of the time until usableUntil
@@ -53,8 +65,8 @@ type holding struct {
 
 func newAccount(r *run) *account {
 	return &account{
-		configuration: configuration{map[[2]string]lease.License{}, map[string][]lease.Rule{}},
-		run:           r, terms: map[product]lease.Entitlement{},
+		configuration: newConfiguration(),
+		run:           r, terms: map[product]lease.Entitlement{}, pools: map[family][]lineKind{},
 	}
 }
 
@@ -85,33 +97,42 @@ func (a *account) borrowed() []*holding {
 	return a.where(func(h *holding) bool { return h.borrowedUntil > a.now })
 }
 
-// payers returns the product and, if there is one, the tokens or suite that pay for it.
-func (a *account) payers(p product) []product {
-	if of := a.terms[p].Draw.Of; of != "" {
-		return []product{p, {p.tenant, p.vendor, of}}
+// payers returns the family and, if there is one, the tokens or suite that pay for it. Those have no variants.
+func (a *account) payers(f family) []family {
+	if of := a.terms[f.product].Draw.Of; of != "" {
+		return []family{f, {product: product{f.tenant, f.vendor, of}}}
 	}
-	return []product{p}
+	return []family{f}
 }
 
-// usage returns how many seats of a product some leases take, directly or as payment. Leases that
+// cost returns how many seats of a family a lease takes, directly or as payment.
+func (a *account) cost(h *holding, f family) int {
+	switch price := a.terms[h.product].Draw; {
+	case h.family == f:
+		return h.count
+	case h.tenant == f.tenant && h.vendor == f.vendor && price.Of == f.feature:
+		return h.count * price.Cost
+	}
+	return 0
+}
+
+// usage returns how many seats of a family some leases take, directly or as payment. Leases that
 // share seats count once, and so do all components of a suite that one holder uses.
-func (a *account) usage(p product, leases []*holding) (total int) {
+func (a *account) usage(f family, leases []*holding) (total int) {
 	type payer struct {
 		charge, client int
 		who            lease.Principal
 	}
 	largest := map[payer]int{}
 	for _, h := range leases {
-		if h.tenant != p.tenant || h.vendor != p.vendor {
+		cost := a.cost(h, f)
+		if cost == 0 {
 			continue
 		}
-		key, cost := payer{charge: h.charge}, h.count
+		var key payer
 		switch terms := a.terms[h.product]; {
-		case h.feature == p.feature:
-		case terms.Draw.Of != p.feature:
-			continue
-		case !terms.Draw.Suite:
-			cost *= terms.Draw.Cost
+		case h.family == f || !terms.Draw.Suite:
+			key = payer{charge: h.charge}
 		case terms.Share.By != 0:
 			key = payer{who: h.who}
 		default:
@@ -125,8 +146,10 @@ func (a *account) usage(p product, leases []*holding) (total int) {
 	return total
 }
 
-// record updates the account with one command and checks the invariants of safety_test.go.
-func (a *account) record(s result) {
+// record updates the account with one command and checks the invariants of safety_test.go and excess_test.go.
+// It reads from the ledger only what the holder of a new lease is shown, because a waiter is served without a response.
+func (a *account) record(s result, ledger *lease.Ledger) {
+	a.updateEra(s)
 	a.forgotten = slices.DeleteFunc(a.forgotten, func(h *holding) bool { return h.usableUntil <= a.now })
 	before := slices.Clone(a.held)
 	if s.ok() && !s.Replayed {
@@ -136,16 +159,17 @@ func (a *account) record(s result) {
 	for _, e := range s.events {
 		switch e.Kind {
 		case lease.Granted:
-			a.grants++
-			h := &holding{
-				Ref: e.Lease, product: product{e.Tenant, e.Vendor, e.Feature}, number: a.grants, version: e.Version,
-				count: e.Count, client: generator.ClientNumber(e.Session), who: e.Principal, charge: int(e.Charge), granted: a.now,
-			}
+			shown, _ := ledger.Leases(lease.Filter{ID: e.Lease.ID}, 0, 1)
+			h := a.newHolding(e, shown)
 			a.checkSharing(h)
 			a.held, granted = append(a.held, h), append(granted, h)
 		case lease.Ended:
 			h := a.find(e.Lease.ID)
 			require(h != nil, "lease %v ended but was not held", e.Lease.ID)
+			if e.Release == lease.ReleasedLicenseExpired && !h.released {
+				a.checkEndIsNeeded(h, before)
+				h.released = true
+			}
 			a.held, ended = slices.DeleteFunc(a.held, func(x *holding) bool { return x == h }), append(ended, h)
 		}
 	}
@@ -158,15 +182,52 @@ func (a *account) record(s result) {
 		a.checkEnd(h, granted)
 	}
 	for _, h := range granted {
-		a.checkCapacity(h, before)
+		if !h.mirrored {
+			a.checkCapacity(h, before)
+			a.checkCovered(h)
+			a.checkAccepted(s, h)
+		}
 	}
+	a.checkHeartbeat(s)
+}
+
+// newHolding returns the lease of a Granted event. The listing is empty if the same command has also ended the lease.
+func (a *account) newHolding(e lease.Event, listing []lease.Lease) *holding {
+	a.grants++
+	h := &holding{
+		Ref: e.Lease, family: family{product: product{e.Tenant, e.Vendor, e.Feature}}, number: a.grants, version: e.Version,
+		count: e.Count, client: generator.ClientNumber(e.Session), who: e.Principal, charge: int(e.Charge), granted: a.now,
+	}
+	if e.External.Mirror == generator.MirrorName {
+		h.mirrored = true
+		h.vendor = "third party" // so that the terms of installed licenses do not apply
+	}
+	for _, l := range listing {
+		h.variant = l.Origin.Variant
+		h.license = l.Origin.Licence
+		h.drawn = drawnBy(l)
+	}
+	return h
+}
+
+func drawnBy(l lease.Lease) lease.Drawn {
+	if l.Drawn == nil {
+		return lease.Drawn{}
+	}
+	return *l.Drawn
 }
 
 func (a *account) recordCommand(s result) {
 	switch c := s.cmd.(type) {
 	case lease.InstallLicense:
 		x := c.Licence
-		a.licenses[[2]string{x.Tenant, x.ID}] = x
+		require(!a.withdrawn(x), "license %s was installed although a final file has replaced it", x.ID)
+		a.install(x)
+		if file := a.licenses[[2]string{x.Tenant, x.ID}]; file != nil {
+			a.run.Note("second signature", len(file.keys) > 1)
+			a.notePools(file)
+		}
+		a.run.Note("revocation", x.Revoked)
 		for _, e := range x.Entitlements {
 			for _, line := range expand(e) {
 				if line.Draw.Of != "" && line.Terms == withoutSignedLimits(line.Terms) { // it inherits the terms of its tokens
@@ -261,6 +322,7 @@ func (a *account) recordRestore(s result, ledger *lease.Ledger) {
 	require(s.ok(), "the restore was refused: %v", s.Refusal)
 	saved := a.run.backups[cmd.Sum]
 	a.configuration = saved.clone()
+	a.era++
 	if s.foreign {
 		return
 	}
@@ -291,7 +353,9 @@ func describeBookings(bookings []lease.Booking) (list []string) {
 func (a *account) restored(listed []lease.Lease) {
 	charges := map[lease.Ref]int{}
 	for _, l := range listed {
-		require(a.find(l.ID) != nil, "a restore revived lease %v or changed its id", l.ID)
+		h := a.find(l.ID)
+		require(h != nil, "a restore revived lease %v or changed its id", l.ID)
+		h.drawn = drawnBy(l)
 		charges[l.Ref] = int(l.Charge)
 	}
 	for _, h := range a.borrowed() {

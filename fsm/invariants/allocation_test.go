@@ -36,7 +36,7 @@ func allocation(r *run) {
 		for _, l := range s.Leases {
 			flagged[l.ID] = l.Overdraft
 		}
-		if c.usage(product{tenant, "acme", f.counted()}, c.held) > line.Count {
+		if c.usage(acme(f.counted()), c.held) > line.Count {
 			require(slices.ContainsFunc(c.held, func(h *holding) bool { return flagged[h.ID] }), "%s: the overdraft is in use, but no lease is flagged", f)
 			r.Note("overdraft", true)
 		}

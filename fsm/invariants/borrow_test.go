@@ -17,7 +17,7 @@ var borrowCases = []string{
 // checks that every term fits the licenses. In addition, a borrow that clearly fits must be granted.
 func borrowing(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
-	counted, lowWater := product{tenant, "acme", f.counted()}, pick(r, 0, 0, 1, 2)
+	counted, lowWater := acme(f.counted()), pick(r, 0, 0, 1, 2)
 	versions := pick(r, []string{"1"}, []string{"1", "2"})
 	license := func() {
 		var lines []lease.Entitlement
@@ -43,7 +43,7 @@ func borrowing(r *run) {
 		switch x := r.IntN(20); {
 		case x < 8 || h == nil && x < 15:
 			borrower, count := client{n, tenant, r.person()}, pick(r, 1, 1, 2)
-			wanted := &holding{product: product{tenant, "acme", "cad"}, count: count, client: n, charge: -1, borrowedUntil: c.now.Add(term)}
+			wanted := &holding{family: acme("cad"), count: count, client: n, charge: -1, borrowedUntil: c.now.Add(term)}
 			after := append(c.borrowed(), wanted)
 			_, expires := c.overLent(counted, after, 0, c.now, wanted.borrowedUntil)
 			_, tooFewStay := c.overLent(counted, after, lowWater, c.now, wanted.borrowedUntil)

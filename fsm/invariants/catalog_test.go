@@ -2,7 +2,6 @@ package invariants
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -80,6 +79,16 @@ func install(tenant, vendor, id string, lines ...lease.Entitlement) lease.Instal
 	return lease.InstallLicense{Replace: true, Licence: lease.License{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
 }
 
+// signed adds the signature of one of the vendor's keys to a license, and binds it to the cluster if asked to.
+func signed(cmd lease.InstallLicense, key int, bound bool) lease.InstallLicense {
+	x := &cmd.Licence
+	if bound {
+		x.Cluster = generator.ClusterKey
+	}
+	x.Text = generator.Signed(fmt.Sprint(x.ID, x.Cluster, x.Entitlements), x.Vendor, key)
+	return cmd
+}
+
 var users = generator.Users
 
 func (r *run) person() lease.Principal { return generator.Person(r.Run) }
@@ -100,81 +109,4 @@ func (r *run) limits(feature string) (rules []lease.Rule) {
 
 func policy(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
 	return lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: tenant, Rules: rules, Groups: generator.Groups()}}
-}
-
-// A product is a feature of one vendor in one tenant, in any version.
-type product struct{ tenant, vendor, feature string }
-
-// A configuration is the licenses and policy rules that a cluster has accepted.
-type configuration struct {
-	licenses map[[2]string]lease.License // by tenant and id
-	rules    map[string][]lease.Rule     // by tenant
-}
-
-func (c configuration) clone() configuration {
-	return configuration{maps.Clone(c.licenses), maps.Clone(c.rules)}
-}
-
-// expand lists the features that a line sells. The component of a suite draws on the suite.
-func expand(e lease.Entitlement) (lines []lease.Entitlement) {
-	if len(e.Package.Components) == 0 || e.Package.Suite {
-		lines = append(lines, e)
-	}
-	for _, component := range e.Package.Components {
-		line := e
-		line.Feature, line.Count, line.Overdraft = component.Feature, e.Count*component.Count, e.Overdraft*component.Count
-		if e.Package.Suite {
-			line.Draw = lease.Draw{Of: e.Feature, Cost: 1, Per: 1, Suite: true}
-		}
-		lines = append(lines, line)
-	}
-	return lines
-}
-
-// lines returns the installed lines of a product, in no particular order.
-func (c configuration) lines(p product) (lines []lease.Entitlement) {
-	for _, x := range c.licenses {
-		if x.Tenant != p.tenant || x.Vendor != p.vendor {
-			continue
-		}
-		for _, e := range x.Entitlements {
-			if e.Feature != p.feature && len(e.Package.Components) == 0 {
-				continue
-			}
-			for _, line := range expand(e) {
-				if line.Feature == p.feature {
-					lines = append(lines, line)
-				}
-			}
-		}
-	}
-	return lines
-}
-
-// licensed returns how many seats of a product are licensed at a date, including grace days, and
-// how many more the licenses allow as overdraft.
-func (c configuration) licensed(p product, date lease.Date) (count, overdraft int) {
-	for _, e := range c.lines(p) {
-		if e.Start <= date && (e.Expiry == 0 || date < e.Expiry+lease.Date(e.GraceDays)*lease.Date(day.Milliseconds())) {
-			count, overdraft = count+countOf(e), overdraft+e.Overdraft
-		}
-	}
-	return count, overdraft
-}
-
-// lendable returns how many seats of a product are valid today and still valid at a later date.
-func (c configuration) lendable(p product, today, date lease.Date) (count int) {
-	for _, e := range c.lines(p) {
-		if e.Start <= today && (e.Expiry == 0 || date < e.Expiry) {
-			count += countOf(e)
-		}
-	}
-	return count
-}
-
-func countOf(e lease.Entitlement) int {
-	if e.Uncounted {
-		return lease.MaxCount
-	}
-	return e.Count
 }

@@ -167,7 +167,7 @@ func (c *cluster) afterCommand(_ *raft.Log, _ *logv1.Command, reply lease.Reply,
 		case fsm.RestorePart, fsm.Restore:
 			c.recordRestore(s, ledger)
 		default:
-			c.record(s)
+			c.record(s, ledger)
 		}
 	}
 	if c.listings != nil {
@@ -237,7 +237,21 @@ func (c *cluster) ExpireAll() {
 		}
 	}
 	if c.listings != nil {
+		c.finishQueueWork() // the listings are checked for servable waiters only then
 		c.listings.last.checkNothingOverdue()
+	}
+}
+
+// finishQueueWork proposes ticks until the ledger has no deferred queue work, and returns their events.
+func (c *cluster) finishQueueWork() (events []lease.Event) {
+	for round := 0; ; round++ {
+		deferred := false
+		c.fsm.Read(func(ledger *lease.Ledger) { deferred = hasDeferredQueueWork(ledger) })
+		if !deferred {
+			return events
+		}
+		require(round < 100, "deferred queue work does not finish")
+		events = append(events, c.commit(lease.Tick{}).events...)
 	}
 }
 

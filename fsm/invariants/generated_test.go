@@ -7,7 +7,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
-	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -15,10 +14,9 @@ import (
 // of a program, the fewer checks understand it.
 const (
 	// accountScope is what the account can follow.
-	accountScope = generator.LateExpiry
+	accountScope = generator.LateExpiry | generator.Editions | generator.Lifecycle | generator.Mirrors
 	// listingScope is what the checks of listings can follow.
-	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.Editions | generator.Lifecycle |
-		generator.FaultyClients | generator.Disasters
+	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.FaultyClients | generator.Disasters
 )
 
 // generatedCases must occur in every scope.
@@ -30,6 +28,8 @@ var generatedCases = []string{
 
 var mixtureCases = slices.Concat(generatedCases, []string{
 	"shared seat", "lingering seat reused", "restore with bookings", "restore with borrowed seats", "restore forgets a lease",
+	"second signature", "revocation", "InstallLicense forbidden", "seat of an accepted key", "seat of a bound license",
+	"lease ends with its license", "lease continues under a renewal", "UpdateMirror ok",
 })
 
 // mixture checks the invariants of the account and of listings in two tenants.
@@ -61,15 +61,7 @@ func listings(r *run) {
 	checkNothingLeaks(c)
 }
 
-// replicaCases requires that every kind of command in the log format succeeds at least once.
-func replicaCases() (cases []string) {
-	fields := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields()
-	for i := range fields.Len() {
-		cases = append(cases, string(fields.Get(i).Message().Name()))
-	}
-	slices.Sort(cases)
-	return slices.Compact(cases)
-}
+var replicaCases = slices.Concat(generatedCases, []string{"RaiseVersion ok", "Restore ok", "UpdateMirror ok"})
 
 // replicas runs the widest programs, and checks only that the state is consistent and that replicas agree. Some
 // programs start with an earlier log version.
@@ -83,7 +75,7 @@ func replicas(r *run) {
 		scope &^= generator.Malformed
 	}
 	c := r.newClusterAt(version, consistencyChecks|interferenceChecks)
-	c.observe = r.noteLogMessage
+	c.observe = r.noteResult
 	g := generator.New(r.Run, c, scope, generator.Tenants...)
 	upgrade := func() {
 		if c.fsm.LogVersion() < r.version {
@@ -107,14 +99,4 @@ func (r *run) noteResult(s result) {
 	r.Note("partial checkout", s.ok() && len(s.Refused) > 0)
 	r.Note("served from the queue", slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Dequeued && e.Reason == "" }))
 	r.Note("restore of another cluster's backup", s.foreign)
-}
-
-// noteLogMessage counts a successful command under the name of its message in the log format.
-func (r *run) noteLogMessage(s result) {
-	data, err := fsm.EncodeBatch(0, 0, 0, []lease.Command{s.cmd})
-	check(err)
-	entry, err := fsm.Decode(data)
-	check(err)
-	cmd := entry.Commands[0].ProtoReflect()
-	r.Note(string(cmd.WhichOneof(cmd.Descriptor().Oneofs().Get(0)).Message().Name()), s.ok())
 }

@@ -11,7 +11,7 @@ import (
 
 var jobCases = []string{
 	"step starts", "step starts after an upgrade", "step starts after a restore", "upgrade of a partly used booking",
-	"step shares a seat", "step is paid with booked tokens", "outsider refused",
+	"step shares a seat", "step is paid with booked tokens", "outsider refused", "restore after a booking has shrunk",
 }
 
 // A job has a booking and runs steps. Each step is a session that takes one seat.
@@ -22,10 +22,11 @@ type job struct {
 	steps              []client
 	upgraded, restored bool
 	cancelled          bool
+	shrunk             bool // since the last backup
 }
 
 // bookedJobs checks that a job gets its booked seats whatever other clients do, and across license
-// upgrades and restores. Nobody else may take or share those seats.
+// upgrades, restores and the shrinking of its booking. Nobody else may take or share those seats.
 func bookedJobs(r *run) {
 	c, f := r.newCluster(), pick(r, bookableForms...)
 	line, perSeat := seats("cad", r.Between(2, 6)), pick(r, 1, 2)
@@ -50,14 +51,10 @@ func bookedJobs(r *run) {
 	version := 1
 	for n := range r.Steps(100) {
 		fresh, j := client{n, tenant, r.person()}, pick(r, jobs...)
-		switch x := r.IntN(40); {
+		switch x := r.IntN(42); {
 		case x < 5 || j == nil:
 			j = &job{client: fresh, seats: r.Between(1, 3), inTokens: f == tokens && r.OneIn(2)}
-			item := cad(j.seats)
-			if j.inTokens {
-				item.Feature = "units"
-			}
-			if c.do(j.book(item)).ok() {
+			if c.do(j.book(j.item())).ok() {
 				jobs = append(jobs, j)
 			}
 		case x < 17:
@@ -97,8 +94,13 @@ func bookedJobs(r *run) {
 			c.ReloadReplica()
 		case x < 39:
 			c.advance(r.Seconds(1, 30))
+		case x >= 40:
+			j.shrink(c, jobOf)
 		case saved.File == nil:
 			saved = c.Backup()
+			for _, j := range jobs {
+				j.shrunk = false
+			}
 		default:
 			c.restore(saved, clusterID)
 			for range 4 { // wait for the fence to end
@@ -109,6 +111,7 @@ func bookedJobs(r *run) {
 			}
 			for _, j := range jobs {
 				j.restored = true
+				r.Note("restore after a booking has shrunk", j.shrunk)
 				j.steps = slices.DeleteFunc(j.steps, func(s client) bool { return len(c.of(s)) == 0 })
 			}
 		}
@@ -138,6 +141,23 @@ func (j *job) hasRoom(leases []*holding, version string, perSeat int) bool {
 		occupied += n
 	}
 	return occupied < j.seats*perSeat
+}
+
+func (j *job) item() lease.Item {
+	if j.inTokens {
+		return lease.Item{Feature: "units", Count: j.seats}
+	}
+	return cad(j.seats)
+}
+
+// shrink gives up one booked seat if the job has no leases, which would keep their seats booked.
+func (j *job) shrink(c *cluster, jobOf map[int]*job) {
+	if j.seats == 1 || c.run.version < 5 || slices.ContainsFunc(c.held, func(h *holding) bool { return jobOf[h.client] == j }) {
+		return
+	}
+	j.seats--
+	j.shrunk = true
+	c.must(lease.HoldBooking{MakeBooking: j.book(j.item()), Shrink: true})
 }
 
 func (j *job) start(c *cluster, step client) {

@@ -1,55 +1,71 @@
 package invariants
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 var licenseChangeCases = []string{
-	"Checkout ok", "Checkout no_seats", "Checkout queued", "InstallLicense ok", "RemoveLicense ok", "seats held back", "fewer seats held back",
+	"Checkout ok", "Checkout no_seats", "Checkout queued", "Borrow ok", "InstallLicense ok", "RemoveLicense ok", "seats held back",
+	"another variant is overused", "replaced variant in use",
+	"shared seat", "lease ends with its license", "lease continues under a renewal",
 }
 
-// licenseChanges moves the seats of one feature between versions and variants while they are in use. Seats that are
-// in use beyond one pool's total must be held back in the others, and all remaining seats must be available.
+// licenseChanges renews, reduces and withdraws the licenses of two editions while their seats are in use, shared, lingering
+// and borrowed. The account checks which programs start and end. In addition, seats that are in use beyond one pool's total
+// must be held back in the other pools of its variant, or of the variant that has replaced it. All remaining seats must be
+// available.
 func licenseChanges(r *run) {
-	c := r.newClusterWith(consistencyChecks | listingChecks)
-	var last poolSums
+	c := r.newClusterWith(accountChecks | consistencyChecks | listingChecks)
+	variants := pick(r, []string{""}, []string{"basic", "pro"}, []string{"basic", "pro"})
+	terms := seats("cad", 0)
+	terms.Profile = lease.DefaultProfile
+	terms.Share = pick(r, lease.ShareRule{}, sharedBy(3))
+	terms.LingerMin = pick(r, 0, 0, 2*time.Minute)
+	terms.EndAtExpiry = r.OneIn(2)
+	moves := !r.OneIn(4)
+	editions := &editions{cluster: c, variants: variants, replacedBy: map[string]string{}}
 	c.observe = func(s result) {
 		r.noteResult(s)
-		sums := sumPools(c.listings.last.pools)
-		sums.check(s)
-		r.Note("seats held back", sums.heldBack > 0)
-		r.Note("fewer seats held back", sums.heldBack < last.heldBack)
-		last = sums
+		editions.update()
+		editions.checkPools(s)
 	}
-	for range r.Steps(200) {
+	license := func(file string) { c.do(install(tenant, "acme", file, changedLines(c, terms, variants, moves)...)) }
+	license("file-0")
+	for range r.Steps(150) {
 		n := r.IntN(14)
 		someone := client{n, tenant, lease.Principal{User: users[n%len(users)], Host: "h1"}}
-		file := fmt.Sprint("file-", r.IntN(2))
-		c.clock.Wait(r.Seconds(0, 40))
-		switch x := r.IntN(40); {
-		case x < 18:
-			request := someone.checkout(lease.Item{Feature: "cad", Version: pick(r, "", "", "2", "3"), Count: r.Between(1, 3)})
-			request.Wait = pick(r, 0, 0, r.Seconds(1, 300))
+		item := lease.Item{Feature: "cad", Version: pick(r, "", "", "", "2", "3"), Count: pick(r, 1, 1, 1, 2, 3)}
+		if !r.OneIn(4) {
+			item.Accept.Variant = pick(r, variants...)
+		}
+		file := pick(r, "file-0", "file-0", "file-1")
+		c.clock.Wait(r.Seconds(0, 10))
+		editions.update() // the new date takes effect before the command
+		switch x := r.IntN(42); {
+		case x < 16:
+			request := someone.checkout(item)
+			request.Wait = pick(r, 0, 0, 0, r.Seconds(1, 60))
 			c.do(request)
-		case x < 27:
+		case x < 23:
 			c.do(someone.checkIn())
-		case x < 32:
+		case x < 33:
 			c.do(someone.renew())
-		case x < 36:
-			c.do(install(tenant, "acme", file, movingLines(c)...))
-		case x < 37:
+		case x < 35:
+			c.do(someone.borrow(item, r.Seconds(30, 300)))
+		case x < 39:
+			license(file)
+		case x < 40:
 			c.do(lease.RemoveLicense{Tenant: tenant, ID: file})
-		case x < 38:
-			rules := []lease.Rule{
-				{Kind: lease.RuleReserve, Feature: "cad", Who: user("ann"), Seats: r.Between(1, 3)},
-				{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: r.Between(1, 2)},
-			}
-			c.must(policy(tenant, pick(r, nil, rules[:1], rules[1:], rules)...))
 		default:
-			c.do(lease.Leave{Session: someone.session()})
+			c.must(policy(tenant, someRules(r,
+				lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: 10 * time.Minute},
+				lease.Rule{Kind: lease.RuleReserve, Feature: "cad", Who: user("ann"), Seats: r.Between(1, 3)},
+				lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: r.Between(1, 2)})...))
 		}
 		if due := c.fsm.Due(100); len(due) > 0 {
 			c.Propose(due...)
@@ -57,22 +73,39 @@ func licenseChanges(r *run) {
 	}
 }
 
-func movingLines(c *cluster) (lines []lease.Entitlement) {
+func someRules(r *run, rules ...lease.Rule) (chosen []lease.Rule) {
+	for _, rule := range rules {
+		if r.OneIn(2) {
+			chosen = append(chosen, rule)
+		}
+	}
+	return chosen
+}
+
+// changedLines returns lines with the given terms, usually for all variants. The seats may move to other pools.
+func changedLines(c *cluster, terms lease.Entitlement, variants []string, moves bool) (lines []lease.Entitlement) {
 	r := c.run
-	for range r.Between(1, 3) {
-		line := seats("cad", r.Between(1, 5))
-		line.Profile = lease.DefaultProfile
-		line.Version = fmt.Sprint(r.Between(1, 4))
-		line.Variant = pick(r, "", "", "eu")
-		line.Overdraft = r.IntN(2)
-		soon := c.clock.Date() + lease.Date(r.Seconds(1, 600)/time.Millisecond)
-		switch r.IntN(6) {
+	if r.OneIn(4) {
+		variants = []string{pick(r, variants...)}
+	}
+	for i := range len(variants) + r.IntN(2) {
+		line := terms
+		line.Count = r.Between(1, 4)
+		line.Variant = variants[i%len(variants)]
+		line.Overdraft = pick(r, 0, 0, 1)
+		if moves {
+			line.Version = fmt.Sprint(r.Between(1, 3))
+			line.IdleFloor = pick(r, 0, 0, time.Hour) // a different term also makes another pool
+		}
+		soon := c.clock.Date() + lease.Date(r.Seconds(1, 200)/time.Millisecond)
+		switch r.IntN(10) {
 		case 1:
 			line.Expiry = soon
 		case 2:
 			line.Start = soon
 		case 3:
 			line.Issued = c.clock.Date()
+			line.Start = pick(r, 0, soon)
 			line.Supersedes = []string{"cad"}
 		}
 		lines = append(lines, line)
@@ -80,31 +113,68 @@ func movingLines(c *cluster) (lines []lease.Entitlement) {
 	return lines
 }
 
-// poolSums adds up the pools of one feature.
+// editions tracks which of at most two variants of "cad" are licensed.
+type editions struct {
+	*cluster
+	variants []string
+	valid    []string
+	// replacedBy has an entry for a variant without a valid license if the other variant has become valid since.
+	replacedBy map[string]string
+}
+
+func (e *editions) update() {
+	before := e.valid
+	e.valid = slices.DeleteFunc(slices.Clone(e.variants), func(variant string) bool {
+		seats, _ := e.licensed(family{acme("cad").product, variant}, e.clock.Date())
+		return seats == 0
+	})
+	if !slices.Equal(e.valid, before) {
+		clear(e.replacedBy)
+	}
+	if len(e.valid) == 1 && !slices.Contains(before, e.valid[0]) {
+		for _, variant := range e.variants {
+			e.replacedBy[variant] = e.valid[0]
+		}
+	}
+}
+
+// poolSums adds up the pools of one variant, together with those of a variant that it has replaced.
 type poolSums struct {
 	allowed, inUse, reserved, heldBack, queued int
 	// excess and spare are the seats by which pools are above and below what they allow.
 	excess, spare int
 }
 
-func sumPools(pools []lease.PoolStatus) (sums poolSums) {
-	for _, p := range pools {
-		allowed := p.Total + p.OverdraftAllowed
-		sums.allowed += allowed
-		sums.inUse += p.InUse
-		sums.reserved += p.Reserved
-		sums.heldBack += p.HeldBack
-		sums.queued += p.Queued
-		sums.excess += max(0, p.InUse-allowed)
-		sums.spare += max(0, allowed-p.InUse)
-	}
-	return sums
+func (n *poolSums) add(p lease.PoolStatus) {
+	allowed := p.Total + p.OverdraftAllowed
+	n.allowed += allowed
+	n.inUse += p.InUse
+	n.reserved += p.Reserved
+	n.heldBack += p.HeldBack
+	n.queued += p.Queued
+	n.excess += max(0, p.InUse-allowed)
+	n.spare += max(0, allowed-p.InUse)
 }
 
-func (n poolSums) check(s result) {
-	require(n.inUse+n.reserved <= max(n.allowed, n.inUse), "%d seats are in use and %d are reserved, but only %d exist", n.inUse, n.reserved, n.allowed)
-	require(n.heldBack == min(n.excess, n.spare), "%d seats are held back, with an excess of %d and %d to spare", n.heldBack, n.excess, n.spare)
-	if request, ok := s.cmd.(lease.Checkout); ok && request.Items[0] == cad(1) && s.reason() == lease.NoSeats {
-		require(n.inUse >= n.allowed || n.queued+n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
+func (e *editions) checkPools(s result) {
+	r, pools := e.run, e.listings.last.pools
+	overused := slices.ContainsFunc(pools, func(p lease.PoolStatus) bool { return p.OverUse > 0 })
+	for _, variant := range e.variants {
+		var n poolSums
+		for _, p := range pools {
+			if cmp.Or(e.replacedBy[p.Variant], p.Variant) == variant {
+				n.add(p)
+				r.Note("replaced variant in use", p.Variant != variant && p.InUse > 0)
+			}
+		}
+		require(n.inUse+n.reserved <= max(n.allowed, n.inUse), "%d seats are in use and %d are reserved, but only %d exist", n.inUse, n.reserved, n.allowed)
+		require(n.heldBack == min(n.excess, n.spare), "%d seats of the variant %q are held back, with an excess of %d and %d to spare", n.heldBack, variant, n.excess, n.spare)
+		if request, ok := s.cmd.(lease.Checkout); ok && s.reason() == lease.NoSeats {
+			item := request.Items[0]
+			anySeat := item.Count == 1 && item.Version == "" && cmp.Or(item.Accept.Variant, variant) == variant
+			require(!anySeat || n.inUse >= n.allowed || n.queued+n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
+		}
+		r.Note("seats held back", n.heldBack > 0)
+		r.Note("another variant is overused", overused && n.excess == 0 && n.spare > 0)
 	}
 }

@@ -10,14 +10,14 @@ import (
 func (c *change) checkEnds() {
 	for _, e := range c.events {
 		l := c.before.byID[e.Lease.ID]
-		if e.Kind != lease.Ended || l == nil {
+		if e.Kind != lease.Ended || l == nil || l.External != nil { // an external checkout lasts as long as reports list it
 			continue
 		}
 		due := l.end <= c.at
 		if e.Release == lease.ReleasedMissedHeartbeat {
 			require(due || c.replaced(l), "lease %v was reclaimed %v before its grace period is over", l.ID, l.end.Sub(c.at))
 		}
-		if c.names(l) {
+		if c.names(l) || c.outgrown(l, e) {
 			continue
 		}
 		switch c.cmd.(type) {
@@ -102,10 +102,40 @@ func (c *change) exceedsLicense(e lease.Event) bool {
 	})
 }
 
+// outgrown reports whether a lingering seat was freed because its feature, or the one that pays for it, may have more seats in
+// use than are licensed. The account checks that the license's own linger time has passed.
+func (c *change) outgrown(l *listedLease, e lease.Event) bool {
+	if l.State != lease.Lingering || e.Release != lease.ReleasedLingerOver {
+		return false
+	}
+	return slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
+		if old.Tenant != l.Tenant || old.Vendor != l.Vendor || old.Feature != l.Feature && old.Feature != l.pool.Draw.Of {
+			return false
+		}
+		return old.InUse > old.Total || c.shrinks(old.Feature)
+	})
+}
+
+// shrinks reports whether the command, or a date that has passed, may have taken seats from a pool of a feature.
+func (c *change) shrinks(feature string) bool {
+	if _, installs := c.cmd.(lease.InstallLicense); installs && c.ok() { // another pool can get the same totals
+		return true
+	}
+	totals := func(v *listing) (list []int) {
+		for _, p := range v.pools {
+			if p.Feature == feature {
+				list = append(list, p.Total, p.LicensedOverdraft)
+			}
+		}
+		return list
+	}
+	return !slices.Equal(totals(c.before), totals(c.after))
+}
+
 // checkDeadlines verifies that no deadline moves to an earlier time, unless the lease has been released.
 func checkDeadlines(before, after *listing) {
 	for _, l := range after.leases {
-		if old := before.byID[l.ID]; old != nil && l.State != lease.Lingering {
+		if old := before.byID[l.ID]; old != nil && l.State != lease.Lingering && l.External == nil {
 			require(l.Deadline >= old.Deadline, "the deadline of lease %v became %v earlier", l.ID, old.Deadline.Sub(l.Deadline))
 		}
 	}
@@ -142,7 +172,7 @@ func (c *change) checkCheckInIsComplete() {
 // is over.
 func (v *listing) checkNothingOverdue() {
 	for _, l := range v.leases {
-		require(l.end > v.now, "lease %v remains after its grace period", l.ID)
+		require(l.end > v.now || l.External != nil, "lease %v remains after its grace period", l.ID)
 	}
 	for id, s := range v.sessions {
 		require(s.Leases > 0 || sessionEnd(s) > v.now, "the session of %s is kept beyond its TTL and grace period", describe(id))

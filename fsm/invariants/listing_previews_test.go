@@ -11,13 +11,15 @@ type previewChecker struct {
 	run *run
 	// next is the preview of the next command, or nil if it has none.
 	next *preview
+	// cancelled has the sessions whose queue entries an operator has cancelled. A preview does not know of that.
+	cancelled map[lease.SessionID]bool
 }
 
 // ask previews a checkout if the result must hold. A preview reclaims nothing, does not serve the queue and ignores
 // sequence numbers.
 func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Command) {
 	checkout, ok := cmd.(lease.Checkout)
-	if !ok || checkout.Session.Seq != 0 || checkout.Partial {
+	if !ok || checkout.Session.Seq != 0 || checkout.Partial || checkout.Wait > 0 && k.cancelled[checkout.Session.ID] {
 		return
 	}
 	if at == ledger.Now() && len(ledger.Due(1)) == 0 && !hasDeferredQueueWork(ledger) {
@@ -29,6 +31,13 @@ func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Comm
 func hasDeferredQueueWork(ledger *lease.Ledger) bool { return len(ledger.Freeze().QueueMarks()) > 0 }
 
 func (k *previewChecker) compare(c *change) {
+	if _, cancels := c.cmd.(lease.CancelWaiter); cancels {
+		for _, e := range c.events {
+			if e.Kind == lease.Dequeued && e.Reason != "" {
+				k.cancelled[e.Session] = true
+			}
+		}
+	}
 	p := k.next
 	if p == nil {
 		return

@@ -11,9 +11,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A featurePools identifies all pools of one feature. A suite can have the name of a feature.
+// A featurePools identifies all pools of one family. A suite can have the name of a feature.
 type featurePools struct {
-	product
+	family
 	suite bool
 }
 
@@ -22,19 +22,22 @@ type seatCount struct{ inUse, allowed int }
 func (v *listing) seatCounts() map[featurePools]seatCount {
 	counts := map[featurePools]seatCount{}
 	for _, p := range v.pools {
-		key := featurePools{product{p.Tenant, p.Vendor, p.Feature}, p.Suite}
+		if p.External != nil && p.External.Mirror == generator.MirrorName { // each third-party server has its own limit
+			continue
+		}
+		key := featurePools{family{product{p.Tenant, p.Vendor, p.Feature}, p.Variant}, p.Suite}
 		counts[key] = seatCount{counts[key].inUse + p.InUse, counts[key].allowed + p.Total + p.OverdraftAllowed}
 	}
 	return counts
 }
 
 // checkCapacity verifies that no command raises the seats in use above the total and the allowed overdraft, neither
-// for a feature nor for one of its pools.
+// for a family nor for one of its pools.
 func (c *change) checkCapacity() {
 	before := c.before.seatCounts()
 	for key, n := range c.after.seatCounts() {
 		require(n.inUse <= max(n.allowed, before[key].inUse), "%d seats of %v are in use; %d are allowed, and %d were in use before",
-			n.inUse, key.product, n.allowed, before[key].inUse)
+			n.inUse, key.family, n.allowed, before[key].inUse)
 	}
 	for _, p := range c.after.pools {
 		if allowed := p.Total + p.OverdraftAllowed; p.InUse > allowed {
@@ -106,7 +109,8 @@ func (v *listing) checkPayments() {
 func mayShare(rule lease.ShareRule, a, b lease.Principal) bool {
 	display := func(p lease.Principal) string { return cmp.Or(p.Display, p.Host) }
 	same := func(field lease.Mask, x, y string) bool { return rule.By&field == 0 || x != "" && x == y }
-	return rule.By != 0 && same(lease.MaskUser, a.User, b.User) && same(lease.MaskHost, a.Host, b.Host) && same(lease.MaskDisplay, display(a), display(b))
+	return rule.By != 0 && same(lease.MaskUser, a.User, b.User) && same(lease.MaskHost, a.Host, b.Host) &&
+		same(lease.MaskDisplay, display(a), display(b)) && same(lease.MaskVendor, a.VendorDefined, b.VendorDefined)
 }
 
 // A seatChecker verifies that the fencing tokens of a seat increase, and that no seat is granted while another
@@ -211,10 +215,14 @@ func (k seatChecker) endBelief(c *change, ref lease.Ref) {
 	}
 }
 
-// checkNothingLeaks lets all clients disappear. Nothing may remain, and every licensed seat must be available again.
+// checkNothingLeaks lets all clients and mirrors disappear. Nothing may remain, and every licensed seat must be available again.
 func checkNothingLeaks(c *cluster) {
+	c.clock.Wait(lease.MirrorTakeover)
 	for _, tenant := range generator.Tenants {
 		c.must(policy(tenant))
+		for _, name := range []string{generator.MirrorName, generator.ReleasedMirrorName} {
+			c.do(lease.RemoveMirror{Tenant: tenant, Name: name})
+		}
 	}
 	remaining := func() (n int) {
 		c.fsm.Read(func(ledger *lease.Ledger) {
@@ -241,14 +249,10 @@ func checkNothingLeaks(c *cluster) {
 	}
 	n := 1_000_000
 	for _, p := range pools {
-		var requests []lease.Command
-		for i := 0; i < p.Total && exhaustible(p); i++ {
-			n++
+		// The feature's other pools may serve the first requests.
+		for granted := exhaustible(p); granted; n++ {
 			newcomer := client{n, p.Tenant, lease.Principal{User: fmt.Sprint("newcomer", n)}}
-			requests = append(requests, newcomer.checkout(lease.Item{Feature: p.Feature, Version: p.Version, Count: 1}))
-		}
-		if len(requests) > 0 {
-			c.Propose(requests...)
+			granted = c.commit(newcomer.checkout(lease.Item{Feature: p.Feature, Version: p.Version, Count: 1})).ok()
 		}
 	}
 	for _, p := range c.pools() {

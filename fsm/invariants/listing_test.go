@@ -84,7 +84,8 @@ type listingChecker struct {
 func newListingChecker(r *run) *listingChecker {
 	return &listingChecker{
 		last:  &listing{},
-		seats: newSeatChecker(), requests: newRequestChecker(r), usage: newUsageChecker(), previews: previewChecker{run: r},
+		seats: newSeatChecker(), requests: newRequestChecker(r), usage: newUsageChecker(),
+		previews: previewChecker{run: r, cancelled: map[lease.SessionID]bool{}},
 	}
 }
 
@@ -97,7 +98,7 @@ func (k *listingChecker) afterCommand(s result, ledger *lease.Ledger) {
 	k.last = c.after
 
 	// listing_seats_test.go
-	if !c.restored() {
+	if _, reports := s.cmd.(lease.UpdateMirror); !reports && !c.restored() { // a third-party server may exceed its total
 		c.checkCapacity()
 	}
 	c.after.checkSeatsHaveOneCharge()

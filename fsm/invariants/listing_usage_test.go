@@ -112,10 +112,10 @@ func (c *change) checkUsageAddsUp() {
 			recorded[fmt.Sprint(u.Tenant, "/", u.Feature, ":", u.Version)] += uint64(u.Count) * uint64(u.End.Sub(u.Start).Milliseconds())
 		}
 	}
-	switch c.cmd.(type) {
-	case lease.InstallLicense, lease.RemoveLicense: // only serving the queue can end leases
-		require(len(recorded) == 0 || len(c.before.queue) > 0, "a change of licenses ended leases")
-		return // pools appear and disappear with their counters
+	for pool := range c.before.seatMillis {
+		if _, remains := c.after.seatMillis[pool]; !remains {
+			return // the pool was removed or renamed together with its counter
+		}
 	}
 	counted := map[string]uint64{}
 	for pool, millis := range c.after.seatMillis {

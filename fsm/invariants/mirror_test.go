@@ -47,7 +47,8 @@ func mirrors(r *run) {
 		case x < 26:
 			m.changeLicense()
 		case x < 28:
-			m.must(policy(tenant, lease.Rule{Kind: pick(r, lease.RuleReserve, lease.RuleMax), Feature: item.Feature, Who: generator.Subject(r.Run), Seats: 2}))
+			limit := lease.Rule{Kind: pick(r, lease.RuleReserve, lease.RuleMax), Feature: item.Feature, Who: generator.Subject(r.Run), Seats: 2}
+			m.must(policy(tenant, someRules(r, limit, lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: time.Hour})...))
 		case x < 30:
 			m.advance(pick(r, 10*time.Second, 40*time.Second, generator.StaleAfter))
 		case x < 32:

@@ -19,31 +19,32 @@ type property struct {
 	seeds    int
 	cases    []string
 	minCount int
-	// passesVersion4 is true if the rules of log version 4 have no fault that the property is known to detect.
-	passesVersion4 bool
+	// failsAt is an earlier log version whose rules have a fault that the property must detect, or 0.
+	failsAt uint32
 }
 
 var properties = []property{
 	// These properties use package generator, which combines all rules.
-	{name: "mixture", program: mixture, seeds: 60, cases: mixtureCases},
-	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases},
-	{name: "listings", program: listings, seeds: 40, cases: listingCases, passesVersion4: true},
-	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases(), passesVersion4: true},
+	{name: "mixture", program: mixture, seeds: 60, cases: mixtureCases, failsAt: 4},
+	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases, failsAt: 4},
+	{name: "listings", program: listings, seeds: 40, cases: listingCases},
+	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases},
 
 	// These properties write narrower programs, for which they can predict more.
-	{name: "allocation", program: allocation, seeds: 400, cases: allocationCases},
-	{name: "forms", program: equivalentForms, seeds: 300, cases: formCases},
-	{name: "book-then-checkout", program: bookThenCheckout, seeds: 300, cases: bookingCases},
-	{name: "jobs", program: bookedJobs, seeds: 300, cases: jobCases},
-	{name: "borrowing", program: borrowing, seeds: 400, cases: borrowCases},
-	{name: "vendor-terms", program: vendorTerms, seeds: 300, cases: termCases},
-	{name: "lingering", program: lingering, seeds: 100, cases: lingerCases},
-	{name: "queue-order", program: queueOrder, seeds: 250, cases: queueCases},
-	{name: "queue-progress", program: queueProgress, seeds: 300, cases: progressCases},
-	{name: "fences", program: fences, seeds: 200, cases: fenceCases},
-	{name: "license-changes", program: licenseChanges, seeds: 60, cases: licenseChangeCases, minCount: 20, passesVersion4: true},
-	{name: "shared-seats", program: sharedSeats, seeds: 2, cases: sharedSeatCases, passesVersion4: true},
-	{name: "mirrors", program: mirrors, seeds: 30, cases: mirrorCases, passesVersion4: true},
+	{name: "allocation", program: allocation, seeds: 400, cases: allocationCases, failsAt: 4},
+	{name: "forms", program: equivalentForms, seeds: 300, cases: formCases, failsAt: 4},
+	{name: "book-then-checkout", program: bookThenCheckout, seeds: 300, cases: bookingCases, failsAt: 4},
+	{name: "jobs", program: bookedJobs, seeds: 300, cases: jobCases, failsAt: 4},
+	{name: "borrowing", program: borrowing, seeds: 400, cases: borrowCases, failsAt: 4},
+	{name: "vendor-terms", program: vendorTerms, seeds: 300, cases: termCases, failsAt: 4},
+	{name: "lingering", program: lingering, seeds: 100, cases: lingerCases, failsAt: 4},
+	{name: "queue-order", program: queueOrder, seeds: 250, cases: queueCases, failsAt: 4},
+	{name: "queue-progress", program: queueProgress, seeds: 300, cases: progressCases, failsAt: 4},
+	{name: "fences", program: fences, seeds: 200, cases: fenceCases, failsAt: 4},
+	{name: "license-changes", program: licenseChanges, seeds: 60, cases: licenseChangeCases, minCount: 20, failsAt: 5},
+	{name: "unrelated", program: unrelatedAdditions, seeds: 150, cases: unrelatedCases, failsAt: 5},
+	{name: "shared-seats", program: sharedSeats, seeds: 2, cases: sharedSeatCases},
+	{name: "mirrors", program: mirrors, seeds: 30, cases: mirrorCases},
 }
 
 func TestMain(m *testing.M) {
@@ -72,15 +73,15 @@ func TestProperties(t *testing.T) {
 	proptest.Test(t, command, list)
 }
 
-// The properties must detect the faults that the rules of log version 4 are known to have.
-func TestPropertiesDetectTheFaultsOfLogVersion4(t *testing.T) {
+// The properties must detect the faults that the rules of earlier log versions are known to have.
+func TestPropertiesDetectTheFaultsOfEarlierLogVersions(t *testing.T) {
 	for _, p := range properties {
-		if p.passesVersion4 {
+		if p.failsAt == 0 {
 			continue
 		}
 		var failure *proptest.Failure
 		for seed := 0; seed < p.seeds && failure == nil; seed++ {
-			failure = p.at(4).Try(uint64(seed))
+			failure = p.at(p.failsAt).Try(uint64(seed))
 		}
 		switch {
 		case failure == nil:

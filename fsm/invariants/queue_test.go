@@ -141,11 +141,7 @@ func (q *queueModel) pin(c client) {
 // settle moves the requests that a step served, lets leftover queue work finish, and checks that nobody
 // waits without a reason.
 func (q *queueModel) settle(s result) {
-	events := s.events
-	for range 1 + len(q.waiting)/16 {
-		events = append(events, q.do(lease.Tick{}).events...)
-	}
-	for _, e := range events {
+	for _, e := range slices.Concat(s.events, q.finishQueueWork()) {
 		i := slices.IndexFunc(q.waiting, func(w *request) bool { return w.place.Ticket == e.Ticket })
 		if e.Kind != lease.Dequeued || i < 0 {
 			continue

@@ -2,6 +2,7 @@ package invariants
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
@@ -10,10 +11,10 @@ import (
 
 // The account checks the invariants in this file after every command.
 
-// checkCapacity verifies that a grant does not raise the use of a product or its payer above the
+// checkCapacity verifies that a grant does not raise the use of a family or its payer above the
 // license. Use may already be higher, because a smaller license takes no seat away.
 func (a *account) checkCapacity(h *holding, before []*holding) {
-	for _, p := range a.payers(h.product) {
+	for _, p := range a.payers(h.family) {
 		if a.usage(p, a.held) <= a.usage(p, before) {
 			continue
 		}
@@ -26,11 +27,38 @@ func (a *account) checkCapacity(h *holding, before []*holding) {
 	}
 }
 
+// checkAccepted verifies that a response grants only seats of a version, variant, key and binding that an item accepts.
+func (a *account) checkAccepted(s result, h *holding) {
+	var items []lease.Item
+	switch cmd := s.cmd.(type) {
+	case lease.Checkout:
+		items = cmd.Items
+	case lease.Borrow:
+		items = []lease.Item{cmd.Item}
+	}
+	if len(items) == 0 || !slices.ContainsFunc(s.Leases, func(l lease.Lease) bool { return l.ID == h.ID }) {
+		return
+	}
+	for _, item := range items {
+		if item.Feature != h.feature || versionNumber(item.Version) > versionNumber(h.version) {
+			continue
+		}
+		for line := range a.lines(h.family) {
+			if line.acceptedBy(item.Accept) {
+				a.run.Note("seat of an accepted key", strings.Contains(item.Accept.Keys, "+"))
+				a.run.Note("seat of a bound license", item.Accept.Bound)
+				return
+			}
+		}
+	}
+	require(false, "lease %v has a seat of %v, version %s, but the request accepts no such license", h.ID, h.family, h.version)
+}
+
 // checkSharing verifies that a new lease shares seats only as the license allows.
 func (a *account) checkSharing(h *holding) {
 	for _, other := range a.held {
 		if other.charge == h.charge {
-			require(a.terms[h.product].Share.By != 0 && other.product == h.product && other.who == h.who,
+			require(a.terms[h.product].Share.By != 0 && other.family == h.family && other.who == h.who,
 				"lease %v of %v shares seats with lease %v of %v", h.ID, h.who, other.ID, other.who)
 			a.run.Note("shared seat", true)
 		}
@@ -53,17 +81,17 @@ func (a *account) checkEnd(h *holding, granted []*holding) {
 	a.run.Note("lingering seat reused", true)
 }
 
-// seatOf returns the product of which a lease occupies a seat. All components of a suite use the same one.
-func (a *account) seatOf(h *holding) product {
+// seatOf returns the family of which a lease occupies a seat. All components of a suite use the same one.
+func (a *account) seatOf(h *holding) family {
 	if a.terms[h.product].Draw.Suite {
-		return a.payers(h.product)[1]
+		return a.payers(h.family)[1]
 	}
-	return h.product
+	return h.family
 }
 
 // checkBorrow verifies that borrowed seats fit the licenses during the part of a term that was just granted.
 func (a *account) checkBorrow(h *holding, from lease.Time) {
-	for _, p := range a.payers(h.product) {
+	for _, p := range a.payers(h.family) {
 		at, over := a.overLent(p, a.borrowed(), 0, from, h.borrowedUntil)
 		require(!over, "more seats of %v are borrowed at %v than are licensed then", p, time.Duration(at))
 	}
@@ -71,11 +99,11 @@ func (a *account) checkBorrow(h *holding, from lease.Time) {
 
 // overLent looks for a time in [from, until) at which borrowed leases leave fewer than lowWater
 // seats of the lines that are valid today. Borrowed seats only decrease over time, so it is enough to
-// look at the start and at each expiry.
-func (a *account) overLent(p product, borrowed []*holding, lowWater int, from, until lease.Time) (at lease.Time, found bool) {
+// look at the start and at each date on which licenses change.
+func (a *account) overLent(p family, borrowed []*holding, lowWater int, from, until lease.Time) (at lease.Time, found bool) {
 	times := []lease.Time{from}
-	for _, e := range a.lines(p) {
-		if t := timeAt(e.Expiry); e.Expiry != 0 && from < t && t < until {
+	for date := range a.dates {
+		if t := timeAt(date); from < t && t < until {
 			times = append(times, t)
 		}
 	}

@@ -16,15 +16,19 @@ func (g *Generator) someBooking(t *tenant) (booking lease.Booking, found bool) {
 }
 
 func (g *Generator) booking(t *tenant) lease.MakeBooking {
-	cmd := lease.MakeBooking{Tenant: t.name, ID: g.bookingID(), Items: g.items(), For: g.r.Seconds(1, 300)}
+	cmd := lease.MakeBooking{Tenant: t.name, ID: g.bookingID(), Items: g.items(), For: g.r.Seconds(1, 300), By: "scheduler"}
 	if g.r.OneIn(12) {
 		cmd.For = proptest.Pick(g.r, time.Hour, 30*time.Hour)
 	}
 	who := proptest.Pick(g.r, t.clients...).who
+	if g.sometimes(AllRules, 4) {
+		who.Project = "p1"
+	}
 	cmd.Only = proptest.Pick(g.r, lease.Principal{}, lease.Principal{}, lease.Principal{User: who.User, Host: who.Host},
-		lease.Principal{User: who.User}, lease.Principal{Host: who.Host})
+		lease.Principal{User: who.User}, lease.Principal{Host: who.Host, Project: who.Project})
 	if g.r.OneIn(3) {
-		cmd.Job = lease.Job{Identity: lease.Principal{User: who.User, Host: who.Host, IP: who.IP, Project: who.Project}, Label: "wing"}
+		identity := lease.Principal{User: who.User, Host: who.Host, IP: proptest.Pick(g.r, "", "10.1.0.7"), Project: who.Project}
+		cmd.Job = lease.Job{Identity: identity, Label: "wing"}
 	}
 	return cmd
 }
@@ -47,13 +51,13 @@ func (g *Generator) shrinkBooking(t *tenant) lease.Command {
 	}
 	cmd := lease.MakeBooking{Tenant: t.name, ID: booking.ID, For: g.r.Seconds(1, 300), Only: booking.Only}
 	for _, line := range booking.Lines {
-		cmd.Items = append(cmd.Items, lease.Item{Feature: line.Feature, Count: 1})
+		cmd.Items = append(cmd.Items, lease.Item{Feature: line.Feature, Count: 1, Accept: line.Accept})
 	}
 	return lease.HoldBooking{MakeBooking: cmd, Shrink: true}
 }
 
 func (g *Generator) cancelBooking(t *tenant) lease.Command {
-	return lease.CancelBooking{Tenant: t.name, ID: g.bookingID()}
+	return lease.CancelBooking{Tenant: t.name, ID: g.bookingID(), By: "scheduler"}
 }
 
 // startJob makes a checkout name a booking. The booking usually exists, and often has the requested feature.

@@ -16,7 +16,9 @@ func (g *Generator) borrowPeriod() time.Duration {
 
 func (g *Generator) borrow(t *tenant) lease.Command {
 	c := proptest.Pick(g.r, t.clients...)
-	return lease.Borrow{Tenant: t.name, Session: g.numberedSession(c), Principal: c.who, Item: g.item(), For: g.borrowPeriod()}
+	cmd := lease.Borrow{Tenant: t.name, Session: g.numberedSession(c), Principal: c.who, InstanceID: c.instance, Item: g.item(), For: g.borrowPeriod()}
+	cmd.Ephemeral = cmd.Session.Seq == 0 && g.sometimes(FaultyClients, 10)
+	return cmd
 }
 
 func (g *Generator) renewBorrow(t *tenant) lease.Command {

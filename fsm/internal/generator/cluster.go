@@ -34,7 +34,7 @@ func (b Backup) Commands(clusterID string) (cmds []lease.Command) {
 	for at := 0; at < len(b.File); at += size {
 		cmds = append(cmds, fsm.RestorePart{Sum: b.Sum, Offset: uint64(at), Data: b.File[at:min(len(b.File), at+size)]})
 	}
-	return append(cmds, fsm.Restore{Sum: b.Sum, Size: uint64(len(b.File)), ClusterID: clusterID})
+	return append(cmds, fsm.Restore{Sum: b.Sum, Size: uint64(len(b.File)), ClusterID: clusterID, By: "root"})
 }
 
 func (g *Generator) elect() { g.cluster.Elect() }

@@ -28,7 +28,8 @@ const (
 	ChangingTerms
 	// AllRules adds the remaining kinds of policy rules, queue priorities, and users with more than a name and a host.
 	AllRules
-	// Editions adds variants, requests that accept only some licenses, and rules that select some pools.
+	// Editions adds variants, attributes, signatures, bound licenses, requests that accept only some licenses, and rules
+	// that select some pools. License tokens and suites have variants only with ChangingTerms.
 	Editions
 	// Lifecycle adds supersession, end-at-expiry, final files and revocations.
 	Lifecycle
@@ -77,6 +78,8 @@ type Generator struct {
 	tenants []*tenant
 	// features lists the features that requests and rules name. It may repeat the popular ones.
 	features []string
+	// variants lists the variants that licenses have and that requests name. It may include "".
+	variants []string
 	// collidingNames selects the licenses of CollidingNames for the whole program.
 	collidingNames bool
 	// busy programs have fewer seats and slower time, so that more requests are refused or wait.
@@ -95,7 +98,8 @@ type tenant struct {
 	visitors int
 	// terms has the usual TTL, share rule and vendor terms of each license line, by feature.
 	terms  map[string]lease.Entitlement
-	mirror *mirror // nil until it has claimed its name
+	files  []signedFile // oldest first
+	mirror *mirror      // nil until it has claimed its name
 }
 
 // Tenants lists the tenants that a program can have.
@@ -108,6 +112,7 @@ func New(r *proptest.Run, cluster Cluster, scope Scope, tenants ...string) *Gene
 	g.collidingNames = g.sometimes(CollidingNames, 2)
 	g.busy = r.OneIn(2)
 	g.features = g.chooseFeatures()
+	g.variants = g.chooseVariants()
 	for _, kind := range stepKinds {
 		if g.has(kind.needs) {
 			g.kinds = append(g.kinds, kind)

@@ -16,11 +16,16 @@ import (
 //	beta-1  cad; units [; mesh (may cost units); viewer (uncounted)]
 var licenseIDs = []string{"acme-1", "acme-2", "beta-1"}
 
-var (
-	// collidingFeatures are the only names in the licenses of CollidingNames.
-	collidingFeatures = []string{"cad", "mesh", "units"}
-	variants          = []string{"HOSTID=any", "VENDOR_STRING=site A", "HOSTID=any VENDOR_STRING=y"}
-)
+// collidingFeatures are the only names in the licenses of CollidingNames.
+var collidingFeatures = []string{"cad", "mesh", "units"}
+
+// chooseVariants gives a program only a few variants, so that a new license often continues an old one.
+func (g *Generator) chooseVariants() []string {
+	if !g.has(Editions) {
+		return nil
+	}
+	return proptest.Pick(g.r, nil, []string{"", "pro"}, []string{"basic", "pro"}, []string{"", "", "HOSTID=any", "HOSTID=any VENDOR_STRING=y"})
+}
 
 // chooseFeatures lets half of the programs compete for a few features, so that queues and bookings are busy.
 func (g *Generator) chooseFeatures() []string {
@@ -66,6 +71,7 @@ func (g *Generator) terms() (e lease.Entitlement) {
 		e.MaxLeaseTime = 90 * time.Second
 	}
 	e.NoBorrowReclaim = r.OneIn(3)
+	e.EndAtExpiry = g.sometimes(Lifecycle, 3)
 	if !g.has(ChangingTerms) {
 		return e
 	}
@@ -73,7 +79,7 @@ func (g *Generator) terms() (e lease.Entitlement) {
 		e.Profile = proptest.Pick(r, lease.Profile{Lifespan: 10 * time.Second, Grace: 5 * time.Second}, lease.Profile{Lifespan: 3 * time.Second}, lease.DefaultProfile)
 	}
 	if e.Share.By != 0 {
-		e.Share.By = proptest.Pick(r, e.Share.By, lease.MaskUser, lease.MaskUser|lease.MaskDisplay, lease.MaskHost)
+		e.Share.By = proptest.Pick(r, e.Share.By, lease.MaskUser, lease.MaskUser|lease.MaskDisplay, lease.MaskHost, lease.MaskVendor)
 		e.Share.MaxSessions = r.Between(1, 4)
 		e.Share.Total = proptest.Pick(r, 0, 0, 0, e.Share.MaxSessions+1)
 	}
@@ -104,10 +110,9 @@ func (g *Generator) line(t *tenant, feature string, most int) lease.Entitlement 
 	if r.OneIn(4) {
 		g.setDates(&e)
 	}
-	if g.sometimes(Editions, 8) {
-		e.Variant = proptest.Pick(r, variants...)
+	if pays := feature == "units" || feature == "studio"; !pays || g.sometimes(ChangingTerms, 3) {
+		e.Variant = proptest.Pick(r, g.variants...)
 	}
-	e.EndAtExpiry = g.sometimes(Lifecycle, 6)
 	if g.sometimes(Lifecycle, 8) {
 		e.Issued = Launch + lease.Date(r.IntN(4))
 		e.Supersedes = proptest.Pick(r, nil, []string{feature}, []string{proptest.Pick(r, "cad", "units", "studio", "mesh", "draft")})
@@ -124,6 +129,7 @@ func (g *Generator) setDates(e *lease.Entitlement) {
 	later := func(low, high int) lease.Date { // by a number of tenths of the unit
 		return DateAt(g.cluster.Clock().Now.Add(time.Duration(r.Between(low, high)) * unit / 10))
 	}
+	e.Zone = proptest.Pick(r, 0, 60)
 	switch r.IntN(8) {
 	case 0, 1, 2, 3:
 		e.Expiry = later(1, 50)
@@ -240,6 +246,7 @@ func (g *Generator) collidingLines(t *tenant) (lines []lease.Entitlement) {
 
 func (g *Generator) license(t *tenant, id string) lease.InstallLicense {
 	l := lease.License{Tenant: t.name, ID: id, Vendor: id[:len("acme")], Entitlements: g.lines(t, id), Text: []byte("the text of " + id)}
+	l.Customer = proptest.Pick(g.r, "", "Initech")
 	if g.collidingNames && g.r.OneIn(4) {
 		l.Vendor = proptest.Pick(g.r, "acme", "beta")
 	}
@@ -249,13 +256,7 @@ func (g *Generator) license(t *tenant, id string) lease.InstallLicense {
 			l.Entitlements[i].Attributes = []string{"SN=" + id}
 		}
 	}
-	return lease.InstallLicense{Licence: l, Replace: true}
-}
-
-func (g *Generator) installLicense(t *tenant) lease.Command {
-	cmd := g.license(t, proptest.Pick(g.r, licenseIDs...))
-	cmd.Replace = !g.r.OneIn(8)
-	if l := &cmd.Licence; l.ID == "acme-2" && g.sometimes(Lifecycle, 2) {
+	if id == "acme-2" && g.sometimes(Lifecycle, 2) {
 		l.Issued = Launch + lease.Date(len(g.sent)/50)*lease.Date(24*time.Hour/time.Millisecond)
 		l.Final = g.r.OneIn(2)
 		l.Revoked = g.r.OneIn(4)
@@ -263,9 +264,18 @@ func (g *Generator) installLicense(t *tenant) lease.Command {
 			l.Entitlements = nil
 		}
 	}
+	if g.has(Editions) {
+		g.sign(t, &l)
+	}
+	return lease.InstallLicense{Licence: l, Replace: true, By: "root"}
+}
+
+func (g *Generator) installLicense(t *tenant) lease.Command {
+	cmd := g.license(t, proptest.Pick(g.r, licenseIDs...))
+	cmd.Replace = !g.r.OneIn(8)
 	return cmd
 }
 
 func (g *Generator) removeLicense(t *tenant) lease.Command {
-	return lease.RemoveLicense{Tenant: t.name, ID: proptest.Pick(g.r, licenseIDs...), Vendor: proptest.Pick(g.r, "", "", "acme", "beta")}
+	return lease.RemoveLicense{Tenant: t.name, ID: proptest.Pick(g.r, licenseIDs...), Vendor: proptest.Pick(g.r, "", "", "acme", "beta"), By: "root"}
 }

@@ -10,6 +10,8 @@ import (
 const (
 	// MirrorName is the name of the mirror that reports on a Server.
 	MirrorName = "old"
+	// ReleasedMirrorName is the name of a mirror of an earlier release, which reserves seats of installed licenses.
+	ReleasedMirrorName = "released"
 	// StaleAfter is the age at which the reports of that mirror become stale.
 	StaleAfter = 3 * time.Minute
 )
@@ -49,6 +51,12 @@ func (s *Server) Change(r *proptest.Run) lease.ExternalChange {
 		Total: proptest.Pick(r, 3, 6, 6, 6, lease.UnknownTotal), Headroom: proptest.Pick(r, 0, 0, 1),
 		Highest: proptest.Pick(r, "", "1", "2"), UseLicense: key.Feature == "fem",
 	}
+	if r.OneIn(4) {
+		change.Ends = []lease.ExternalEnd{{Seats: 2, At: Launch + lease.Date(r.Seconds(60, 6000).Milliseconds()), Zone: 60}}
+	}
+	if r.OneIn(4) {
+		change.Queue = []lease.ExternalWaiter{{User: "eve", Host: "h3", Version: "1", Count: 1}}
+	}
 	for range r.IntN(3) {
 		change.Reservations = append(change.Reservations, lease.ExternalReservation{For: proptest.Pick(r, lease.Subject{}, Subject(r), Subject(r)), Seats: r.IntN(3)})
 	}
@@ -64,12 +72,25 @@ func (s *Server) Change(r *proptest.Run) lease.ExternalChange {
 	}
 	for range r.IntN(3) {
 		s.checkouts++
-		who := Person(r)
-		change.Begun = append(change.Begun, lease.ExternalCheckout{ID: s.checkouts, User: who.User, Host: who.Host, Count: r.Between(1, 2)})
+		change.Begun = append(change.Begun, externalCheckout(r, s.checkouts))
 	}
 	state.Begun = append(state.Begun, change.Begun...)
 	s.Pools[key] = &state
 	return change
+}
+
+// externalCheckout returns a line of a report. Only some servers report the details.
+func externalCheckout(r *proptest.Run, id uint64) lease.ExternalCheckout {
+	who := Person(r)
+	checkout := lease.ExternalCheckout{ID: id, User: who.User, Host: who.Host, Count: r.Between(1, 2)}
+	if r.OneIn(3) {
+		checkout.Display = ":0"
+		checkout.Version = "1"
+		checkout.PoolVersion = proptest.Pick(r, "1", "2")
+		checkout.Start = Launch
+		checkout.Linger = r.OneIn(3)
+	}
+	return checkout
 }
 
 // A mirror is the process that reports on a Server.
@@ -82,14 +103,21 @@ type mirror struct {
 func (g *Generator) reportMirror() {
 	t := g.tenant()
 	if t.mirror == nil {
-		replies := g.propose(lease.ClaimMirror{Tenant: t.name, Name: MirrorName, Process: "p", StaleAfter: StaleAfter, HasReport: true})
+		replies := g.propose(lease.ClaimMirror{Tenant: t.name, Name: MirrorName, Process: "p", StaleAfter: StaleAfter, AnyHost: g.r.OneIn(4), HasReport: true, By: "root"})
 		if len(replies) == 0 {
 			return
 		}
 		t.mirror = &mirror{claim: replies[0].Claim}
 	}
 	m := t.mirror
-	replies := g.propose(lease.UpdateMirror{Tenant: t.name, Name: MirrorName, Claim: m.claim, Revision: m.revision, Pools: []lease.ExternalChange{m.server.Change(g.r)}, Complete: true})
+	cmd := lease.UpdateMirror{Tenant: t.name, Name: MirrorName, Claim: m.claim, Revision: m.revision, Pools: []lease.ExternalChange{m.server.Change(g.r)}}
+	cmd.Complete = !g.r.OneIn(8)
+	cmd.ReportAge = proptest.Pick(g.r, 0, 0, 5*time.Second)
+	cmd.Resign = g.r.OneIn(20)
+	if g.r.OneIn(8) {
+		cmd.Problems = []lease.MirrorProblem{{Key: "fetch", Text: "the server did not respond"}}
+	}
+	replies := g.propose(cmd)
 	m.revision++
 	if len(replies) == 0 || replies[0].Refusal != nil {
 		t.mirror = nil
@@ -98,9 +126,9 @@ func (g *Generator) reportMirror() {
 
 // reserveForMirror is the command that mirrors of earlier releases cause.
 func (g *Generator) reserveForMirror(t *tenant) lease.Command {
-	return lease.ReserveForMirror{Tenant: t.name, Name: "released", Seats: []lease.ReservedSeats{{Feature: "cad", Count: g.r.IntN(3)}}}
+	return lease.ReserveForMirror{Tenant: t.name, Name: ReleasedMirrorName, Seats: []lease.ReservedSeats{{Feature: "cad", Count: g.r.IntN(3)}}, By: "root"}
 }
 
 func (g *Generator) removeMirror(t *tenant) lease.Command {
-	return lease.RemoveMirror{Tenant: t.name, Name: proptest.Pick(g.r, MirrorName, "released")}
+	return lease.RemoveMirror{Tenant: t.name, Name: proptest.Pick(g.r, MirrorName, ReleasedMirrorName), By: "root"}
 }

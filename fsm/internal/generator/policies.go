@@ -26,6 +26,8 @@ func (g *Generator) applyPolicy(t *tenant) lease.Command {
 	p := lease.Policy{Tenant: t.name, Groups: Groups()}
 	if g.has(AllRules) {
 		p.FoldCase = r.OneIn(3)
+		p.FoldCaseOf = proptest.Pick(r, nil, nil, []string{"acme"})
+		p.Groups[1].Vendor = proptest.Pick(r, "", "", "acme")
 		p.Groups[0].Priority = proptest.Pick(r, 0, 1, -1)
 		p.Groups[1].Members = proptest.Pick(r, p.Groups[1].Members, p.Groups[1].Members, []string{"a*"}, []string{"CY"}, nil)
 		p.Groups = append(p.Groups, lease.PolicyGroup{Name: "rack", Hosts: true, Members: []string{proptest.Pick(r, "h1", "10.1.0.0/24")}, Priority: proptest.Pick(r, 0, 0, 3)})
@@ -33,7 +35,11 @@ func (g *Generator) applyPolicy(t *tenant) lease.Command {
 	for range r.IntN(9) {
 		p.Rules = append(p.Rules, g.rule())
 	}
-	return lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion}
+	cmd := lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion, By: "root"}
+	if g.sometimes(FaultyClients, 8) {
+		cmd.Expected = uint64(r.IntN(3))
+	}
+	return cmd
 }
 
 var (
@@ -99,8 +105,8 @@ func (g *Generator) ruleFeature() string {
 	if !g.collidingNames && g.r.OneIn(4) {
 		feature = proptest.Pick(g.r, "units", "studio", "office")
 	}
-	if g.sometimes(Editions, 5) {
-		feature += proptest.Pick(g.r, ":VERSION=1", ":VERSION=2", ":VENDOR=acme", ":VENDOR=beta", ":HOSTID=any", ":VENDOR_STRING=y",
+	if g.sometimes(Editions, 3) {
+		feature += proptest.Pick(g.r, ":VERSION=1", ":VERSION=2", ":VENDOR=acme", ":VENDOR=beta", ":VARIANT=pro", ":HOSTID=any", ":VENDOR_STRING=y",
 			":SN=acme-1", ":SN=acme-2", ":EXPDATE=permanent")
 	}
 	return feature
@@ -109,7 +115,7 @@ func (g *Generator) ruleFeature() string {
 func (g *Generator) subject() lease.Subject {
 	if g.sometimes(AllRules, 4) {
 		return proptest.Pick(g.r, lease.Subject{Type: lease.SubjectProject, Name: "p*"}, lease.Subject{Type: lease.SubjectHostGroup, Name: "rack"},
-			lease.Subject{Type: lease.SubjectInternet, Name: "10.1.0.0/16"})
+			lease.Subject{Type: lease.SubjectInternet, Name: "10.1.0.0/16"}, lease.Subject{Type: lease.SubjectDisplay, Name: ":0"})
 	}
 	return Subject(g.r)
 }

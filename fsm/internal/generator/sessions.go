@@ -37,15 +37,16 @@ func ClientNumber(id lease.SessionID) int { return int(binary.BigEndian.Uint64(i
 // A client is one session.
 type client struct {
 	// ref has the client's incarnation, and the sequence number of its last numbered request.
-	ref lease.SessionRef
-	who lease.Principal
+	ref      lease.SessionRef
+	who      lease.Principal
+	instance string
 }
 
 func firstClientOf(tenant string) int { return numbersPerTenant * slices.Index(Tenants, tenant) }
 
 func (g *Generator) newClients(tenant string) (clients []*client) {
 	for n := range clientsPerTenant {
-		clients = append(clients, &client{ref: Session(firstClientOf(tenant) + n), who: g.principal()})
+		clients = append(clients, &client{ref: Session(firstClientOf(tenant) + n), who: g.principal(), instance: proptest.Pick(g.r, "", "pod-1")})
 	}
 	return clients
 }
@@ -55,7 +56,7 @@ func (g *Generator) principal() lease.Principal {
 	if !g.sometimes(AllRules, 2) {
 		return who
 	}
-	switch g.r.IntN(6) {
+	switch g.r.IntN(7) {
 	case 0:
 		who.Project = "p1"
 	case 1:
@@ -68,6 +69,8 @@ func (g *Generator) principal() lease.Principal {
 		who.Host = ""
 	case 5:
 		who.User = ""
+	case 6:
+		who.VendorDefined = "drawing-1"
 	}
 	return who
 }
@@ -137,8 +140,8 @@ func (g *Generator) item() lease.Item {
 		Version: proptest.Pick(g.r, "", "", "", "", "", "", "1", "1.0", "2"),
 		Count:   proptest.Pick(g.r, 1, 1, 1, 1, 2, 3),
 	}
-	if g.sometimes(Editions, 6) {
-		item.Accept = proptest.Pick(g.r, lease.Accept{Keys: "acme"}, lease.Accept{Keys: "beta"}, lease.Accept{Variant: variants[0]})
+	if g.sometimes(Editions, 4) {
+		item.Accept = g.accept()
 	}
 	if g.sometimes(FaultyClients, 60) {
 		item.Count = proptest.Pick(g.r, 0, -1, 9, 20, lease.MaxCount+1)
@@ -159,7 +162,7 @@ func (g *Generator) items() []lease.Item {
 
 func (g *Generator) checkout(t *tenant) lease.Command {
 	c := proptest.Pick(g.r, t.clients...)
-	cmd := lease.Checkout{Tenant: t.name, Session: g.numberedSession(c), Principal: c.who, Items: g.items()}
+	cmd := lease.Checkout{Tenant: t.name, Session: g.numberedSession(c), Principal: c.who, InstanceID: c.instance, Items: g.items()}
 	switch g.r.IntN(10) {
 	case 2:
 		cmd.Partial = true

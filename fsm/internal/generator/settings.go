@@ -11,8 +11,8 @@ import (
 )
 
 func (g *Generator) setPrices(t *tenant) lease.Command {
-	key := lease.PriceKey{Vendor: "acme", Feature: proptest.Pick(g.r, g.features...)}
-	return lease.SetPrices{Tenant: t.name, Changes: []lease.PriceChange{{PriceKey: key, Cents: 100 * int64(g.r.Between(1, 99)), Remove: g.r.OneIn(4)}}}
+	key := lease.PriceKey{Vendor: "acme", Feature: proptest.Pick(g.r, g.features...), Version: proptest.Pick(g.r, "", "2")}
+	return lease.SetPrices{Tenant: t.name, Changes: []lease.PriceChange{{PriceKey: key, Cents: 100 * int64(g.r.Between(1, 99)), Remove: g.r.OneIn(4)}}, By: "root"}
 }
 
 func (g *Generator) setNote(t *tenant) lease.Command {
@@ -22,7 +22,7 @@ func (g *Generator) setNote(t *tenant) lease.Command {
 func (g *Generator) changeKeys() {
 	n := byte(g.r.Between(1, 4))
 	g.propose(proptest.Pick[lease.Command](g.r,
-		lease.RotateBorrowKey{Kid: fmt.Sprint("k", n), Public: [32]byte{n, 1}, Seed: [32]byte{n, 2}},
+		lease.RotateBorrowKey{Kid: fmt.Sprint("k", n), Public: [32]byte{n, 1}, Seed: [32]byte{n, 2}, IfNone: g.r.OneIn(4), By: "root"},
 		lease.TrustKey{Key: fmt.Sprint("acme+", n), By: "root"},
 		lease.TrustKey{Key: fmt.Sprint("acme+", n), Remove: true, By: "root"},
 		lease.SetClusterKey{Seed: lease.ClusterSeed{n}}))
@@ -30,18 +30,25 @@ func (g *Generator) changeKeys() {
 
 // changeAccess creates, revokes or uses an access token.
 func (g *Generator) changeAccess() {
-	roles := []access.Role{access.Admin, access.Admin, access.Join, access.Join, access.Mirror}
+	roles := []access.Role{access.Admin, access.Admin, access.Join, access.Join, access.Mirror, access.Client, access.Vendor}
 	table, _ := g.cluster.State().Access()
 	if !table.Enforced() && g.usually() {
 		g.propose(fsm.CreateToken{Token: access.Token{ID: fmt.Sprintf("%016x", 0), Digest: access.Digest{1}, Role: access.Admin}, First: true})
 	}
 	n := g.r.IntN(len(roles))
 	token := access.Token{ID: fmt.Sprintf("%016x", n), Digest: access.Digest{byte(n + 1)}, Role: roles[n], Description: proptest.Pick(g.r, "", "test")}
-	if token.Role == access.Join {
+	switch token.Role {
+	case access.Join:
 		token.Created = g.cluster.Clock().Date()
 		token.Expires = token.Created + lease.Date(time.Hour.Milliseconds())
+	case access.Client:
+		token.Tenant = g.tenant().name
+		token.User = "ann"
+	case access.Vendor:
+		token.Vendor = "acme"
 	}
-	create := fsm.CreateToken{Token: token}
-	join := fsm.JoinNode{TokenID: token.ID, Name: "n2", Address: "10.0.0.2"}
-	g.propose(proptest.Pick(g.r, []lease.Command{create}, []lease.Command{create, join}, []lease.Command{join}, []lease.Command{fsm.RevokeToken{ID: token.ID}})...)
+	create := fsm.CreateToken{Token: token, Reset: token.Role == access.Admin && g.r.OneIn(4), By: "root"}
+	join := fsm.JoinNode{TokenID: token.ID, Name: "n2", Address: "10.0.0.2", From: "10.0.0.2"}
+	revoke := fsm.RevokeToken{ID: token.ID, By: "root"}
+	g.propose(proptest.Pick(g.r, [][]lease.Command{{create}, {create, join}, {create, revoke}, {join}, {revoke}}...)...)
 }

@@ -42,9 +42,10 @@ var stepKinds = []stepKind{
 	{weight: 4, request: (*Generator).shrinkBooking},
 	{weight: 5, request: (*Generator).cancelBooking},
 
-	// licenses.go and policies.go
+	// licenses.go, signatures.go and policies.go
 	{weight: 14, request: (*Generator).installLicense},
 	{weight: 4, request: (*Generator).removeLicense},
+	{weight: 4, request: (*Generator).signAgain, needs: Editions},
 	{weight: 12, request: (*Generator).applyPolicy},
 
 	// mirrors.go

@@ -17,6 +17,7 @@ func forVersion(cmd lease.Command, version uint32) (lease.Command, bool) {
 		cmd = beforeVersion4(cmd)
 	}
 	if install, ok := cmd.(lease.InstallLicense); ok && version < 2 {
+		install.Licence.Customer = ""
 		cmd = editLines(install, func(e *lease.Entitlement) { e.Share.Total = 0 })
 	}
 	encoded, err := fsm.EncodeCommand(cmd)
@@ -53,8 +54,18 @@ func beforeVersion5(cmd lease.Command) lease.Command {
 func beforeVersion4(cmd lease.Command) lease.Command {
 	switch c := cmd.(type) {
 	case lease.InstallLicense:
+		c.By = ""
 		return editLines(c, func(e *lease.Entitlement) { e.Attributes = nil })
+	case lease.RemoveLicense:
+		c.By = ""
+		return c
 	case lease.ApplyPolicy:
+		c.By = ""
+		c.Policy.FoldCaseOf = nil
+		c.Policy.Groups = slices.Clone(c.Policy.Groups)
+		for i := range c.Policy.Groups {
+			c.Policy.Groups[i].Vendor = ""
+		}
 		c.Policy.Rules = slices.Clone(c.Policy.Rules)
 		for i := range c.Policy.Rules {
 			c.Policy.Rules[i].Vendor = ""

@@ -1,0 +1,220 @@
+package invariants
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// A product is a feature of one vendor in one tenant, in any variant and version.
+type product struct{ tenant, vendor, feature string }
+
+// A family is one variant of a product. Its seats never stand in for those of another family.
+type family struct {
+	product
+	variant string
+}
+
+// acme returns the family that most properties use for a feature.
+func acme(feature string) family { return family{product: product{tenant, "acme", feature}} }
+
+// A configuration is the licenses and policy rules that a cluster has accepted.
+type configuration struct {
+	licenses map[[2]string]*licenseFile // by tenant and id
+	// finals lists the final files, which stay in effect after they are replaced or removed.
+	finals []*licenseFile
+	rules  map[string][]lease.Rule // by tenant
+}
+
+// A licenseFile is an installed license. It does not change.
+type licenseFile struct {
+	lease.License
+	document string
+	// keys lists the IDs of the keys that have signed the document.
+	keys  []string
+	lines []line
+}
+
+// A line provides seats of one feature.
+type line struct {
+	lease.Entitlement
+	file *licenseFile
+	// entry is the name under which the line can be superseded, which is that of its package if it has one.
+	entry string
+}
+
+func newConfiguration() configuration {
+	return configuration{licenses: map[[2]string]*licenseFile{}, rules: map[string][]lease.Rule{}}
+}
+
+func (c *configuration) clone() configuration {
+	return configuration{maps.Clone(c.licenses), slices.Clone(c.finals), maps.Clone(c.rules)}
+}
+
+func (c *configuration) install(x lease.License) {
+	id := [2]string{x.Tenant, x.ID}
+	document, key := generator.Signature(x)
+	file := &licenseFile{License: x, document: document}
+	if old := c.licenses[id]; old != nil && old.document == document {
+		file.keys = slices.Clone(old.keys)
+	}
+	if key != "" && !slices.Contains(file.keys, key) {
+		file.keys = append(file.keys, key)
+	}
+	for _, e := range x.Entitlements {
+		e.Issued = cmp.Or(e.Issued, x.Issued)
+		for _, part := range expand(e) {
+			file.lines = append(file.lines, line{part, file, e.Feature})
+		}
+	}
+	c.licenses[id] = file
+	if x.Revoked {
+		delete(c.licenses, id)
+	}
+	if x.Final {
+		c.finals = append(c.finals, file)
+	}
+}
+
+// expand lists the features that a line sells. The component of a suite draws on the suite.
+func expand(e lease.Entitlement) (lines []lease.Entitlement) {
+	if len(e.Package.Components) == 0 || e.Package.Suite {
+		lines = append(lines, e)
+	}
+	for _, component := range e.Package.Components {
+		line := e
+		line.Feature, line.Count, line.Overdraft = component.Feature, e.Count*component.Count, e.Overdraft*component.Count
+		if e.Package.Suite {
+			line.Draw = lease.Draw{Of: e.Feature, Cost: 1, Per: 1, Suite: true}
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// withdrawn reports whether a final file has replaced a license.
+func (c *configuration) withdrawn(x lease.License) bool {
+	document, _ := generator.Signature(x)
+	return slices.ContainsFunc(c.finals, func(final *licenseFile) bool {
+		replaces := x.Issued < final.Issued || x.Issued == final.Issued && document != final.document
+		return final.Tenant == x.Tenant && final.ID == x.ID && replaces
+	})
+}
+
+// files yields the installed licenses and the final files, in no particular order.
+func (c *configuration) files(yield func(*licenseFile) bool) {
+	for _, file := range c.licenses {
+		if !yield(file) {
+			return
+		}
+	}
+	slices.Values(c.finals)(yield)
+}
+
+// dates yields the dates on which a line starts or expires, in no particular order.
+func (c *configuration) dates(yield func(lease.Date) bool) {
+	for file := range c.files {
+		for i := range file.lines {
+			l := &file.lines[i]
+			for _, date := range [...]lease.Date{l.Start, l.Expiry, l.lastDate()} {
+				if date != 0 && !yield(date) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// lines yields the installed lines of a family, in no particular order.
+func (c *configuration) lines(f family) iter.Seq[*line] {
+	return func(yield func(*line) bool) {
+		for _, file := range c.licenses {
+			for i := range file.lines {
+				if l := &file.lines[i]; l.family() == f && !yield(l) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (l *line) family() family {
+	return family{product{l.file.Tenant, l.file.Vendor, l.Feature}, l.Variant}
+}
+
+// lastDate returns when the line's grace days end, or 0 if it never expires.
+func (l *line) lastDate() lease.Date {
+	if l.Expiry == 0 {
+		return 0
+	}
+	return l.Expiry + lease.Date(l.GraceDays)*lease.Date(day.Milliseconds())
+}
+
+func (l *line) seats() int {
+	if l.Uncounted {
+		return lease.MaxCount
+	}
+	return l.Count
+}
+
+// acceptedBy reports whether a program accepts the line's variant, signature and binding.
+func (l *line) acceptedBy(a lease.Accept) bool {
+	signed := a.Keys == "" || slices.ContainsFunc(strings.Fields(a.Keys), func(key string) bool {
+		return key == l.file.Vendor || slices.Contains(l.file.keys, key)
+	})
+	return signed && (a.Variant == "" || a.Variant == l.Variant) && (!a.Bound || l.file.Cluster == generator.ClusterKey)
+}
+
+// superseded reports whether a line of the same vendor that was issued later replaces a line at a date.
+func (c *configuration) superseded(old *line, date lease.Date) bool {
+	for file := range c.files {
+		if file.Tenant != old.file.Tenant || file.Vendor != old.file.Vendor {
+			continue
+		}
+		for i := range file.lines {
+			if l := &file.lines[i]; l.Issued > old.Issued && l.Start <= date && slices.Contains(l.Supersedes, old.entry) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// valid reports whether a line provides seats at a date, which may be one of its grace days.
+func (c *configuration) valid(l *line, date lease.Date) bool {
+	return l.Start <= date && (l.Expiry == 0 || date < l.lastDate()) && !c.superseded(l, date)
+}
+
+// licensed returns how many seats of a family are licensed at a date, and how many more the licenses allow as overdraft.
+func (c *configuration) licensed(f family, date lease.Date) (count, overdraft int) {
+	for l := range c.lines(f) {
+		if c.valid(l, date) {
+			count += l.seats()
+			overdraft += l.Overdraft
+		}
+	}
+	return count, overdraft
+}
+
+// lendable returns how many seats of a family are valid today and still valid at a later date, without grace days.
+func (c *configuration) lendable(f family, today, date lease.Date) (count int) {
+	for l := range c.lines(f) {
+		if l.Start <= today && (l.Expiry == 0 || date < l.Expiry) && !c.superseded(l, date) {
+			count += l.seats()
+		}
+	}
+	return count
+}
+
+// versionNumber returns the value of a version. The empty version is the lowest.
+func versionNumber(version string) float64 {
+	number, err := strconv.ParseFloat(cmp.Or(version, "0"), 64)
+	check(err)
+	return number
+}
