@@ -185,12 +185,16 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		x.Wait = int64(c.Wait)
 		x.Booking = c.Booking
 		x.Partial = c.Partial
+		x.UserVerified = c.UserVerified
 		for _, it := range c.Items {
 			x.Items = append(x.Items, toItem(it))
 		}
-		if restricted(c.Items...) {
+		switch {
+		case c.UserVerified:
+			pb.Kind = &logv1.Command_CheckoutV6{CheckoutV6: x}
+		case restricted(c.Items...):
 			pb.Kind = &logv1.Command_CheckoutV5{CheckoutV5: x}
-		} else {
+		default:
 			pb.Kind = &logv1.Command_Checkout{Checkout: x}
 		}
 	case lease.Renew:
@@ -289,12 +293,12 @@ type renewBuffers struct {
 // result is valid only until the next call with the same buffers.
 func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
-	case *logv1.Command_Checkout, *logv1.Command_CheckoutV5:
-		c := cmp.Or(pb.GetCheckout(), pb.GetCheckoutV5())
+	case *logv1.Command_Checkout, *logv1.Command_CheckoutV5, *logv1.Command_CheckoutV6:
+		c := cmp.Or(pb.GetCheckout(), pb.GetCheckoutV5(), pb.GetCheckoutV6())
 		x := lease.Checkout{
 			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal),
 			InstanceID: c.InstanceId, Ephemeral: c.Ephemeral, Tentative: c.Tentative,
-			Wait: time.Duration(c.Wait), Booking: c.Booking, Partial: c.Partial,
+			Wait: time.Duration(c.Wait), Booking: c.Booking, Partial: c.Partial, UserVerified: c.UserVerified,
 		}
 		for _, it := range c.Items {
 			x.Items = append(x.Items, fromItem(it))

@@ -74,6 +74,10 @@ func EveryCommand() []lease.Command {
 			install.Licence.Final, install.Licence.Revoked, install.Licence.Partition = false, false, 0
 			out = append(out, *install)
 		}
+		if checkout, ok := c.(*lease.Checkout); ok { // and as before log version 6
+			checkout.UserVerified = false
+			out = append(out, *checkout)
+		}
 		switch c.(type) {
 		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking: // and as before AcceptVersion
 			items := slices.Clone(v.FieldByName("Items").Interface().([]lease.Item))

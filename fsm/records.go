@@ -118,6 +118,7 @@ func (m *sessionMessage) of(slot uint32, s *lease.SessionRecord) *logv1.Snapshot
 	x.Leases = s.Leases
 	x.Ephemeral = s.Ephemeral
 	x.Closed = s.Closed
+	x.UserVerified = s.UserVerified
 	x.Lost = toLost(s.Lost)
 	x.Told = int64(s.Told)
 	m.kind.Session = x
@@ -130,7 +131,7 @@ func fromSessionRecord(x *logv1.SessionRecord) lease.SessionRecord {
 		Tenant: x.Tenant, Principal: FromPrincipal(x.Principal), InstanceID: x.InstanceId,
 		Incarnation: x.Incarnation, Seq: x.Seq, Last: fromDone(x.Last), Renewed: lease.Time(x.Renewed), Rev: x.Rev,
 		Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace), First: x.First, Tail: x.Tail, Leases: x.Leases,
-		Ephemeral: x.Ephemeral, Closed: x.Closed, Lost: fromLost(x.Lost), Told: int(x.Told),
+		Ephemeral: x.Ephemeral, Closed: x.Closed, UserVerified: x.UserVerified, Lost: fromLost(x.Lost), Told: int(x.Told),
 	}
 	copy(s.ID[:], x.Id)
 	copy(s.Digest[:], x.Digest)
@@ -196,6 +197,8 @@ func (m *leaseMessage) of(slot uint32, l *lease.LeaseRecord) *logv1.SnapshotReco
 	x.Grace = int64(l.Profile.Grace)
 	x.RequestedVersion = l.RequestedVersion
 	x.RequestedWait = int64(l.RequestedWait)
+	x.JobUser = l.Job.User
+	x.JobProject = l.Job.Project
 	m.kind.Lease = x
 	m.record.Kind = &m.kind
 	return &m.record
@@ -206,6 +209,7 @@ func fromLeaseRecord(x *logv1.LeaseRecord) lease.LeaseRecord {
 		ID: lease.ID(x.Id), Token: lease.Token(x.Token), Session: x.Session, Group: x.Group,
 		Next: x.Next, Prev: x.Prev, Count: x.Count, Granted: lease.Time(x.Granted), Since: lease.Date(x.Since), Handle: lease.Handle(x.Handle),
 		RequestedVersion: x.RequestedVersion, RequestedWait: time.Duration(x.RequestedWait),
+		Job:     lease.JobOwner{User: x.JobUser, Project: x.JobProject},
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
 	}
 }

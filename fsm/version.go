@@ -72,6 +72,7 @@ var since = map[protowire.Number]uint32{
 	162: 5, // hold_booking_v5
 	170: 5, // trust_key
 	175: 5, // join_node
+	190: 6, // checkout_v6
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

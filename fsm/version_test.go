@@ -74,6 +74,9 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 		if strings.Contains(fmt.Sprintf("%+v", cmd), "Bound:true") {
 			want = fsm.AcceptVersion
 		}
+		if c, ok := cmd.(lease.Checkout); ok && c.UserVerified {
+			want = 6
+		}
 		if got := e.Needs(); got != want {
 			t.Errorf("%T needs %d, want %d: %+v", cmd, got, want, cmd)
 		}

@@ -19,7 +19,8 @@ import (
 //	   canceling a waiter; the requested wait of a lease; prices; external pools; the mirror role;
 //	   the pools that an item accepts; final files, revocations, several signatures and leases that end at expiry;
 //	   access tokens that are bound to a vendor; trusted vendor keys
-//	6  corrected rules for features with several pools and for licenses that shrink
+//	6  corrected rules for features with several pools and for licenses that shrink; leases that are counted
+//	   under the owner of a job
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

@@ -453,57 +453,6 @@ func (ld *Ledger) setBookingEnd(slot bookingSlot, until Time) {
 	ld.booking.due.Push(slot, until)
 }
 
-// JobsVersion is the first log version in which a booking can describe its job.
-const JobsVersion = 5
-
-// Job describes the job that a booking is for.
-type Job struct {
-	// Identity holds the user, host, IP address and project that the policy evaluates. Unlike MakeBooking.Only, it does
-	// not restrict who may use the booking, because a job can run on several hosts, and the user name inside a container
-	// says nothing about the job's owner.
-	Identity Principal
-	// Label is a name for the job that is shown to people.
-	Label string
-}
-
-// with returns the identity that the policy evaluates for a booking with the given restriction.
-func (j Job) with(only Principal) Principal {
-	p := j.Identity
-	return Principal{User: cmp.Or(p.User, only.User), Host: cmp.Or(p.Host, only.Host), IP: p.IP, Project: cmp.Or(p.Project, only.Project)}
-}
-
-func (c *MakeBooking) booker() Principal { return c.Job.with(c.Only) }
-
-func (r *BookingRecord) booker() Principal { return r.Job.with(r.Only) }
-
-// check validates the job of a booking with the given restriction.
-func (j Job) check(only Principal) *Refusal {
-	p := j.Identity
-	for _, f := range [...]struct{ what, value, restricted string }{
-		{"job's user", p.User, only.User}, {"job's host", p.Host, only.Host}, {"job's project", p.Project, only.Project},
-		{"job's IP address", p.IP, ""}, {"label", j.Label, ""},
-	} {
-		if r := checkName(f.what, f.value, true); r != nil {
-			return r
-		}
-		if f.value != "" && f.restricted != "" && f.value != f.restricted {
-			return refuse(Invalid, "the %s is %q, but the booking is restricted to %q; use the same name for both", f.what, f.value, f.restricted)
-		}
-	}
-	if p.Display != "" || p.VendorDefined != "" {
-		return refuse(Invalid, "a job is identified only by user, host, IP address and project")
-	}
-	return nil
-}
-
-// JobOf returns the identity of a booking's job. The result is empty if the booking does not exist or describes no job.
-func (ld *Ledger) JobOf(tenant, booking string) Principal {
-	if r := ld.bookingAt(ld.booking.byID[bookingKey{cmp.Or(tenant, DefaultTenant), booking}]); r != nil && r.Until > ld.Now() {
-		return r.Job.Identity
-	}
-	return Principal{}
-}
-
 // FreeFor returns the most seats of a feature that a booking for one of the given jobs would get now. Item.Count is
 // ignored. A refusal means that the request is invalid, or that no license has the feature.
 func (ld *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, refusal *Refusal) {

@@ -319,17 +319,17 @@ func (ld *Ledger) BookingWait(c Checkout) time.Duration {
 // that pay for them.
 func (ld *Ledger) bookingCovers(r *BookingRecord, it Item) bool {
 	pools, _ := ld.fittingPools(r.Tenant, it)
-	for _, l := range r.Lines {
-		for _, i := range pools {
-			p := ld.pools.At(i)
-			hasSeats := l.pool() == i && l.Item.Count >= it.Count
-			booksTokens := p.Draw.costsTokens() && slices.Contains(ld.payers(p), l.pool())
-			if hasSeats || booksTokens && l.Item.Count >= p.Draw.cost(it.Count) {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.bookingCoversIn(r, i, it.Count) })
+}
+
+// bookingCoversIn is like bookingCovers, for seats of one pool.
+func (ld *Ledger) bookingCoversIn(r *BookingRecord, pool poolSlot, seats int) bool {
+	p := ld.pools.At(pool)
+	return slices.ContainsFunc(r.Lines, func(l BookedLine) bool {
+		hasSeats := l.pool() == pool && l.Item.Count >= seats
+		booksTokens := p.Draw.costsTokens() && slices.Contains(ld.payers(p), l.pool())
+		return hasSeats || booksTokens && l.Item.Count >= p.Draw.cost(seats)
+	})
 }
 
 func (ld *Ledger) rebook() {

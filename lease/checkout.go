@@ -32,6 +32,9 @@ type Checkout struct {
 	Booking string
 	// Partial grants the items that are available instead of all or none. It cannot be combined with Wait.
 	Partial bool
+	// UserVerified is true if the caller's credentials are scoped to Principal.User. The session is then never counted
+	// under the user of a booking's job.
+	UserVerified bool
 	// borrow is the requested borrow period. Only the Borrow command sets it.
 	borrow time.Duration
 }
@@ -52,6 +55,8 @@ type request struct {
 	slot sessionSlot // the session's slot, or 0 if the session does not exist yet
 	row  *sessionRow // the session's row, or nil if the session does not exist yet
 	who  matched
+	// job is nil unless booked seats are counted under another identity than the one that the program reports.
+	job *requestJob
 	// books is the booking that the request creates, or nil for an ordinary checkout.
 	books *MakeBooking
 	// moves is true if an existing booking is moving to another pool. A moving booking does not queue behind waiting
@@ -69,6 +74,7 @@ func (ld *Ledger) newRequest(c *Checkout, session sessionSlot) request {
 		who = ld.principalOf(session)
 	}
 	req.who = ld.match(c.Tenant, who)
+	ld.joinJob(&req)
 	return req
 }
 
@@ -85,6 +91,9 @@ func (ld *Ledger) checkout(index uint64, c Checkout) Reply {
 	}
 	if replay {
 		return ld.replayCheckout(slot)
+	}
+	if slot != 0 && c.UserVerified { // the request may be served later from the queue
+		ld.sessions.Edit(ld.gen, slot).flags |= userVerified
 	}
 	req := ld.newRequest(&c, slot)
 	if r := ld.refuseCancelled(&req); r != nil {
@@ -152,6 +161,11 @@ func (ld *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Repl
 // grant creates a lease on the seats that were chosen for an item, and returns the lease's slot. The wait argument
 // is how long the request was willing to wait.
 func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan, wait time.Duration) leaseSlot {
+	var owner JobOwner
+	if p.job != nil {
+		owner = p.job.owner
+		who = p.job.who
+	}
 	if p.lingers != 0 && p.charge == 0 { // free the lingering seats, so that the new lease can take them
 		ld.release(p.lingers, ReleasedLingerOver)
 	}
@@ -184,6 +198,7 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		grantAndNext: ld.Grants << slotBits, Session: session, Charge: charge,
 		Count: uint32(p.item.Count), Granted: ld.Now(), Since: ld.Calendar(),
 	}
+	ld.setJobOwner(slot, owner)
 	ld.assignHandle(slot)
 	ld.setRequestedVersion(slot, p.item.Version)
 	ld.setRequestedWait(slot, wait)

@@ -16,6 +16,7 @@ type plan struct {
 	replaces leaseSlot  // the lease of another session that the item displaces from a shared seat, if any
 	draw     drawPlan
 	booked   BookedLease
+	job      *requestJob // the job under which the lease is counted, or nil if it is counted under its session
 	// taken is how many seats or license tokens the item takes from its booking.
 	taken int
 	// uses holds the seats that the item takes, followed by the license tokens or suite seats that pay for them.
@@ -123,6 +124,9 @@ func (ld *Ledger) planHeld(req *request, it Item, held leaseSlot) plan {
 
 // admitHeld decides whether a live lease may be borrowed, or its borrow period extended.
 func (ld *Ledger) admitHeld(req *request, slot leaseSlot) *Refusal {
+	holder := *req
+	holder.who = ld.matchLease(slot, req.who)
+	req = &holder
 	l := ld.leases.At(slot)
 	pool := ld.poolAt(slot)
 	var until Date
@@ -241,6 +245,14 @@ func (ld *Ledger) shareRenewedSeat(req *request, it Item, fit []poolSlot, earlie
 // planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
 // function then checks that the request may take them.
 func (ld *Ledger) planInPool(p *plan, req *request, earlier []plan) denial {
+	if req.job != nil {
+		return ld.planForJob(p, req, earlier)
+	}
+	return ld.planSeats(p, req, earlier)
+}
+
+// planSeats implements planInPool for the identity in req.who.
+func (ld *Ledger) planSeats(p *plan, req *request, earlier []plan) denial {
 	line := ld.bookedFor(p.pool, p.item.Accept, req, earlier)
 	if req.books == nil {
 		if r := ld.planReuse(p, req, line.Seats > 0, earlier); r != nil {

@@ -131,7 +131,7 @@ func (ld *Ledger) leaseEvent(k EventKind, slot leaseSlot) Event {
 		InstanceID: ld.owner(l.Session).instance(), Wait: ld.requestedWait(slot),
 		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: l.Granted, StartDate: l.Since,
 		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
-		Count: int(l.Count), Session: s.ID, Principal: ld.principalOf(l.Session), Vendor: p.Vendor, Charge: uint32(l.Charge),
+		Count: int(l.Count), Session: s.ID, Principal: ld.holderOf(slot), Vendor: p.Vendor, Charge: uint32(l.Charge),
 		External: ld.sourceOf(ld.charges.At(l.Charge).Pool),
 	}
 }

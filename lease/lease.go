@@ -53,6 +53,17 @@ type Lease struct {
 	// External is nil unless the lease stands for a checkout on a third-party license server. Remaining is then the time
 	// until that server's report is stale.
 	External *ExternalLease
+	// reportedUser is the user of the session, or nil if the lease is counted under that user.
+	reportedUser *string
+}
+
+// ReportedUser returns the user that the program reported. Principal.User differs from it if the lease is counted under
+// the user of a booking's job.
+func (l *Lease) ReportedUser() string {
+	if l.reportedUser != nil {
+		return *l.reportedUser
+	}
+	return l.Principal.User
 }
 
 // ID identifies a lease and is never reused within a cluster. An ID combines the lease's slot with a count of all
@@ -168,9 +179,12 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 		Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(l.Count),
 		Seats: make([]int, l.Count), State: Active,
 		Remaining: max(0, end.Sub(ld.Now())), Grace: grace,
-		Since: l.Since, Session: s.ID, Principal: ld.principalOf(l.Session), InstanceID: ld.owner(l.Session).instance(),
+		Since: l.Since, Session: s.ID, Principal: ld.holderOf(slot), InstanceID: ld.owner(l.Session).instance(),
 		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: uint32(l.Charge), Sharers: len(ld.members(l.Charge)) - 1,
 		Origin: ld.originOf(ld.poolAt(slot)), RequestedVersion: ld.requestedVersion(slot),
+	}
+	if ld.jobOwnerOf(slot).User != "" {
+		x.reportedUser = new(ld.principalOf(l.Session).User)
 	}
 	for i, n := range ld.seats(l.Charge)[:l.Count] {
 		x.Seats[i] = int(n)
@@ -274,6 +288,8 @@ type LeaseRecord struct {
 	Profile          Profile
 	RequestedVersion string
 	RequestedWait    time.Duration
+	// Job is empty if the lease is counted under the identity of its session.
+	Job JobOwner
 }
 
 // leaseRow is the stored form of a LeaseRecord and takes 48 bytes. A lease ID normally ends with the lease's slot,

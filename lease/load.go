@@ -74,6 +74,7 @@ func (l *Loader) Lease(row uint32, r LeaseRecord) {
 	l.profile(slot, r.Profile)
 	l.ledger.setRequestedVersion(slot, r.RequestedVersion)
 	l.ledger.setRequestedWait(slot, r.RequestedWait)
+	l.ledger.setJobOwner(slot, r.Job)
 }
 
 // profile stores the TTL and grace period that a policy set for the lease at slot.

@@ -5,9 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
-	"strings"
 )
 
 // Every seat of a listed checkout is counted by one lease. If the checkout belongs to a job that has a lease here, that
@@ -138,6 +136,9 @@ func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []exte
 			}
 		}
 	}
+	if ld.applies(jobsHaveOneIdentity) {
+		checkouts = append(checkouts, ld.correctJobs(m, checkouts, jobs)...)
+	}
 	for _, slot := range checkouts {
 		if h := ld.externalCheckoutAt(slot); h.loose() > 0 {
 			who := h.readings()[0]
@@ -147,137 +148,18 @@ func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []exte
 	}
 }
 
-// maxNameWords limits how many words of a report's line are tried as the user's name.
-const maxNameWords = 6
-
-// readings returns the ways to read a checkout's user, host and display, most likely first. A report separates them
-// with spaces, but the user and the display can contain spaces too.
-func (c *ExternalCheckout) readings() []Principal {
-	list := []Principal{{User: c.User, Host: c.Host, Display: c.Display}}
-	words := strings.Fields(c.User + " " + c.Host + " " + c.Display)
-	for n := 1; len(words) > 3 && n < min(len(words), maxNameWords+1); n++ {
-		who := Principal{User: strings.Join(words[:n], " "), Host: words[n], Display: strings.Join(words[n+1:], " ")}
-		if who != list[0] && max(len(who.User), len(who.Display)) <= MaxNameLen {
-			list = append(list, who)
-		}
-	}
-	return list
+// partOf returns the index of the part that a lease counts, or -1.
+func (h *ExternalCheckoutRecord) partOf(lease leaseSlot) int {
+	return slices.IndexFunc(h.Parts, func(part CheckoutPart) bool { return part.lease() == lease })
 }
 
-// jobName is a user and a host without their case and domain, so that the names of both servers can be compared.
-type jobName struct{ user, host string }
-
-func jobNameOf(who Principal, anyHost bool) jobName {
-	host := who.Host
-	if anyHost {
-		host = ""
-	} else if _, err := netip.ParseAddr(host); err != nil {
-		host, _, _ = strings.Cut(host, ".")
-	}
-	return jobName{strings.ToLower(who.User[strings.LastIndex(who.User, `\`)+1:]), strings.ToLower(host)}
-}
-
-// job is a lease or a line of a booking whose seats no report has listed yet.
-type job struct {
-	lease  leaseSlot
-	booked BookedLease
-	pool   poolSlot
-	left   int
-}
-
-type jobKey struct {
-	jobName
-	group *mirrorGroup
-}
-
-// jobIndex holds the jobs that new checkouts may belong to, oldest booking first.
-type jobIndex struct {
-	open   map[jobKey][]*job
-	groups map[string][]*mirrorGroup // by feature
-}
-
-// findJobs collects the jobs of the features that the given checkouts are for.
-func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jobIndex {
-	jobs := jobIndex{map[jobKey][]*job{}, map[string][]*mirrorGroup{}}
-	add := func(who Principal, x *job) {
-		k := jobKey{jobNameOf(who, m.AnyHost), ld.mirroredIn(x.pool)}
-		jobs.open[k] = append(jobs.open[k], x)
-	}
-	booked := map[poolSlot]bool{}
-	for _, slot := range checkouts {
-		k := ld.externalPoolAt(ld.externalCheckoutAt(slot).pool()).feature()
-		if jobs.groups[k.feature] != nil {
-			continue
-		}
-		for _, pool := range ld.poolIndex.ofFeature(k) {
-			g := ld.mirroredIn(pool)
-			if g == nil {
-				continue
-			}
-			if g.pools[0] == pool {
-				jobs.groups[k.feature] = append(jobs.groups[k.feature], g)
-			}
-			if ld.booking.booked(pool) > 0 {
-				booked[pool] = true
-			}
-			for _, lease := range slices.Sorted(ld.leaseIndex.inPool(pool)) {
-				if l := ld.leases.At(lease); int(l.Count) > ld.external.confirmed[lease] {
-					add(ld.principalOf(l.Session), &job{lease: lease, pool: pool, left: int(l.Count) - ld.external.confirmed[lease]})
-				}
-			}
-		}
-	}
-	if len(booked) == 0 {
-		return jobs
-	}
-	for _, slot := range ld.bookingsOf(m.Tenant) {
-		r := ld.bookingAt(slot)
-		for n, line := range r.Lines {
-			if booked[line.pool()] && line.Used < line.Item.Count {
-				add(r.Only, &job{
-					booked: BookedLease{Booking: uint32(slot), Number: r.Number, Line: uint32(n)},
-					pool:   line.pool(),
-					left:   line.Item.Count - line.Used,
-				})
-			}
-		}
-	}
-	return jobs
-}
-
-// matchJobs attributes a checkout to the jobs with a given name. It prefers jobs that got their seats from the same
-// pool, but a job can end up on any server or version of its feature.
-func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout externalCheckoutSlot, who Principal, name jobName, jobs jobIndex) {
-	pool := ld.externalCheckoutAt(checkout).pool()
-	for _, g := range slices.Concat([]*mirrorGroup{ld.groupOfRecord(pool)}, jobs.groups[ld.externalPoolAt(pool).Feature]) {
-		for k := (jobKey{name, g}); len(jobs.open[k]) > 0 && ld.externalCheckoutAt(checkout).loose() > 0; {
-			x := jobs.open[k][0]
-			seats := min(x.left, ld.externalCheckoutAt(checkout).loose())
-			x.left -= seats
-			if x.left == 0 {
-				jobs.open[k] = jobs.open[k][1:]
-				if len(jobs.open[k]) == 0 {
-					delete(jobs.open, k)
-				}
-			}
-			if x.lease != 0 {
-				ld.attachCheckout(checkout, x.lease, seats)
-				continue
-			}
-			booker := ld.bookingAt(x.booked.booking()).booker()
-			booked := x.booked
-			booked.Seats = uint32(seats)
-			user := Principal{User: cmp.Or(booker.User, who.User), Host: who.Host, Display: who.Display, Project: booker.Project}
-			ld.addExternalLease(index, m, checkout, user, plan{pool: x.pool, item: Item{Count: seats}, booked: booked})
-		}
-	}
-}
-
+// attachCheckout lets a lease count more seats of a checkout, or fewer if the number is negative.
 func (ld *Ledger) attachCheckout(checkout externalCheckoutSlot, lease leaseSlot, seats int) {
 	h := *ld.externalCheckoutAt(checkout)
-	if at := slices.IndexFunc(h.Parts, func(part CheckoutPart) bool { return part.lease() == lease }); at >= 0 {
+	if at := h.partOf(lease); at >= 0 {
 		h.Parts = slices.Clone(h.Parts)
 		h.Parts[at].Seats += seats
+		h.Parts = slices.DeleteFunc(h.Parts, func(part CheckoutPart) bool { return part.Seats == 0 })
 	} else {
 		h.Parts = append(slices.Clip(h.Parts), CheckoutPart{uint32(lease), seats})
 	}

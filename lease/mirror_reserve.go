@@ -134,7 +134,7 @@ func (ld *Ledger) countGroup(g *mirrorGroup, booked map[poolSlot]bool) {
 	for _, i := range g.pools {
 		for slot := range ld.leaseIndex.inPool(i) {
 			l := ld.leases.At(slot)
-			ld.countPending(i, ld.principalOf(l.Session), int(l.Count)-ld.external.confirmed[slot])
+			ld.countPending(i, ld.holderOf(slot), int(l.Count)-ld.external.confirmed[slot])
 		}
 		if ld.booking.booked(i) > 0 {
 			booked[i] = true
@@ -220,7 +220,7 @@ func (ld *Ledger) postMirrored(pool poolSlot, who Principal, seats int) {
 // postExternalCheckout adds a listed checkout to the counters (sign 1), or subtracts it (sign -1).
 func (ld *Ledger) postExternalCheckout(h *ExternalCheckoutRecord, sign int) {
 	for _, part := range h.Parts {
-		ld.postMirrored(ld.poolAt(part.lease()), ld.principalOf(ld.leases.At(part.lease()).Session), -sign*part.Seats)
+		ld.postMirrored(ld.poolAt(part.lease()), ld.holderOf(part.lease()), -sign*part.Seats)
 	}
 	if g := ld.groupOfRecord(h.pool()); g != nil && g.returned != nil {
 		ld.countReturned(g, h, sign)

@@ -395,7 +395,7 @@ func (x lingerIndex) of(pool poolSlot, who Principal) []leaseSlot { return x[lin
 // component has a second key for the suite's pool.
 func (ld *Ledger) lingerKeysOf(slot leaseSlot) []lingerKey {
 	l := ld.leases.At(slot)
-	keys := []lingerKey{{ld.poolAt(slot), ld.principalOf(l.Session)}}
+	keys := []lingerKey{{ld.poolAt(slot), ld.holderOf(slot)}}
 	if ld.pools.At(keys[0].pool).Draw.Suite && ld.applies(lingeringPaymentsAreReused) {
 		keys = append(keys, lingerKey{ld.payerOf(l.Charge), keys[0].who})
 	}

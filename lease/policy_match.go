@@ -327,14 +327,14 @@ func (ld *Ledger) matchSession(session sessionSlot) matched {
 }
 
 func (ld *Ledger) matchHolder(slot leaseSlot) matched {
-	return ld.matchSession(ld.leases.At(slot).Session)
+	return ld.match(ld.pools.At(ld.poolAt(slot)).Tenant, ld.holderOf(slot))
 }
 
 // holderOfCharge returns the holder of the first lease in a charge. The whole group counts toward the MAX limits and
 // reservations of this holder. The holder is usually the client that sent the command, so the function reuses that
 // client's policy match if it can.
 func (ld *Ledger) holderOfCharge(x *poolRules, charge chargeSlot, who matched) matched {
-	first := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session)
+	first := ld.holderOf(ld.members(charge)[0])
 	if who.is != nil && first == who.Principal {
 		return who
 	}

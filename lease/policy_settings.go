@@ -52,7 +52,7 @@ func (ld *Ledger) reclaimIdle(session sessionSlot, idle time.Duration) {
 	var gone []leaseSlot
 	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, l *leaseRow) {
 		pool := ld.charges.At(l.Charge).Pool
-		if r := ld.rulesOf(pool).setting(RuleIdleTimeout, who.is); r != nil && ld.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(ld.pools.At(pool))) {
+		if r := ld.rulesOf(pool).setting(RuleIdleTimeout, ld.matchLease(slot, who).is); r != nil && ld.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(ld.pools.At(pool))) {
 			gone = append(gone, slot)
 		}
 	})
@@ -76,8 +76,7 @@ func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {
 		return ld.refuseExternalKill(slot)
 	}
 	l := ld.leases.At(slot)
-	x, is := ld.rulesForSession(ld.charges.At(l.Charge).Pool, l.Session)
-	r := x.setting(RuleMinKill, is)
+	r := ld.rulesOf(ld.poolAt(slot)).setting(RuleMinKill, ld.matchHolder(slot).is)
 	if r == nil {
 		return nil
 	}

@@ -91,7 +91,7 @@ func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
 		return false
 	case !selects(f.Feature, p.Feature) && !(f.IncludeDrawn && f.Feature == p.Draw.Of):
 		return false
-	case f.User != "" && f.User != ld.principalOf(l.Session).User, f.Host != "" && f.Host != ld.principalOf(l.Session).Host:
+	case f.User != "" && f.User != ld.holderOf(slot).User, f.Host != "" && f.Host != ld.holderOf(slot).Host:
 		return false
 	case f.State != 0 && f.State != ld.stateOf(slot), f.Handle != 0 && f.Handle != ld.handleOf(slot):
 		return false
@@ -106,7 +106,7 @@ func (ld *Ledger) matchesSearch(slot leaseSlot, text string) bool {
 	if strconv.FormatUint(uint64(ld.handleOf(slot)), 10) == text {
 		return true
 	}
-	who := ld.principalOf(l.Session)
+	who := ld.holderOf(slot)
 	for _, field := range [...]string{who.User, who.Host, who.Display, ld.owner(l.Session).instance(), ld.pools.At(ld.charges.At(l.Charge).Pool).Feature} {
 		if containsFold(field, text) {
 			return true

@@ -427,7 +427,7 @@ func (ld *Ledger) pinnedUnderCap(pool poolSlot, share capShare, by deadline) (se
 		if g.draw() != 0 {
 			charge = ld.draws.At(g.draw()).Charges[0]
 		}
-		if who := ld.principalOf(ld.leases.At(ld.members(charge)[0]).Session); x.countsUnder(share, who) {
+		if who := ld.holderOf(ld.members(charge)[0]); x.countsUnder(share, who) {
 			seats += seatsAfter(ld.pinnedSteps(g, endOf), int64(by.at))
 		}
 	}

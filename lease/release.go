@@ -185,7 +185,8 @@ const (
 // same license terms apply to all commands. A borrowed seat stays in use, because its holder may be offline. A linger
 // time or a minimum checkout time also keeps seats in use for a while. In all other cases the seats are freed
 // immediately.
-func (ld *Ledger) end(slot leaseSlot, c cause, why Release, who matched) Released {
+func (ld *Ledger) end(slot leaseSlot, c cause, why Release, session matched) Released {
+	who := ld.matchLease(slot, session)
 	l := ld.leases.At(slot)
 	pin := ld.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}

@@ -386,8 +386,11 @@ func (ld *Ledger) copyBorrowed(old *Ledger, slots []leaseSlot) {
 func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSlot) (kept leaseSlot) {
 	l := old.leases.At(slot)
 	pool := ld.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
-	who := old.principalOf(l.Session)
+	who := old.holderOf(slot)
 	p := plan{item: Item{Feature: ld.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
+	if owner := old.jobOwnerOf(slot); owner != (JobOwner{}) {
+		p.job = &requestJob{owner, ld.match(ld.pools.At(pool).Tenant, who)}
+	}
 	if rule := ld.pools.At(pool).Share; ld.applies(nextSeat) && ld.shares(rule.By, who) {
 		p.charge = ld.shareOn(pool, old.seats(l.Charge)[0], who)
 	} else if ld.shares(rule.By, who) {

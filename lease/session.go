@@ -183,7 +183,7 @@ func (ld *Ledger) openSession(req *request) sessionSlot {
 	return ld.addSession(SessionRecord{
 		ID: req.Session.ID, Digest: req.Session.Digest, Tenant: req.Tenant, Principal: req.Principal, InstanceID: req.InstanceID,
 		Incarnation: max(1, req.Session.Incarnation), Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace,
-		Ephemeral: req.Ephemeral,
+		Ephemeral: req.Ephemeral, UserVerified: req.UserVerified,
 	})
 }
 

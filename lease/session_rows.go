@@ -31,6 +31,8 @@ type SessionRecord struct {
 	Leases      uint32
 	Ephemeral   bool
 	Closed      bool
+	// UserVerified is true if a checkout of the session had Checkout.UserVerified set.
+	UserVerified bool
 	// Lost lists the leases that the session has lost. Told is the number of entries at the start of Lost that the
 	// client already knows about.
 	Lost []Lost
@@ -60,10 +62,13 @@ const (
 	// doneGranted means that the session's last request was a checkout that got exactly one lease, which
 	// is the usual case. All other results are stored in sessionExtra.
 	doneGranted
+	userVerified
 )
 
 func (r *sessionRow) ephemeral() bool { return r.flags&ephemeral != 0 }
 func (r *sessionRow) closed() bool    { return r.flags&closed != 0 }
+
+func (r *sessionRow) userVerified() bool { return r.flags&userVerified != 0 }
 
 func (r *sessionRow) liveCount() int {
 	if r.closed() {
@@ -168,7 +173,7 @@ func (t *tables) sessionRecord(slot sessionSlot, r *sessionRow) SessionRecord {
 		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.principalOf(slot), InstanceID: own[ownerInstance],
 		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastResult(slot), Renewed: r.Renewed, Rev: r.Rev,
 		Lifespan: span.Lifespan, Grace: span.Grace, First: uint32(r.First), Tail: uint32(r.Tail), Leases: uint32(r.Leases),
-		Ephemeral: r.ephemeral(), Closed: r.closed(), Lost: extra.lost, Told: extra.told,
+		Ephemeral: r.ephemeral(), Closed: r.closed(), UserVerified: r.userVerified(), Lost: extra.lost, Told: extra.told,
 	}
 }
 
@@ -182,6 +187,9 @@ func (ld *Ledger) putSession(slot sessionSlot, x *SessionRecord) {
 	}
 	if x.Closed {
 		r.flags |= closed
+	}
+	if x.UserVerified {
+		r.flags |= userVerified
 	}
 	*ld.sessions.Edit(ld.gen, slot) = r
 	*ld.owners.Edit(ld.gen, slot) = packOwner(x.Tenant, x.Principal, x.InstanceID)

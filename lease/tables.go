@@ -101,6 +101,7 @@ type tables struct {
 	fences       []FenceRecord
 	bookings     table.Rows[bookingSlot, *BookingRecord]
 	bookedLeases table.Rows[leaseSlot, BookedLease]
+	jobOwners    table.Rows[leaseSlot, unique.Handle[JobOwner]]
 	// licenses is sorted by tenant and ID. Every change replaces the slice.
 	licenses []*License
 	// cutoffs is sorted by compareCutoffs. Every change replaces the slice.

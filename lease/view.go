@@ -90,6 +90,7 @@ func (v *View) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 		x = r.record(i)
 		x.RequestedVersion = v.t.requestedVersion(i)
 		x.RequestedWait = v.t.requestedWait(i)
+		x.Job = v.t.jobOwnerOf(i)
 		if h := v.t.handles.At(i); h != nil {
 			x.Handle = *h
 		}

@@ -67,15 +67,23 @@ func (s *Server) completeBooking(ctx context.Context, cmd *lease.MakeBooking) {
 	})
 }
 
-// joinJob gives a checkout the identity of the job whose booking it names, so that the seats count toward the same caps
-// and reservations whether they are booked or checked out. Credentials that are scoped to a user keep that user.
+// joinJob prepares a checkout that names a booking. The ledger counts the booked seats under the job's identity, but
+// credentials that are scoped to a user keep that user. Until all nodes are upgraded, the ledger knows only one identity
+// for a checkout, so the job's identity replaces the reported one.
 func (s *Server) joinJob(ctx context.Context, cmd *lease.Checkout) {
 	if cmd.Booking == "" {
 		return
 	}
+	verified := callerOf(ctx).User
 	var job lease.Principal
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) { job = b.JobOf(cmd.Tenant, cmd.Booking) })
-	cmd.Principal.User = cmp.Or(callerOf(ctx).User, job.User, cmd.Principal.User)
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
+		if b.LogVersion < lease.JobIdentityVersion {
+			job = b.JobOf(cmd.Tenant, cmd.Booking)
+		} else {
+			cmd.UserVerified = verified != ""
+		}
+	})
+	cmd.Principal.User = cmp.Or(verified, job.User, cmd.Principal.User)
 	cmd.Principal.Project = cmp.Or(cmd.Principal.Project, job.Project)
 }
 

@@ -7,6 +7,9 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func holdMesh(job, more string) string {
@@ -39,9 +42,15 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 }
 
 func TestAProgramIsCountedUnderItsJob(t *testing.T) {
+	for _, version := range []uint32{lease.JobsVersion, lease.LatestLogVersion} {
+		t.Run(fmt.Sprint("log version ", version), func(t *testing.T) { testProgramsOfAJob(t, version) })
+	}
+}
+
+func testProgramsOfAJob(t *testing.T, version uint32) {
 	n := newFakeNode(t)
 	a := startAPI(t, n, nil)
-	n.ledger.LogVersion = lease.JobsVersion
+	n.ledger.LogVersion = version
 	n.give(t, access.Token{Role: access.Admin})
 	call := func(token access.Token, method, path, body string) answer {
 		return a.call(t, method, path, body, "Authorization", "Bearer "+n.give(t, token))
@@ -66,4 +75,32 @@ func TestAProgramIsCountedUnderItsJob(t *testing.T) {
 	wantRefusal(t, call(scheduler, http.MethodPost, "/v1/checkout", `{"feature":"cad"}`), http.StatusForbidden, lease.Forbidden)
 	wantRefusal(t, call(scheduler, http.MethodGet, "/v1/leases", ""), http.StatusForbidden, lease.Forbidden)
 	wantRefusal(t, call(scheduler, http.MethodPost, "/v1/bookings/free", `{"item":{"feature":"cad"},"jobs":[{"ip":"node-1"}]}`), http.StatusBadRequest, lease.Invalid)
+}
+
+func TestOnlyTheReportedUserSatisfiesTheRestrictionOfABooking(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","user":"ann","job":{"user":"ann"}}`)
+	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","booking":"job","user":"bob"}`), http.StatusForbidden, lease.Forbidden)
+}
+
+func TestTheProofOfABookedSeatNamesTheReportedUser(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","job":{"user":"ann"}}`)
+	nonce := proof.NewNonce()
+	got, err := pb.NewSeatsClient(a.dial(t)).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Booking: "job", User: "app", Nonce: nonce})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, key, _ := license.GenerateKey("acme")
+	verifier, err := proof.NewVerifier([]string{key}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	statement, err := verifier.Open(proof.Proof{Statement: got.GetProof().GetStatement()}, nonce)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if statement.User != "app" {
+		t.Errorf("the proof names %q, want app", statement.User)
+	}
 }

@@ -141,7 +141,8 @@ func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 		IssuedAt: lent.Issued.Time().Unix(), NotBefore: lent.Issued.Time().Unix(), Expires: l.Until.Time().Unix(),
 	}
 	if l.InstanceID == "" {
-		c.User, c.Host = l.Principal.User, l.Principal.Host
+		c.User = l.ReportedUser()
+		c.Host = l.Principal.Host
 	}
 	text, err := sign(&c, lent.Kid, seed)
 	if err != nil {

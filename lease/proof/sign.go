@@ -112,7 +112,7 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 		if i == 0 {
 			st.Tenant = l.Tenant
 			st.Session = l.Session.String()
-			st.User = l.Principal.User
+			st.User = l.ReportedUser()
 			st.Host = l.Principal.Host
 		}
 		st.Leases[i] = Lease{ID: l.ID, Token: l.Token, Vendor: l.Vendor, Seats: l.Seats, End: e.date + lease.Date((l.Remaining + l.Grace).Milliseconds())}

@@ -40,6 +40,28 @@ var ruleFixes = []mutant{
 		tests: []test{invariant("queue-order")},
 	},
 
+	// The identity of a job.
+	{
+		name: "job-all-rights", what: "a booking gives its job's rights for seats that were not booked",
+		edits: []edit{{"lease/booking_job.go", "if ld.providesAll(req, unused, p) ||", "if true || ld.providesAll(req, unused, p) ||"}},
+		tests: []test{regression("TestAnOpenBookingGivesTheRightsOfItsJobOnlyForItsSeats")},
+	},
+	{
+		name: "job-counted-twice", what: "a mirror looks for a job's lease under the job's user",
+		edits: []edit{{"lease/mirror_jobs.go", "ld.principalOf(l.Session)", "ld.holderOf(lease)"}},
+		tests: []test{regression("TestAMirroredJobIsCountedOnce")},
+	},
+	{
+		name: "job-any-checkout", what: "any listed checkout takes a booking that names its job",
+		edits: []edit{{"lease/mirror_jobs.go", "jobNameOf(r.booker(), anyHost)", "only"}},
+		tests: []test{regression("TestAListedCheckoutBelongsOnlyToAJobThatFitsIt")},
+	},
+	{
+		name: "job-wrong-pool", what: "a job keeps a checkout of another pool after its own is listed",
+		edits: []edit{{"lease/mirror_jobs.go", "ld.findMisplaced(m, g, elsewhere)", ""}},
+		tests: []test{regression("TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool")},
+	},
+
 	// Borrowing.
 	{
 		name: "borrow-checkin", what: "a check-in without a fencing token frees a borrowed seat",

@@ -70,6 +70,7 @@ func (g *Generator) startJob(t *tenant, cmd *lease.Checkout) {
 		return
 	}
 	cmd.Booking = booking.ID
+	cmd.UserVerified = g.r.OneIn(4)
 	if g.r.OneIn(2) {
 		cmd.Items[0].Feature = booking.Lines[0].Feature
 	}

@@ -56,7 +56,8 @@ succeeds, even if the booking already existed.
 
 The policy is applied to the user, host and project that the flags name. --user,
 --host and --project also restrict who may use the booking. The --job flags do
-not, and the job's programs are counted under --job-user and --job-project.`,
+not. The booked seats are counted under --job-user and --job-project, whoever
+checks them out.`,
 		Example: `  seatkeeper booking create job-4711 solver=4 mesh --for 15m --wait 2h --user ann
   SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
 		Annotations: cli.Traits(cli.PerTenant),

@@ -1429,7 +1429,8 @@ func (x *BookingListResponse) GetNextPageToken() string {
 }
 
 // JobIdentity says whose job a booking is for. An empty field means that the value is unknown. A checkout that names
-// the booking is counted under the job's user, and under the job's project unless it names another one.
+// the booking and gets booked seats is counted under the job's user, and under the job's project unless it names another
+// one.
 type JobIdentity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user who owns the job.

@@ -230,6 +230,7 @@ type Command struct {
 	//	*Command_HoldBookingV5
 	//	*Command_TrustKey
 	//	*Command_JoinNode
+	//	*Command_CheckoutV6
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -731,6 +732,15 @@ func (x *Command) GetJoinNode() *JoinNode {
 	return nil
 }
 
+func (x *Command) GetCheckoutV6() *Checkout {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckoutV6); ok {
+			return x.CheckoutV6
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -946,6 +956,11 @@ type Command_JoinNode struct {
 	JoinNode *JoinNode `protobuf:"bytes,175,opt,name=join_node,json=joinNode,proto3,oneof"`
 }
 
+type Command_CheckoutV6 struct {
+	// A checkout whose user is verified.
+	CheckoutV6 *Checkout `protobuf:"bytes,190,opt,name=checkout_v6,json=checkoutV6,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -1047,6 +1062,8 @@ func (*Command_HoldBookingV5) isCommand_Kind() {}
 func (*Command_TrustKey) isCommand_Kind() {}
 
 func (*Command_JoinNode) isCommand_Kind() {}
+
+func (*Command_CheckoutV6) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1338,17 +1355,19 @@ func (x *Ref) GetToken() uint64 {
 }
 
 type Checkout struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Session       *SessionRef            `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
-	Principal     *Principal             `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"`
-	InstanceId    string                 `protobuf:"bytes,4,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	Items         []*Item                `protobuf:"bytes,5,rep,name=items,proto3" json:"items,omitempty"`
-	Ephemeral     bool                   `protobuf:"varint,6,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
-	Tentative     bool                   `protobuf:"varint,7,opt,name=tentative,proto3" json:"tentative,omitempty"`
-	Wait          int64                  `protobuf:"varint,60,opt,name=wait,proto3" json:"wait,omitempty"`
-	Booking       string                 `protobuf:"bytes,61,opt,name=booking,proto3" json:"booking,omitempty"`
-	Partial       bool                   `protobuf:"varint,62,opt,name=partial,proto3" json:"partial,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Tenant     string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Session    *SessionRef            `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
+	Principal  *Principal             `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"`
+	InstanceId string                 `protobuf:"bytes,4,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Items      []*Item                `protobuf:"bytes,5,rep,name=items,proto3" json:"items,omitempty"`
+	Ephemeral  bool                   `protobuf:"varint,6,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	Tentative  bool                   `protobuf:"varint,7,opt,name=tentative,proto3" json:"tentative,omitempty"`
+	Wait       int64                  `protobuf:"varint,60,opt,name=wait,proto3" json:"wait,omitempty"`
+	Booking    string                 `protobuf:"bytes,61,opt,name=booking,proto3" json:"booking,omitempty"`
+	Partial    bool                   `protobuf:"varint,62,opt,name=partial,proto3" json:"partial,omitempty"`
+	// Added in log version 6. Only checkout_v6 carries it.
+	UserVerified  bool `protobuf:"varint,63,opt,name=user_verified,json=userVerified,proto3" json:"user_verified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1449,6 +1468,13 @@ func (x *Checkout) GetBooking() string {
 func (x *Checkout) GetPartial() bool {
 	if x != nil {
 		return x.Partial
+	}
+	return false
+}
+
+func (x *Checkout) GetUserVerified() bool {
+	if x != nil {
+		return x.UserVerified
 	}
 	return false
 }
@@ -4743,7 +4769,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x8d\x1b\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xce\x1b\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -4800,7 +4826,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x0fmake_booking_v5\x18\xa1\x01 \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingH\x00R\rmakeBookingV5\x12I\n" +
 	"\x0fhold_booking_v5\x18\xa2\x01 \x01(\v2\x1e.seatkeeper.log.v1.HoldBookingH\x00R\rholdBookingV5\x12;\n" +
 	"\ttrust_key\x18\xaa\x01 \x01(\v2\x1b.seatkeeper.log.v1.TrustKeyH\x00R\btrustKey\x12;\n" +
-	"\tjoin_node\x18\xaf\x01 \x01(\v2\x1b.seatkeeper.log.v1.JoinNodeH\x00R\bjoinNodeB\x06\n" +
+	"\tjoin_node\x18\xaf\x01 \x01(\v2\x1b.seatkeeper.log.v1.JoinNodeH\x00R\bjoinNode\x12?\n" +
+	"\vcheckout_v6\x18\xbe\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
+	"checkoutV6B\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -4824,7 +4852,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\avariant\x18\x06 \x01(\tR\avariant\"+\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\"\xeb\x02\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\"\x90\x03\n" +
 	"\bCheckout\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x127\n" +
 	"\asession\x18\x02 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12:\n" +
@@ -4836,7 +4864,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\ttentative\x18\a \x01(\bR\ttentative\x12\x12\n" +
 	"\x04wait\x18< \x01(\x03R\x04wait\x12\x18\n" +
 	"\abooking\x18= \x01(\tR\abooking\x12\x18\n" +
-	"\apartial\x18> \x01(\bR\apartial\"\x80\x01\n" +
+	"\apartial\x18> \x01(\bR\apartial\x12#\n" +
+	"\ruser_verified\x18? \x01(\bR\fuserVerified\"\x80\x01\n" +
 	"\x05Renew\x127\n" +
 	"\asession\x18\x01 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12*\n" +
 	"\x04held\x18\x02 \x03(\v2\x16.seatkeeper.log.v1.RefR\x04held\x12\x12\n" +
@@ -5225,42 +5254,43 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	41, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
 	52, // 51: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
 	46, // 52: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
-	3,  // 53: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 54: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 55: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 56: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 57: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 58: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 59: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 60: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 61: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 62: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 63: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 64: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 65: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 66: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 67: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 68: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 69: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 70: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 71: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 72: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 73: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 74: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 75: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 76: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 77: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	40, // 78: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 79: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	39, // 80: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	47, // 81: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	49, // 82: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	54, // 83: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	84, // [84:84] is the sub-list for method output_type
-	84, // [84:84] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	7,  // 53: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
+	3,  // 54: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 55: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 56: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 57: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 58: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 59: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 60: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 61: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 62: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 63: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 64: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 65: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 66: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 67: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 68: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 69: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 70: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 71: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 72: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 73: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 74: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 75: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 76: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 77: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 78: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	40, // 79: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 80: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	39, // 81: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	47, // 82: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	49, // 83: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	54, // 84: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5321,6 +5351,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_HoldBookingV5)(nil),
 		(*Command_TrustKey)(nil),
 		(*Command_JoinNode)(nil),
+		(*Command_CheckoutV6)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1536,27 +1536,29 @@ func (x *DoneRecord) GetRefused() []*RefusedRecord {
 }
 
 type SessionRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Id            []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Digest        []byte                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Principal     *Principal             `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
-	InstanceId    string                 `protobuf:"bytes,6,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Seq           uint64                 `protobuf:"varint,8,opt,name=seq,proto3" json:"seq,omitempty"`
-	Last          *DoneRecord            `protobuf:"bytes,9,opt,name=last,proto3" json:"last,omitempty"`
-	Renewed       int64                  `protobuf:"varint,10,opt,name=renewed,proto3" json:"renewed,omitempty"`
-	Rev           uint64                 `protobuf:"varint,11,opt,name=rev,proto3" json:"rev,omitempty"`
-	Lifespan      int64                  `protobuf:"varint,12,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
-	Grace         int64                  `protobuf:"varint,13,opt,name=grace,proto3" json:"grace,omitempty"`
-	First         uint32                 `protobuf:"varint,14,opt,name=first,proto3" json:"first,omitempty"`
-	Tail          uint32                 `protobuf:"varint,15,opt,name=tail,proto3" json:"tail,omitempty"`
-	Leases        uint32                 `protobuf:"varint,16,opt,name=leases,proto3" json:"leases,omitempty"`
-	Ephemeral     bool                   `protobuf:"varint,17,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
-	Closed        bool                   `protobuf:"varint,18,opt,name=closed,proto3" json:"closed,omitempty"`
-	Lost          []*LostRecord          `protobuf:"bytes,19,rep,name=lost,proto3" json:"lost,omitempty"`
-	Told          int64                  `protobuf:"varint,20,opt,name=told,proto3" json:"told,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Slot        uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Id          []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Digest      []byte                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	Tenant      string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Principal   *Principal             `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
+	InstanceId  string                 `protobuf:"bytes,6,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Incarnation uint64                 `protobuf:"varint,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Seq         uint64                 `protobuf:"varint,8,opt,name=seq,proto3" json:"seq,omitempty"`
+	Last        *DoneRecord            `protobuf:"bytes,9,opt,name=last,proto3" json:"last,omitempty"`
+	Renewed     int64                  `protobuf:"varint,10,opt,name=renewed,proto3" json:"renewed,omitempty"`
+	Rev         uint64                 `protobuf:"varint,11,opt,name=rev,proto3" json:"rev,omitempty"`
+	Lifespan    int64                  `protobuf:"varint,12,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
+	Grace       int64                  `protobuf:"varint,13,opt,name=grace,proto3" json:"grace,omitempty"`
+	First       uint32                 `protobuf:"varint,14,opt,name=first,proto3" json:"first,omitempty"`
+	Tail        uint32                 `protobuf:"varint,15,opt,name=tail,proto3" json:"tail,omitempty"`
+	Leases      uint32                 `protobuf:"varint,16,opt,name=leases,proto3" json:"leases,omitempty"`
+	Ephemeral   bool                   `protobuf:"varint,17,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	Closed      bool                   `protobuf:"varint,18,opt,name=closed,proto3" json:"closed,omitempty"`
+	Lost        []*LostRecord          `protobuf:"bytes,19,rep,name=lost,proto3" json:"lost,omitempty"`
+	Told        int64                  `protobuf:"varint,20,opt,name=told,proto3" json:"told,omitempty"`
+	// Added in log version 6.
+	UserVerified  bool `protobuf:"varint,21,opt,name=user_verified,json=userVerified,proto3" json:"user_verified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1731,6 +1733,13 @@ func (x *SessionRecord) GetTold() int64 {
 	return 0
 }
 
+func (x *SessionRecord) GetUserVerified() bool {
+	if x != nil {
+		return x.UserVerified
+	}
+	return false
+}
+
 type GroupRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Slot    uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -1833,6 +1842,9 @@ type LeaseRecord struct {
 	RequestedVersion string `protobuf:"bytes,12,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
 	// Added in log version 5.
 	RequestedWait int64 `protobuf:"varint,13,opt,name=requested_wait,json=requestedWait,proto3" json:"requested_wait,omitempty"`
+	// Added in log version 6. These are set if the lease is counted under the owner of a booking's job.
+	JobUser    string `protobuf:"bytes,14,opt,name=job_user,json=jobUser,proto3" json:"job_user,omitempty"`
+	JobProject string `protobuf:"bytes,15,opt,name=job_project,json=jobProject,proto3" json:"job_project,omitempty"`
 	// lifespan and grace are set if the lease's profile differs from its pool's.
 	Lifespan      int64 `protobuf:"varint,50,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
 	Grace         int64 `protobuf:"varint,51,opt,name=grace,proto3" json:"grace,omitempty"`
@@ -1959,6 +1971,20 @@ func (x *LeaseRecord) GetRequestedWait() int64 {
 		return x.RequestedWait
 	}
 	return 0
+}
+
+func (x *LeaseRecord) GetJobUser() string {
+	if x != nil {
+		return x.JobUser
+	}
+	return ""
+}
+
+func (x *LeaseRecord) GetJobProject() string {
+	if x != nil {
+		return x.JobProject
+	}
+	return ""
 }
 
 func (x *LeaseRecord) GetLifespan() int64 {
@@ -3376,7 +3402,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\agranted\x18\x03 \x03(\v2\x16.seatkeeper.log.v1.RefR\agranted\x12=\n" +
 	"\breleased\x18\x04 \x03(\v2!.seatkeeper.log.v1.ReleasedRecordR\breleased\x121\n" +
 	"\x04lost\x18\x05 \x03(\v2\x1d.seatkeeper.log.v1.LostRecordR\x04lost\x12:\n" +
-	"\arefused\x18< \x03(\v2 .seatkeeper.log.v1.RefusedRecordR\arefused\"\xc4\x04\n" +
+	"\arefused\x18< \x03(\v2 .seatkeeper.log.v1.RefusedRecordR\arefused\"\xe9\x04\n" +
 	"\rSessionRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x16\n" +
@@ -3399,14 +3425,15 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\tephemeral\x18\x11 \x01(\bR\tephemeral\x12\x16\n" +
 	"\x06closed\x18\x12 \x01(\bR\x06closed\x121\n" +
 	"\x04lost\x18\x13 \x03(\v2\x1d.seatkeeper.log.v1.LostRecordR\x04lost\x12\x12\n" +
-	"\x04told\x18\x14 \x01(\x03R\x04told\"\x95\x01\n" +
+	"\x04told\x18\x14 \x01(\x03R\x04told\x12#\n" +
+	"\ruser_verified\x18\x15 \x01(\bR\fuserVerified\"\x95\x01\n" +
 	"\vGroupRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
 	"\amembers\x18\x04 \x03(\rR\amembers\x12\x16\n" +
 	"\x06shared\x18\x05 \x01(\bR\x06shared\x12\x16\n" +
-	"\x06excess\x18\x06 \x01(\rR\x06excess\"\x83\x03\n" +
+	"\x06excess\x18\x06 \x01(\rR\x06excess\"\xbf\x03\n" +
 	"\vLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
@@ -3421,7 +3448,10 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	" \x01(\x03R\x05since\x12\x16\n" +
 	"\x06handle\x18\v \x01(\rR\x06handle\x12+\n" +
 	"\x11requested_version\x18\f \x01(\tR\x10requestedVersion\x12%\n" +
-	"\x0erequested_wait\x18\r \x01(\x03R\rrequestedWait\x12\x1a\n" +
+	"\x0erequested_wait\x18\r \x01(\x03R\rrequestedWait\x12\x19\n" +
+	"\bjob_user\x18\x0e \x01(\tR\ajobUser\x12\x1f\n" +
+	"\vjob_project\x18\x0f \x01(\tR\n" +
+	"jobProject\x12\x1a\n" +
 	"\blifespan\x182 \x01(\x03R\blifespan\x12\x14\n" +
 	"\x05grace\x183 \x01(\x03R\x05grace\"u\n" +
 	"\tPinRecord\x12\x12\n" +

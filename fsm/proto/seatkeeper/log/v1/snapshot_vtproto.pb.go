@@ -1948,6 +1948,18 @@ func (m *SessionRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.UserVerified {
+		i--
+		if m.UserVerified {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
+	}
 	if m.Told != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Told))
 		i--
@@ -2237,6 +2249,20 @@ func (m *LeaseRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		dAtA[i] = 0x3
 		i--
 		dAtA[i] = 0x90
+	}
+	if len(m.JobProject) > 0 {
+		i -= len(m.JobProject)
+		copy(dAtA[i:], m.JobProject)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.JobProject)))
+		i--
+		dAtA[i] = 0x7a
+	}
+	if len(m.JobUser) > 0 {
+		i -= len(m.JobUser)
+		copy(dAtA[i:], m.JobUser)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.JobUser)))
+		i--
+		dAtA[i] = 0x72
 	}
 	if m.RequestedWait != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RequestedWait))
@@ -4425,6 +4451,9 @@ func (m *SessionRecord) SizeVT() (n int) {
 	if m.Told != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Told))
 	}
+	if m.UserVerified {
+		n += 3
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4510,6 +4539,14 @@ func (m *LeaseRecord) SizeVT() (n int) {
 	}
 	if m.RequestedWait != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.RequestedWait))
+	}
+	l = len(m.JobUser)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.JobProject)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Lifespan != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Lifespan))
@@ -9371,6 +9408,26 @@ func (m *SessionRecord) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UserVerified", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.UserVerified = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9962,6 +10019,70 @@ func (m *LeaseRecord) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 14:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field JobUser", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.JobUser = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 15:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field JobProject", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.JobProject = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		case 50:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Lifespan", wireType)
