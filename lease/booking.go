@@ -424,16 +424,41 @@ func (ld *Ledger) BookingCounts() int { return len(ld.booking.byID) }
 func (ld *Ledger) shrinkBooking(slot bookingSlot, items []Item) *Refusal {
 	record := *ld.bookingAt(slot)
 	record.Lines = slices.Clone(record.Lines)
+	var shrunk []int
 	for _, it := range items {
-		k := slices.IndexFunc(record.Lines, func(l BookedLine) bool { return l.Item.Feature == it.Feature })
-		if k < 0 {
-			return refuse(Invalid, "booking %s has no seats of %s; a booking can shrink only in its own features", record.ID, it.Feature)
+		k, refusal := ld.lineOf(&record, it)
+		if refusal != nil {
+			return refusal
 		}
+		if slices.Contains(shrunk, k) {
+			return listedTwice(it.Feature)
+		}
+		shrunk = append(shrunk, k)
 		l := &record.Lines[k]
 		l.Item.Count = max(l.Used, min(l.Item.Count, it.Count))
 	}
 	ld.replaceBooking(slot, &record)
 	return nil
+}
+
+// lineOf returns the index of the booking's line that an item refers to. If the booking lists the feature several times,
+// the item must repeat the version and the accepted licenses of one line.
+func (ld *Ledger) lineOf(r *BookingRecord, it Item) (int, *Refusal) {
+	hasFeature := func(l BookedLine) bool { return l.Item.Feature == it.Feature }
+	k := slices.IndexFunc(r.Lines, hasFeature)
+	if k < 0 {
+		return 0, refuse(Invalid, "booking %s has no seats of %s; a booking can shrink only in its own features", r.ID, it.Feature)
+	}
+	if !ld.applies(duplicateItemsHaveOneRule) || !slices.ContainsFunc(r.Lines[k+1:], hasFeature) {
+		return k, nil
+	}
+	k = slices.IndexFunc(r.Lines, func(l BookedLine) bool {
+		return hasFeature(l) && l.Item.Version == it.Version && l.Item.Accept == it.Accept
+	})
+	if k < 0 {
+		return 0, refuse(Invalid, "booking %s lists %s several times; give the version, vendor and variant with which the seats were booked", r.ID, it.Feature)
+	}
+	return k, nil
 }
 
 // replaceBooking stores a booking whose counts or pools have changed.

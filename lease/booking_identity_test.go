@@ -226,3 +226,26 @@ func TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool(t *testing.T) {
 		}
 	}
 }
+
+func TestTheProcessesOfAJobShareItsSeatAlthoughAnotherPoolHasRoom(t *testing.T) {
+	w := newWorld(t, soldAs("basic", shared("cad", 1, 4)), soldAs("pro", shared("cad", 1, 4)))
+	job := jobBooking("job", annsJob, 1)
+	job.Items[0].Accept.Variant = "pro"
+	w.must(job)
+	w.must(jobStep(1, "app", "pod", "cad", 1))
+	w.must(jobStep(2, "app", "pod", "cad", 1))
+	w.equal("seats in use", w.used("cad"), 1)
+}
+
+func TestAListedCheckoutIsCountedInTheLicenseOfItsVendor(t *testing.T) {
+	pool := cadPool(2)
+	pool.Version = "2026.0"
+	pool.UseLicense = true
+	s := newMirrorSite(t)
+	other := license("other", feature("cad", 1))
+	other.Vendor = "able"
+	s.must(lease.InstallLicense{Licence: other})
+	s.must(lease.InstallLicense{Licence: license("renewed", inVersion(feature("cad", 2), "2027.0"))})
+	s.report(s.listed(pool, "bob", "desk", ""))
+	s.equal("holders", s.leaseList(), "[cad:2027.0=1 bob@desk/mirror:old]")
+}

@@ -160,6 +160,18 @@ func (ld *Ledger) planForJob(p *plan, req *request, earlier []plan) denial {
 	return d
 }
 
+// reusableByJob is like reusableIn, for the booked seats that the job's other processes have.
+func (ld *Ledger) reusableByJob(pool poolSlot, it Item, req *request, earlier []plan) int {
+	if req.job == nil {
+		return 0
+	}
+	p := plan{item: it, pool: pool}
+	if ld.planForJob(&p, req, earlier).Refusal != nil || p.job == nil {
+		return 0
+	}
+	return min(ld.reusedSeats(&p), it.Count)
+}
+
 // providesAll reports whether some seats or license tokens belong to the request's booking, and are enough for an item.
 func (ld *Ledger) providesAll(req *request, x BookedLease, p *plan) bool {
 	line := ld.bookedLine(x)

@@ -380,13 +380,20 @@ func (ld *Ledger) moveLine(slot bookingSlot, k int) {
 // the item is still assigned to a pool. The booking then gets the next seats that become free in that pool.
 func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer poolSlot) {
 	pools, _ := ld.bookable(r.Tenant, line.Item)
+	old := ld.pools.At(line.pool())
+	continues := func(p *PoolRecord) bool {
+		if !ld.applies(seatsFollowTheirFamily) {
+			return p.Vendor == old.Vendor
+		}
+		return p.Continues(&old.PoolKey)
+	}
 	// A new pool may be withholding seats because the job still has leases under the old license. Prefer that pool if
-	// it has the same vendor, because its seats become free when the job's leases end.
+	// it continues the old one, because its seats become free when the job's leases end.
 	rank := func(i poolSlot) int {
 		switch {
 		case line.Item.Count > ld.largestCheckout(i):
 			return 3
-		case ld.pools.At(i).Vendor != ld.pools.At(line.pool()).Vendor:
+		case !continues(ld.pools.At(i)):
 			return 2
 		case line.Used > 0 && ld.poolIndex.heldBack(i) == 0:
 			return 1

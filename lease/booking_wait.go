@@ -47,7 +47,7 @@ func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 			return Reply{Refusal: cmp.Or(ld.bookingsFenced(c.Tenant), unknownBooking(c.ID))}
 		}
 	}
-	if r := checkHold(&c); r != nil {
+	if r := ld.checkHold(&c); r != nil {
 		return Reply{Refusal: r}
 	}
 	switch {
@@ -67,16 +67,19 @@ func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 	return Reply{Booking: &shown, Replayed: true}
 }
 
-func checkHold(c *HoldBooking) *Refusal {
+func (ld *Ledger) checkHold(c *HoldBooking) *Refusal {
 	if r := checkBooking(&c.MakeBooking); r != nil {
 		return r
 	}
 	if c.Wait < 0 {
 		return refuse(Invalid, "the wait time %v must not be negative", c.Wait)
 	}
-	for i, it := range c.Items { // otherwise a duplicate feature would be noticed only once seats are free
+	if ld.applies(duplicateItemsHaveOneRule) {
+		return nil
+	}
+	for i, it := range c.Items {
 		if slices.ContainsFunc(c.Items[:i], func(x Item) bool { return x.Feature == it.Feature }) {
-			return refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
+			return listedTwice(it.Feature)
 		}
 	}
 	return nil

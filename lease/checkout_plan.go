@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -51,6 +52,9 @@ func (ld *Ledger) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 		p := ld.planItem(req, it, plans)
 		plans = append(plans, p)
 		if p.refusal != nil && !req.Partial {
+			if !p.refusal.Final && (req.Wait > 0 || req.books != nil) {
+				return plans, cmp.Or(ld.refuseRepeatedItems(req), p.refusal)
+			}
 			return plans, p.refusal
 		}
 		if p.refusal == nil && p.held == 0 && req.books == nil {
@@ -84,27 +88,9 @@ func (ld *Ledger) planItem(req *request, it Item, earlier []plan) plan {
 		p = ld.choosePool(req, it, earlier)
 	}
 	if p.refusal == nil && plannedIn(earlier, p.pool) {
-		return plan{item: it, refusal: refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)}
+		return plan{item: it, refusal: listedTwice(it.Feature)}
 	}
 	return p
-}
-
-func plannedIn(earlier []plan, pool poolSlot) bool {
-	for i := range earlier {
-		if earlier[i].refusal == nil && earlier[i].pool == pool {
-			return true
-		}
-	}
-	return false
-}
-
-// othersFor returns the earlier items that count against an item in a pool. If one of them uses the same pool, none
-// counts, so that planItem can report the feature as listed twice.
-func othersFor(pool poolSlot, earlier []plan) []plan {
-	if plannedIn(earlier, pool) {
-		return nil
-	}
-	return earlier
 }
 
 // planHeld handles a request for a feature that the session has already checked out.
@@ -186,7 +172,7 @@ func (ld *Ledger) orderPools(pools []poolSlot, it Item, req *request, earlier []
 	case ld.applies(sharedSeatsComeFirst):
 		reusable := map[poolSlot]int{}
 		for _, pool := range pools {
-			if n := ld.reusableIn(pool, it, req, earlier); n > 0 {
+			if n := max(ld.reusableIn(pool, it, req, earlier), ld.reusableByJob(pool, it, req, earlier)); n > 0 {
 				reusable[pool] = n
 			}
 		}

@@ -195,10 +195,21 @@ func (ld *Ledger) addExternalLease(index uint64, m *MirrorRecord, checkout exter
 	ld.attachCheckout(checkout, lease, p.item.Count)
 }
 
-// poolForCheckout chooses the pool that counts a checkout. Among the pools of an installed license, it prefers the
-// version that the report names, and then the lowest one that covers the requested version and has room.
+// poolForCheckout chooses the pool that counts a checkout. Among the pools of an installed license, it prefers those
+// that continue the pool that the report names. It then prefers the reported version, and then the lowest one that covers
+// the requested version and has room.
 func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) poolSlot {
-	version := cmp.Or(h.PoolVersion, ld.externalPoolAt(h.pool()).Version)
+	reported := ld.externalPoolAt(h.pool()).ownKey()
+	version := cmp.Or(h.PoolVersion, reported.Version)
+	reported.Version = version
+	unrelated := func(i poolSlot) int {
+		p := ld.pools.At(i)
+		reported.Variant = p.Variant // a report does not name the variant
+		if ld.applies(seatsFollowTheirFamily) && ld.poolIndex.valid(i) && p.Continues(&reported) {
+			return 0
+		}
+		return 1
+	}
 	rank := func(i poolSlot) int {
 		switch p := ld.pools.At(i); {
 		case !ld.poolIndex.valid(i):
@@ -212,7 +223,9 @@ func (ld *Ledger) poolForCheckout(h *ExternalCheckoutRecord) poolSlot {
 		}
 		return 1
 	}
-	return slices.MinFunc(ld.groupOfRecord(h.pool()).pools, func(x, y poolSlot) int { return cmp.Compare(rank(x), rank(y)) })
+	return slices.MinFunc(ld.groupOfRecord(h.pool()).pools, func(x, y poolSlot) int {
+		return cmp.Or(cmp.Compare(unrelated(x), unrelated(y)), cmp.Compare(rank(x), rank(y)))
+	})
 }
 
 // refuseExternalKill explains that only the third-party server can reclaim the seats of a listed checkout.

@@ -28,7 +28,7 @@ func (ld *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal)
 		p := ld.planItemV4(req, it, plans)
 		for i := range plans {
 			if p.refusal == nil && plans[i].refusal == nil && plans[i].pool == p.pool {
-				p.refusal = refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
+				p.refusal = listedTwice(it.Feature)
 			}
 		}
 		if len(plans) > 0 {

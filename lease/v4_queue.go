@@ -195,7 +195,7 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
 		}
 		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.pool() == line.pool() }) {
-			return lines, refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
+			return lines, listedTwice(it.Feature)
 		}
 		lines = append(lines, line)
 	}

@@ -205,6 +205,9 @@ const (
 	restoreForgetsReopenedSessions ruleChange = 6
 	// duplicateItemsHaveOneRule decides in the same way for all commands whether a request lists a feature twice.
 	duplicateItemsHaveOneRule ruleChange = 6
+	// seatsFollowTheirFamily puts a booking that moves, and a checkout that a mirror reports, in a pool that continues its
+	// own.
+	seatsFollowTheirFamily ruleChange = 6
 )
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a

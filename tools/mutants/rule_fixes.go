@@ -62,6 +62,18 @@ var ruleFixes = []mutant{
 		tests: []test{regression("TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool")},
 	},
 
+	// Bookings of a feature with several pools.
+	{
+		name: "twice-waits", what: "a request that lists a feature twice waits for seats",
+		edits: []edit{{"lease/checkout_plan.go", "cmp.Or(ld.refuseRepeatedItems(req), p.refusal)", "cmp.Or(p.refusal)"}},
+		tests: []test{regression("TestAllCommandsRefuseAFeatureThatIsListedTwice")},
+	},
+	{
+		name: "booking-other-edition", what: "a renewal moves a booking to another edition",
+		edits: []edit{{"lease/booking_seats.go", "p.Continues(&old.PoolKey)", "p.Vendor == old.Vendor"}},
+		tests: []test{regression("TestABookingFollowsItsEditionThroughARenewal")},
+	},
+
 	// Borrowing.
 	{
 		name: "borrow-checkin", what: "a check-in without a fencing token frees a borrowed seat",
