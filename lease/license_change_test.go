@@ -241,6 +241,28 @@ func (w *world) survivors(sessions ...byte) (n int) {
 	return n
 }
 
+func TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor(t *testing.T) {
+	edition := func(name, version string, count int) lease.Entitlement {
+		e := variant(name, endingSoon("cad", count))
+		e.Version = version
+		e.Serial = name
+		return e
+	}
+	for _, removedFirst := range []bool{false, true} {
+		w := newWorld(t, edition("basic", "2", 3), edition("pro", "1", 1))
+		w.must(checkout(1, "cad", 1))
+		w.must(checkout(2, "cad", 3))
+		if removedFirst {
+			w.must(lease.RemoveLicense{Tenant: lease.DefaultTenant, ID: "L-1"})
+		} else {
+			w.replaceLicense(edition("basic", "2", 3))
+		}
+		w.replaceLicense(edition("pro", "2", 3))
+		w.equal("leases of pro", w.survivors(1), 1)
+		w.equal("leases of basic", w.survivors(2), 0)
+	}
+}
+
 func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
 	renewal := func(count int, version, edition string) lease.Entitlement {
 		e := variant(edition, endingSoon("cad", count))

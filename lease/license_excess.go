@@ -264,6 +264,9 @@ func (ld *Ledger) chooseInFamily(family []poolSlot) {
 			ld.setRank(g, rankIdle)
 			ld.excess.idled = append(ld.excess.idled, groupInPool{pool, g})
 		}
+		if ld.pools.At(pool).ReplacedBy != nil {
+			ld.rankAll(pool)
+		}
 	}
 	if ld.roomIn(family)[len(family)-1] < 0 {
 		for _, pool := range family {
@@ -309,11 +312,11 @@ func (ld *Ledger) rankAll(pool poolSlot) {
 }
 
 // keepWhatFits keeps the excess seats of a family for which there is room. Higher versions come first, because fewer
-// pools continue them.
+// pools continue them. No pool continues a replaced variant, so its seats take no room.
 func (ld *Ledger) keepWhatFits(family []poolSlot) {
 	room := ld.roomIn(family)
 	for at, pool := range slices.Backward(family) {
-		if ld.keepWithin(pool, room[at]) {
+		if ld.pools.At(pool).ReplacedBy == nil && ld.keepWithin(pool, room[at]) {
 			room = ld.roomIn(family)
 		}
 	}
