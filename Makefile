@@ -14,6 +14,7 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 # memberlist use hashicorp/go-metrics instead of the abandoned armon/go-metrics.
 export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
 SEEDS ?= 25
+MINUTES ?= 30
 # Test two packages at a time, because the cluster tests run real elections with real timeouts.
 TEST_FLAGS := -vet=off -timeout 45m -p 2
 E2E := ./cmd/seatkeeper/e2e
@@ -48,7 +49,7 @@ HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest -race -gcflags=github.com/mattn/go-runewidth=-race=false
 
 # Without cgo, these targets share the build cache of "make build".
-test test-e2e test-next-version test-crash-points test-runbook test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
+test test-e2e test-properties test-next-version test-crash-points test-runbook test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 .PHONY: help
@@ -82,6 +83,11 @@ test-race: ## run the tests of the concurrent packages with the race detector (n
 test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests (needs npm)
 	@tools/gotest $(TEST_FLAGS) $(SHORTENED)
 	@$(if $(HAVE_CC),$(RACE_TEST),echo 'no C compiler found: running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
+
+.PHONY: test-properties
+test-properties: ## run the property-based tests on fresh seeds for MINUTES=30 minutes
+	@SEATKEEPER_PROGRAMS_FOR=$(MINUTES)m tools/gotest -count=1 -p 2 -v -timeout $$(($(MINUTES) + 20))m \
+	  -run '^(TestProperties|TestLedgerAgreesWithANaiveModel)$$' ./fsm/invariants ./lease
 
 .PHONY: sim
 sim: ## simulate clusters with faults on virtual time; SEEDS=n sets the number of runs

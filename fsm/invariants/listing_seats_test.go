@@ -153,6 +153,9 @@ func (k seatChecker) check(c *change) {
 		if l.State == lease.Quarantined { // a restore keeps the seats for their borrower
 			continue
 		}
+		if l.External != nil { // a third-party server has granted it, so it is counted even during a fence
+			continue
+		}
 		for ref, b := range k.beliefs {
 			require(ref == l.Ref || !b.overlaps(l) || c.after.sharedWith(l, b.who),
 				"lease %v got the seats %v of %s, but the holder of lease %v may use %v for %v more", l.ID, l.Seats, l.Feature, ref.ID, b.seats, b.until.Sub(c.at))

@@ -19,16 +19,17 @@ type property struct {
 	seeds    int
 	cases    []string
 	minCount int
+	weight   int
 	// failsAt is an earlier log version whose rules have a fault that the property must detect, or 0.
 	failsAt uint32
 }
 
 var properties = []property{
 	// These properties use package generator, which combines all rules.
-	{name: "mixture", program: mixture, seeds: 60, cases: mixtureCases, failsAt: 4},
-	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases, failsAt: 4},
-	{name: "listings", program: listings, seeds: 40, cases: listingCases},
-	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases},
+	{name: "mixture", program: mixture, seeds: 60, cases: mixtureCases, weight: 6, failsAt: 4},
+	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases, weight: 2, failsAt: 4},
+	{name: "listings", program: listings, seeds: 40, cases: listingCases, weight: 6},
+	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases, weight: 6},
 
 	// These properties write narrower programs, for which they can predict more.
 	{name: "allocation", program: allocation, seeds: 400, cases: allocationCases, failsAt: 4},
@@ -41,7 +42,7 @@ var properties = []property{
 	{name: "queue-order", program: queueOrder, seeds: 250, cases: queueCases, failsAt: 4},
 	{name: "queue-progress", program: queueProgress, seeds: 300, cases: progressCases, failsAt: 4},
 	{name: "fences", program: fences, seeds: 200, cases: fenceCases, failsAt: 4},
-	{name: "license-changes", program: licenseChanges, seeds: 60, cases: licenseChangeCases, minCount: 20, failsAt: 5},
+	{name: "license-changes", program: licenseChanges, seeds: 60, cases: licenseChangeCases, minCount: 20, weight: 3, failsAt: 5},
 	{name: "unrelated", program: unrelatedAdditions, seeds: 150, cases: unrelatedCases, failsAt: 5},
 	{name: "shared-seats", program: sharedSeats, seeds: 2, cases: sharedSeatCases},
 	{name: "mirrors", program: mirrors, seeds: 30, cases: mirrorCases},
@@ -96,7 +97,7 @@ func TestPropertiesDetectTheFaultsOfEarlierLogVersions(t *testing.T) {
 
 // at returns the property for clusters with a log version.
 func (p property) at(version uint32) proptest.Property {
-	return proptest.Property{Name: p.name, Seeds: p.seeds, Cases: p.cases, MinCount: p.minCount, Run: func(choices *proptest.Run) {
+	return proptest.Property{Name: p.name, Seeds: p.seeds, Cases: p.cases, MinCount: p.minCount, Weight: p.weight, Run: func(choices *proptest.Run) {
 		r := &run{Run: choices, version: version, backups: map[[32]byte]backup{}}
 		r.DescribeWith(r.history)
 		p.program(r)

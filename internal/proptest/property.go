@@ -21,6 +21,8 @@ type Property struct {
 	Cases []string
 	// MinCount, if set, is how often each case must be noted.
 	MinCount int
+	// Weight is the property's share of the time of a run on fresh seeds. The default is 1.
+	Weight int
 }
 
 // A Failure is a program that violates an invariant or panics.
@@ -74,7 +76,7 @@ func (f *Failure) String() string {
 // tests, such as "go test ./lease". These environment variables change what runs:
 //
 //	SEATKEEPER_PROPERTY_SEEDS=n  n seeds of each property
-//	SEATKEEPER_PROGRAMS_FOR=30m  fresh seeds; the time is divided equally among all properties
+//	SEATKEEPER_PROGRAMS_FOR=30m  fresh seeds; the time is divided among all properties by their weights
 //	SEATKEEPER_PROGRAM=seed      only this seed, or the first seed of a longer run
 //	SEATKEEPER_PROGRAM=0:3/1:4   a shrunk program, as a failure prints it
 func Test(t *testing.T, command string, properties []Property) {
@@ -85,8 +87,12 @@ func Test(t *testing.T, command string, properties []Property) {
 	if s.duration > 0 {
 		fmt.Printf("running for %v from SEATKEEPER_PROGRAM=%d\n", s.duration, s.firstSeed)
 	}
-	s.duration /= time.Duration(len(properties))
+	total, weights := s.duration, 0
 	for _, p := range properties {
+		weights += max(1, p.Weight)
+	}
+	for _, p := range properties {
+		s.duration = total / time.Duration(weights) * time.Duration(max(1, p.Weight))
 		t.Run(p.Name, func(t *testing.T) {
 			summary, err := p.search(s, fmt.Sprintf("%s -run '^%s$'", command, strings.ReplaceAll(t.Name(), "/", "$/^")))
 			if err != nil {
