@@ -102,6 +102,11 @@ func bookedJobs(r *run) {
 				j.shrunk = false
 			}
 		default:
+			for _, j := range jobs {
+				if r.OneIn(2) {
+					j.shrink(c, jobOf)
+				}
+			}
 			c.restore(saved, clusterID)
 			for range 4 { // wait for the fence to end
 				for _, h := range slices.Clone(c.held) {

@@ -36,6 +36,8 @@ var properties = []property{
 	{name: "forms", program: equivalentForms, seeds: 300, cases: formCases, failsAt: 4},
 	{name: "book-then-checkout", program: bookThenCheckout, seeds: 300, cases: bookingCases, failsAt: 4},
 	{name: "jobs", program: bookedJobs, seeds: 300, cases: jobCases, failsAt: 4},
+	{name: "job-rights", program: jobRights, seeds: 60, cases: jobRightsCases},
+	{name: "mirrored-jobs", program: mirroredJobs, seeds: 40, cases: mirroredJobCases, failsAt: 5},
 	{name: "borrowing", program: borrowing, seeds: 400, cases: borrowCases, failsAt: 4},
 	{name: "vendor-terms", program: vendorTerms, seeds: 300, cases: termCases, failsAt: 4},
 	{name: "lingering", program: lingering, seeds: 100, cases: lingerCases, failsAt: 4},

@@ -44,17 +44,17 @@ var ruleFixes = []mutant{
 	{
 		name: "job-all-rights", what: "a booking gives its job's rights for seats that were not booked",
 		edits: []edit{{"lease/booking_job.go", "if ld.providesAll(req, unused, p) ||", "if true || ld.providesAll(req, unused, p) ||"}},
-		tests: []test{regression("TestAnOpenBookingGivesTheRightsOfItsJobOnlyForItsSeats")},
+		tests: []test{invariant("job-rights")},
 	},
 	{
 		name: "job-counted-twice", what: "a mirror looks for a job's lease under the job's user",
 		edits: []edit{{"lease/mirror_jobs.go", "ld.principalOf(l.Session)", "ld.holderOf(lease)"}},
-		tests: []test{regression("TestAMirroredJobIsCountedOnce")},
+		tests: []test{invariant("mirrored-jobs")},
 	},
 	{
 		name: "job-any-checkout", what: "any listed checkout takes a booking that names its job",
 		edits: []edit{{"lease/mirror_jobs.go", "jobNameOf(r.booker(), anyHost)", "only"}},
-		tests: []test{regression("TestAListedCheckoutBelongsOnlyToAJobThatFitsIt")},
+		tests: []test{invariant("mirrored-jobs")},
 	},
 	{
 		name: "job-wrong-pool", what: "a job keeps a checkout of another pool after its own is listed",
@@ -324,7 +324,7 @@ var ruleFixes = []mutant{
 	{
 		name: "restore-shrunk", what: "a restore undoes the shrinking of a booking",
 		edits: []edit{{"lease/restore.go", "line.Item = l.Item", ""}},
-		tests: []test{regression("TestARestoreKeepsAShrunkBookingSmall")},
+		tests: []test{invariant("jobs")},
 	},
 	{
 		name: "restore-borrowed", what: "a restore invalidates newer borrow tokens",
