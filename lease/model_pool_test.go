@@ -201,13 +201,7 @@ func (m *model) grant(index uint64, s *modelSession, w modelPlan, count int) *mo
 	for slices.ContainsFunc(m.leases, func(x *modelLease) bool { return x.slot == l.slot }) {
 		l.slot++
 	}
-	var replaces *modelLease
-	l.charge = fmt.Sprint("alone ", l.slot)
-	if key := p.shareKey(s.who); w.alone {
-		l.charge = p.newCharge(key)
-	} else if key != "" {
-		l.charge, replaces, _ = m.seat(p, s.who)
-	}
+	l.charge = cmp.Or(w.charge, fmt.Sprint("alone ", l.slot))
 	for len(p.charges[l.charge]) < count {
 		p.charges[l.charge] = append(p.charges[l.charge], p.lowestFree())
 	}
@@ -221,8 +215,8 @@ func (m *model) grant(index uint64, s *modelSession, w modelPlan, count int) *mo
 	m.high = max(m.high, l.Token)
 	m.leases = append(m.leases, l)
 	s.life, s.grace = max(s.life, p.ent.Profile.Lifespan), max(s.grace, p.ent.Profile.Grace)
-	if replaces != nil {
-		m.replace(replaces)
+	if w.replaces != nil {
+		m.replace(w.replaces)
 	}
 	return l
 }

@@ -310,10 +310,10 @@ func (m *model) open(c lease.Checkout) *modelSession {
 }
 
 type modelPlan struct {
-	pool *modelPool
-	held *modelLease
-	// alone is true if the user's shared seats are excess seats, so that the item needs new ones.
-	alone bool
+	pool     *modelPool
+	held     *modelLease
+	charge   string // empty if the user shares with nobody
+	replaces *modelLease
 }
 
 func (m *model) plan(s *modelSession, c lease.Checkout) (plans []modelPlan, reason lease.Reason) {
@@ -416,13 +416,13 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 	if over {
 		return modelPlan{}, lease.SessionsExceeded
 	}
-	w := modelPlan{pool: p}
+	w := modelPlan{pool: p, charge: charge, replaces: replaces}
 	need := count - min(count, len(p.charges[charge]))
 	if _, excess := p.excess[charge]; excess && (count >= len(p.charges[charge]) || count > m.room(p)) {
 		if replaces != nil {
 			return modelPlan{}, lease.NoSeats
 		}
-		w.alone = true
+		w.charge = p.newCharge(p.shareKey(who))
 		need = count
 	}
 	total, _, _ := m.total(p)
