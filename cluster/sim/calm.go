@@ -116,9 +116,10 @@ func (w *world) serveWaiters() {
 		}
 	}
 	var waiting sync.WaitGroup
-	wait := func(n int, user, feature string, count int) {
+	wait := func(n int, user string, p lease.PoolStatus, count int) {
+		feature := p.Feature
 		waiting.Go(func() {
-			took, ok := w.waitForSeats(n, user, lease.Item{Feature: feature, Count: count}, healed)
+			took, ok := w.waitForSeats(n, user, lease.Item{Feature: feature, Count: count, Accept: lease.Accept{Variant: p.Variant}}, healed)
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if !ok {
@@ -134,10 +135,10 @@ func (w *world) serveWaiters() {
 		if p.Total == 0 || p.Uncounted || p.Suite || p.Draw.Of != "" {
 			continue // skip suites and pools that have no counted seats
 		}
-		wait(2*i, fmt.Sprint("waiter", i), p.Feature, p.Total)
+		wait(2*i, fmt.Sprint("waiter", i), p, p.Total)
 		if w.cfg.Ruled { // add a high-priority waiter and an ordinary one, each for one seat
-			wait(2*i+1, urgent.Members[0], p.Feature, 1)
-			wait(2*(i+len(pools)), fmt.Sprint("modest", i), p.Feature, 1)
+			wait(2*i+1, urgent.Members[0], p, 1)
+			wait(2*(i+len(pools)), fmt.Sprint("modest", i), p, 1)
 		}
 	}
 	waiting.Wait()
@@ -182,7 +183,7 @@ func (w *world) ask(cmd lease.Command) (cluster.Applied, bool) {
 }
 
 func profileOf(feature string) lease.Profile {
-	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements()...) {
+	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements(1)...) {
 		if e.Feature == feature {
 			return e.Profile
 		}

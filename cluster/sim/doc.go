@@ -11,7 +11,8 @@
 // One run in three also exercises the license rules, and is called a "ruled" run. The -ruled flag raises the share to
 // two in three. In those runs, the policy changes while seats are in use, and backups are restored. Clients wait in the
 // queue with priorities and deadlines, make bookings, borrow seats, make partial checkouts, use license tokens and
-// suites, and send batched heartbeats. Even with the license rules in effect, no lease may end early or late, and the
+// suites, and send batched heartbeats. Two editions of one feature are renewed with fewer seats while they are in use.
+// Even with the license rules in effect, no lease may end early or late, and the
 // usage records must match the leases.
 //
 // Every run checks safety, and every second run also checks liveness. Liveness means that waiting clients get every

@@ -37,10 +37,11 @@ type monitor struct {
 	sessions map[lease.SessionID]*account
 	live     map[lease.ID]lease.Lease // active leases, as last seen in a response
 	effects  map[effect]bool
-	attempts map[string]bool // checkout attempts that took effect
-	returned []lease.ID      // leases checked in by the current entry
-	overused map[string]int  // seats in use beyond the total, by feature
-	totals   map[string]int
+	attempts map[string]bool  // checkout attempts that took effect
+	returned []lease.ID       // leases checked in by the current entry
+	overused map[poolName]int // seats in use beyond the total
+	totals   map[poolName]int
+	editions map[string]editionUse
 	profiles map[string]lease.Profile
 	promised promises
 }
@@ -51,8 +52,8 @@ type entryResult struct {
 }
 
 type seat struct {
-	feature string
-	number  int
+	pool   poolName
+	number int
 }
 
 // account is the monitor's model of a session.
@@ -71,7 +72,7 @@ type effect struct {
 
 func newMonitor(w *world) monitor {
 	profiles := map[string]lease.Profile{}
-	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements()...) {
+	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements(1)...) {
 		profiles[e.Feature] = e.Profile
 	}
 	profiles["paint"] = profiles["studio"]
@@ -80,7 +81,7 @@ func newMonitor(w *world) monitor {
 		promised: newPromises(),
 		w:        w, first: map[uint64]entryResult{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
 		sessions: map[lease.SessionID]*account{}, live: map[lease.ID]lease.Lease{},
-		effects: map[effect]bool{}, attempts: map[string]bool{}, overused: map[string]int{}, totals: map[string]int{}, profiles: profiles,
+		effects: map[effect]bool{}, attempts: map[string]bool{}, overused: map[poolName]int{}, totals: map[poolName]int{}, profiles: profiles,
 	}
 }
 
@@ -131,6 +132,7 @@ func (m *monitor) step(l *raft.Log, s *step) {
 		m.w.fail("L1", "entry %d: %v", l.Index, s.wrong)
 	}
 	m.capacity(&s.view)
+	m.checkEditions(s)
 	m.reclaimed(l)
 	m.checkQueueDeadlines(l, &s.view)
 	m.fenceHolds(l, s)
@@ -279,7 +281,7 @@ func (m *monitor) granted(l *raft.Log, r lease.Reply) {
 func (m *monitor) fresh(l *raft.Log, x lease.Lease) {
 	m.w.report.Grants++
 	for _, n := range x.Seats {
-		s := seat{x.Feature, n}
+		s := seat{poolOf(x), n}
 		if x.Token <= m.tokens[s] {
 			m.w.fail("L3", "entry %d: seat %d of %s got fencing token %d after %d", l.Index, n, x.Feature, x.Token, m.tokens[s])
 		}
@@ -388,11 +390,12 @@ func (m *monitor) capacity(v *view) {
 	for _, p := range v.pools {
 		most := p.Total + m.promised.most(p.Feature) - m.promised.seats[p.Feature]
 		over := max(0, p.InUse-most)
-		if over > m.overused[p.Feature] && most >= m.totals[p.Feature] {
+		k := poolName{p.Feature, p.Version, p.Variant}
+		if over > m.overused[k] && most >= m.totals[k] {
 			m.w.fail("L1", "feature %s: %d of %d seats in use", p.Feature, p.InUse, most)
 		}
-		m.overused[p.Feature] = over
-		m.totals[p.Feature] = most
+		m.overused[k] = over
+		m.totals[k] = most
 	}
 }
 
@@ -432,7 +435,7 @@ func (w *world) checkExclusive(c *client, h *holding) {
 			continue
 		}
 		for _, x := range o.session.held {
-			if x.Feature != h.Feature || w.killed[x.ID] || !overlap(x.Seats, h.Seats) || x.belief.State(o.now()) == lease.Gone {
+			if poolOf(x.Lease) != poolOf(h.Lease) || w.killed[x.ID] || !overlap(x.Seats, h.Seats) || x.belief.State(o.now()) == lease.Gone {
 				continue
 			}
 			if h.Feature == "shared" && o.user == c.user && o.host == c.host {

@@ -19,6 +19,7 @@ import (
 var ruledFeatures = []lease.Item{
 	{Feature: "cad", Count: 1}, {Feature: "mesh", Count: 1}, {Feature: "shared", Count: 1}, {Feature: "solver", Count: 2},
 	{Feature: "field", Count: 1}, {Feature: "units", Count: 2}, {Feature: "draft", Count: 1}, {Feature: "paint", Count: 1}, {Feature: "post", Count: 2},
+	editionItem("basic"), editionItem("pro"),
 }
 
 // Parameters of a simulation with Config.Ruled set.
@@ -32,21 +33,22 @@ const (
 	longestWait   = 40 * time.Second
 )
 
-// ruledEntitlements returns the additional licensed features that are used if Config.Ruled is set.
-func ruledEntitlements() []lease.Entitlement {
+// ruledEntitlements returns the additional licensed features that are used if Config.Ruled is set. The count
+// decides the seats of the editions.
+func ruledEntitlements(count int) []lease.Entitlement {
 	field := lease.Entitlement{Feature: "field", Version: "1", Count: 3, Serial: "5", Profile: quick}
 	field.BorrowHours = 24
 	draft := lease.Entitlement{Feature: "draft", Version: "1", Serial: "7", Profile: usual}
 	draft.Uncounted = true
 	draft.Draw = lease.Draw{Of: "units", Cost: draftCost, Per: 1}
-	return []lease.Entitlement{
+	return append([]lease.Entitlement{
 		field,
 		{Feature: "units", Version: "1", Count: 6, Serial: "6", Profile: usual},
 		draft,
 		{Feature: "studio", Version: "1", Count: 3, Serial: "8", Profile: usual, Package: lease.Package{
 			Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}, {Feature: "post", Count: postPer}},
 		}},
-	}
+	}, editionEntitlements(count)...)
 }
 
 // license returns the simulation's license, with the given number of seats of
@@ -55,7 +57,7 @@ func (w *world) license(count int) lease.License {
 	l := simLicense(count)
 	if w.cfg.Ruled {
 		l.Entitlements[0].Overdraft = 1
-		l.Entitlements = append(l.Entitlements, ruledEntitlements()...)
+		l.Entitlements = append(l.Entitlements, ruledEntitlements(count)...)
 	}
 	return l
 }

@@ -62,6 +62,7 @@ type commandEffects struct {
 	dues     map[lease.ID]lease.Time // expiration times before the command
 	may      map[lease.ID]bool       // leases that the command may end early
 	gaveUp   map[lease.SessionID]bool
+	used     map[string]int        // seats in use before the command, by feature
 	kept     map[uint32]lease.Time // by group of seats: how long a replaced lease keeps its seats in use
 	restored bool
 }
@@ -79,9 +80,10 @@ func newPromises() promises {
 func (m *monitor) begin(s *step) {
 	dt := s.now.Sub(m.now)
 	m.now = s.now
-	h := commandEffects{dues: map[lease.ID]lease.Time{}, may: map[lease.ID]bool{}, gaveUp: map[lease.SessionID]bool{}}
+	h := commandEffects{dues: map[lease.ID]lease.Time{}, may: map[lease.ID]bool{}, gaveUp: map[lease.SessionID]bool{}, used: map[string]int{}}
 	for id, x := range m.live {
 		h.dues[id] = m.due(x)
+		h.used[x.Feature] += x.Count
 		m.promised.lived[x.Feature] += time.Duration(x.Count) * dt
 	}
 	m.promised.now = h
@@ -308,6 +310,7 @@ func (m *monitor) checkLeaseEnd(e lease.Event) {
 	case !known, h.restored, h.may[e.Lease.ID], m.now >= min(due, m.dueOf(e.Session, t)):
 	case t.kind == offered && h.gaveUp[e.Session]:
 	case t.kind == lingering && m.regranted(e):
+	case t.kind == lingering && h.used[e.Feature] > m.promised.seats[e.Feature]+m.promised.over[e.Feature]: // the license has shrunk
 	case e.Release == lease.ReleasedMissedHeartbeat && m.coveredByOther(e, due):
 	default:
 		m.w.fail("L4", "lease %d of %s ended (%s) %v too early; kind %d", e.Lease.ID, e.Feature, e.Release, due.Sub(m.now), t.kind)

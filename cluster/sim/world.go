@@ -82,6 +82,8 @@ type Report struct {
 	BookedAfterWait int
 	// Replaced counts the leases that missed their heartbeats and were replaced on a shared seat by another session.
 	Replaced int
+	// Downgrades counts the renewals that left an edition with more seats in use than licensed.
+	Downgrades int
 
 	Entries, Stale, Epochs, Grants, Replays, Renewals, Expirations, Denials, Restores int
 	Faults                                                                            map[string]int
