@@ -224,9 +224,6 @@ func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
 //
 // The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
 func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
-	bound := func(i poolSlot) bool {
-		return slices.ContainsFunc(ld.poolIndex.provenances(i), func(p Provenance) bool { return p.Bound })
-	}
 	keys := func(i poolSlot) (n int) {
 		for _, p := range ld.poolIndex.provenances(i) {
 			n = max(n, strings.Count(p.Keys, "+"))
@@ -244,7 +241,7 @@ func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
 		order := cmp.Or(
 			cmp.Compare(p.Vendor, q.Vendor),
 			CompareVersions(p.Version, q.Version),
-			compareBool(bound(j), bound(i)),
+			compareBool(ld.isBound(j), ld.isBound(i)),
 			compareBool(p.Draw.Of != "", q.Draw.Of != ""),
 		)
 		if order == 0 && a.Keys != "" {
@@ -255,6 +252,27 @@ func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
 	for n, at := range positions {
 		pools[at] = sorted[n]
 	}
+}
+
+// compareForReservations puts the pools first that can serve the most requests, so that the owner of a reservation can use
+// its seats. Those are the pools of bound licenses and of higher versions. Pools that cost license tokens or suite seats
+// come after all pools that cost nothing, because the tokens or suite seats may run out. A suite with the same name as
+// the feature comes last, because its seats cannot serve requests for the feature.
+func (ld *Ledger) compareForReservations(i, j poolSlot) int {
+	p, q := ld.pools.At(i), ld.pools.At(j)
+	if ld.applies(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
+		return compareBool(p.Suite, q.Suite)
+	}
+	bound := 0
+	if ld.applies(reservationsPreferBound) {
+		bound = compareBool(ld.isBound(j), ld.isBound(i))
+	}
+	return cmp.Or(compareBool(p.Draw.Of != "", q.Draw.Of != ""), bound, CompareVersions(q.Version, p.Version))
+}
+
+// isBound reports whether a license of the pool is bound to the cluster's key.
+func (ld *Ledger) isBound(pool poolSlot) bool {
+	return slices.ContainsFunc(ld.poolIndex.provenances(pool), func(p Provenance) bool { return p.Bound })
 }
 
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell

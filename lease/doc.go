@@ -20,6 +20,8 @@
 //   - A tenant installs licenses. Each license has entitlements, which the manual calls license entries. The ledger
 //     expands them into license lines, one for each feature that they provide. The lines add up to pools of numbered
 //     seats.
+//   - A family is the pools of one feature in one variant from one vendor. If a family has more seats in use than its
+//     licenses cover, the ledger chooses the excess seats.
 //   - A session is one run of a client process. Its principal is the user, host and project for which it runs.
 //   - A checkout gives a session a lease, which carries a fencing token. Each heartbeat of the session extends
 //     the lease by one TTL. If the TTL passes, the seats stay in use for a grace period and are then reclaimed.
@@ -65,7 +67,7 @@
 //	event, alarms      facts for the usage history, and conditions that need an operator
 //	refusal            the reasons why a command is refused
 //	note, price        replicated data that has no effect on licensing
-//	versions, v4_*     the table of rule changes by log version, and the rules of versions 1 to 4
+//	versions, v[45]_*  the table of rule changes by log version, and the rules that versions 5 and 6 replaced
 //	deprecated         the names of earlier releases
 //
 // A test file is named after the file or subject that it tests. The world_* test files hold the shared test helpers, and

@@ -42,7 +42,7 @@ type Lease struct {
 	Sharers int
 	// Overdraft is true if the lease has a seat beyond the licensed count.
 	Overdraft bool
-	// Origin describes the license that provides the seats. All leases of a pool point to the same Origin, so callers
+	// Origin describes the license that provides the seats. Leases of a pool may point to the same Origin, so callers
 	// must not modify it.
 	Origin *Origin
 	// RequestedVersion is the version that the client requested, or "" for any version. The Version field holds the
@@ -181,7 +181,7 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 		Remaining: max(0, end.Sub(ld.Now())), Grace: grace,
 		Since: l.Since, Session: s.ID, Principal: ld.holderOf(slot), InstanceID: ld.owner(l.Session).instance(),
 		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: uint32(l.Charge), Sharers: len(ld.members(l.Charge)) - 1,
-		Origin: ld.originOf(ld.poolAt(slot)), RequestedVersion: ld.requestedVersion(slot),
+		RequestedVersion: ld.requestedVersion(slot),
 	}
 	if ld.jobOwnerOf(slot).User != "" {
 		x.reportedUser = new(ld.principalOf(l.Session).User)
@@ -189,6 +189,7 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 	for i, n := range ld.seats(l.Charge)[:l.Count] {
 		x.Seats[i] = int(n)
 	}
+	x.Origin = ld.originOf(ld.poolAt(slot), x.Seats)
 	if p.Draw.Of != "" {
 		x.Drawn = ld.showDraw(ld.drawOf(l.Charge))
 	}

@@ -3,7 +3,6 @@ package lease
 import (
 	"cmp"
 	"crypto/sha256"
-	"fmt"
 	"slices"
 	"sort"
 	"time"
@@ -155,72 +154,4 @@ func (v *View) Revocations(tenant string) (list []License) {
 		}
 	}
 	return list
-}
-
-// InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
-func (v *View) InstallWarnings(x *License) (list []string) {
-	if at, found := v.t.findLicense(x); found && x.Issued < v.t.licenses[at].Issued {
-		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
-			dayText(x.Issued), dayText(v.t.licenses[at].Issued), x.Vendor))
-	}
-	if c := v.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
-		list = append(list, fmt.Sprintf("%s revoked license %s on %s; check that your contract still covers it", x.Vendor, x.ID, dayText(c.Issued)))
-	}
-	if _, found := v.t.findLicense(x); x.Revoked && !found && v.t.findCutoff(x, Revocation) == nil {
-		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
-	}
-	return slices.Concat(list, v.notSuperseded(x), v.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x))
-}
-
-// notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.
-func (v *View) notSuperseded(x *License) []string {
-	cutoff := map[string]Date{}
-	for i := range x.Entitlements {
-		for _, name := range x.Entitlements[i].Supersedes {
-			cutoff[name] = max(cutoff[name], x.issued(&x.Entitlements[i]))
-		}
-	}
-	var names []string
-	for _, old := range v.t.licensesOf(x.Tenant) {
-		if len(cutoff) == 0 || old.Vendor != x.Vendor || old.ID == x.ID {
-			continue
-		}
-		old.eachLine(func(line *Entitlement, pkg string) {
-			date, named := cutoff[line.Feature]
-			survives := between(old.issued(line), cutoff[cmp.Or(pkg, line.Feature)], date)
-			if named && survives && line.StandingAt(v.t.Calendar) != Expired {
-				names = append(names, old.ID)
-			}
-		})
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return []string{"this file does not supersede the entries of " + nameList(names) + ", because they have the same issue date or belong to a package or suite that it does not name"}
-}
-
-// RemovalWarnings says which superseded licenses would provide seats again after a removal.
-func (v *View) RemovalWarnings(c RemoveLicense) []string {
-	return v.revived(c.Tenant, func(old *License) bool { return old.ID == c.ID && (c.Vendor == "" || old.Vendor == c.Vendor) })
-}
-
-func (v *View) revived(tenant string, removed func(*License) bool, added ...*License) []string {
-	t := &v.t
-	kept := slices.DeleteFunc(slices.Clone(t.licensesOf(tenant)), removed)
-	before := t.superseded(tenant, t.licensesOf(tenant))
-	after := t.superseded(tenant, slices.Concat(kept, added))
-	var names []string
-	for _, x := range kept {
-		for i := range x.Entitlements {
-			e := &x.Entitlements[i]
-			if now := standing(x, e, after, t.Calendar); standing(x, e, before, t.Calendar) == Superseded && (now == Valid || now == InGrace) {
-				names = append(names, x.ID)
-				break
-			}
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return []string{"superseded entries of " + nameList(names) + " provide seats again; check that your contract still covers them"}
 }

@@ -3,12 +3,11 @@ package lease
 import (
 	"cmp"
 	"slices"
-	"strings"
 )
 
 // Origin describes the license that provides a pool's seats. The seats of a pool are interchangeable, so if
-// several licenses provide them, Origin names the one that expires last. After the pool's last license is
-// removed or superseded, only Variant is set.
+// several licenses provide them, Origin names the one that expires last. Only Attributes depends on the seat.
+// After the pool's last license is removed or superseded, only Variant is set.
 type Origin struct {
 	Licence string
 	// Customer defaults to the license's tenant if the license names no customer.
@@ -17,31 +16,6 @@ type Origin struct {
 	// End is when the license line expires, not counting grace days. 0 means never.
 	End        Date
 	Attributes Attributes
-}
-
-// Attributes holds the attributes that a vendor signed for a license entry, as lines of the form KEY=value. It is a
-// string so that the structs that contain it remain comparable.
-type Attributes string
-
-// AttributesOf converts a list in the form of Entitlement.Attributes.
-func AttributesOf(list []string) Attributes { return Attributes(strings.Join(list, "\n")) }
-
-// List returns the attributes in the form KEY=value, in the order of the license file.
-func (a Attributes) List() []string {
-	if a == "" {
-		return nil
-	}
-	return strings.Split(string(a), "\n")
-}
-
-// Get returns the value of the first attribute with a key, ignoring case. The result is "" if there is none.
-func (a Attributes) Get(key string) string {
-	for line := range strings.SplitSeq(string(a), "\n") {
-		if name, value, _ := strings.Cut(line, "="); strings.EqualFold(name, key) {
-			return value
-		}
-	}
-	return ""
 }
 
 // EndsBefore reports whether the Origin is empty or expires before a date, where 0 means never.
@@ -80,6 +54,7 @@ func (st *poolState) addSource(x *License, line *Entitlement, s Standing) {
 	st.origin.Include(x, line)
 	if s != Expired {
 		st.sources = append(st.sources, Source{x, line.Serial})
+		st.attributes.Add(line)
 	}
 }
 
@@ -188,16 +163,22 @@ func (ld *Ledger) lapsed(pool poolSlot) bool {
 	return !st.valid || st.expiry != 0 && st.expiry <= ld.Calendar()
 }
 
-// originOf returns the license that a pool's leases show. That is a renewal if the pool's own licenses have lapsed.
-func (ld *Ledger) originOf(pool poolSlot) *Origin {
-	origin := ld.poolIndex.states[pool].origin
-	if !ld.poolIndex.hasSiblings(pool) || !ld.lapsed(pool) {
-		return origin
-	}
-	for _, i := range ld.renewalsOf(pool) {
-		if other := ld.poolIndex.states[i].origin; origin.EndsBefore(other.End) {
-			origin = other
+// originOf returns the license that a lease on seats of a pool shows. That is a renewal if the pool's own licenses have
+// lapsed.
+func (ld *Ledger) originOf(pool poolSlot, seats []int) *Origin {
+	st := &ld.poolIndex.states[pool]
+	if ld.poolIndex.hasSiblings(pool) && ld.lapsed(pool) {
+		for _, i := range ld.renewalsOf(pool) {
+			if other := &ld.poolIndex.states[i]; st.origin.EndsBefore(other.origin.End) {
+				st = other
+			}
 		}
 	}
-	return origin
+	attributes, differ := st.attributes.Of(seats)
+	if !differ {
+		return st.origin
+	}
+	origin := *st.origin
+	origin.Attributes = attributes
+	return &origin
 }

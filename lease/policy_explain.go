@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,7 +15,7 @@ func (r *Rule) Explain() string {
 		name, key, value, keyed := SplitSelector(r.Feature)
 		feature = name
 		if keyed {
-			feature = fmt.Sprintf("%s where %s is %s", name, key, value)
+			feature = fmt.Sprintf("%s where %s is %s", name, key, poolTerm.ReplaceAllString(value, " and $1 is "))
 		}
 	}
 	feature += r.ofVendor()
@@ -215,6 +216,7 @@ type reach struct {
 	idleFloor                        time.Duration // the highest minimum idle time among the pools
 	linger, minCheckout              time.Duration // the highest values in the licenses
 	maxLeaseTime                     time.Duration // the lowest limit in the licenses, or 0
+	valid                            []poolSlot    // the pools that currently have seats
 	draw                             Draw          // the cost of a seat, if another pool pays for any of these pools
 }
 
@@ -244,6 +246,9 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 			licensed = licensed || e.ld.poolIndex.licensed(i)
 			if reached, others := e.ld.ruleApplies(e.t, uint16(rule), i); reached && e.ld.poolIndex.licensed(i) {
 				x.pools++
+				if e.ld.hasSeats(i) {
+					x.valid = append(x.valid, i)
+				}
 				x.otherLines += others
 				x.idleFloor = max(x.idleFloor, idleFloor(p))
 				x.total += e.ld.poolIndex.total(i)
@@ -255,6 +260,7 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 				x.maxLeaseTime = StricterBound(x.maxLeaseTime, p.MaxLeaseTime)
 			}
 		}
+		slices.SortStableFunc(x.valid, e.ld.compareForReservations)
 		if x.pools > 0 {
 			list = append(list, x)
 		}
@@ -328,11 +334,14 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 		seatsOf := [3]string{name, r.Feature, r.Vendor}
 		before := e.wanted[seatsOf]
 		e.wanted[seatsOf] += r.Seats
+		misplaced := e.misplacedReservation(i, x)
 		switch {
 		case r.Seats > total:
 			return FindingWarning, fmt.Sprintf("the rule reserves %s, but the license has only %d", seatsText(r.Seats), total)
 		case before+r.Seats > total:
 			return FindingWarning, fmt.Sprintf("this and earlier rules reserve %s, but the license has only %d, so later rules get what is left", seatsText(before+r.Seats), total)
+		case misplaced != "":
+			return FindingWarning, misplaced
 		case charged-min(held, r.Seats) > total-r.Seats:
 			if charged >= total {
 				return FindingWarning, fmt.Sprintf("other users currently hold %s, so no free seat can be reserved until they check in", seatsText(charged-held))
@@ -395,6 +404,56 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 		}
 	}
 	return FindingOK, ""
+}
+
+// misplacedReservation explains why a reservation may hold seats in a pool that its owner cannot use, or returns "".
+func (e *explainer) misplacedReservation(rule int, x reach) string {
+	if len(x.valid) < 2 {
+		return ""
+	}
+	first := e.ld.pools.At(x.valid[0])
+	for _, i := range x.valid[1:] {
+		p := e.ld.pools.At(i)
+		switch {
+		case p.Suite != first.Suite:
+		case p.Vendor != first.Vendor:
+			return fmt.Sprintf("several vendors provide %s, so the seats may be reserved from one that the owner's program does not accept; name the vendor, as in %q",
+				x.feature, x.feature+":VENDOR="+p.Vendor)
+		case p.Variant != first.Variant:
+			return fmt.Sprintf("%s has several variants, so the seats may be reserved in one that the owner does not request; name the variant, as in %q",
+				x.feature, x.feature+":VARIANT="+cmp.Or(p.Variant, first.Variant))
+		case !p.Continues(&first.PoolKey) || first.Continues(&p.PoolKey):
+		default:
+			return fmt.Sprintf("the seats are reserved in version %s first, which cannot serve requests for version %s; name the version, as in %q",
+				first.Version, p.Version, x.feature+":VERSION="+p.Version)
+		}
+		if e.ld.hasOtherKeys(i, x.valid[0]) {
+			return fmt.Sprintf("the licenses of %s have different signatures, so the seats may be reserved under one that the owner's program does not accept; ask the vendor for licenses with the same keys", x.feature)
+		}
+	}
+	for _, other := range e.t.named[x.feature] {
+		r := &e.p.Rules[other]
+		sameOwner := e.t.who[other] == e.t.who[rule] || e.t.who[other] == everybody
+		if r.Kind != RuleExclude || !sameOwner {
+			continue
+		}
+		if excluded, _ := e.ld.ruleApplies(e.t, other, x.valid[0]); excluded {
+			return fmt.Sprintf("the seats are reserved in version %s first, but another rule says that %s; name a version that the owner may use", first.Version, r.Explain())
+		}
+	}
+	return ""
+}
+
+// hasOtherKeys reports whether a pool has a license with a signature that the licenses of another pool lack.
+func (ld *Ledger) hasOtherKeys(pool, other poolSlot) bool {
+	for _, p := range ld.poolIndex.provenances(pool) {
+		for key := range strings.FieldsSeq(p.Keys) {
+			if !ld.trusts(Accept{Keys: key}, other) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Explain describes each group and rule of the policy, without reference to any licenses or leases.

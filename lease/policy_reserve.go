@@ -290,18 +290,10 @@ func (ld *Ledger) sizeReservations(t *tenantRules) {
 }
 
 // reservationOrder returns the order in which reservations take seats from a feature's pools. Pools without policy
-// rules are left out. Higher versions come first, because they can also serve requests for lower versions. Pools that
-// cost license tokens or suite seats come after all pools that cost nothing, because the tokens or suite seats may run
-// out. A suite with the same name as the feature comes last, because its seats cannot serve requests for the feature.
+// rules are left out.
 func (ld *Ledger) reservationOrder(k featureKey) []poolSlot {
 	list := slices.DeleteFunc(slices.Clone(ld.poolIndex.ofFeature(k)), func(i poolSlot) bool { return ld.rulesOf(i) == nil })
-	slices.SortStableFunc(list, func(i, j poolSlot) int {
-		p, q := ld.pools.At(i), ld.pools.At(j)
-		if ld.applies(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
-			return compareBool(p.Suite, q.Suite)
-		}
-		return cmp.Or(compareBool(p.Draw.Of != "", q.Draw.Of != ""), CompareVersions(q.Version, p.Version))
-	})
+	slices.SortStableFunc(list, ld.compareForReservations)
 	return list
 }
 

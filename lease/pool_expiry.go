@@ -14,6 +14,9 @@ const (
 	RenewalOverlapDays = 60
 	// maxEnds bounds the expiry dates that are reported for one pool. Later dates appear as earlier ones pass.
 	maxEnds = 8
+	// maxRenewalCandidates bounds the license lines that are compared with each expiring line, so that the cost is not
+	// quadratic. If a family has more, an expiry may be reported although a line renews it.
+	maxRenewalCandidates = 256
 )
 
 // End is a date on which seats of a pool expire without being renewed by another license line.
@@ -99,11 +102,16 @@ func (ld *Ledger) countEnds(lines []termSeats) {
 			}
 			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
 			// mistaken for the renewal of another line.
-			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
+			seats := takeRenewals(old, firstCandidates(terms))
+			if seats > 0 && !replacedByUncounted(old, firstCandidates(uncounted)) && shouldReport(old, firstCandidates(begun)) {
 				ld.poolIndex.states[old.pool].addEnd(old, seats)
 			}
 		}
 	}
+}
+
+func firstCandidates(lines []*termSeats) []*termSeats {
+	return lines[:min(len(lines), maxRenewalCandidates)]
 }
 
 // takeRenewals pairs expiring seats with seats of newer license lines, using each new seat only once. The result is how

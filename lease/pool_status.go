@@ -27,7 +27,7 @@ type PoolStatus struct {
 	// ReservedFor lists the reservations that are holding free seats.
 	ReservedFor []Reservation
 	// Expiry is the latest expiry date among the pool's valid license lines, or 0 if a valid line never expires. If no
-	// line is valid, Expiry is the date when the last line expired.
+	// line is valid, Expiry is the date when the last line expired, or else the last expiry of the lines that start later.
 	Expiry Date
 	// Zone is the UTC offset in which to display Expiry; see Entitlement.Zone.
 	Zone int

@@ -12,7 +12,7 @@ import (
 // poolState holds the derived data of one pool.
 type poolState struct {
 	total   int
-	expiry  Date // when the last valid license line expires (or the last one expired); 0 means never
+	expiry  Date // the last expiry of the valid lines, or else of the expired ones, or else of the future ones; 0 means never
 	zone    int  // UTC offset of expiry; see Entitlement.Zone
 	expired bool // an entitlement has expired
 	early   bool // an entitlement is not valid yet
@@ -41,6 +41,8 @@ type poolState struct {
 	// the old values.
 	origin  *Origin
 	sources []Source
+	// attributes is empty unless the valid license lines have different attributes.
+	attributes SeatAttributes
 	// provenances has one element, unless licenses that were installed before log version 5 share the pool.
 	provenances []Provenance
 	holding
@@ -120,6 +122,7 @@ func (ld *Ledger) countTotals(tenant string) {
 	}
 	for _, i := range c.pools {
 		ld.poolIndex.states[i].sortTerms()
+		ld.poolIndex.states[i].attributes.Assign()
 		ld.boundByPayers(i)
 	}
 	ld.countEnds(terms)
@@ -129,21 +132,25 @@ func (ld *Ledger) countTotals(tenant string) {
 }
 
 func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
+	expiresLater := st.expiry != 0 && (e.Expiry == 0 || e.Expiry > st.expiry)
 	switch s {
 	case Expired:
-		st.expired = true
-		if !st.valid && e.Expiry > st.expiry { // report this expiry unless another line is valid
+		if !st.valid && (!st.expired || expiresLater) {
 			st.expiry = e.Expiry
 			st.zone = e.Zone
 		}
+		st.expired = true
 		return
 	case NotYet:
+		if !st.valid && !st.expired && (!st.early || expiresLater) {
+			st.expiry = e.Expiry
+			st.zone = e.Zone
+		}
 		st.early = true
 		return
 	case Superseded:
 		return
 	}
-	expiresLater := st.expiry != 0 && (e.Expiry == 0 || e.Expiry > st.expiry)
 	if !st.valid || expiresLater {
 		st.expiry = e.Expiry
 		st.zone = e.Zone

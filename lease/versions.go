@@ -183,6 +183,10 @@ const (
 	sessionsCountAcrossPools ruleChange = 6
 	// partitionsPerFeature chooses a partition for each feature of a license, instead of one for the whole license.
 	partitionsPerFeature ruleChange = 6
+	// rulesSelectVariants lets a rule select pools by variant, and by variant, version and vendor together.
+	rulesSelectVariants ruleChange = 6
+	// reservationsPreferBound holds reserved seats in the pools of bound licenses first.
+	reservationsPreferBound ruleChange = 6
 	// poolsRememberLicenses records the licenses that leave a pool while its seats are in use.
 	poolsRememberLicenses ruleChange = 6
 

@@ -70,7 +70,7 @@ func (v *Verifier) check(s *Statement, w Want, past, until lease.Date) (Seat, le
 	if err != nil {
 		return Seat{}, lease.Terms{}, err
 	}
-	return Seat{Ref: w.Ref, Origin: own.origin, Vendor: l.Vendor, Feature: pool.Feature, Version: pool.Version,
+	return Seat{Ref: w.Ref, Origin: own.originOf(l.Seats), Vendor: l.Vendor, Feature: pool.Feature, Version: pool.Version,
 		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo), MaxLeaseTime: lease.StricterBound(own.maxLeaseTime, paid.maxLeaseTime),
 		EndAtExpiry: own.endAtExpiry || paid.endAtExpiry, payer: own.terms.Draw.Of, ownEnd: own.end(), paidEnd: paid.end()}, own.terms, nil
 }
@@ -108,6 +108,20 @@ type licensed struct {
 	// endAtExpiry is true if any entitlement has that term.
 	endAtExpiry bool
 	lines       []*lease.Entitlement
+}
+
+// originOf returns the license of a lease's seats.
+func (sum *licensed) originOf(seats []int) lease.Origin {
+	var bySeat lease.SeatAttributes
+	for _, line := range sum.lines {
+		bySeat.Add(line)
+	}
+	bySeat.Assign()
+	origin := sum.origin
+	if attributes, differ := bySeat.Of(seats); differ {
+		origin.Attributes = attributes
+	}
+	return origin
 }
 
 // pooledTerms clears the license terms that older servers ignore. An older server puts entitlements into one pool even

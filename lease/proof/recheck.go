@@ -18,11 +18,12 @@ func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error)
 	}
 	l, _ := s.find(seat.Ref)
 	c := chain{v, s, seat.Vendor, lease.DateOf(now.Add(-ClockLeeway)), 0}
+	held := poolKey(seat.Feature, seat.Version, seat.Variant)
 	own, covered := c.current(&l.Pools[0], func(p *Pool, sum *licensed) bool {
-		return p.Feature == seat.Feature && lease.CompareVersions(p.Version, seat.Version) >= 0 && sum.terms.Variant == seat.Variant
+		return poolKey(p.Feature, p.Version, sum.terms.Variant).Continues(held)
 	})
 	if own.seats > 0 {
-		seat.Origin = own.origin
+		seat.Origin = own.originOf(seat.Seats)
 		seat.ownEnd = own.end()
 	}
 	if seat.payer != "" {
@@ -38,6 +39,10 @@ func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error)
 		}
 	}
 	return seat, nil
+}
+
+func poolKey(feature, version, variant string) *lease.PoolKey {
+	return &lease.PoolKey{Feature: feature, Version: version, Terms: lease.Terms{Variant: variant}}
 }
 
 // current returns the valid, signed entitlements of a pool or of one of its renewals, whichever expire last. It also reports

@@ -53,9 +53,6 @@ type customer struct {
 
 func startCustomer(t *testing.T, trusted ...string) *customer {
 	c := &customer{released: map[string]string{}}
-	for _, commit := range sdkReleases {
-		c.released[commit] = buildAgainstRelease(t, commit, "shippedprogram")
-	}
 	c.secureStory = startSecure(t, func(cfg *config.Config) { cfg.TrustedKeys = trusted })
 	leader := c.ready(c.settings("ann", ""))
 	token, _ := c.cli(0, c.settings("ann", ""), "acl", "bootstrap")
@@ -142,6 +139,9 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	t.Parallel()
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
 	c := startCustomer(t, acme.public, zeta.public)
+	for _, commit := range sdkReleases {
+		c.released[commit] = buildAgainstRelease(t, commit, "shippedprogram")
+	}
 	entry := func(serial, variant string, count int, expiry, more string) string {
 		if variant != "trial" {
 			more += "\nborrow: 168h" // with this term, the paid pool sorts after the trial's pool

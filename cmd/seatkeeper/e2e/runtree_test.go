@@ -361,7 +361,7 @@ func (c runCase) nests() {
 	c.awaitExit(program)
 	c.awaitSeats(0)
 
-	_, onTerminal := c.terminal()
+	_, onTerminal := openTerminal(c.T)
 	p = c.run("", `exec $RUN -- sh -c 'echo up; exec sleep 600'`, onTerminal)
 	c.wantLine(p, "up")
 	p.signal(syscall.SIGINT)
@@ -422,22 +422,22 @@ func (c runCase) keepsSignalsIgnored() {
 	c.wantSeats(0)
 }
 
-// terminal opens a pseudo-terminal. It returns the keyboard, and a function that makes a command the foreground job.
-func (c runCase) terminal() (keyboard *os.File, attach func(*exec.Cmd)) {
+// openTerminal opens a pseudo-terminal. It returns the keyboard, and a function that makes a command the foreground job.
+func openTerminal(t *testing.T) (keyboard *os.File, attach func(*exec.Cmd)) {
 	must := func(err error) {
 		if err != nil {
-			c.Fatal(err)
+			t.Fatal(err)
 		}
 	}
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	must(err)
-	c.Cleanup(func() { keyboard.Close() })
+	t.Cleanup(func() { keyboard.Close() })
 	must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN)
 	must(err)
 	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
 	must(err)
-	c.Cleanup(func() { tty.Close() })
+	t.Cleanup(func() { tty.Close() })
 	return keyboard, func(cmd *exec.Cmd) {
 		cmd.Stdin, cmd.SysProcAttr = tty, &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	}
@@ -446,7 +446,7 @@ func (c runCase) terminal() (keyboard *os.File, attach func(*exec.Cmd)) {
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
 func (c runCase) stopsScriptOnCtrlC() {
-	keyboard, onTerminal := c.terminal()
+	keyboard, onTerminal := openTerminal(c.T)
 	p := c.shell(`$RUN -- sh -c 'echo up; exec sleep 600'; echo continued`, onTerminal)
 	c.wantLine(p, "up")
 	fmt.Fprint(keyboard, ctrlC)
@@ -458,7 +458,7 @@ func (c runCase) stopsScriptOnCtrlC() {
 }
 
 func (c runCase) sharesTerminal() {
-	keyboard, onTerminal := c.terminal()
+	keyboard, onTerminal := openTerminal(c.T)
 	p := c.run("", `trap "echo int" INT; trap "echo winch" WINCH; read word; echo $word; while :; do sleep 0.02; done`, onTerminal)
 	fmt.Fprintln(keyboard, "typed")
 	c.wantLine(p, "typed")
@@ -469,7 +469,7 @@ func (c runCase) sharesTerminal() {
 	p.signal(syscall.SIGINT)
 	c.wantLine(p, "int")
 
-	keyboard, onTerminal = c.terminal()
+	keyboard, onTerminal = openTerminal(c.T)
 	p = c.shell(`exec 2>&0; set -m; $RUN -- sh -c 'echo up; read word; echo $word; exit 7'; echo $?; fg >/dev/null`, onTerminal)
 	c.wantLine(p, "up")
 	fmt.Fprint(keyboard, ctrlZ)

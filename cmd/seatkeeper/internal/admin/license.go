@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,16 +77,21 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 const MaxLicenseInput = 64 * license.MaxFileBytes
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
-	var keyFiles []string
+	var keyFiles, earlierFiles []string
 	var requestFile, out string
 	cmd := &cobra.Command{
 		Use:   "sign DOCUMENT --key FILE",
 		Short: "Sign a license document (- for stdin)",
 		Long: `Validates a license document and signs it. While you rotate your key, repeat
 --key to sign with both the old and the new one. Programs then accept the
-license whichever of the keys they have.`,
+license whichever of the keys they have.
+
+For a renewal or an additional order, name the customer's earlier files with
+--previous. The command then warns if the new file drops a key or the cluster
+binding, supersedes another variant, or gives one pool different attributes.`,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
-  seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic`,
+  seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic
+  seatkeeper license sign renewal.txt --key acme.signer.key --previous acme.lic`,
 		Annotations: cli.Traits(cli.Offline),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -123,8 +129,12 @@ license whichever of the keys they have.`,
 				}
 				sign = license.AddSignature
 			}
-			for _, warning := range license.Warnings(document) {
-				fmt.Fprintf(a.Stderr, "seatkeeper: warning: %s: %s\n", args[0], warning)
+			warnings, err := signingWarnings(a, signed, earlierFiles)
+			if err != nil {
+				return err
+			}
+			for _, warning := range append(license.Warnings(document), warnings...) {
+				a.Warnf("%s: %s", args[0], warning)
 			}
 			if out == "" || out == "-" {
 				return a.PrintFile(signed)
@@ -138,8 +148,52 @@ license whichever of the keys they have.`,
 	cmd.Flags().StringArrayVar(&keyFiles, "key", nil, "file with the vendor's private signing key (repeatable)")
 	cmd.Flags().StringVar(&requestFile, "for", "", "bind the license to one cluster, using this file with the output of \"seatkeeper license request\"")
 	cmd.Flags().StringVar(&out, "out", "", "write the signed file here (default stdout)")
-	cli.Stdio.Mark(cmd, "key", "for", "out")
+	cmd.Flags().StringArrayVar(&earlierFiles, "previous", nil, "a signed file that the customer already has, to check the new one against (repeatable)")
+	cli.Stdio.Mark(cmd, "key", "for", "out", "previous")
 	return cmd
+}
+
+// signingWarnings lists the likely mistakes in a signed file, given the files that the customer already has.
+func signingWarnings(a *cli.App, signed []byte, earlierFiles []string) ([]string, error) {
+	l, _, err := license.Inspect(signed)
+	if err != nil {
+		return nil, err
+	}
+	var earlier []*lease.License
+	var warnings []string
+	for _, name := range earlierFiles {
+		file, err := a.ReadFile(name, MaxLicenseInput)
+		if err != nil {
+			return nil, err
+		}
+		old, signedBy, err := license.Inspect(file)
+		switch {
+		case err != nil:
+			return nil, cli.Exitf(cli.ExitError1, "--previous %s: %w", name, err)
+		case signedBy == "":
+			return nil, cli.Exitf(cli.ExitError1, "--previous %s: the file is not signed; name the signed file that the customer received", name)
+		case old.Vendor != l.Vendor || old.Tenant != l.Tenant:
+			warnings = append(warnings, fmt.Sprintf("%s is for vendor %s and tenant %s, so this file does not affect it", name, old.Vendor, old.Tenant))
+		}
+		earlier = append(earlier, &old)
+	}
+	if l.Cluster == "" && !l.Revoked {
+		warnings = append(warnings, "the license is not bound, so it works on any number of clusters; to bind it, add --for with the customer's license request")
+	}
+	if len(earlier) == 0 {
+		warnings = append(warnings, supersededVariants(&l)...)
+	}
+	return append(warnings, l.Warnings(earlier, lease.DateOf(time.Now()))...), nil
+}
+
+// supersededVariants warns if the entry of a variant supersedes its feature, because that also removes the other variants.
+func supersededVariants(l *lease.License) []string {
+	for _, e := range l.Entitlements {
+		if e.Variant != "" && slices.Contains(e.Supersedes, e.Feature) {
+			return []string{fmt.Sprintf("the entry for variant %q supersedes all earlier variants of %s; add --previous to check which seats the customer would lose", e.Variant, e.Feature)}
+		}
+	}
+	return nil
 }
 
 func licenseVerifyCommand(a *cli.App) *cobra.Command {

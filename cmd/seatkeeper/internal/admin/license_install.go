@@ -17,8 +17,8 @@ import (
 
 // applyOptions holds the flags of "license apply".
 type applyOptions struct {
-	replace, dryRun bool
-	trust           string
+	replace, dryRun, yes bool
+	trust                string
 }
 
 func licenseApplyCommand(a *cli.App) *cobra.Command {
@@ -53,6 +53,7 @@ and the license can be installed.`,
 	cmd.Flags().BoolVar(&o.replace, "replace", false, "replace the vendor's installed license that has the same ID")
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "show how the pools would change, without installing the license")
 	cmd.Flags().StringVar(&o.trust, "trust", "", "also trust the vendor's public key: the key, or a file that contains it (admins only)")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation if a final file causes warnings")
 	cli.Stdio.Mark(cmd, "trust")
 	return cmd
 }
@@ -83,6 +84,12 @@ func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o a
 	if o.dryRun {
 		return previewLicense(ctx, a, c, l, file, o)
 	}
+	var shown []string
+	if l.Final && !o.yes && a.Attended() {
+		if shown, err = confirmFinal(ctx, a, c, file); err != nil {
+			return err
+		}
+	}
 	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
 	if reason := client.ReasonOf(err); reason == lease.Invalid || reason == client.UnknownOutcome {
 		if same := installedCopy(ctx, c, l); same != nil {
@@ -95,8 +102,21 @@ func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o a
 	if err != nil {
 		return cli.APIError(err)
 	}
-	warnAll(a, answer.Warnings)
+	if len(shown) == 0 {
+		warnAll(a, answer.Warnings)
+	}
 	return a.Print(answer, func(t *cli.Table) { drawFeatures(t, []*pb.License{answer.License}) })
+}
+
+// confirmFinal asks for confirmation if a final file causes warnings, and returns the warnings that it has shown.
+func confirmFinal(ctx context.Context, a *cli.App, c *cli.Conn, file []byte) ([]string, error) {
+	check, _ := c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file}) // the installation reports any error
+	if len(check.GetWarnings()) == 0 {
+		return nil, nil
+	}
+	warnAll(a, check.Warnings)
+	fmt.Fprintln(a.Stderr, "This file is final, so you cannot go back to an earlier one.")
+	return check.Warnings, a.Confirm()
 }
 
 func warnAll(a *cli.App, warnings []string) {

@@ -1,0 +1,60 @@
+package proof
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func (s *site) remove(id string) {
+	s.Helper()
+	if refusal := s.apply(lease.RemoveLicense{Tenant: "default", ID: id}).Refusal; refusal != nil {
+		s.Fatal(refusal)
+	}
+}
+
+// takeAll checks out seats for new users until one is denied.
+func (s *site) takeAll() (all [][]lease.Lease) {
+	for {
+		held := s.take(fmt.Sprint("user", s.index))
+		if len(held) == 0 {
+			return all
+		}
+		all = append(all, held)
+	}
+}
+
+// starts counts the leases with which a program that has the vendor's key would start.
+func (s *site) starts(all [][]lease.Lease) (n int) {
+	for _, held := range all {
+		if _, err := s.check(s.prove(held), held[0]); err == nil {
+			n++
+		}
+	}
+	return n
+}
+
+func TestASeatOfARemovedForgedLicenseStartsNoProgram(t *testing.T) {
+	s := newSite(t)
+	s.install(customer, "forged", "feature: cad; count: 4")
+	forged := s.takeAll()
+	s.apply(lease.Kill{Refs: []lease.Ref{forged[0][0].Ref, forged[1][0].Ref}})
+	s.remove("forged")
+	s.install(vendor, "bought", "feature: cad; count: 2")
+	if n := s.starts(forged[2:]); n != 0 {
+		t.Errorf("%d programs start on seats 3 and 4 of a license for 2", n)
+	}
+}
+
+func TestAForgedLicenseCannotTakeOverRunningPrograms(t *testing.T) {
+	s := newSite(t)
+	s.install(vendor, "bought", "feature: cad; count: 2")
+	running := s.starts(s.takeAll())
+	s.remove("bought")
+	s.install(customer, "forged", "feature: cad; count: 2")
+	s.install(vendor, "bought", "feature: cad; count: 2")
+	if running += s.starts(s.takeAll()); running != 2 {
+		t.Errorf("%d programs run on a license for 2", running)
+	}
+}
