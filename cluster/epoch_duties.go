@@ -36,13 +36,21 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 			if len(due) == 0 {
 				break
 			}
-			n.metrics.expired.Add(float64(len(due)))
+			n.metrics.expired.Add(float64(countExpirations(due)))
 			if !n.submitDue(ctx, e, due) || len(due) < expireBatch {
 				break
 			}
 		}
 		seen = e.progress.committed.Load()
 	}
+}
+
+// countExpirations counts the due commands, except the Tick that continues the work of the wait queue.
+func countExpirations(due []lease.Command) int {
+	if _, tick := due[len(due)-1].(lease.Tick); tick {
+		return len(due) - 1
+	}
+	return len(due)
 }
 
 // submitDue proposes expirations or a clock tick, and waits up to three tick intervals for the result. It reports

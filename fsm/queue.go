@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
@@ -100,11 +101,14 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 	return nil
 }
 
+// marksPerRecord keeps a record of deferred queue work below the size limit of snapshot records.
+const marksPerRecord = 500_000
+
 // writeQueue writes the queue and the bookings, if there are any.
 func writeQueue(w *recordWriter, f *lease.View) {
 	f.QueueEntries(func(slot uint32, p *lease.QueueRecord) bool { return w.put(placeRecord(slot, p)) })
-	if pools := f.QueueMarks(); len(pools) > 0 {
-		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Stirred{Stirred: &logv1.StirredRecord{Pools: pools}}})
+	for marks := range slices.Chunk(f.QueueMarks(), marksPerRecord) {
+		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Stirred{Stirred: &logv1.StirredRecord{Pools: marks}}})
 	}
 	f.Bookings(func(slot uint32, r *lease.BookingRecord) bool { return w.put(bookingRecord(slot, r)) })
 	f.BookedLeases(func(slot uint32, x lease.BookedLease) bool { return w.put(bookedLeaseRecord(slot, x)) })

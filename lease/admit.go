@@ -49,6 +49,7 @@ var notReusable = refuse(NoSeats, "the license no longer covers the seat")
 // admit decides whether a request may take the given seats in addition to the seats chosen for its earlier items. admit
 // changes no state.
 func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
+	req.scan.work += workOfAdmit
 	if !u.held && !req.moves {
 		if r := ld.refuseFenced(ld.pools.At(u.pool).feature()); r != nil {
 			return denial{Refusal: r}
@@ -60,6 +61,7 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 		}
 	}
 	if x := ld.rulesOf(u.pool); x != nil {
+		req.scan.work += workOfAdmit * x.costOfPlanning()
 		if d := ld.admitByPolicy(req, x, u, earlier); d.Refusal != nil {
 			return d
 		}
@@ -67,7 +69,7 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 	if !ld.mayReuse(u) {
 		return denial{Refusal: notReusable}
 	}
-	if u.seats == 0 {
+	if u.seats == 0 || req.probe {
 		return denial{}
 	}
 	seats, booked := u.seats, u.booked
@@ -93,6 +95,39 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 	return d
 }
 
+// asProbe returns a copy of a request that asks only whether the requester may use a pool. For a probe, admit assumes that
+// the pool has enough free seats and that none of them is reserved. The wait queue asks in this way, so that a waiter
+// keeps seats idle only where admit would let it have them.
+func (req request) asProbe() request {
+	req.probe = true
+	req.quiet = true
+	req.borrow = 0
+	req.scan = claimScan{}
+	return req
+}
+
+// mayRefuseProbes reports whether admit can refuse any probe for a feature.
+func (ld *Ledger) mayRefuseProbes(k featureKey) bool {
+	return ld.compiled.tenants[k.tenant] != nil || ld.fenceOf(k) > ld.Now()
+}
+
+// closedTo reports whether a pool would refuse a probe for some seats even after all leases have ended.
+func (ld *Ledger) closedTo(probe *request, pool poolSlot, seats int) bool {
+	if !ld.applies(closedPoolsServeNobody) {
+		return ld.rulesOf(pool).notIncluded(probe.who.is)
+	}
+	r := ld.admit(probe, usage{pool: pool, seats: seats}, nil).Refusal
+	return r != nil && (r.Final || r.Reason == ReservedForOthers)
+}
+
+// refuse returns a refusal. It builds the message only if somebody will read it.
+func (req *request) refuse(reason Reason, message func() string) *Refusal {
+	if req.quiet {
+		return refuse(reason, "")
+	}
+	return refuse(reason, "%s", message())
+}
+
 // available returns how many seats of a pool a request may take. The result is the free seats, minus seats that are
 // reserved or booked for others or needed by earlier waiters. Earlier waiters have no right to seats that are reserved
 // or booked for this request.
@@ -111,7 +146,7 @@ func (ld *Ledger) availableWith(pool poolSlot, req *request, booked int) int {
 	if open == 0 || ld.limitedByPayer(pool) { // waiters are checked later, in the pool of license tokens or suite seats
 		return open
 	}
-	claimed, _ := ld.claimsAhead(pool, req)
+	claimed, _ := ld.claimsAhead(pool, req, open)
 	if claimed == 0 {
 		return open
 	}

@@ -231,6 +231,8 @@ func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot bookingSl
 		who := ld.match(c.Tenant, c.booker())
 		own := func(x *QueueRecord) bool { return x.Books == c.ID }
 		for _, l := range lines {
+			ld.markAfterTaking(l.pool())
+			ld.markAfterTaking(l.payer())
 			ld.reviewCaps(l.pool(), who, own)
 			ld.reviewCaps(l.payer(), who, own)
 		}

@@ -171,14 +171,12 @@ func (ld *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) wai
 // serveBooking tries to grant the seats of a booking that waits in the queue. The new booking keeps the expiry time of
 // its queue entry, so that the seats are soon freed if the scheduler has stopped. A running scheduler extends the
 // booking.
-func (ld *Ledger) serveBooking(entry entrySlot) bool {
-	c := ld.bookingAskedBy(entry, ld.entryDue(entry).Sub(ld.Now()))
-	req := ld.bookingRequest(&c, entry)
-	lines, refusal := ld.planBooking(&req)
+func (ld *Ledger) serveBooking(entry entrySlot, req *request) bool {
+	lines, refusal := ld.planBooking(req)
 	if refusal != nil {
-		return ld.refuseEntry(entry, &req, ld.whyBookingWaits(&req, len(lines), refusal))
+		return ld.refuseEntry(entry, req, ld.whyBookingWaits(req, len(lines), refusal))
 	}
-	ld.addBooking(&c, lines)
+	ld.addBooking(req.books, lines)
 	ld.endBookingEntry(entry, "")
 	return true
 }

@@ -62,6 +62,9 @@ type request struct {
 	// moves is true if an existing booking is moving to another pool. A moving booking does not queue behind waiting
 	// requests, and may move even while checkouts are blocked after a restore.
 	moves bool
+	// quiet is true if nobody reads the messages of refusals. For probe, see asProbe.
+	quiet, probe bool
+	scan         claimScan
 }
 
 // newRequest looks up the caller of a checkout. An existing session keeps the user, host and project from its first
@@ -230,6 +233,8 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		ld.markForService(ld.payerOf(charge))
 	}
 	ld.reviewExcess(ld.groupsOf(slot))
+	ld.markAfterTaking(p.pool)
+	ld.markAfterTaking(ld.payerOf(charge))
 	if p.lingers != 0 && p.charge != 0 { // the new lease has joined the charge, so the seats stay in use
 		ld.release(p.lingers, ReleasedLingerOver)
 	}

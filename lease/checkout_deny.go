@@ -114,7 +114,7 @@ func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 		total = min(total+ld.poolIndex.total(i), MaxSeats)
 		booked += ld.booking.booked(i)
 		claimed += ld.heldForWaiters(i, req)
-		waiting = max(waiting, ld.queue.waiting(i))
+		waiting = max(waiting, ld.waiting(i))
 		if p.Draw.Of != "" && paid == "" {
 			paid = ld.paymentText(req, p)
 		}
@@ -155,10 +155,10 @@ func (ld *Ledger) paymentText(req *request, p *PoolRecord) string {
 // ledger. heldForWaiters returns 0 if the number is out of date. The number is always up to date if waiting requests
 // caused the refusal.
 func (ld *Ledger) heldForWaiters(pool poolSlot, req *request) int {
-	if ld.queue.waiting(pool) == 0 || ld.unbooked(pool) == 0 || ld.queue.claimsOutdated() || ld.limitedByPayer(pool) {
+	if ld.queue.empty() || ld.unbooked(pool) == 0 || ld.queue.claimsOutdated() || ld.limitedByPayer(pool) {
 		return 0
 	}
-	claimed, _ := ld.claimsAhead(pool, req)
+	claimed, _ := ld.claimsAhead(pool, req, ld.unbooked(pool))
 	return min(claimed, ld.unbooked(pool)-ld.keptByReservations(pool))
 }
 
@@ -211,6 +211,8 @@ func (ld *Ledger) refuseItem(req *request, it Item, pools []poolSlot, met *obsta
 		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
 	case stale != nil:
 		return stale
+	case req.quiet:
+		return notFree
 	case req.books != nil:
 		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
 	case met.most > 0:

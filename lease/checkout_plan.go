@@ -81,6 +81,8 @@ func (ld *Ledger) planItem(req *request, it Item, earlier []plan) plan {
 	if !ld.applies(oneAdmissionPath) {
 		return ld.planItemV4(req, it, earlier)
 	}
+	req.scan.reset()
+	req.scan.work += len(ld.poolIndex.ofFeature(featureKey{req.Tenant, it.Feature}))
 	var p plan
 	if held := ld.heldBy(req.row, it); held != 0 {
 		p = ld.planHeld(req, it, held)

@@ -17,15 +17,14 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	highest := ""
 	largest := 0
 	for _, i := range all {
-		if !ld.poolIndex.licensed(i) || ld.pools.At(i).Suite {
-			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
-		}
-		if !ld.accepts(it.Accept, i) {
+		switch ld.licenseFit(i, it) {
+		case notOffered:
+			continue
+		case notAccepted:
 			unaccepted = append(unaccepted, i)
 			continue
-		}
-		if v, known := ld.versionLimit(i); known && CompareVersions(v, it.Version) < 0 {
-			highest = v
+		case versionTooLow:
+			highest, _ = ld.versionLimit(i)
 			continue
 		}
 		hasExpired, hasEarly := ld.poolIndex.invalidLines(i)
@@ -60,6 +59,30 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 		return nil, ld.refuseUnaccepted(it, unaccepted)
 	}
 	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
+}
+
+// poolFit says whether the licenses of a pool cover an item.
+type poolFit uint8
+
+const (
+	fitting poolFit = iota
+	notOffered
+	notAccepted
+	versionTooLow
+)
+
+// licenseFit compares an item with a pool of its feature. It does not look at dates or numbers of seats.
+func (ld *Ledger) licenseFit(pool poolSlot, it Item) poolFit {
+	if !ld.poolIndex.licensed(pool) || ld.pools.At(pool).Suite {
+		return notOffered // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
+	}
+	if !ld.accepts(it.Accept, pool) {
+		return notAccepted
+	}
+	if v, known := ld.versionLimit(pool); known && CompareVersions(v, it.Version) < 0 {
+		return versionTooLow
+	}
+	return fitting
 }
 
 // refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a

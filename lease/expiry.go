@@ -90,7 +90,7 @@ const (
 )
 
 // Due returns up to limit commands that remove expired leases, sessions, queue entries and bookings, in that
-// order.
+// order. A Tick follows if the wait queue has deferred work.
 func (ld *Ledger) Due(limit int) []Command {
 	for {
 		if due, done := ld.DueStep(limit); done {
@@ -134,6 +134,9 @@ func (ld *Ledger) dueOthers(due []Command, limit int) ([]Command, bool) {
 	for _, slot := range bookings {
 		due = append(due, ExpireBooking{Slot: uint32(slot), Number: ld.bookingAt(slot).Number})
 	}
+	if ld.HasQueueBacklog() && len(due) < limit {
+		due = append(due, Tick{})
+	}
 	return due, done
 }
 
@@ -172,7 +175,7 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 			ok = len(ended) > 0
 			gained = slices.ContainsFunc(ended, func(i poolSlot) bool { return slices.Contains(pools, i) })
 			if !ok {
-				ok = ld.endOverdueEntry(pools, req.Session.ID)
+				ok = ld.endOverdueEntry(pools, req)
 				gained = ok
 			}
 		}

@@ -278,6 +278,7 @@ func (ld *Ledger) liftFence(c LiftFence) Reply {
 		ld.UnknownSince = 0
 	}
 	ld.setFences(lifted)
+	ld.reviewWaiters(c.Tenant)
 	return Reply{}
 }
 

@@ -104,9 +104,10 @@ type Reply struct {
 func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
 	r := ld.dispatch(index, cmd)
 	ld.freeIdleExcess()
-	if len(ld.toServe) > 0 || ld.queue.claimsOutdated() {
+	if len(ld.toServe) > 0 || ld.queue.marked() {
 		ld.serveQueue(index)
 		ld.freeIdleExcess()
+		ld.deferMarked()
 	}
 	ld.settleReservations()
 	return r
@@ -156,6 +157,7 @@ func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {
 		return ld.expireBooking(c)
 	case Tick:
 		ld.acceptAgreedDate(c.Agreed)
+		ld.serveBacklog(index)
 		return Reply{}
 	case Borrow:
 		return ld.borrow(index, c)
@@ -218,8 +220,11 @@ func (ld *Ledger) reindex() error {
 	toServe := ld.toServe // rebuilding the indexes must not cause waiting requests to be retried
 	ld.recount()
 	ld.compilePolicies()
-	ld.rebuildWaitlists() // the policy's overdraft affects which pools a request can wait for
+	ld.rebuildAllWaitlistsV5() // the policy's overdraft affects which pools a request can wait for
 	ld.toServe = toServe
+	if ld.applies(waitlistsPerFeature) {
+		ld.indexWaiters()
+	}
 	return nil
 }
 

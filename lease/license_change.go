@@ -60,12 +60,12 @@ func (ld *Ledger) findNextDate() {
 // adjustToTotals updates the waiting requests and bookings of tenants whose seat totals have changed.
 func (ld *Ledger) adjustToTotals(tenants ...string) {
 	if !ld.applies(changesStayInTenant) {
-		ld.rebuildWaitlists()
+		ld.rebuildAllWaitlistsV5()
 		ld.rebook()
 		return
 	}
 	for _, tenant := range tenants {
-		ld.rebuildWaitlistsOf(tenant)
+		ld.reviewQueueOf(tenant)
 		ld.rebookTenant(tenant)
 	}
 }
@@ -94,7 +94,7 @@ func (ld *Ledger) recount() {
 		ld.recountTenant(tenant)
 	}
 	ld.findNextDate()
-	ld.rebuildWaitlists()
+	ld.rebuildAllWaitlistsV5()
 }
 
 // mustEnd reports whether a running lease has the term EndAtExpiry and is on an excess seat.

@@ -3,6 +3,7 @@ package lease_test
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -124,11 +125,104 @@ func (m *lockTimer) serve(release lease.Command) func(round int) {
 	}
 }
 
-// limitCases each prepare a ledger and return one round of the operation to measure.
-var limitCases = []struct {
+// editions licenses cad in many variants and one seat of mesh. One session holds the mesh seat, and a full queue waits
+// for both features.
+func (m *lockTimer) editions(pools, seats int, rules ...lease.Rule) {
+	for first := 0; first < pools; first += lease.MaxEntitlements {
+		var lines []lease.Entitlement
+		for i := first; i < min(pools, first+lease.MaxEntitlements); i++ {
+			e := feature("cad", seats)
+			e.Serial = fmt.Sprint("cad-", i)
+			e.Variant = fmt.Sprint("edition", i)
+			lines = append(lines, e)
+		}
+		m.setUp(install("default", fmt.Sprint("L", first), lines...))
+	}
+	m.setUp(install("default", "M", feature("mesh", 1)))
+	m.setUp(policyFor("default", rules...))
+	m.setUp(request("default", 0, "holder", seatOf("mesh")))
+	for n := 1; n < lease.MaxQueue; n++ {
+		mustQueue(m.B, m.ledger, waiterForEditions(n))
+	}
+}
+
+func waiterForEditions(n int) lease.Checkout {
+	c := request("default", n, fmt.Sprint("u", n), seatOf("cad"), seatOf("mesh"))
+	c.Wait = time.Hour
+	return c
+}
+
+// continueQueue measures the first commands that continue deferred queue work.
+func (m *lockTimer) continueQueue() {
+	for range 3 {
+		m.apply(lease.Tick{})
+	}
+}
+
+// editionCases returns the cases in which a full queue waits for a feature with many pools.
+func editionCases(name string, pools, seats int, rules ...lease.Rule) []limitCase {
+	with := func(operation string, run func(m *lockTimer, round int)) limitCase {
+		return limitCase{name + "-" + operation, func(m *lockTimer) func(int) {
+			m.editions(pools, seats, rules...)
+			return func(round int) {
+				run(m, round)
+				m.continueQueue()
+			}
+		}}
+	}
+	return []limitCase{
+		with("unrelated-license", func(m *lockTimer, round int) { m.apply(install("default", "U", feature("paint", 1+round))) }),
+		with("license", func(m *lockTimer, round int) { m.apply(install("default", "U", feature("cad", 1+round))) }),
+		with("policy", func(m *lockTimer, round int) { m.reapply(policyFor("default", rules...), round) }),
+		with("check-in", func(m *lockTimer, round int) { m.apply(lease.CheckIn{Session: manySession(round)}) }),
+		with("new-waiter", func(m *lockTimer, _ int) {
+			m.locked(func() { mustQueue(m.B, m.ledger, waiterForEditions(lease.MaxQueue)) })
+			m.apply(lease.Leave{Session: manySession(lease.MaxQueue)})
+		}),
+		with("status", func(m *lockTimer, _ int) { m.locked(func() { m.ledger.Pools("default") }) }),
+		with("load", func(m *lockTimer, _ int) {
+			m.locked(func() {
+				if _, err := reloaded(m.ledger); err != nil {
+					m.Fatal(err)
+				}
+			})
+		}),
+	}
+}
+
+// mirroredEditions returns a round in which a mirror reports a new total for one of 200 pools, and a full queue waits for
+// those pools and for a seat of mesh.
+func (m *lockTimer) mirroredEditions() func(round int) {
+	var pools []lease.ExternalChange
+	for i := range 200 {
+		pool := cadPool(1)
+		pool.Version = fmt.Sprint(1 + i)
+		pools = append(pools, pool)
+	}
+	claim := m.ledger.Apply(1, claimBy("a")).Claim
+	m.setUp(reportOf(claim, 0, pools...))
+	m.editions(0, 0)
+	return func(round int) {
+		pools[0].Total++
+		m.apply(reportOf(claim, uint64(1+round), pools[0]))
+		m.continueQueue()
+	}
+}
+
+// A limitCase prepares a ledger and returns one round of the operation to measure.
+type limitCase struct {
 	name    string
 	prepare func(m *lockTimer) func(round int)
-}{
+}
+
+var limitCases = slices.Concat(
+	otherLimitCases,
+	editionCases("200-pools", 200, 1),
+	editionCases("4200-pools", 4200, 1),
+	editionCases("4200-large-pools", 4200, 900, rulesPerUser(lease.RuleMax, "cad", 10)...),
+)
+
+var otherLimitCases = []limitCase{
 	{"list-licenses", func(m *lockTimer) func(int) {
 		for i := range 1000 {
 			lines := features("f", 20)
@@ -193,6 +287,19 @@ var limitCases = []struct {
 		}
 		return func(int) { m.apply(last) }
 	}},
+	{"beside-superseding-entries", func(m *lockTimer) func(int) {
+		for i := range lease.MaxTenantLines/1000 - 1 {
+			lines := make([]lease.Entitlement, 1000)
+			for k := range lines {
+				lines[k] = feature("cad", 1)
+				lines[k].Serial = fmt.Sprint("cad-", i, "-", k)
+				lines[k].Supersedes = []string{"cad"}
+			}
+			m.setUp(install("default", fmt.Sprint("L", i), lines...))
+		}
+		return func(round int) { m.apply(install("default", "U", feature("paint", 1+round))) }
+	}},
+	{"200-pools-mirror-report", (*lockTimer).mirroredEditions},
 	{"oversized-at-version-4", func(m *lockTimer) func(int) {
 		if err := m.ledger.SetLogVersion(4); err != nil {
 			m.Fatal(err)

@@ -203,8 +203,22 @@ func (l *Loader) QueueEntry(row uint32, r QueueRecord) {
 	l.ledger.setEntry(slot, r)
 }
 
-// QueueMarks sets the pools whose waitlists the next command must serve.
-func (l *Loader) QueueMarks(marks []uint32) { l.ledger.toServe = convertSlots[queueMark](marks) }
+// QueueMarks adds deferred work of the wait queue. The queue entries must already be loaded.
+func (l *Loader) QueueMarks(marks []uint32) {
+	ld := l.ledger
+	if !ld.applies(waitlistsPerFeature) {
+		ld.toServe = append(ld.toServe, convertSlots[queueMark](marks)...)
+		return
+	}
+	for _, mark := range marks {
+		slot := entrySlot(retry(mark) &^ retryBits)
+		if ld.entryAt(slot) == nil || retry(mark)&(inRound|inNextRound) == 0 {
+			l.fail("the retry of queue entry %d is not valid", slot)
+			return
+		}
+		*ld.retries.Edit(ld.gen, slot) = retry(mark) & retryBits
+	}
+}
 
 // Booking adds a booking at the given slot.
 func (l *Loader) Booking(row uint32, r BookingRecord) {

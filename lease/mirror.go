@@ -495,7 +495,7 @@ func (ld *Ledger) setMirror(m *MirrorRecord) {
 	if changed {
 		ld.external.nextStale = Moment{}
 		ld.noteRecounted(m.Tenant)
-		ld.rebuildWaitlistsOf(m.Tenant)
+		ld.reviewQueueOf(m.Tenant)
 	}
 }
 

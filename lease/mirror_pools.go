@@ -198,8 +198,8 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 		ld.countExternalTotal(i)
 	}
 	ld.groupMirroredPools(tenant, pools)
-	if slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.queue.waiting(i) > 0 }) {
-		ld.rebuildWaitlistsOf(tenant)
+	if slices.ContainsFunc(pools, ld.hasWaiters) {
+		ld.reviewQueueOf(tenant)
 	}
 }
 

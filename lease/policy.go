@@ -453,11 +453,10 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	ld.policies = list
 	ld.compilePolicy(&p)
 	ld.groupFamilies(p.Tenant)
-	// The policy's overdraft affects which pools a request can wait for, so the waitlists must be rebuilt.
 	if !ld.applies(changesStayInTenant) {
-		ld.rebuildWaitlists()
+		ld.rebuildAllWaitlistsV5()
 	} else {
-		ld.rebuildWaitlistsOf(p.Tenant)
+		ld.reviewQueueOf(p.Tenant)
 	}
 	return Reply{PolicyVersion: p.Version}
 }

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -14,7 +15,9 @@ import (
 func (ld *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
 	who := req.who
 	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
-		return denial{Refusal: refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))}
+		return denial{Refusal: req.refuse(Excluded, func() string {
+			return fmt.Sprintf("feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))
+		})}
 	}
 	// A booking gives only some of the job's user, host and project, so the job may still match an INCLUDE rule when it
 	// starts.
@@ -105,12 +108,16 @@ func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usa
 	share := t.capShareOf(rule, &req.who.Principal)
 	held := x.underCaps[share]
 	if held+n > limit {
-		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked); try again when one is released",
-			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held)}
+		return denial{cap: rule + 1, Refusal: req.refuse(MaxReached, func() string {
+			return fmt.Sprintf("feature %s: the policy limits %s to %s (%d in use or booked); try again when one is released",
+				x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held)
+		})}
 	}
 	if claimed := ld.capClaimsAhead(req, uses[0].pool, share); held+claimed+n > limit {
-		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked, %d held for earlier requests); try again later",
-			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held, claimed)}
+		return denial{cap: rule + 1, Refusal: req.refuse(MaxReached, func() string {
+			return fmt.Sprintf("feature %s: the policy limits %s to %s (%d in use or booked, %d held for earlier requests); try again later",
+				x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held, claimed)
+		})}
 	}
 	return denial{}
 }
@@ -123,7 +130,7 @@ func (ld *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) 
 		n = n + u.seats + u.reused
 		counted = counted + u.booked + u.reused
 	}
-	if n == 0 || len(x.reserve) == 0 {
+	if n == 0 || len(x.reserve) == 0 || req.probe {
 		return n
 	}
 	if counted == 0 && x.shortfall() == 0 {

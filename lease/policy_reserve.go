@@ -454,10 +454,10 @@ func (x *poolRules) unfilledReservations() (list []Reservation) {
 }
 
 // mostFor returns the most seats that a client could get from the given pools of one feature by a deadline. It assumes
-// that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. If a
-// pool's INCLUDE rules do not match the client, the pool is left out, because the client can use only reserved seats
-// there.
-func (ld *Ledger) mostFor(who matched, by deadline, pools ...poolSlot) (most int) {
+// that every seat that can be released by the deadline is free. Seats that are reserved for others do not count. A
+// pool is left out if admit would never let the client take count unreserved seats there.
+func (ld *Ledger) mostFor(probe *request, count int, by deadline, pools ...poolSlot) (most int) {
+	who := probe.who
 	var rules *poolRules
 	seats := map[class]int{}
 	for _, i := range pools {
@@ -471,7 +471,7 @@ func (ld *Ledger) mostFor(who matched, by deadline, pools ...poolSlot) (most int
 			continue
 		}
 		rules = x
-		if !x.notIncluded(who.is) {
+		if !ld.closedTo(probe, i, count) {
 			most += n
 			seats[x.classOf(who.is)] += n
 		} else {

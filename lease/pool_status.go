@@ -63,6 +63,7 @@ type PoolStatus struct {
 // Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
 // tenants.
 func (ld *Ledger) Pools(tenant string) []PoolStatus {
+	var scan claimScan
 	var out []PoolStatus
 	tenants := ld.tenantsMatching(tenant)
 	n := 0
@@ -97,11 +98,11 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 				Feature:           p.Feature,
 				Version:           p.Version,
 				Total:             st.total,
-				Free:              ld.freeForAnybody(i),
+				Free:              ld.freeForAnybody(i, &scan),
 				InUse:             int(p.Charged),
 				Reserved:          ld.keptByReservations(i) + ld.booking.booked(i),
 				Booked:            ld.booking.booked(i),
-				Queued:            ld.queue.waiting(i),
+				Queued:            ld.waiting(i),
 				ReservedFor:       append(ld.reserved(i), ld.reservedExternally(i)...),
 				OverdraftAllowed:  ld.overdraft(i),
 				Expiring:          ld.expiringIn(i),
@@ -160,16 +161,16 @@ func (ld *Ledger) expiringIn(pool poolSlot) (n int) {
 }
 
 // freeForAnybody computes PoolStatus.Free.
-func (ld *Ledger) freeForAnybody(pool poolSlot) int {
+func (ld *Ledger) freeForAnybody(pool poolSlot, scan *claimScan) int {
 	if ld.fenceOf(ld.pools.At(pool).feature()) > ld.Now() {
 		return 0
 	}
 	free := ld.unbooked(pool) - ld.keptByReservations(pool) - ld.overdraft(pool)
-	free -= ld.claimedSeats(pool)
+	free -= ld.claimedSeats(pool, free, scan)
 	if p := ld.pools.At(pool); p.Draw.Of != "" {
 		paid := 0
 		for _, payer := range ld.payers(p) {
-			paid += ld.freeForAnybody(payer) / max(1, p.Draw.cost(1))
+			paid += ld.freeForAnybody(payer, scan) / max(1, p.Draw.cost(1))
 		}
 		free = min(free, paid)
 	}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -170,7 +171,7 @@ func (ld *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
 			for _, i := range pools {
 				x.Free += ld.available(i, &req)
 				if p.refusal != nil && queueHelps(p.refusal) {
-					_, entries := ld.claimsAhead(i, &req)
+					_, entries := ld.claimsAhead(i, &req, math.MaxInt)
 					x.Position = max(x.Position, entries+1)
 				}
 			}

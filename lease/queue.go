@@ -7,8 +7,8 @@ import (
 )
 
 // This file implements the wait queue. A session creates a queue entry for a list of items. A queue entry
-// holds no seats, but records how many seats it still needs from each pool. Each such need is called a claim. A claim
-// appears on the waitlist of every pool that could serve the item.
+// holds no seats, but records how many seats it still needs from each pool. Each such need is called a claim. A waiter
+// has a claim on every pool that could serve the item and that the waiter is allowed to use.
 //
 // All waitlists are ordered by priority and then by arrival. A request may take only free seats that no earlier waiter
 // needs, so a later request never delays an earlier one. A queue entry is served when all of its items are available
@@ -16,7 +16,7 @@ import (
 
 // Limits of the wait queue.
 const (
-	// MaxQueue bounds the entries on one pool's waitlist, because freeing a seat may require checking all of
+	// MaxQueue bounds the entries that compete for one feature, because freeing a seat may require checking all of
 	// them.
 	MaxQueue = 1000
 	// MaxQueueEntries limits the queue entries of one tenant, because every entry is rechecked when the tenant's licenses or
@@ -28,9 +28,6 @@ const (
 	MaxQueueEntriesPerSession = 16
 	// MaxWait bounds the deadline of a queue entry. A client that wants to wait longer repeats its request.
 	MaxWait = 24 * time.Hour
-	// serveWork limits how many waiting items one command tries to grant, so that the command takes only a few
-	// milliseconds. The next command continues where the previous one stopped.
-	serveWork = 2048
 )
 
 // InQueue is the reason that a checkout gets when it has been added to the wait queue; see Reply.Place.
@@ -176,8 +173,7 @@ func (ld *Ledger) mayWaitForCap(req *request, plans []plan) bool {
 	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
 		return false
 	}
-	pools, _ := ld.poolsToWaitFor(req)
-	return ld.entryFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.queue.waiting(i) >= MaxQueue/2 })
+	return ld.entryFor(req.slot, req) != 0 || ld.crowdedFeature(req, MaxQueue/2) == ""
 }
 
 // waitReason is the reason why a request waits, together with the index of the blocked item.
@@ -216,12 +212,12 @@ func (ld *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, 
 func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	slot := req.slot
 	entry := ld.entryFor(slot, req)
-	pools, profile := ld.poolsToWaitFor(req)
+	profile := ld.longestProfileFor(req)
 	if req.books != nil { // a scheduler sends no heartbeats, so a pool's short TTL must not expire its queue entry
 		profile = DefaultProfile
 	}
 	if entry == 0 {
-		if r := ld.queueFull(req, pools); r != nil {
+		if r := ld.queueFull(req); r != nil {
 			return Reply{Refusal: r}
 		}
 	}
@@ -281,21 +277,20 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	return Reply{Refusal: r, Session: info, Place: &shown}
 }
 
-// poolsToWaitFor returns the pools that a request may need seats or license tokens from. It also returns the longest
-// TTL and grace period of those pools.
-func (ld *Ledger) poolsToWaitFor(req *request) (pools []poolSlot, longest Profile) {
+// longestProfileFor returns the longest TTL and grace period of the pools that a request may need seats or license
+// tokens from.
+func (ld *Ledger) longestProfileFor(req *request) (longest Profile) {
 	for _, it := range req.Items {
-		for i := range ld.claimsOf(req.Tenant, it, req.books != nil) {
-			pools = append(pools, i)
+		for i := range ld.needsOf(req.Tenant, it, req.books != nil) {
 			p := ld.pools.At(i).Profile
 			longest.Lifespan = max(longest.Lifespan, p.Lifespan)
 			longest.Grace = max(longest.Grace, p.Grace)
 		}
 	}
-	return pools, longest
+	return longest
 }
 
-func (ld *Ledger) queueFull(req *request, pools []poolSlot) *Refusal {
+func (ld *Ledger) queueFull(req *request) *Refusal {
 	if len(ld.queue.ofSession[req.slot]) >= MaxQueueEntriesPerSession {
 		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxQueueEntriesPerSession)
 	}
@@ -305,10 +300,8 @@ func (ld *Ledger) queueFull(req *request, pools []poolSlot) *Refusal {
 	if len(ld.queue.ofTenant[req.Tenant]) >= MaxQueueEntries {
 		return refuse(Overloaded, "tenant %s has reached its quota of %d waiting requests; try again later", req.Tenant, MaxQueueEntries)
 	}
-	for _, i := range pools {
-		if l := ld.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
-			return refuse(Overloaded, "feature %s: the queue is full with %d requests; try again later", ld.pools.At(i).Feature, MaxQueue)
-		}
+	if feature := ld.crowdedFeature(req, MaxQueue); feature != "" {
+		return refuse(Overloaded, "feature %s: the queue is full with %d requests; try again later", feature, MaxQueue)
 	}
 	return nil
 }
@@ -331,6 +324,7 @@ func (ld *Ledger) endEntry(slot entrySlot, reason Reason) {
 		delete(ld.queue.ofSession, p.session())
 	}
 	ld.countHoldings(p.session())
+	ld.removeWaiter(slot)
 	*ld.entries.Edit(ld.gen, slot) = nil
 	delete(ld.queue.byHandle, p.Handle)
 	delete(ld.queue.ofBooking, ld.bookingKeyOf(&p))
@@ -398,12 +392,16 @@ func (ld *Ledger) dequeue(c Dequeue) Reply {
 
 func (ld *Ledger) expireEntry(slot entrySlot) {
 	session := ld.entryAt(slot).session()
-	reason := NoSeats
-	if ld.entryAt(slot).Cap != 0 {
-		reason = MaxReached
-	}
-	ld.denyEntry(slot, reason)
+	ld.denyEntry(slot, ld.entryAt(slot).expiryReason())
 	ld.dropEphemeral(session)
+}
+
+// expiryReason returns the reason for which the request is denied if its entry expires.
+func (p *QueueRecord) expiryReason() Reason {
+	if p.Cap != 0 {
+		return MaxReached
+	}
+	return NoSeats
 }
 
 func (ld *Ledger) entryEvent(k EventKind, slot entrySlot, reason Reason) Event {
@@ -544,21 +542,47 @@ func (ld *Ledger) refuseCancelled(req *request) *Refusal {
 	return r
 }
 
-// endOverdueEntry removes the first expired queue entry that waits for one of the given pools, and reports whether it
-// found one. The requesting session's entries are skipped, because the current request may be renewing one of them.
-func (ld *Ledger) endOverdueEntry(pools []poolSlot, asks SessionID) bool {
+// endOverdueEntry removes the first expired queue entry that waits for the feature of one of the given pools, and reports
+// whether it found one. The request's own entry is skipped, because the request is renewing it.
+func (ld *Ledger) endOverdueEntry(pools []poolSlot, req *request) bool {
 	if _, due := ld.queue.byDeadline().Top(ld.Now(), ld.entryDue); !due {
 		return false
 	}
+	var slot entrySlot
+	if ld.applies(waitlistsPerFeature) {
+		slot = ld.overdueEntry(pools, ld.entryFor(req.slot, req))
+	} else {
+		slot = ld.overdueEntryV5(pools, req.Session.ID)
+	}
+	switch {
+	case slot == 0:
+		return false
+	case ld.entryAt(slot).session() == req.slot: // the request still needs its session
+		ld.denyEntry(slot, ld.entryAt(slot).expiryReason())
+	default:
+		ld.expireEntry(slot)
+	}
+	return true
+}
+
+func (ld *Ledger) overdueEntry(pools []poolSlot, except entrySlot) entrySlot {
+	var first *waiter
+	seen := map[*waitlist]bool{nil: true}
 	for _, pool := range pools {
-		for _, x := range ld.queue.claimsOn(pool) {
-			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).session()).ID != asks {
-				ld.expireEntry(x.entry)
-				return true
-			}
+		l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
+		if seen[l] {
+			continue
+		}
+		seen[l] = true
+		at := slices.IndexFunc(l.wants, func(x want) bool { return x.entry != except && ld.entryDue(x.entry) <= ld.Now() })
+		if at >= 0 && (first == nil || compareWaiters(l.wants[at].waiter, first) < 0) {
+			first = l.wants[at].waiter
 		}
 	}
-	return false
+	if first == nil {
+		return 0
+	}
+	return first.entry
 }
 
 // QueueEntryByHandle returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
@@ -576,6 +600,7 @@ func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool)
 func (ld *Ledger) emptyQueue() {
 	events := ld.events
 	ld.endAllEntries()
+	ld.queue.marks = nil
 	ld.toServe = nil
 	ld.ServedTo = Turn{}
 	ld.events = events

@@ -1,7 +1,9 @@
 package lease
 
 import (
+	"maps"
 	"slices"
+	"unique"
 )
 
 // This file decides when a request may overtake an earlier waiter in the queue. Free seats should stay idle only for
@@ -36,21 +38,21 @@ func (ld *Ledger) seatsBy(pool poolSlot, by deadline) int {
 	return seats
 }
 
-// claimCounts reports whether later requests must leave free seats of a pool for the given waiter.
-func (ld *Ledger) claimCounts(pool poolSlot, x *claim) bool { return !x.aside && ld.inReach(pool, x) }
-
+// inReach reports whether enough seats of a pool could be free by a waiter's deadline.
 func (ld *Ledger) inReach(pool poolSlot, x *claim) bool {
 	return !ld.pinned.has(pool) || x.by.at == 0 || x.need <= ld.seatsBy(pool, x.by)
 }
 
-// claimedSeats returns how many seats of a pool all waiters together keep from new requests.
-func (ld *Ledger) claimedSeats(pool poolSlot) (seats int) {
-	for _, x := range ld.queue.claimsOn(pool) {
-		if ld.claimCounts(pool, &x) {
-			seats += x.need
-		}
+// claimedSeats returns how many of a pool's free seats all waiters together keep from new requests.
+func (ld *Ledger) claimedSeats(pool poolSlot, free int, scan *claimScan) (seats int) {
+	if free <= 0 {
+		return 0
 	}
-	return seats
+	ld.eachClaim(pool, endOfQueue, scan, func(x claim) bool {
+		seats += x.need
+		return seats < free
+	})
+	return min(seats, free)
 }
 
 // decideClaims updates a queue entry after a failed attempt to serve it. It records which item is blocked, and whether
@@ -70,7 +72,10 @@ func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 func (ld *Ledger) claimsLess(old, p *QueueRecord) bool {
 	stepsAside := p.Aside && !old.Aside
 	leavesCap := old.Cap != 0 && p.Cap != old.Cap
-	mayMissDeadline := ld.applies(waitersCanBeOvertaken) && p.Until < old.Until && !ld.pinned.empty()
+	mayMissDeadline := ld.applies(waitersCanBeOvertaken) && p.Until < old.Until
+	if !ld.applies(waitlistsPerFeature) && ld.pinned.empty() {
+		mayMissDeadline = false
+	}
 	return stepsAside || leavesCap || mayMissDeadline
 }
 
@@ -83,7 +88,7 @@ func (ld *Ledger) waitsInsideBooking(req *request) bool {
 	}
 	return !slices.ContainsFunc(req.Items, func(it Item) bool {
 		return ld.heldBy(req.row, it) == 0 && !slices.ContainsFunc(ld.bookingAt(slot).Lines, func(l BookedLine) bool {
-			for pool, need := range ld.claimsOf(req.Tenant, it, false) { // the feature, or the license tokens that pay for it
+			for pool, need := range ld.needsOf(req.Tenant, it, false) { // the feature, or the license tokens that pay for it
 				if pool == l.pool() && need <= l.Item.Count {
 					return true
 				}
@@ -97,6 +102,8 @@ func (ld *Ledger) waitsInsideBooking(req *request) bool {
 // released in time, except those that are borrowed or lingering past the deadline. A request that can never be served
 // must not block free seats.
 func (ld *Ledger) everServable(req *request, by deadline) bool {
+	probe := req.asProbe()
+	defer func() { req.scan.work += probe.scan.work }()
 	least := map[string]int{} // the fewest seats of each feature that the request could need
 	for _, it := range req.Items {
 		if ld.heldBy(req.row, it) != 0 {
@@ -107,7 +114,7 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 		tokens := 0
 		ways := 0
 		for _, i := range pools {
-			cost, ok := ld.tokenCost(i, req.who, it, by)
+			cost, ok := ld.tokenCost(i, &probe, it, by)
 			if !ok {
 				continue
 			}
@@ -120,6 +127,9 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 				tokens = 0
 			}
 			ways++
+			if tokens == 0 {
+				break
+			}
 		}
 		if ways == 0 {
 			return false
@@ -128,7 +138,7 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 		least[of] += tokens
 	}
 	for name, n := range least {
-		if name != "" && n > ld.mostFor(req.who, by, ld.serving(featureKey{req.Tenant, name})...) {
+		if name != "" && n > ld.mostFor(&probe, 1, by, ld.serving(featureKey{req.Tenant, name})...) {
 			return false
 		}
 	}
@@ -137,49 +147,59 @@ func (ld *Ledger) everServable(req *request, by deadline) bool {
 
 // tokenCost returns how many license tokens an item costs in a pool. The cost of a suite component is 0, because one suite
 // seat pays for all components. The second result is false if the client cannot possibly get the item by the deadline.
-func (ld *Ledger) tokenCost(pool poolSlot, who matched, it Item, by deadline) (tokens int, ok bool) {
+func (ld *Ledger) tokenCost(pool poolSlot, probe *request, it Item, by deadline) (tokens int, ok bool) {
 	p := ld.pools.At(pool)
 	n := it.Count
-	if n > min(ld.largestCheckout(pool), ld.mostFor(who, by, pool)) {
+	if n > min(ld.largestCheckout(pool), ld.mostFor(probe, n, by, pool)) {
 		return 0, false
 	}
 	if p.Draw.Of == "" {
 		return 0, true
 	}
 	cost := p.Draw.cost(n)
-	ok = slices.ContainsFunc(ld.acceptedPayers(p, it.Accept), func(i poolSlot) bool { return cost <= ld.mostFor(who, by, i) })
+	ok = slices.ContainsFunc(ld.acceptedPayers(p, it.Accept), func(i poolSlot) bool { return cost <= ld.mostFor(probe, cost, by, i) })
 	if p.Draw.Suite {
 		cost = 0
 	}
 	return cost, ok
 }
 
+// claimQuery holds the arguments of claimsAhead, and claimCount holds its results.
+type (
+	claimQuery struct {
+		pool   poolSlot
+		enough int
+	}
+	claimCount struct{ seats, entries int }
+)
+
 // claimsAhead returns how many seats of a pool a request must leave for earlier waiters. It also returns the number of
-// those waiters.
-func (ld *Ledger) claimsAhead(pool poolSlot, req *request) (seats, entries int) {
+// those waiters. It may stop counting once it has found enough seats.
+func (ld *Ledger) claimsAhead(pool poolSlot, req *request, enough int) (seats, entries int) {
 	if !ld.applies(waitersCanBeOvertaken) {
 		return ld.claimsAheadV4(pool, req)
 	}
 	ld.updateClaims()
-	l := ld.queue.waitlists[pool]
-	if l == nil || req.moves {
+	if ld.queue.empty() || req.moves {
 		return 0, 0
 	}
-	own := ld.turnOf(req)
-	stalls := ld.stalledBy(req.slot)
-	for i := range l.claims {
-		x := &l.claims[i]
-		if compareClaims(*x, own) >= 0 {
-			break
-		}
-		if !ld.claimCounts(pool, x) {
-			continue
-		}
-		if ld.stalled(x, stalls) { // overtaking this waiter means overtaking all later waiters too
-			break
+	scan := &req.scan
+	if n, known := scan.ahead[claimQuery{pool, enough}]; known {
+		return n.seats, n.entries
+	}
+	ld.eachClaim(pool, ld.turnOf(req), scan, func(x claim) bool {
+		if ld.stalledBy(req)[x.entry] { // overtaking this waiter means overtaking all later waiters too
+			return false
 		}
 		seats += x.need
 		entries++
+		return seats < enough
+	})
+	if len(ld.poolIndex.paidFrom(ld.pools.At(pool).feature())) > 0 { // each pool that it pays for asks again
+		if scan.ahead == nil {
+			scan.ahead = map[claimQuery]claimCount{}
+		}
+		scan.ahead[claimQuery{pool, enough}] = claimCount{seats, entries}
 	}
 	return seats, entries
 }
@@ -193,42 +213,52 @@ func (ld *Ledger) turnOf(req *request) claim {
 	return claim{priority: ld.priority(req.Tenant, req.who), ticket: ld.Places + 1}
 }
 
-// stalledBy finds the waiters that could deadlock with a session. It looks at each pool where the session holds seats.
-// For each of these pools, it returns the first waiter that needs seats from this session or from another waiting
-// session.
-func (ld *Ledger) stalledBy(session sessionSlot) (stalls map[poolSlot]claim) {
-	for pool, held := range ld.holdingsOf(session) {
-		l := ld.queue.waitlists[pool]
-		if l == nil {
-			continue
+// stalledBy returns the waiters that could deadlock with a request's session. In each pool where the session holds seats,
+// these are the first waiter that needs seats from this session or from another waiting session, and all waiters behind
+// it.
+func (ld *Ledger) stalledBy(req *request) map[entrySlot]bool {
+	scan := &req.scan
+	if scan.stalled != nil || req.row == nil || req.row.Leases == 0 {
+		return scan.stalled
+	}
+	scan.stalled = map[entrySlot]bool{}
+	holdings := ld.holdingsOf(req.slot)
+	for _, pool := range slices.Sorted(maps.Keys(holdings)) {
+		unavailable := ld.stuckSeats(pool, req.slot, holdings[pool]) + ld.keptByReservations(pool)
+		var first claim
+		ld.eachClaim(pool, ld.turnOf(req), scan, func(x claim) bool {
+			if x.need > ld.seatsBy(pool, x.by)-unavailable {
+				first = x
+			}
+			return first.entry == 0
+		})
+		if first.entry != 0 {
+			ld.eachWaiterFrom(pool, first, func(entry entrySlot) { scan.stalled[entry] = true })
 		}
-		unavailable := ld.stuckSeats(pool, session, held) + ld.keptByReservations(pool)
-		for i := range l.claims {
-			if x := &l.claims[i]; ld.claimCounts(pool, x) && x.need > ld.seatsBy(pool, x.by)-unavailable {
-				if stalls == nil {
-					stalls = map[poolSlot]claim{}
-				}
-				stalls[pool] = *x
-				break
+	}
+	return scan.stalled
+}
+
+// eachWaiterFrom visits the waiters that a pool fits, from a position in the queue on.
+func (ld *Ledger) eachWaiterFrom(pool poolSlot, from claim, visit func(entrySlot)) {
+	for _, x := range ld.queue.v5.claims[pool] {
+		if compareClaims(x.claim, from) >= 0 {
+			visit(x.entry)
+		}
+	}
+	if l := ld.queue.waitlistOf(ld.pools.At(pool).feature()); l != nil {
+		for _, x := range l.wants[l.before(from):] {
+			if ld.mayDrawOn(pool, x.demand.Value()) {
+				visit(x.entry)
 			}
 		}
 	}
-	return stalls
 }
 
 // stuckSeats returns how many seats of a pool are held by waiting sessions, counting the given session as waiting. The
 // last argument is the number of seats that the given session holds.
 func (ld *Ledger) stuckSeats(pool poolSlot, session sessionSlot, held int) int {
 	return ld.queue.heldByWaiters[pool] - ld.queue.holdings[session][pool] + held
-}
-
-// stalled reports whether stalledBy found that a waiter could deadlock, or that an earlier waiter for the same pool
-// could.
-func (ld *Ledger) stalled(x *claim, stalls map[poolSlot]claim) bool {
-	return len(stalls) > 0 && slices.ContainsFunc(ld.queue.poolsOf[x.entry], func(pool poolSlot) bool {
-		first, found := stalls[pool]
-		return found && compareClaims(*x, first) >= 0
-	})
 }
 
 // holdingsOf returns, for each pool, how many seats a session would free by checking in all of its leases.
@@ -253,8 +283,17 @@ func (ld *Ledger) holdingsOf(session sessionSlot) (held map[poolSlot]int) {
 	return held
 }
 
-// countHoldings updates heldByWaiters after the leases or queue entries of a session have changed.
+// countHoldings updates the queue after the leases or queue entries of a session have changed.
 func (ld *Ledger) countHoldings(session sessionSlot) {
+	before := ld.queue.holdings[session]
+	ld.recountHoldings(session)
+	if held := ld.queue.holdings[session]; ld.applies(waitlistsPerFeature) && !maps.Equal(before, held) {
+		ld.setHolder(session, held)
+	}
+}
+
+// recountHoldings updates a session's part of heldByWaiters.
+func (ld *Ledger) recountHoldings(session sessionSlot) {
 	q := &ld.queue
 	for pool, n := range q.holdings[session] {
 		q.heldByWaiters[pool] -= n
@@ -284,22 +323,28 @@ type capKey struct {
 	capShare
 }
 
-// claimCap adds a queue entry to the waiters for its MAX rule, if that rule applies to the
-// pool.
-func (ld *Ledger) claimCap(p *QueueRecord, pool poolSlot, x *claim) {
-	if p.Cap == 0 || !ld.rulesOf(pool).hasCap(p.Cap-1) {
+// claimCap adds a waiter to the list of those that wait for its MAX rule, or moves it there.
+func (ld *Ledger) claimCap(w *waiter) {
+	ld.unclaimCap(w.entry, false)
+	p := ld.entryAt(w.entry)
+	if p.Cap == 0 || ld.heldBy(ld.sessions.At(p.session()), p.Items[p.Short]) != 0 {
 		return
 	}
-	who := ld.principalOf(p.session())
-	key := capKey{ld.pools.At(pool).feature(), ld.rulesOf(pool).capShareOf(p.Cap-1, &who)}
-	if claimed, found := ld.queue.capOf[x.entry]; found {
-		x.capped = claimed == key
-		return
+	for pool, need := range ld.needsOf(w.queue.tenant, p.Items[p.Short], p.Books != "") {
+		if rules := ld.rulesOf(pool); rules.hasCap(p.Cap - 1) {
+			who := ld.principalOf(p.session())
+			x := w.claim
+			x.need = need
+			ld.queue.addCapWaiter(capKey{ld.pools.At(pool).feature(), rules.capShareOf(p.Cap-1, &who)}, x)
+			return
+		}
 	}
-	x.capped = true
-	ld.queue.capOf[x.entry] = key
-	at, _ := slices.BinarySearchFunc(ld.queue.capWaiters[key], *x, compareClaims)
-	ld.queue.capWaiters[key] = slices.Insert(ld.queue.capWaiters[key], at, *x)
+}
+
+func (q *queueIndex) addCapWaiter(key capKey, x claim) {
+	q.capOf[x.entry] = key
+	at, _ := slices.BinarySearchFunc(q.capWaiters[key], x, compareClaims)
+	q.capWaiters[key] = slices.Insert(q.capWaiters[key], at, x)
 }
 
 // unclaimCap removes a queue entry from the list of requests that wait for a MAX limit. If mark is true, unclaimCap
@@ -374,27 +419,55 @@ func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecor
 			p := ld.entryAt(c.entry)
 			return x.countsUnder(share, ld.principalOf(p.session())) && !served(p)
 		}
-		for _, i := range ld.poolIndex.ofFeature(feature) {
-			if l := ld.queue.waitlists[i]; l != nil && ld.rulesOf(i).hasCap(share.rule) && slices.ContainsFunc(l.claims, exceeds) {
-				ld.markForReviewOf(i)
-			}
+		if ld.applies(waitlistsPerFeature) {
+			ld.reviewCap(pool, exceeds)
+		} else {
+			ld.reviewCapV5(feature, share.rule, exceeds)
 		}
 	}
 }
 
-// capMayAdmit reports whether a queue entry that a MAX limit has blocked is worth retrying now.
-func (ld *Ledger) capMayAdmit(pool poolSlot, x *claim) bool {
-	key := ld.queue.capOf[x.entry]
-	if ld.rulesOf(pool).capRoom(key.capShare) <= 0 && !ld.pinned.has(pool) {
-		return false
+// reviewCap reviews the waiters for a pool's feature that exceed a MAX limit.
+func (ld *Ledger) reviewCap(pool poolSlot, exceeds func(claim) bool) {
+	l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
+	if l == nil {
+		return
 	}
-	return ld.queue.capWaiters[key][0].entry == x.entry || ld.queue.holdings[ld.entryAt(x.entry).session()] != nil
+	var last unique.Handle[demand]
+	most := 0
+	for _, x := range l.wants {
+		if x.aside {
+			continue
+		}
+		if x.demand != last {
+			last = x.demand
+			most = ld.mostNeeded(l, last.Value())
+		}
+		c := x.claim
+		c.need = most
+		if exceeds(c) {
+			ld.markWaiter(x.waiter, true)
+		}
+	}
+}
+
+// mostNeeded returns an upper bound on the seats of a waitlist's feature that an item needs.
+func (ld *Ledger) mostNeeded(l *waitlist, d demand) (most int) {
+	if d.Feature == l.feature {
+		return d.Count
+	}
+	for _, i := range ld.poolIndex.ofFeature(featureKey{l.queue.tenant, d.Feature}) {
+		if draw := ld.pools.At(i).Draw; draw.Of == l.feature {
+			most = max(most, draw.cost(d.Count))
+		}
+	}
+	return most
 }
 
 // capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
 // seats are released in time, except those that are borrowed or lingering past the deadline.
 func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
-	for pool, need := range ld.claimsOf(req.Tenant, it, req.books != nil) {
+	for pool, need := range ld.needsOf(req.Tenant, it, req.books != nil) {
 		if !ld.rulesOf(pool).hasCap(rule) {
 			continue
 		}

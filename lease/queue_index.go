@@ -3,7 +3,6 @@ package lease
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 
@@ -15,18 +14,18 @@ type queueIndex struct {
 	slots table.Numbers[entrySlot]
 	due   table.Due[entrySlot, Time]
 	n     int
-	// ofSession lists the queue entries of each session, oldest first. poolsOf lists the pools that each entry waits
-	// for. The waitlists map is keyed by pool. No result depends on the iteration order of these maps.
+	// ofSession lists the queue entries of each session, oldest first. No result depends on the iteration order of
+	// the maps in this index.
 	ofSession map[sessionSlot][]entrySlot
-	poolsOf   map[entrySlot][]poolSlot
-	waitlists map[poolSlot]*waitlist
+	waiters   map[entrySlot]*waiter
+	// tenants holds each tenant that has queue entries, and backlog those of them that have deferred retries.
+	tenants, backlog map[string]*tenantQueue
+	// marks lists what the current command has marked. It is empty between commands.
+	marks []mark
 	// byHandle finds a queue entry by its handle.
 	byHandle map[Handle]entrySlot
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
 	ofBooking map[bookingKey]entrySlot
-	// The "unfit" set holds the queue entries that no pool can serve. Such an entry requests more seats than any
-	// license provides, or its session already holds everything that it requests.
-	unfit map[entrySlot]bool
 	// The "changed" list holds the sessions that gained or lost leases, and whose waitlist entries must be recomputed.
 	changed []sessionSlot
 	// ofTenant holds all queue entries of each tenant. bookingsOfTenant holds only each tenant's waiting bookings.
@@ -40,6 +39,10 @@ type queueIndex struct {
 	// counts down by session.
 	heldByWaiters map[poolSlot]int
 	holdings      map[sessionSlot]map[poolSlot]int
+	// heldLists lists the waitlists that have each session as a holder.
+	heldLists map[sessionSlot][]*waitlist
+
+	v5 queueIndexV5
 }
 
 // name adds a queue entry to the index by handle, if it has a handle.
@@ -54,16 +57,11 @@ func (q *queueIndex) len() int { return q.n }
 
 func (q *queueIndex) empty() bool { return q.n == 0 }
 
-// claimsOn returns the claims on a pool in queue order. The caller must not change them.
-func (q *queueIndex) claimsOn(pool poolSlot) []claim {
-	if l := q.waitlists[pool]; l != nil {
-		return l.claims
-	}
-	return nil
-}
-
 // claimsOutdated reports whether updateClaims has work to do.
 func (q *queueIndex) claimsOutdated() bool { return len(q.changed) > 0 }
+
+// marked reports whether the current command has given the queue work to do.
+func (q *queueIndex) marked() bool { return len(q.marks) > 0 || q.claimsOutdated() }
 
 // withHandle returns the queue entry that has a handle, or 0.
 func (q *queueIndex) withHandle(h Handle) entrySlot { return q.byHandle[h] }
@@ -80,144 +78,23 @@ func (q *queueIndex) waitingBookingsOf(tenant string) int { return len(q.booking
 // byDeadline returns the index of the times at which queue entries expire.
 func (q *queueIndex) byDeadline() *table.Due[entrySlot, Time] { return &q.due }
 
-// waiting returns the number of requests that wait for a pool.
-func (q *queueIndex) waiting(pool poolSlot) int { return len(q.claimsOn(pool)) }
-
 func newQueueIndex() queueIndex {
 	return queueIndex{
 		ofSession:        map[sessionSlot][]entrySlot{},
-		poolsOf:          map[entrySlot][]poolSlot{},
+		waiters:          map[entrySlot]*waiter{},
+		tenants:          map[string]*tenantQueue{},
+		backlog:          map[string]*tenantQueue{},
 		byHandle:         map[Handle]entrySlot{},
 		ofBooking:        map[bookingKey]entrySlot{},
-		unfit:            map[entrySlot]bool{},
-		waitlists:        map[poolSlot]*waitlist{},
 		ofTenant:         slotsByTenant[entrySlot]{},
 		bookingsOfTenant: slotsByTenant[entrySlot]{},
 		capWaiters:       map[capKey][]claim{},
 		capOf:            map[entrySlot]capKey{},
 		heldByWaiters:    map[poolSlot]int{},
 		holdings:         map[sessionSlot]map[poolSlot]int{},
+		heldLists:        map[sessionSlot][]*waitlist{},
+		v5:               newQueueIndexV5(),
 	}
-}
-
-// waitlist lists the requests that wait for one pool, in queue order. Waitlists are computed from the queue entries,
-// the licenses and the leases of the waiting sessions.
-type waitlist struct{ claims []claim }
-
-// claim is the number of seats that one queue entry needs from one pool.
-type claim struct {
-	priority int
-	ticket   uint64
-	entry    entrySlot
-	need     int
-	// The retry flag is true if the entry should be tried again when seats of this pool become free. The flag is set
-	// if the entry's last attempt failed in this pool, or if the entry has let others overtake it. The aside flag is a
-	// copy of QueueRecord.Aside.
-	retry, aside bool
-	// The capped flag is true if a MAX rule that applies to this pool blocks the entry.
-	capped bool
-	by     deadline
-}
-
-func compareClaims(x, y claim) int {
-	return cmp.Or(cmp.Compare(y.priority, x.priority), cmp.Compare(x.ticket, y.ticket))
-}
-
-// enterWaitlists adds a queue entry to the waitlist of every pool that could serve it. The entry is first removed from
-// any waitlists that it is already on.
-func (ld *Ledger) enterWaitlists(slot entrySlot) {
-	ld.leaveWaitlists(slot, false)
-	p := ld.entryAt(slot)
-	s := ld.sessions.At(p.session())
-	tenant := ld.owner(p.session()).tenant()
-	ld.countHoldings(p.session())
-	if p.Cancelled {
-		return
-	}
-	unfit := false
-	for n, it := range p.Items {
-		if ld.heldBy(s, it) != 0 {
-			continue
-		}
-		none := true
-		for pool, need := range ld.claimsOf(tenant, it, p.Books != "") {
-			none = false
-			x := claim{
-				priority: p.Priority,
-				ticket:   p.Ticket,
-				entry:    slot,
-				need:     need,
-				retry:    n == p.Short || p.Aside && p.Cap == 0,
-				aside:    p.Aside,
-				by:       ld.deadlineOfEntry(p),
-			}
-			if n == p.Short {
-				ld.claimCap(p, pool, &x)
-			}
-			l := ld.queue.waitlists[pool]
-			if l == nil {
-				l = &waitlist{}
-				ld.queue.waitlists[pool] = l
-			}
-			at, found := slices.BinarySearchFunc(l.claims, x, compareClaims)
-			if found { // two items of the entry match this pool
-				l.claims[at].need += x.need
-				l.claims[at].retry = l.claims[at].retry || x.retry
-				l.claims[at].capped = l.claims[at].capped || x.capped
-				continue
-			}
-			l.claims = slices.Insert(l.claims, at, x)
-			ld.queue.poolsOf[slot] = append(ld.queue.poolsOf[slot], pool)
-		}
-		unfit = unfit || none
-	}
-	if unfit || len(ld.queue.poolsOf[slot]) == 0 {
-		ld.queue.unfit[slot] = true
-	}
-}
-
-// claimsOf yields each pool that an item could take seats or license tokens from, and how many the item needs. Pools
-// that are too small for the item are skipped, so that their free seats stay available to other requests.
-func (ld *Ledger) claimsOf(tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
-	return func(yield func(pool poolSlot, need int) bool) {
-		pools, _ := ld.poolsThatServe(tenant, it, books)
-		for _, i := range pools {
-			if it.Count > ld.largestCheckout(i) {
-				continue
-			}
-			if !yield(i, it.Count) {
-				return
-			}
-			p := ld.pools.At(i)
-			if p.Draw.Of == "" {
-				continue
-			}
-			for _, payer := range ld.acceptedPayers(p, it.Accept) {
-				if cost := p.Draw.cost(it.Count); cost <= ld.largestCheckout(payer) && !yield(payer, cost) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// leaveWaitlists removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
-// waiters on those lists.
-func (ld *Ledger) leaveWaitlists(slot entrySlot, mark bool) {
-	p := ld.entryAt(slot)
-	for _, pool := range ld.queue.poolsOf[slot] {
-		l := ld.queue.waitlists[pool]
-		at, _ := slices.BinarySearchFunc(l.claims, claim{priority: p.Priority, ticket: p.Ticket}, compareClaims)
-		l.claims = slices.Delete(l.claims, at, at+1)
-		if len(l.claims) == 0 {
-			delete(ld.queue.waitlists, pool)
-		} else if mark {
-			ld.markForService(pool)
-		}
-	}
-	ld.unclaimCap(slot, mark)
-	delete(ld.queue.poolsOf, slot)
-	delete(ld.queue.unfit, slot)
 }
 
 // outdateClaims records that the leases of a session have changed. Later, updateClaims recomputes how many seats the
@@ -240,7 +117,9 @@ func (ld *Ledger) updateClaims() {
 			ld.advanceShortItem(slot)
 			ld.enterWaitlists(slot)
 			ld.markWaitlistsOf(slot)
-			if ld.queue.unfit[slot] && len(ld.queue.poolsOf[slot]) == 0 {
+			if ld.applies(waitlistsPerFeature) {
+				ld.markWaiter(ld.queue.waiters[slot], true)
+			} else if ld.queue.v5.unfit[slot] && len(ld.queue.v5.poolsOf[slot]) == 0 {
 				ld.addMark(unfitEntries)
 			}
 		}
@@ -263,49 +142,6 @@ func (ld *Ledger) advanceShortItem(slot entrySlot) {
 		p.Cap = 0
 		ld.setEntry(slot, p)
 	}
-}
-
-func (ld *Ledger) rebuildWaitlists() {
-	for _, tenant := range slices.Sorted(maps.Keys(ld.queue.ofTenant)) {
-		ld.rebuildWaitlistsOf(tenant)
-	}
-	if !ld.applies(queueHasOneOrder) {
-		ld.markAllForService()
-	}
-}
-
-// rebuildWaitlistsOf rebuilds a tenant's waitlists after its seat counts or policy have changed. It also schedules a
-// retry of all the tenant's queue entries. Before log version 5, the caller must schedule the retry by calling
-// markAllForService.
-func (ld *Ledger) rebuildWaitlistsOf(tenant string) {
-	q := &ld.queue
-	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
-	for _, slot := range slots {
-		for _, pool := range q.poolsOf[slot] {
-			delete(q.waitlists, pool)
-		}
-		delete(q.capWaiters, q.capOf[slot])
-		delete(q.capOf, slot)
-		delete(q.poolsOf, slot)
-	}
-	for _, slot := range slots { // going in queue order means that every insertion is an append
-		ld.enterWaitlists(slot)
-	}
-	if ld.applies(queueHasOneOrder) {
-		ld.markForReview(slots)
-	}
-}
-
-// position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, the result is
-// the highest of its positions.
-func (ld *Ledger) position(slot entrySlot) int {
-	p := ld.entryAt(slot)
-	most := 0
-	for _, pool := range ld.queue.poolsOf[slot] {
-		at, _ := slices.BinarySearchFunc(ld.queue.waitlists[pool].claims, claim{priority: p.Priority, ticket: p.Ticket}, compareClaims)
-		most = max(most, at)
-	}
-	return most + 1
 }
 
 // reindexQueue rebuilds the indexes of queue entries. The waitlists are rebuilt later, because they depend on
@@ -332,6 +168,7 @@ func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
 	q.name(p.Handle, slot)
 	q.ofSession[p.session()] = append(q.ofSession[p.session()], slot)
 	q.ofTenant.add(tenant, slot)
+	q.addWaiter(tenant, slot, p)
 	if p.Books != "" {
 		q.ofBooking[ld.bookingKeyOf(p)] = slot
 		q.bookingsOfTenant.add(tenant, slot)
@@ -344,7 +181,6 @@ func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
 // checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
 func (ld *Ledger) checkQueue() (err error) {
 	n := 0
-	claims := 0
 	offers := 0
 	ld.entries.All(func(i entrySlot, r **QueueRecord) bool {
 		if *r == nil {
@@ -371,22 +207,12 @@ func (ld *Ledger) checkQueue() (err error) {
 			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
 		case p.Books != "" && !ld.onlyWaits(p.session()):
 			err = fmt.Errorf("waiting booking %s uses a client's session", p.Books)
-		case p.Cancelled:
-		default:
-			err = ld.checkClaims(i, p, s)
 		}
-		claims += len(ld.queue.poolsOf[i])
 		return err == nil
 	})
 	for k, slot := range ld.queue.ofBooking {
 		if p := ld.entryAt(slot); err == nil && (p == nil || ld.bookingKeyOf(p) != k) {
 			err = fmt.Errorf("waiting booking %s has no queue entry", k.id)
-		}
-	}
-	for _, l := range ld.queue.waitlists {
-		claims -= len(l.claims)
-		if err == nil && (len(l.claims) == 0 || !slices.IsSortedFunc(l.claims, compareClaims)) {
-			err = fmt.Errorf("a pool's list of waiting requests must be sorted and not empty (length: %d)", len(l.claims))
 		}
 	}
 	ld.pins.All(func(_ leaseSlot, p **Pin) bool {
@@ -398,9 +224,12 @@ func (ld *Ledger) checkQueue() (err error) {
 	if err == nil {
 		err = ld.checkHoldings()
 	}
-	countersMatch := n == ld.queue.n && claims == 0 && offers == ld.pinned.offerCount()
+	if err == nil && !ld.applies(waitlistsPerFeature) {
+		err = ld.checkWaitlistsV5()
+	}
+	countersMatch := n == ld.queue.n && offers == ld.pinned.offerCount()
 	if err == nil && (!countersMatch || n > maxClusterEntries) {
-		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; waitlist items without an entry: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, -claims, offers, ld.pinned.offerCount())
+		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, offers, ld.pinned.offerCount())
 	}
 	return err
 }
@@ -411,7 +240,7 @@ func (ld *Ledger) checkHoldings() error {
 	fresh.queue.heldByWaiters = map[poolSlot]int{}
 	fresh.queue.holdings = map[sessionSlot]map[poolSlot]int{}
 	for session := range ld.queue.ofSession {
-		fresh.countHoldings(session)
+		fresh.recountHoldings(session)
 	}
 	if !maps.Equal(fresh.queue.heldByWaiters, ld.queue.heldByWaiters) {
 		return fmt.Errorf("waiting sessions hold %v seats, but %v are counted", fresh.queue.heldByWaiters, ld.queue.heldByWaiters)
@@ -423,36 +252,4 @@ func (ld *Ledger) checkHoldings() error {
 func (ld *Ledger) onlyWaits(session sessionSlot) bool {
 	s := ld.sessions.At(session)
 	return s.ephemeral() && s.Leases == 0 && len(ld.queue.ofSession[session]) <= 1
-}
-
-// checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
-// other.
-func (ld *Ledger) checkClaims(slot entrySlot, p *QueueRecord, s *sessionRow) error {
-	want := map[poolSlot]int{}
-	unfit := false
-	for _, it := range p.Items {
-		if ld.heldBy(s, it) != 0 {
-			continue
-		}
-		none := true
-		for pool, need := range ld.claimsOf(ld.owner(p.session()).tenant(), it, p.Books != "") {
-			want[pool] += need
-			none = false
-		}
-		unfit = unfit || none
-	}
-	unfit = unfit || len(want) == 0
-	if unfit != ld.queue.unfit[slot] {
-		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !ld.queue.unfit[slot])
-	}
-	for _, pool := range ld.queue.poolsOf[slot] {
-		right := func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }
-		if !slices.ContainsFunc(ld.queue.claimsOn(pool), right) {
-			return fmt.Errorf("queue entry %d needs seats (%d) from pool %d, but is not listed correctly among the requests that wait for that pool", p.Ticket, want[pool], pool)
-		}
-	}
-	if len(want) != len(ld.queue.poolsOf[slot]) {
-		return fmt.Errorf("queue entry %d is on the wrong number of waitlists (%d instead of %d)", p.Ticket, len(ld.queue.poolsOf[slot]), len(want))
-	}
-	return nil
 }

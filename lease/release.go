@@ -342,8 +342,6 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	ld.freeHandle(slot)
 	ld.leaseIndex.remove(slot)
 	ld.reviewExcess(used)
-	ld.markSessionLimits(pool)
-	ld.markSessionLimits(payer)
 	ld.outdateClaims(session)
 	ld.markAfterReturn(pool)
 	ld.markAfterReturn(payer)

@@ -237,19 +237,6 @@ func (ld *Ledger) sessionsInOtherPools(pool poolSlot, who Principal) (n int) {
 	return n
 }
 
-// markSessionLimits runs after a lease of a pool has ended. It retries the waiters of the family's pools that limit a
-// user's sessions.
-func (ld *Ledger) markSessionLimits(pool poolSlot) {
-	if pool == 0 || ld.queue.empty() || !ld.poolIndex.hasSiblings(pool) || !ld.applies(sessionsCountAcrossPools) {
-		return
-	}
-	for _, i := range ld.familyOf(pool) {
-		if ld.pools.At(i).Share.Total > 0 {
-			ld.markForService(i)
-		}
-	}
-}
-
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
 // argument is the earliest time when one of the user's sessions can be replaced.
 func (ld *Ledger) sessionsExceeded(pool poolSlot, who Principal, n int, stays Time) *Refusal {

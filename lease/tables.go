@@ -62,8 +62,8 @@ type Header struct {
 	// If a license is installed after that restore, the period in which its checkouts are blocked also starts at this
 	// time.
 	UnknownSince Time
-	// ServedTo is the last waiting request that a command tried to serve before reaching its work limit. See
-	// resumeMark.
+	// ServedTo is the last waiting request that a command tried to serve before reaching its work limit. Only
+	// log version 5 uses it; see resumeMark.
 	ServedTo Turn
 	// All future fencing tokens are greater than Floor. High is the highest fencing token issued so far.
 	Floor, High Token
@@ -95,7 +95,9 @@ type tables struct {
 	overdrawn []Overdrawn
 	draws     table.Rows[drawSlot, drawRow] // license tokens and suite seats that pay for leases
 	entries   table.Rows[entrySlot, *QueueRecord]
-	// toServe lists the pools whose waiting requests must be retried. In snapshots, toServe is named "stirred".
+	// retries marks the queue entries that must be tried again. Before log version 6, toServe lists their pools instead. In
+	// snapshots, both are named "stirred".
+	retries table.Rows[entrySlot, retry]
 	toServe []queueMark
 	// fences is sorted by tenant and feature. Every change replaces the slice.
 	fences       []FenceRecord

@@ -148,7 +148,7 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 		t.Leases += int(p.Grants - p.Releases)
 		t.InUse += int(p.Charged)
 		t.Reserved += ld.keptByReservations(i) + ld.booking.booked(i)
-		t.Queued += ld.queue.waiting(i)
+		t.Queued += ld.waiting(i)
 		return true
 	})
 	for name, u := range ld.tenants.use {

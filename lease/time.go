@@ -37,6 +37,7 @@ func (c Date) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
 // Advance moves cluster time forward to t, and never moves it back. The second argument is the leader's wall-clock
 // time. If that time is plausible, it becomes the date that decides when licenses start and expire.
 func (ld *Ledger) Advance(t Time, wall Date) {
+	before := ld.Now()
 	passed := max(0, t.Sub(ld.Now()))
 	ld.Header.Now = max(ld.Header.Now, t)
 	ld.leaseIndex.byDeadline().CorrectKeys(ld.Now(), correctStep, ld.leaseDue)
@@ -45,7 +46,9 @@ func (ld *Ledger) Advance(t Time, wall Date) {
 	ld.advanceCalendar(passed, wall)
 	ld.recountDueTenants()
 	ld.noteStaleReports()
+	ld.markAfterFences(before)
 	ld.dropEndedFences()
+	ld.deferMarked()
 }
 
 // These limits control how the cluster's calendar date follows the leader's wall clock.
@@ -123,9 +126,9 @@ func (h *Header) followDrift(wall Date) {
 	h.AnchorTime = h.AnchorTime.Add(elapsed.Truncate(time.Millisecond))
 }
 
-// Tick advances cluster time when there are no other commands. Agreed, if set, is the current date according to a
-// quorum of nodes. The ledger normally waits before it trusts a large jump of the wall clock, but accepts the date in
-// Agreed immediately.
+// Tick advances cluster time when there are no other commands, and continues the deferred work of the wait queue.
+// Agreed, if set, is the current date according to a quorum of nodes. The ledger normally waits before it trusts a large
+// jump of the wall clock, but accepts the date in Agreed immediately.
 type Tick struct{ Agreed Date }
 
 func (Tick) isCommand() {}

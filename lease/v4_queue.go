@@ -21,7 +21,7 @@ func (ld *Ledger) markAllForService() {
 	}
 	all := []queueMark{unfitEntries}
 	ld.pools.All(func(i poolSlot, _ *PoolRecord) bool {
-		if ld.queue.waitlists[i] != nil {
+		if ld.queue.v5.claims[i] != nil {
 			all = append(all, markOf(i))
 		}
 		return true
@@ -53,7 +53,7 @@ func (ld *Ledger) serveQueueV4(index uint64) {
 func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
-		l := ld.queue.waitlists[pool]
+		l := ld.queue.v5.claims[pool]
 		if l == nil {
 			return work
 		}
@@ -66,11 +66,11 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 			return ld.reuses(pool, ld.entryAt(entry).session())
 		}
 		at := -1
-		for i, x := range l.claims {
+		for i, x := range l {
 			if free <= 0 && kept == 0 && ld.lingering.empty() && ld.pools.At(pool).Share.By == 0 {
 				return work
 			}
-			if x.retry && compareClaims(x, last) > 0 && mayGetSeats(x.entry) {
+			if x.retry && compareClaims(x.claim, last) > 0 && mayGetSeats(x.entry) {
 				at = i
 				break
 			}
@@ -85,9 +85,9 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 			ld.markForService(pool)
 			return work
 		}
-		last = l.claims[at]
+		last = l[at].claim
 		work -= len(ld.entryAt(last.entry).Items)
-		if !ld.serveEntry(index, last.entry) {
+		if !ld.serveEntryV5(index, last.entry) {
 			tries++
 		}
 	}
@@ -98,7 +98,7 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 // A new checkout counts as if it joined the queue at the position that its priority gives it.
 func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int) {
 	ld.updateClaims()
-	l := ld.queue.waitlists[pool]
+	l := ld.queue.v5.claims[pool]
 	if l == nil {
 		return 0, 0
 	}
@@ -114,8 +114,8 @@ func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int
 	} else {
 		own.priority = ld.priority(req.Tenant, req.who)
 	}
-	for i := range l.claims {
-		if x := &l.claims[i]; compareClaims(*x, own) >= 0 {
+	for i := range l {
+		if x := &l[i]; compareClaims(x.claim, own) >= 0 {
 			break
 		} else if !x.aside {
 			seats += x.need

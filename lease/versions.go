@@ -1,5 +1,10 @@
 package lease
 
+import (
+	"maps"
+	"slices"
+)
+
 // A released rule changes only with a new log version. During a rolling upgrade, all nodes must keep producing the old
 // result, even a wrong one, until every node supports the new rule. A log entry then raises the version, so all nodes
 // switch at the same point in the log.
@@ -192,12 +197,12 @@ const (
 
 	// Log version 6: the wait queue.
 
-	// claimsFollowPolicy lets a waiter claim only the pools that it is allowed to use.
-	claimsFollowPolicy ruleChange = 6
-	// servableWaitersAreServed retries a waiter after every change that could let it be served.
-	servableWaitersAreServed ruleChange = 6
-	// queueWorkIsDeferred spreads the queue work of a license, policy or mirror change over several commands.
-	queueWorkIsDeferred ruleChange = 6
+	// waitlistsPerFeature gives each feature one waitlist, instead of each pool. A waiter claims only the pools that it may
+	// use, and is tried again after every change to its features. Each tenant has its own backlog of these retries.
+	waitlistsPerFeature ruleChange = 6
+	// closedPoolsServeNobody leaves out the pools that the policy closes to a waiter when it decides whether the waiter can be
+	// served before its deadline. Before log version 6, only INCLUDE rules counted.
+	closedPoolsServeNobody ruleChange = 6
 
 	// Log version 6: bookings and jobs.
 
@@ -226,6 +231,10 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 	if begins(handleSequence) {
 		ld.assignAllHandles()
 	}
+	if begins(waitlistsPerFeature) {
+		ld.toServe = nil
+		ld.ServedTo = Turn{}
+	}
 	if err := ld.reindex(); err != nil {
 		return err
 	}
@@ -238,7 +247,10 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 	}
 	ld.chooseAllExcess()
 	ld.rebook() // older rules may have left bookings in pools without a license
-	ld.rebuildWaitlists()
+	for _, tenant := range slices.Sorted(maps.Keys(ld.queue.ofTenant)) {
+		ld.reviewQueueOf(tenant)
+	}
+	ld.deferMarked()
 	ld.settleReservations()
 	return nil
 }

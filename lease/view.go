@@ -173,9 +173,6 @@ func (v *View) Prices() []*Price { return v.t.prices }
 // AllPolicies returns the policies of the view.
 func (v *View) AllPolicies() Policies { return Policies{v.t.policies} }
 
-// QueueMarks returns the pools whose waitlists the next command must serve.
-func (v *View) QueueMarks() []uint32 { return convertSlots[uint32](v.t.toServe) }
-
 // QueueEntries calls yield for each queue entry in slot order.
 func (v *View) QueueEntries(yield func(slot uint32, r *QueueRecord) bool) {
 	v.t.eachEntry(untyped[entrySlot](yield))
@@ -188,3 +185,15 @@ func (v *View) Pins(yield func(r *PinRecord) bool) {
 
 // TrustedKeys is like Ledger.TrustedKeys.
 func (v *View) TrustedKeys() []string { return v.t.trustedKeys }
+
+// QueueMarks returns the deferred work of the wait queue. It is empty if no waiter is scheduled for a retry.
+func (v *View) QueueMarks() []uint32 {
+	marks := convertSlots[uint32](v.t.toServe)
+	v.t.retries.All(func(slot entrySlot, r *retry) bool {
+		if *r != 0 {
+			marks = append(marks, uint32(slot)|uint32(*r))
+		}
+		return true
+	})
+	return marks
+}

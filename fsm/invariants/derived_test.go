@@ -16,7 +16,7 @@ import (
 var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
 
 // ownOrder are the types whose layout depends on a random seed or on earlier queries. Ledger.Check verifies them.
-var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher"}
+var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher", "tenantQueue", "waitlist"}
 
 // lazyBound is a field that may be earlier than the time at which the next mirror report becomes stale.
 const lazyBound = "nextStale"

@@ -182,6 +182,9 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 		}
 	}
 	p.outcome.Peak = max(p.outcome.Peak, p.charges.seats)
+	if p.ledger.HasQueueBacklog() {
+		p.apply(lease.Tick{})
+	}
 	return refusal
 }
 

@@ -191,7 +191,7 @@ var ruleFixes = []mutant{
 	// The queue.
 	{
 		name: "queue-deadlock", what: "a holder waits behind a request that needs its seats",
-		edits: []edit{{"lease/queue_claims.go", "if ld.stalled(x, stalls) {", "if ld.stalled(x, stalls) && false {"}},
+		edits: []edit{{"lease/queue_claims.go", "if ld.stalledBy(req)[x.entry] {", "if false {"}},
 		tests: []test{invariant("queue-progress")},
 	},
 	{
@@ -226,17 +226,17 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-rivals", what: "the owners of a reservation are served out of order",
-		edits: []edit{{"lease/queue_serve.go", "r.include(mark &^ resumeMark)", "if mark == ld.toServe[0] { r.include(mark &^ resumeMark) } else { r.later.add(mark) }"}},
+		edits: []edit{{"lease/queue_retry.go", "slices.SortFunc(s.round, compareWaiters)", "slices.SortFunc(s.round, func(x, y *waiter) int { return compareWaiters(y, x) })"}},
 		tests: []test{regression("TestOwnersOfReservedTokensAreServedInOrderAcrossFeatures")},
 	},
 	{
 		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
-		edits: []edit{{"lease/queue_serve.go", "ld.freeSeats(pool) > free[i]", "ld.freeSeats(pool) < free[i] && false"}},
+		edits: []edit{{"lease/queue_retry.go", "return e.Kind == Ended", "return false"}},
 		tests: []test{regression("TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter")},
 	},
 	{
 		name: "queue-cap-filled", what: "a waiter keeps its claims after its cap has filled",
-		edits: []edit{{"lease/queue_claims.go", "ld.markForReviewOf(i)", ""}},
+		edits: []edit{{"lease/queue_claims.go", "ld.markWaiter(x.waiter, true)", ""}},
 		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap")},
 	},
 	{
@@ -256,8 +256,23 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
-		edits: []edit{{"lease/queue_serve.go", "return x.by.at < pin.End", "return false"}},
+		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
 		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach")},
+	},
+	{
+		name: "queue-closed-pool", what: "a waiter claims pools that it may not use",
+		edits: []edit{{"lease/queue_scan.go", "!restricted && !k.accessDependsOnSeats()", "restricted || true"}},
+		tests: []test{regression("TestAWaiterKeepsNoSeatIdleInAPoolThatThePolicyClosesToIt")},
+	},
+	{
+		name: "queue-new-holder", what: "a holder is not served when another holder starts to wait",
+		edits: []edit{{"lease/queue_claims.go", "ld.setHolder(session, held)", ""}},
+		tests: []test{regression("TestAHolderIsServedWhenAnotherHolderStartsToWait")},
+	},
+	{
+		name: "queue-unbounded", what: "one command does all the queue work of a license change",
+		edits: []edit{{"lease/queue_retry.go", "work < limit &&", "limit > 0 &&"}},
+		tests: []test{regression("TestALargeChangeIsServedInOrderOverSeveralCommands")},
 	},
 	{
 		name: "queue-unbooked", what: "the end of a booking does not offer its lingering seats",

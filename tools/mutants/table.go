@@ -134,7 +134,7 @@ var single = []mutant{
 	},
 	{
 		name: "reserve-first", what: "MAX and INCLUDE rules deny users their own reserved seats",
-		edits: []edit{{"lease/policy_admit.go", "if n == 0 || len(x.reserve) == 0 {", "if true {"}},
+		edits: []edit{{"lease/policy_admit.go", "if n == 0 || len(x.reserve) == 0 || req.probe {", "if true {"}},
 		tests: []test{policies, queue},
 	},
 	{
@@ -173,12 +173,12 @@ var single = []mutant{
 	},
 	{
 		name: "overtake", what: "a new request overtakes the queue",
-		edits: []edit{{"lease/queue_claims.go", "if l == nil || req.moves {", "if true {"}},
+		edits: []edit{{"lease/queue_claims.go", "if ld.queue.empty() || req.moves {", "if true {"}},
 		tests: []test{queue},
 	},
 	{
 		name: "serve", what: "free seats are not offered to the queue",
-		edits: []edit{{"lease/queue_serve.go", "for work := serveWork;", "ld.toServe = nil\nfor work := serveWork;"}},
+		edits: []edit{{"lease/queue_retry.go", "s.schedule(marks)", "s.schedule(nil)"}},
 		tests: []test{queue},
 	},
 	{

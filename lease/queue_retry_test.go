@@ -1,0 +1,159 @@
+package lease_test
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// The first item takes the license tokens that the second needs, until a seat that costs nothing becomes free.
+func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
+	w := newWorld(t, feature("units", 4), feature("cad", 1), ofVersion(tokenPriced("cad", 2), "2027.0"), tokenPriced("draft", 2))
+	w.must(checkout(1, "cad", 1))
+	w.must(checkout(2, "units", 2))
+	w.queued(1, waiting(and(checkout(3, "cad", 1), "draft", 1)))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("draft", 3)
+}
+
+// Session 3 needs one of the two seats of cad. Once both holders of cad wait, they may overtake it.
+func TestAHolderIsServedWhenAnotherHolderStartsToWait(t *testing.T) {
+	w := newWorld(t, feature("cad", 2), feature("mesh", 1), feature("paint", 1))
+	w.must(checkout(1, "cad", 1))
+	w.must(checkout(2, "cad", 1))
+	w.must(checkout(4, "paint", 1))
+	w.queued(1, waiting(and(checkout(3, "cad", 1), "mesh", 1)))
+	w.queued(2, waiting(checkout(1, "mesh", 1)))
+	w.do(waiting(checkout(2, "paint", 1)))
+	w.hold("mesh", 1)
+}
+
+func TestAWaiterAtACapIsServedWhenItsReservedSeatBecomesFree(t *testing.T) {
+	w := newWorld(t, feature("cad", 3))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 0), rule(lease.RuleReserve, "cad", user("ann"), 1))
+	w.must(by(1, "ann", "cad", 1))
+	w.queued(1, waiting(by(2, "ann", "cad", 1)))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2)
+}
+
+func TestAWaiterIsServedWhenAFenceEnds(t *testing.T) {
+	ends := map[string]func(w *world){
+		"by time": func(w *world) {
+			for w.FenceLeft("") > 0 {
+				w.must(lease.Renew{Session: session(2)})
+				w.wait(time.Minute)
+			}
+			w.expireDue()
+		},
+		"lifted": func(w *world) { w.must(lease.LiftFence{}) },
+	}
+	for name, end := range ends {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, feature("cad", 1))
+			w.must(checkout(1, "cad", 1))
+			patient := checkout(2, "cad", 1)
+			patient.Wait = time.Hour
+			w.queued(1, patient)
+			w.must(lease.Fence{})
+			w.must(lease.CheckIn{Session: session(1)})
+			w.hold("cad")
+			end(w)
+			w.hold("cad", 2)
+		})
+	}
+}
+
+func TestASessionsOwnExpiredEntryDoesNotDenyItsNextRequest(t *testing.T) {
+	w := newWorld(t, feature("cad", 3), feature("mesh", 1))
+	w.must(checkout(1, "mesh", 1))
+	w.queued(1, waiting(and(checkout(2, "cad", 3), "mesh", 1)))
+	w.wait(time.Minute)
+	w.must(checkout(2, "cad", 1))
+}
+
+// backlogWorld returns a ledger in which 300 requests wait for a feature with 200 pools, which are all full. The command
+// that it returns licenses seats for all of them.
+func backlogWorld(t *testing.T) (*world, lease.Command) {
+	w := newWorld(t)
+	var lines []lease.Entitlement
+	for i := range 200 {
+		lines = append(lines, ofVersion(feature("cad", 1), fmt.Sprint(1+i)))
+	}
+	w.must(install("default", "L", lines...))
+	for n := range 200 {
+		apply(t, w.Ledger, request("default", n, "holder", seatOf("cad")))
+	}
+	for n := range 300 {
+		c := request("default", 200+n, fmt.Sprint("u", n), seatOf("cad"))
+		c.Wait = time.Hour
+		mustQueue(t, w.Ledger, c)
+	}
+	w.TakeEvents()
+	return w, install("default", "M", feature("cad", 300))
+}
+
+func TestALargeChangeIsServedInOrderOverSeveralCommands(t *testing.T) {
+	w, change := backlogWorld(t)
+	w.must(change)
+	if w.QueueCounts() == 0 {
+		t.Fatal("one command served the whole queue")
+	}
+	events := slices.Clone(w.TakeEvents())
+	for w.QueueCounts() > 0 {
+		replica, err := reloaded(w.Ledger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		due := w.Due(1)
+		if len(due) == 0 {
+			t.Fatalf("%d requests still wait, but the leader has nothing to propose", w.QueueCounts())
+		}
+		w.must(due[0])
+		replica.Apply(w.index, due[0])
+		served := w.TakeEvents()
+		w.equal("a restored replica serves the same requests", reflect.DeepEqual(replica.TakeEvents(), served), true)
+		events = append(events, served...)
+	}
+	next := 0
+	for _, e := range events {
+		if e.Kind == lease.Granted {
+			w.equal("served user", e.Principal.User, fmt.Sprint("u", next))
+			next++
+		}
+	}
+	w.equal("served requests", next, 300)
+}
+
+func TestOneTenantsBacklogDoesNotAffectAnother(t *testing.T) {
+	w, change := backlogWorld(t)
+	w.must(install("lab", "L", feature("cad", 1)))
+	w.must(request("lab", 1000, "ann", seatOf("cad")))
+	w.queued(1, waiting(request("lab", 1001, "bob", seatOf("cad"))))
+	w.must(change)
+	backlog := len(w.Queue("default", "", 1000))
+	w.must(lease.CheckIn{Session: manySession(1000)})
+	w.equal("waiting in lab", len(w.Queue("lab", "", 1000)), 0)
+	w.equal("waiting in default", len(w.Queue("default", "", 1000)), backlog)
+}
+
+func TestWaitersOfLogVersion5AreServedAfterTheUpgrade(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), ofVersion(feature("cad", 1), "2027.0"))
+	if err := w.SetLogVersion(5); err != nil {
+		t.Fatal(err)
+	}
+	w.policy(rule(lease.RuleExclude, "cad:VERSION=2027.0", user("ann"), 0))
+	w.must(by(1, "carl", "cad", 1))
+	w.queued(1, waiting(by(2, "ann", "cad", 1)))
+	w.queued(2, waiting(by(3, "bob", "cad", 1)))
+	if err := w.SetLogVersion(6); err != nil {
+		t.Fatal(err)
+	}
+	w.expireDue()
+	w.hold("cad", 1, 3)
+	w.waits(2)
+}
