@@ -335,6 +335,7 @@ func (ld *Ledger) endBooking(slot bookingSlot) {
 
 // freeBookedSeats stops counting a booking's unused seats, and marks the queues that they may serve.
 func (ld *Ledger) freeBookedSeats(x *BookingRecord) {
+	ld.reviewJob(bookingKey{x.Tenant, x.ID})
 	for k := range x.Lines {
 		l := &x.Lines[k]
 		ld.postBookedLine(x, l, -1)

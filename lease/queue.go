@@ -246,6 +246,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 				p.Only = c.Only
 			}
 		}
+		ld.setEntry(entry, p) // decideClaims looks up the entry
 		ld.indexEntry(entry, &p)
 	} else {
 		p = *ld.entryAt(entry)
@@ -324,6 +325,7 @@ func (ld *Ledger) endEntry(slot entrySlot, reason Reason) {
 		delete(ld.queue.ofSession, p.session())
 	}
 	ld.countHoldings(p.session())
+	ld.queue.unindexJob(bookingKey{ld.owner(p.session()).tenant(), p.Booking}, slot)
 	ld.removeWaiter(slot)
 	*ld.entries.Edit(ld.gen, slot) = nil
 	delete(ld.queue.byHandle, p.Handle)

@@ -26,6 +26,8 @@ type queueIndex struct {
 	byHandle map[Handle]entrySlot
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
 	ofBooking map[bookingKey]entrySlot
+	// ofJob holds the waiting checkouts that name each booking.
+	ofJob map[bookingKey]map[entrySlot]bool
 	// The "changed" list holds the sessions that gained or lost leases, and whose waitlist entries must be recomputed.
 	changed []sessionSlot
 	// ofTenant holds all queue entries of each tenant. bookingsOfTenant holds only each tenant's waiting bookings.
@@ -86,6 +88,7 @@ func newQueueIndex() queueIndex {
 		backlog:          map[string]*tenantQueue{},
 		byHandle:         map[Handle]entrySlot{},
 		ofBooking:        map[bookingKey]entrySlot{},
+		ofJob:            map[bookingKey]map[entrySlot]bool{},
 		ofTenant:         slotsByTenant[entrySlot]{},
 		bookingsOfTenant: slotsByTenant[entrySlot]{},
 		capWaiters:       map[capKey][]claim{},
@@ -173,8 +176,25 @@ func (ld *Ledger) indexEntry(slot entrySlot, p *QueueRecord) {
 		q.ofBooking[ld.bookingKeyOf(p)] = slot
 		q.bookingsOfTenant.add(tenant, slot)
 	}
+	if p.Booking != "" {
+		q.indexJob(bookingKey{tenant, p.Booking}, slot)
+	}
 	if p.Cancelled {
 		q.cancelled++
+	}
+}
+
+func (q *queueIndex) indexJob(k bookingKey, slot entrySlot) {
+	if q.ofJob[k] == nil {
+		q.ofJob[k] = map[entrySlot]bool{}
+	}
+	q.ofJob[k][slot] = true
+}
+
+func (q *queueIndex) unindexJob(k bookingKey, slot entrySlot) {
+	delete(q.ofJob[k], slot)
+	if len(q.ofJob[k]) == 0 {
+		delete(q.ofJob, k)
 	}
 }
 

@@ -95,6 +95,16 @@ func (ld *Ledger) reviewDeadlines(pool poolSlot, pin *Pin) {
 	}
 }
 
+// reviewJob reviews the waiting checkouts that name a booking, after the booking has changed or ended.
+func (ld *Ledger) reviewJob(k bookingKey) {
+	if !ld.applies(waitlistsPerFeature) {
+		return
+	}
+	for slot := range ld.queue.ofJob[k] { // the order does not affect the result
+		ld.markWaiter(ld.queue.waiters[slot], true)
+	}
+}
+
 // markAfterFences reviews the waiters of the features whose fences have ended since the given time.
 func (ld *Ledger) markAfterFences(since Time) {
 	if ld.queue.empty() || !ld.applies(waitlistsPerFeature) {

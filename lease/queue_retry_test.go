@@ -76,6 +76,41 @@ func TestASessionsOwnExpiredEntryDoesNotDenyItsNextRequest(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 }
 
+func TestASessionThatHoldsASeatCanJoinTheWaitersOfACap(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("mesh", 2))
+	w.policy(rule(lease.RuleMax, "mesh", user("ann"), 2))
+	w.must(by(1, "ann", "mesh", 1))
+	w.must(by(2, "ann", "cad", 1))
+	w.queued(1, waiting(by(3, "ann", "mesh", 2)))
+	w.queued(2, waiting(by(2, "ann", "mesh", 1)))
+}
+
+// The job waits for more seats than it booked, or for a feature that it did not book. Lingering seats of another tenant
+// must not change the result.
+func TestAJobStopsWaitingWhenItsBookingEnds(t *testing.T) {
+	for _, booked := range []string{"cad", "mesh"} {
+		for _, linger := range []time.Duration{0, time.Hour} {
+			t.Run(fmt.Sprint(booked, "/", linger), func(t *testing.T) {
+				w := newWorld(t, feature("cad", 3), feature("mesh", 1))
+				other := feature("cad", 1)
+				other.LingerMin = linger
+				w.must(install("lab", "L", other))
+				w.must(request("lab", 1000, "ann", seatOf("cad")))
+				w.must(lease.CheckIn{Session: manySession(1000)})
+
+				w.must(checkout(1, "cad", 1))
+				w.must(booking("job", seatOf(booked)))
+				w.must(withBooking(checkout(2, booked, 1), "job"))
+				w.queued(1, waiting(withBooking(checkout(3, "cad", 3), "job")))
+				w.queued(2, waiting(checkout(4, "cad", 1)))
+				w.must(lease.CancelBooking{ID: "job"})
+				w.waits()
+				w.must(checkout(4, "cad", 1))
+			})
+		}
+	}
+}
+
 // backlogWorld returns a ledger in which 300 requests wait for a feature with 200 pools, which are all full. The command
 // that it returns licenses seats for all of them.
 func backlogWorld(t *testing.T) (*world, lease.Command) {

@@ -243,6 +243,8 @@ func (ld *Ledger) leaveWaitlists(slot entrySlot, mark bool) {
 		l.dropIfUnused()
 	}
 	w.lists = w.lists[:0]
+	w.aside = false
+	w.by = deadline{}
 	ld.unclaimCap(slot, mark)
 }
 

@@ -275,9 +275,9 @@ var ruleFixes = []mutant{
 		tests: []test{regression("TestALargeChangeIsServedInOrderOverSeveralCommands")},
 	},
 	{
-		name: "queue-unbooked", what: "the end of a booking does not offer its lingering seats",
-		edits: []edit{{"lease/booking.go", "l.Used > 0 && !ld.lingering.empty() && ld.applies(lingeringPaymentsAreReused)", "false"}},
-		tests: []test{regression("TestAWaiterReusesItsLingeringSeatOnceTheBookingOfItsTokensEnds")},
+		name: "queue-unbooked", what: "a job keeps its claims after its booking has ended",
+		edits: []edit{{"lease/booking.go", "ld.reviewJob(bookingKey{x.Tenant, x.ID})", ""}},
+		tests: []test{regression("TestAJobStopsWaitingWhenItsBookingEnds")},
 	},
 	{
 		name: "borrow-component", what: "borrowed components exceed the count of their suite",
