@@ -26,8 +26,21 @@ type step struct {
 func newStep(pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) step {
 	if pb != nil {
 		pb = proto.CloneOf(pb) // the next entry is decoded into the same memory
+		useBaseKind(pb)
 	}
 	return step{command: pb, reply: r, events: events, now: b.Now(), view: viewOf(b), policy: b.Policy(""), wrong: b.Check()}
+}
+
+// useBaseKind replaces a kind that only adds fields to an older one, so that the monitor sees one kind for each command.
+func useBaseKind(pb *logv1.Command) {
+	switch k := pb.Kind.(type) {
+	case *logv1.Command_CheckoutV5:
+		pb.Kind = &logv1.Command_Checkout{Checkout: k.CheckoutV5}
+	case *logv1.Command_MakeBookingV5:
+		pb.Kind = &logv1.Command_MakeBooking{MakeBooking: k.MakeBookingV5}
+	case *logv1.Command_HoldBookingV5:
+		pb.Kind = &logv1.Command_HoldBooking{HoldBooking: k.HoldBookingV5}
+	}
 }
 
 // done describes one applied command, for Report.Trail.
