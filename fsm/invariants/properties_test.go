@@ -43,6 +43,8 @@ var properties = []property{
 	{name: "lingering", program: lingering, seeds: 100, cases: lingerCases, failsAt: 4},
 	{name: "queue-order", program: queueOrder, seeds: 250, cases: queueCases, failsAt: 4},
 	{name: "queue-progress", program: queueProgress, seeds: 300, cases: progressCases, failsAt: 4},
+	{name: "pool-access", program: poolAccess, seeds: 100, cases: poolAccessCases, failsAt: 5},
+	{name: "pool-choice", program: poolChoice, seeds: 100, cases: poolChoiceCases, failsAt: 5},
 	{name: "fences", program: fences, seeds: 200, cases: fenceCases, failsAt: 4},
 	{name: "license-changes", program: licenseChanges, seeds: 60, cases: licenseChangeCases, minCount: 20, weight: 3, failsAt: 5},
 	{name: "unrelated", program: unrelatedAdditions, seeds: 150, cases: unrelatedCases, failsAt: 5},

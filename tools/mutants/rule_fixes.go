@@ -262,7 +262,7 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-closed-pool", what: "a waiter claims pools that it may not use",
 		edits: []edit{{"lease/queue_scan.go", "!restricted && !k.accessDependsOnSeats()", "restricted || true"}},
-		tests: []test{regression("TestAWaiterKeepsNoSeatIdleInAPoolThatThePolicyClosesToIt")},
+		tests: []test{invariant("pool-access")},
 	},
 	{
 		name: "queue-new-holder", what: "a holder is not served when another holder starts to wait",
