@@ -124,8 +124,8 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 		charged += c.seats
 	}
 	asked, without := n, *s
-	for _, l := range s.leases { // what lingers for who is taken up
-		if l.State == lease.Lingering && l.Principal == who {
+	for _, l := range s.leases { // the user's lingering seats are reused, unless the pool is overused
+		if l.State == lease.Lingering && l.Principal == who && charged <= s.most {
 			n = max(0, n-s.charges[l.Charge].seats)
 			without.charges = maps.Clone(s.charges)
 			without.charges[l.Charge] = charge{who, s.charges[l.Charge].seats - (asked - n)}
@@ -152,7 +152,7 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 		}
 	}
 	switch {
-	case charged+n > s.most: // an overused pool does not even grant a lingering seat again
+	case charged+n > s.most:
 		return lease.NoSeats
 	case n > 0 && charged+n+after > max(s.most, charged+before):
 		return lease.ReservedForOthers
