@@ -74,6 +74,13 @@ var ruleFixes = []mutant{
 		tests: []test{regression("TestABookingFollowsItsEditionThroughARenewal")},
 	},
 
+	// Renewals that change the variant.
+	{
+		name: "replaced-displaces", what: "the seats of a replaced variant take the room of its successor's programs",
+		edits: []edit{{"lease/license_excess.go", "ld.pools.At(pool).ReplacedBy == nil && ", ""}},
+		tests: []test{regression("TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor")},
+	},
+
 	// Borrowing.
 	{
 		name: "borrow-checkin", what: "a check-in without a fencing token frees a borrowed seat",
