@@ -44,6 +44,7 @@ type monitor struct {
 	editions map[string]editionUse
 	profiles map[string]lease.Profile
 	promised promises
+	previous view // the state after the previous command
 }
 
 type entryResult struct {
@@ -137,6 +138,7 @@ func (m *monitor) step(l *raft.Log, s *step) {
 	m.checkQueueDeadlines(l, &s.view)
 	m.fenceHolds(l, s)
 	m.bookingsServed(l, s)
+	m.checkQueueOrder(l, s)
 }
 
 // epoch checks invariant C5: an entry takes effect only if it belongs to the current period of

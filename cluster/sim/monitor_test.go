@@ -145,6 +145,28 @@ func TestEntriesOfSeveralCommandsAreJudgedOneByOne(t *testing.T) {
 	}
 }
 
+// The monitor sees a grant that no correct ledger makes, so the test builds the states before and after it.
+func TestTheMonitorReportsOvertakingUnlessTheSeatsAreBorrowed(t *testing.T) {
+	for state, overtakes := range map[lease.State]bool{lease.Active: true, lease.Borrowed: false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(Config{Seed: 1, Ruled: true})
+			waiter := lease.QueueEntry{Ticket: 1, Session: lease.SessionID{2}, Items: []lease.Item{{Feature: "field", Count: 2}}, Remaining: time.Minute}
+			held := lease.Lease{Ref: lease.Ref{ID: 1}, Session: lease.SessionID{1}, Feature: "field", Count: 1, State: state, Deadline: lease.Time(time.Hour)}
+			after := view{
+				pools:  []lease.PoolStatus{{Feature: "field", Total: 2, InUse: 2}},
+				places: []lease.QueueEntry{waiter},
+				leases: []lease.Lease{held},
+			}
+			grant := lease.Event{Kind: lease.Granted, Lease: lease.Ref{ID: 2}, Session: lease.SessionID{3}, Feature: "field", Count: 1}
+			w.monitor.previous = view{places: after.places}
+			w.monitor.checkQueueOrder(&raft.Log{}, &step{view: after, events: []lease.Event{grant}})
+			if reported := len(w.report.Violations) > 0; reported != overtakes {
+				t.Errorf("with a seat that is %v, the violations are %v", state, w.report.Violations)
+			}
+		})
+	}
+}
+
 // What nobody ends is late, by whatever epoch it should have been ended.
 func TestWhatIsNotEndedInTimeIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

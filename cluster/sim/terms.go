@@ -13,8 +13,7 @@ import (
 
 // promises is the monitor's model of the earliest and latest time at which each lease and queue entry may end. The
 // model is built from commands, responses and events. From the policy, it uses only the time limits and the overdraft.
-// The model does not check which client gets a seat. Faults do not affect that choice, so the tests of package lease
-// cover it.
+// The model does not check which client gets a seat; see checkQueueOrder.
 type promises struct {
 	policy lease.Policy
 	seats  map[string]int // licensed seats by feature

@@ -174,7 +174,7 @@ var single = []mutant{
 	{
 		name: "overtake", what: "a new request overtakes the queue",
 		edits: []edit{{"lease/queue_claims.go", "if ld.queue.empty() || req.moves {", "if true {"}},
-		tests: []test{queue},
+		tests: []test{queue, ruledSimulator("Q2")},
 	},
 	{
 		name: "serve", what: "free seats are not offered to the queue",
