@@ -181,7 +181,7 @@ func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 			left -= cost(l.Feature, l.Count, pool)
 		}
 	}
-	return s.after.wants(x, pool) <= left
+	return max(s.before.wants(x, pool), s.after.wants(x, pool)) <= left // a grant to its own session can reduce its need
 }
 
 // mayNeedSeatsOf reports whether a place waits for a pool in which the session of a grant had seats.
