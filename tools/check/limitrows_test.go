@@ -63,7 +63,7 @@ var limitRows = map[string]string{
 	"lease.MaxUnleased":               "Sessions per tenant that have never held a lease",
 	"lease.MaxLeasesPerSession":       "Leases per session",
 	"lease.MaxLost":                   "Lost leases that are reported to one session",
-	"lease.MaxQueue":                  "Queue entries per pool",
+	"lease.MaxQueue":                  "Queue entries per feature",
 	"lease.MaxQueueEntriesPerSession": "Queue entries per session",
 	"lease.MaxQueueEntries":           "Queue entries per tenant",
 	"lease.maxClusterEntries":         "Queue entries per cluster",
