@@ -133,7 +133,8 @@ type Booking struct {
 type BookedItem struct {
 	// Item.Version is the version of the pool, not the requested version.
 	Item
-	Used int // seats that the job has currently checked out
+	Used             int // seats that the job has currently checked out
+	RequestedVersion string
 }
 
 func (t *tables) bookingAt(slot bookingSlot) *BookingRecord {
@@ -375,7 +376,7 @@ func (ld *Ledger) showBooking(slot bookingSlot) Booking {
 	for _, l := range r.Lines {
 		it := l.Item
 		it.Version = ld.pools.At(l.pool()).Version
-		x.Lines = append(x.Lines, BookedItem{it, l.Used})
+		x.Lines = append(x.Lines, BookedItem{it, l.Used, l.Item.Version})
 	}
 	return x
 }

@@ -195,7 +195,7 @@ func (ld *Ledger) cancelWaitingBooking(entry entrySlot) Reply {
 	c := ld.bookingAskedBy(entry, 0)
 	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: ld.entryAt(entry).JoinedDate}
 	for _, it := range c.Items {
-		shown.Lines = append(shown.Lines, BookedItem{Item: it})
+		shown.Lines = append(shown.Lines, BookedItem{Item: it, RequestedVersion: it.Version})
 	}
 	ld.endBookingEntry(entry, Left)
 	return Reply{Booking: &shown}

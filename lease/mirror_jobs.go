@@ -45,7 +45,7 @@ type job struct {
 	booked BookedLease
 	pool   poolSlot
 	left   int
-	// item is what the job has asked for. The Accept of a lease is not known.
+	// item is the request of the job. The Accept of a lease is not known.
 	item Item
 }
 
@@ -65,7 +65,7 @@ func (ld *Ledger) mayHaveMade(x *job, h *ExternalCheckoutRecord) bool {
 
 // namesOfJob returns the names under which a report can list the job of a booking. An empty user or host matches any.
 // The job's owner or host is enough to recognize it, because a container has its own user names, and a job can run on
-// several hosts. What the booking is restricted to must always match.
+// several hosts. The restriction of the booking must always match.
 func (ld *Ledger) namesOfJob(r *BookingRecord, anyHost bool) []jobName {
 	only := jobNameOf(r.Only, anyHost)
 	if !ld.applies(jobsHaveOneIdentity) {

@@ -167,7 +167,10 @@ func bookingPB(x *lease.Booking) *pb.Booking {
 		out.Job = &pb.JobIdentity{User: job.User, Host: job.Host, Project: job.Project, Ip: job.IP}
 	}
 	for _, l := range x.Lines {
-		out.Items = append(out.Items, &pb.BookedItem{Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used)})
+		out.Items = append(out.Items, &pb.BookedItem{
+			Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used),
+			RequestedVersion: l.RequestedVersion, Accept: decode.FormatAccept(l.Accept),
+		})
 	}
 	return out
 }

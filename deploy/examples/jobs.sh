@@ -18,6 +18,30 @@ JOB_PREFIX=
 # shellcheck source=/dev/null
 . "$SETTINGS"
 
+# name_of DEFINITION sets "resource" to the name in a definition such as cad, cad:VARIANT=pro or cadpro=cad:VARIANT=pro.
+name_of() {
+	resource=${1%%=*}
+	[ "$resource" = "$1" ] || resource=${resource%:*}
+}
+
+# From here on, FEATURES has only the names of the resources.
+DEFINITIONS=$FEATURES
+FEATURES=
+for definition in $DEFINITIONS; do
+	name_of "$definition"
+	FEATURES="${FEATURES:+$FEATURES }$resource"
+done
+
+# definitions_of NAME prints the definitions of a resource in the settings, or the name if it has none.
+definitions_of() (
+	found=
+	for definition in $DEFINITIONS; do
+		name_of "$definition"
+		[ "$resource" != "$1" ] || [ "$found" = "$definition" ] || found="${found:+$found }$definition"
+	done
+	printf '%s\n' "${found:-$1}"
+)
+
 # Return codes of job_prolog and book. LATER means that the job should be requeued, and NEVER that it cannot get its seats.
 LATER=1
 NEVER=2
@@ -56,8 +80,14 @@ scheduler() (
 	esac
 	project_from=$PROJECT_FROM prefix=$JOB_PREFIX
 	[ "$1" != custom ] || project_from='' prefix=''
+	[ "$command/$#" != free/2 ] || set -- "$1" "$(definitions_of "$2")"
 	set -- -- "$@"
-	case $command in prolog | sync) for feature in $FEATURES; do set -- --features "$feature" "$@"; done ;; esac
+	case $command in prolog | sync)
+		for feature in $FEATURES; do
+			for definition in $(definitions_of "$feature"); do set -- --features "$definition" "$@"; done
+		done
+		;;
+	esac
 	case $command in prolog) set -- --wait "$WAIT" "$@" ;; esac
 	case $command in prolog | extend) set -- --for "$BOOK_FOR" "$@" ;; esac
 	case $command in prolog | epilog | extend | sync) set -- ${prefix:+"--prefix=$prefix"} "$@" ;; esac
@@ -120,5 +150,8 @@ extend() {
 
 # free_seats FEATURE prints the number of free seats, or 0 if the request fails.
 free_seats() {
-	ask free -- "$1" || echo 0
+	case $(definitions_of "$1") in
+	*=*) scheduler free custom "$1" </dev/null ;;
+	*) ask free -- "$1" ;;
+	esac || echo 0
 }

@@ -89,6 +89,7 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 		})
 		if !f.mirrored {
 			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
+			t.Run("editions", func(t *testing.T) { bookEditions(t, f) })
 		}
 		t.Run("Slurm remote licenses", func(t *testing.T) { syncRemoteLicenses(t, f) })
 		for _, file := range []string{"github.yml", "gitlab.yml", "Jenkinsfile"} {
@@ -216,6 +217,21 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 	if len(list.Bookings) != n+1 {
 		t.Errorf("%d bookings, want %d", len(list.Bookings), n+1)
 	}
+}
+
+// bookEditions defines resources for a feature whose first pool is not the one that jobs need.
+func bookEditions(t *testing.T, f *farm) {
+	const entry = "feature: cam\nversion: %s\nvariant: %s\ncount: %d\nserial: cam-%[3]d\nexpiry: never\n\n"
+	f.applyLicense(t, "editions", fmt.Sprintf(entry, "2024.0", "basic", 9)+fmt.Sprintf(entry, "2027.0", "basic", 3)+fmt.Sprintf(entry, "2027.0", "pro", 2))
+	f.settings("FEATURES='cam:VERSION=2027.0:VARIANT=basic campro=cam:VARIANT=pro'")
+	defer f.settings("")
+	f.sh(t, 0, `. ./jobs.sh; is_feature campro && book j1 ann "cam=2 campro" && [ "$(free_seats campro)" = 1 ]`)
+	if got, want := f.sh(t, 0, `printf '\nquit\n' | gridengine/load-sensor`), "begin\nglobal:cam:1\nglobal:campro:1\nend\n"; got != want {
+		t.Errorf("the load sensor reports\n%swant\n%s", got, want)
+	}
+	f.sh(t, 75, "seatkeeper run cam:2027.0=2 --variant basic --user bob -- true")
+	f.sh(t, 0, "seatkeeper run cam:2027.0=2 --variant basic --user ann --booking j1 -- true")
+	f.sh(t, 0, ". ./jobs.sh; unbook j1")
 }
 
 // syncRemoteLicenses has stand-ins for a Slurm with slurmdbd, which counts two seats too few.

@@ -237,7 +237,8 @@ func TestPodsShareTheQueueWithOthers(t *testing.T) {
 
 func TestAPodThatCannotBeServedSaysWhyAndHoldsNobodyUp(t *testing.T) {
 	for seats, why := range map[string]string{"": "list of FEATURE", "cad=0": "list of FEATURE", "cad=two": "list of FEATURE",
-		"cad=3": "too_many_requested", "cad,cad": "twice", "cda": "no_feature"} {
+		"cad=3": "too_many_requested", "cad,cad": "twice", "cad:VARIANT=pro": "variant", "cad:VENDOR=zeta=2": "vendor zeta",
+		"cad:VERSION=9999": "9999", "cad:VARIANT=": "has no value", "cda": "no_feature"} {
 		bubble(t, func(t *testing.T, w *world) {
 			w.Create("a", seats)
 			w.Create("b", "cad")

@@ -1,12 +1,14 @@
 package gate
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
@@ -42,6 +44,37 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAJobBooksAndReturnsTheEditionsThatItNames(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		editions := lease.License{ID: "editions", Vendor: "acme", Tenant: lease.DefaultTenant}
+		for _, name := range []string{"basic", "pro", "team"} {
+			e := lease.Entitlement{Feature: "cam", Version: "1.0", Count: 4, Serial: name, Profile: lease.DefaultProfile}
+			e.Variant = name
+			editions.Entitlements = append(editions.Entitlements, e)
+		}
+		w.Apply(lease.InstallLicense{Licence: editions})
+		wantBooked := func(want string) {
+			t.Helper()
+			var got []string
+			for _, l := range w.bookings()[0].Lines {
+				got = append(got, fmt.Sprint(l.Accept.Variant, "=", l.Count))
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("booked %v, want %s", got, want)
+			}
+		}
+		w.CreateJob("a", 2, "cam:VARIANT=team, cam:1.0:VENDOR=acme:VARIANT=pro = 2")
+		w.CreatePodsOf("a", "0", "1")
+		w.start(immortal)
+		w.want("a-0 a-1", 1, 0)
+		wantBooked("team=2 pro=4")
+		w.Finish("a-0", "Succeeded")
+		w.PatchJob("a", `{"status": {"succeeded": 1}}`)
+		w.want("a-1", 1, 0)
+		wantBooked("team=1 pro=2")
+	})
 }
 
 func TestASuspendedJobIsResumedOnce(t *testing.T) {

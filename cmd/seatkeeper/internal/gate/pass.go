@@ -154,7 +154,7 @@ func (p *pass) wait(ctx context.Context, w *workload, granted bool) (err error) 
 	identity := p.identity(w)
 	kind := fmt.Sprintf("%q %q", identity.User, identity.Project)
 	for _, it := range items {
-		kind += " " + it.Feature + ":" + it.Version
+		kind += fmt.Sprintf(" %s:%s %q %q", it.Feature, it.Version, it.Accept.GetVariant(), it.Accept.GetVendors())
 	}
 	request := fmt.Sprintf("%s %q %d", kind, w.template.Metadata.Annotations[seatsKey], w.size)
 	changed := w.request != "" && w.request != request

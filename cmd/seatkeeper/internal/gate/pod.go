@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -143,22 +144,27 @@ func (p *pod) identity(owner *job, source, annotation, variable string) string {
 	return value
 }
 
-// parseSeats parses the annotation that lists a pod's seats, such as "cad=2, solver:2026.0".
+// parseSeats parses the annotation that lists a pod's seats, such as "cad:VARIANT=pro=2, solver:2026.0".
 func parseSeats(annotation string) (items []*pb.Item, err error) {
 	if strings.TrimSpace(annotation) == "" {
 		return nil, fmt.Errorf("annotation %s is missing or empty: add a list of FEATURE[:VERSION][=COUNT] to the pod, or to the pod template that has the scheduling gate", seatsKey)
 	}
 	for part := range strings.SplitSeq(annotation, ",") {
-		name, count, counted := strings.Cut(part, "=")
+		name, count, counted := seats.CutCount(part)
 		n := 1
 		if counted {
 			n, err = strconv.Atoi(strings.TrimSpace(count))
 		}
-		feature, version := lease.SplitItem(strings.TrimSpace(name))
-		if err != nil || n < 1 || n > lease.MaxCount || feature == "" {
-			return nil, fmt.Errorf("annotation %s: invalid item %.60q: use a comma-separated list of FEATURE[:VERSION][=COUNT]", seatsKey, part)
+		it, invalid := seats.ParseSelector(strings.TrimSpace(name))
+		if err != nil || n < 1 || n > lease.MaxCount {
+			invalid = fmt.Errorf("the count must be a number from 1 to %d", lease.MaxCount)
 		}
-		if items = append(items, &pb.Item{Feature: feature, Version: version, Count: int32(n)}); len(items) > lease.MaxItems {
+		if invalid != nil {
+			return nil, fmt.Errorf("annotation %s: invalid item %.60q: %w; use a comma-separated list of FEATURE[:VERSION][:VARIANT=NAME][:VENDOR=NAME][=COUNT]", seatsKey, part, invalid)
+		}
+		it.Count = int32(n)
+		items = append(items, it)
+		if len(items) > lease.MaxItems {
 			return nil, fmt.Errorf("annotation %s: too many features: list at most %d", seatsKey, lease.MaxItems)
 		}
 	}

@@ -81,7 +81,7 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 			}
 		}
 		_, err := seats.HoldBooking(ctx, s.app, c, &pb.BookingHoldRequest{
-			Id: s.prefix + sch.booking(args), Items: d.items(), User: j.user,
+			Id: s.prefix + sch.booking(args), Items: s.resources.items(d), User: j.user,
 			Job: identity(j.owner, j.host.name, ip), Label: printable(j.label, maxLabel),
 		}, s.span, wait)
 		return refusalOf(err)
@@ -193,7 +193,7 @@ func (s *site) bookings(ctx context.Context, c *cli.Conn) (list []*pb.Booking, e
 // are reserved for one of the given jobs. Caps and exclusions do not lower the result. A job that they affect must reach
 // the prolog, which tells its owner the reason.
 func (s *site) free(ctx context.Context, c *cli.Conn, feature string, jobs []*pb.JobIdentity) (int64, error) {
-	unreserved, err := seats.FreeSeats(ctx, s.app, c, &pb.Item{Feature: feature, Count: 1})
+	unreserved, err := seats.FreeSeats(ctx, s.app, c, s.resources.item(feature, 1))
 	if err != nil {
 		return 0, err
 	}
@@ -207,7 +207,7 @@ func (s *site) free(ctx context.Context, c *cli.Conn, feature string, jobs []*pb
 // bookable returns the most seats of a feature that one of the jobs could book now.
 func (s *site) bookable(ctx context.Context, c *cli.Conn, feature string, jobs []*pb.JobIdentity) (most int64, err error) {
 	for part := range slices.Chunk(jobs, maxIdentities) {
-		response, err := c.Client.Queue().BookingFree(ctx, &pb.BookingFreeRequest{Item: &pb.Item{Feature: feature, Count: 1}, Jobs: part, Tenant: s.app.Cfg.Client.Tenant})
+		response, err := c.Client.Queue().BookingFree(ctx, &pb.BookingFreeRequest{Item: s.resources.item(feature, 1), Jobs: part, Tenant: s.app.Cfg.Client.Tenant})
 		if err != nil {
 			return 0, err
 		}

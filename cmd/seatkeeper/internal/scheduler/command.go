@@ -41,7 +41,7 @@ func (s *site) addFlags(cmd *cobra.Command, names ...string) *cobra.Command {
 	for _, name := range names {
 		switch name {
 		case "features":
-			f.StringSliceVar(&s.features, name, nil, "the scheduler resources to book, named like their features")
+			f.StringSliceVar(&s.definitions, name, nil, "the scheduler resources to book, each as [NAME=]FEATURE[:VARIANT=…][:VERSION=…][:VENDOR=…]")
 			_ = cmd.MarkFlagRequired(name)
 		case "for":
 			f.DurationVar(&s.span, name, 15*time.Minute, "how long a booking lasts unless it is extended (1s to 168h)")
@@ -79,6 +79,14 @@ func (s *site) open(name string) (scheduler, error) {
 	if s.projectFrom = cmp.Or(s.projectFrom, k.projectSources[0]); !slices.Contains(k.projectSources, s.projectFrom) {
 		return nil, cli.Usagef("--project-from %s is not available for %s: use one of %s", s.projectFrom, name, strings.Join(k.projectSources, ", "))
 	}
+	var err error
+	s.resources, err = parseResources(s.definitions)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range s.resources.names() {
+		s.warn(checkPlainName(name))
+	}
 	return k.open(s), nil
 }
 
@@ -111,6 +119,10 @@ these arguments:
     gridengine  JOB TASK USER
     custom      BOOKING USER FEATURE[=N],…
 
+--features lists the scheduler resources that stand for seats. A resource is
+named like its feature unless you put NAME= first. It can be limited to a
+variant, a vendor and a lowest version.
+
 Exit codes:
 
     0    the job may start
@@ -119,6 +131,7 @@ Exit codes:
 
 Also requeue the job after any other exit code, which indicates wrong settings.`,
 		Example: `  seatkeeper scheduler prolog slurm --features solver,mesh
+  seatkeeper scheduler prolog slurm --features cadpro=cad:VARIANT=pro:VERSION=2027.0
   seatkeeper scheduler prolog custom job-4711 ann solver=4,mesh --features solver,mesh`,
 		Annotations: cli.Traits(cli.PerTenant),
 		Args:        cobra.MinimumNArgs(1),
@@ -202,23 +215,30 @@ func freeCommand(a *cli.App) *cobra.Command {
 		Short: "Print how many seats the scheduler's waiting jobs could get now",
 		Long: `Prints the same number as "seatkeeper free", or a larger number if seats are
 reserved for the user or project of a waiting job, or for an execution host.
-Load sensors report this number to the scheduler.`,
+Load sensors report this number to the scheduler. FEATURE has the same form as
+one value of --features in "seatkeeper scheduler prolog".`,
 		Example:     `  seatkeeper scheduler free gridengine solver`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.MinimumNArgs(1),
 		PreRunE:     schedulerArgs(func(kind) string { return "FEATURE" }),
-		RunE: s.connected(func(cmd *cobra.Command, sch scheduler, c *cli.Conn, args []string) error {
-			s.features = args
-			owners, err := sch.pending(cmd.Context(), args[0])
-			s.warn(err)
-			free, err := s.free(cmd.Context(), c, args[0], placements(owners, s.executionHosts(cmd.Context(), sch)))
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintln(a.Stdout, free)
-			return err
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s.definitions = args[1:]
+			return s.connected(s.printFree)(cmd, args)
+		},
 	}, "project-from", "host-domain", "license-server")
+}
+
+// printFree prints the free seats of the site's only resource.
+func (s *site) printFree(cmd *cobra.Command, sch scheduler, c *cli.Conn, _ []string) error {
+	name := s.resources.names()[0]
+	owners, err := sch.pending(cmd.Context(), name)
+	s.warn(err)
+	free, err := s.free(cmd.Context(), c, name, placements(owners, s.executionHosts(cmd.Context(), sch)))
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(s.app.Stdout, free)
+	return err
 }
 
 func syncCommand(a *cli.App) *cobra.Command {

@@ -17,7 +17,7 @@ func (custom) booking(args []string) string { return args[0] }
 
 func (c custom) starting(_ context.Context, args []string) (*job, error) {
 	d := demand{}
-	err := d.addList(splitAny(args[2], ", \t\n"), c.features, 1)
+	err := d.addList(splitAny(args[2], ", \t\n"), c.resources.names(), 1)
 	return &job{owner: owner{user: args[1]}, request: request{d}}, err
 }
 

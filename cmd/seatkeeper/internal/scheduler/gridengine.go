@@ -30,10 +30,10 @@ func (g gridEngine) starting(ctx context.Context, args []string) (*job, error) {
 	}
 	slots, _ := strconv.Atoi(g.env("NSLOTS"))
 	hosts, _ := strconv.Atoi(g.env("NHOSTS"))
-	d, err := parseGridEngine(details["hard_resource_list"], "", allocation{1, 1}, g.features)
+	d, err := parseGridEngine(details["hard_resource_list"], "", allocation{1, 1}, g.resources.names())
 	if err == nil && len(d) > 0 && slots > 1 {
 		if out, err = g.run(ctx, "qconf", "-sc"); err == nil {
-			d, err = parseGridEngine(details["hard_resource_list"], out, allocation{slots, max(1, hosts)}, g.features)
+			d, err = parseGridEngine(details["hard_resource_list"], out, allocation{slots, max(1, hosts)}, g.resources.names())
 		}
 	}
 	label := "Grid Engine job " + args[0] + " " + details["job_name"]

@@ -32,7 +32,7 @@ func (l lsf) starting(context.Context, []string) (*job, error) {
 	if id == "" {
 		return nil, errors.New("LSB_JOBID is not set: run this command as PRE_EXEC")
 	}
-	r, err := parseLSF(l.env("LSB_EFFECTIVE_RSRCREQ"), l.env("LSB_EXEC_RUSAGE"), parseAllocation(l.env("LSB_MCPU_HOSTS")), l.features)
+	r, err := parseLSF(l.env("LSB_EFFECTIVE_RSRCREQ"), l.env("LSB_EXEC_RUSAGE"), parseAllocation(l.env("LSB_MCPU_HOSTS")), l.resources.names())
 	project := unless("default", l.env(lsfProjects[l.projectFrom].variable))
 	return &job{owner: owner{l.env("LSFUSER"), project}, host: thisHost(), label: "LSF job " + id + " " + l.env("LSB_JOBNAME"), request: r}, err
 }
@@ -154,7 +154,7 @@ func (l lsf) pending(ctx context.Context, feature string) (owners []owner, err e
 	project := lsfProjects[l.projectFrom].field
 	out, err := l.run(ctx, "bjobs", "-u", "all", "-noheader", "-o", "stat user "+cmp.Or(project, "queue")+" combined_resreq delimiter='|'")
 	for _, row := range rows(out, "|", 4) {
-		if r, _ := parseLSF(row[3], "", allocation{1, 1}, l.features); row[0] == "PEND" && r.mentions(feature) {
+		if r, _ := parseLSF(row[3], "", allocation{1, 1}, l.resources.names()); row[0] == "PEND" && r.mentions(feature) {
 			o := owner{user: row[1]}
 			if project != "" {
 				o.project = unless("default", row[2])

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -38,7 +37,7 @@ func parseQstat(output string) (jobs []pbsJob) {
 func (j pbsJob) demand(features []string) (demand, error) {
 	d := demand{}
 	var chunked []string
-	for _, feature := range slices.Compact(slices.Sorted(slices.Values(features))) {
+	for _, feature := range features {
 		if total, ok := j["Resource_List."+feature]; !ok {
 			chunked = append(chunked, feature)
 		} else if err := d.add(feature, total, 1); err != nil {
@@ -73,7 +72,7 @@ func (p pbs) starting(ctx context.Context, args []string) (*job, error) {
 	if len(jobs) == 0 {
 		return nil, errNotListed("qstat", args[0])
 	}
-	d, err := jobs[0].demand(p.features)
+	d, err := jobs[0].demand(p.resources.names())
 	label := "PBS job " + args[0] + " " + jobs[0]["Job_Name"]
 	return &job{owner: owner{args[1], p.project(jobs[0])}, host: thisHost(), label: label, request: request{d}}, err
 }

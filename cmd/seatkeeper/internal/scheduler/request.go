@@ -2,19 +2,16 @@ package scheduler
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
-
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // maxAlternatives limits the alternatives of one job, because each of them can cost a request to the cluster.
 const maxAlternatives = 64
 
-// demand is the number of seats of each feature that a job needs at the same time.
+// demand is the number of seats of each resource that a job needs at the same time.
 type demand map[string]int32
 
 // request lists a job's alternatives in order of preference. The job needs one of them. An empty alternative needs no
@@ -47,13 +44,6 @@ func (d demand) addList(list, features []string, multiple int) error {
 		}
 	}
 	return nil
-}
-
-func (d demand) items() (items []*pb.Item) {
-	for _, feature := range slices.Sorted(maps.Keys(d)) {
-		items = append(items, &pb.Item{Feature: feature, Count: d[feature]})
-	}
-	return items
 }
 
 // needsSeats reports whether any alternative needs seats.

@@ -40,7 +40,7 @@ func TestSlurmRequests(t *testing.T) {
 		{licenses: "solver:99999999999,solver", want: "solver:2147483647"},
 		{licenses: strings.Repeat("solver|", 64) + "mesh", want: "error"},
 	} {
-		s := slurm{&site{features: testFeatures, licenseServer: c.server}}
+		s := slurm{&site{resources: resources{"solver": {Feature: "solver"}, "mesh": {Feature: "mesh"}}, licenseServer: c.server}}
 		if got := describe(parseSlurm(c.licenses, s.featureOf([]slurmLicense{{name: c.configured}}))); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}

@@ -60,8 +60,10 @@ type owner struct{ user, project string }
 
 // site holds the settings of the scheduler integration.
 type site struct {
-	app           *cli.App
-	features      []string
+	app *cli.App
+	// definitions holds the values of --features, which open parses into resources.
+	definitions   []string
+	resources     resources
 	prefix        string
 	projectFrom   string
 	hostDomain    string

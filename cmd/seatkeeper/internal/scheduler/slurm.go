@@ -85,7 +85,7 @@ func (s slurm) featureOf(configured []slurmLicense) func(license string) string 
 	server := cmp.Or(s.licenseServer, defaultLicenseServer)
 	return func(license string) string {
 		feature, at, remote := strings.Cut(license, "@")
-		if !slices.Contains(s.features, feature) {
+		if s.resources[feature] == nil {
 			return ""
 		}
 		isOurs := func(l slurmLicense) bool { return l.name == feature || l.name == feature+"@"+server }

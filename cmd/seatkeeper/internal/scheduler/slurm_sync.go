@@ -32,10 +32,10 @@ func (s slurm) sync(ctx context.Context, c *cli.Conn) (map[string]int64, error) 
 	if err != nil {
 		return nil, err
 	}
-	own := bookedSeats(bookings, s.prefix+slurmBookingPrefix(cluster))
+	own := s.resources.bookedSeats(bookings, s.prefix+slurmBookingPrefix(cluster))
 	free := map[string]int64{}
 	var failures []error
-	for _, feature := range s.features {
+	for _, feature := range s.resources.names() {
 		licenses := slices.DeleteFunc(slices.Clone(configured), func(l slurmLicense) bool { return featureOf(l.name) != feature })
 		if len(licenses) == 0 {
 			continue
@@ -47,13 +47,13 @@ func (s slurm) sync(ctx context.Context, c *cli.Conn) (map[string]int64, error) 
 	return free, errors.Join(append(failures, s.postponeBlocked(ctx, c, jobs, hosts, free))...)
 }
 
-// bookedSeats adds up the seats of the bookings that are named with the prefix and a job number.
-func bookedSeats(bookings []*pb.Booking, prefix string) map[string]int64 {
+// bookedSeats adds up, by resource, the seats of the bookings that are named with the prefix and a job number.
+func (r resources) bookedSeats(bookings []*pb.Booking, prefix string) map[string]int64 {
 	seats := map[string]int64{}
 	for _, b := range bookings {
 		if id, ok := strings.CutPrefix(b.Id, prefix); ok && strings.Trim(id, "0123456789") == "" {
 			for _, it := range b.Items {
-				seats[it.Feature] += int64(it.Count)
+				seats[r.nameOf(it)] += int64(it.Count)
 			}
 		}
 	}

@@ -1219,7 +1219,11 @@ type BookedItem struct {
 	// The number of booked seats.
 	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// The number of booked seats that the job has checked out.
-	Used          int32 `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"`
+	Used int32 `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"`
+	// The lowest version that the booking requested, if any.
+	RequestedVersion string `protobuf:"bytes,5,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
+	// The vendors and the variant that the booking requested, if any.
+	Accept        *Accept `protobuf:"bytes,6,opt,name=accept,proto3" json:"accept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1280,6 +1284,20 @@ func (x *BookedItem) GetUsed() int32 {
 		return x.Used
 	}
 	return 0
+}
+
+func (x *BookedItem) GetRequestedVersion() string {
+	if x != nil {
+		return x.RequestedVersion
+	}
+	return ""
+}
+
+func (x *BookedItem) GetAccept() *Accept {
+	if x != nil {
+		return x.Accept
+	}
+	return nil
 }
 
 // BookingListRequest is the request for `Queue.BookingList`.
@@ -1872,13 +1890,15 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x06tenant\x18\t \x01(\tR\x06tenant\x12,\n" +
 	"\x03job\x18\n" +
 	" \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
-	"\x05label\x18\v \x01(\tR\x05label\"j\n" +
+	"\x05label\x18\v \x01(\tR\x05label\"\xc6\x01\n" +
 	"\n" +
 	"BookedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x05R\x05count\x12\x12\n" +
-	"\x04used\x18\x04 \x01(\x05R\x04used\"w\n" +
+	"\x04used\x18\x04 \x01(\x05R\x04used\x12+\n" +
+	"\x11requested_version\x18\x05 \x01(\tR\x10requestedVersion\x12-\n" +
+	"\x06accept\x18\x06 \x01(\v2\x15.seatkeeper.v1.AcceptR\x06accept\"w\n" +
 	"\x12BookingListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +
@@ -1979,31 +1999,32 @@ var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	11, // 11: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
 	12, // 12: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
 	15, // 13: seatkeeper.v1.Booking.job:type_name -> seatkeeper.v1.JobIdentity
-	11, // 14: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
-	21, // 15: seatkeeper.v1.BookingFreeRequest.item:type_name -> seatkeeper.v1.Item
-	15, // 16: seatkeeper.v1.BookingFreeRequest.jobs:type_name -> seatkeeper.v1.JobIdentity
-	11, // 17: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
-	0,  // 18: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
-	3,  // 19: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
-	5,  // 20: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
-	7,  // 21: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
-	9,  // 22: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
-	13, // 23: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
-	16, // 24: seatkeeper.v1.Queue.BookingFree:input_type -> seatkeeper.v1.BookingFreeRequest
-	18, // 25: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
-	1,  // 26: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
-	4,  // 27: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
-	6,  // 28: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
-	8,  // 29: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
-	10, // 30: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
-	14, // 31: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
-	17, // 32: seatkeeper.v1.Queue.BookingFree:output_type -> seatkeeper.v1.BookingFreeResponse
-	19, // 33: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
-	26, // [26:34] is the sub-list for method output_type
-	18, // [18:26] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	23, // 14: seatkeeper.v1.BookedItem.accept:type_name -> seatkeeper.v1.Accept
+	11, // 15: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
+	21, // 16: seatkeeper.v1.BookingFreeRequest.item:type_name -> seatkeeper.v1.Item
+	15, // 17: seatkeeper.v1.BookingFreeRequest.jobs:type_name -> seatkeeper.v1.JobIdentity
+	11, // 18: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
+	0,  // 19: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
+	3,  // 20: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
+	5,  // 21: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
+	7,  // 22: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
+	9,  // 23: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
+	13, // 24: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
+	16, // 25: seatkeeper.v1.Queue.BookingFree:input_type -> seatkeeper.v1.BookingFreeRequest
+	18, // 26: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
+	1,  // 27: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
+	4,  // 28: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
+	6,  // 29: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
+	8,  // 30: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
+	10, // 31: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
+	14, // 32: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
+	17, // 33: seatkeeper.v1.Queue.BookingFree:output_type -> seatkeeper.v1.BookingFreeResponse
+	19, // 34: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
+	27, // [27:35] is the sub-list for method output_type
+	19, // [19:27] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_queue_proto_init() }
