@@ -127,21 +127,26 @@ func startRelease(t *testing.T, commit string, configLines ...string) *story {
 	return s
 }
 
-// A cluster of the latest release is upgraded to this build while clients use it.
+// A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have bookings.
 func TestRollingUpgradeFromTheLatestRelease(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	rollingUpgradeFrom(t, latestRelease, latestReleaseLogVersion)
+	s := startRelease(t, latestRelease)
+	editions := s.occupyEditions(t)
+	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
+	editions.checkNothingWasLost(t)
+	editions.checkJobs(t)
+	editions.checkWaitersAreServed(t)
+	s.allAgree(t)
 }
 
 func TestRollingUpgradeFromLogVersion4(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	rollingUpgradeFrom(t, version4Release, 4)
+	startRelease(t, version4Release).rollingUpgradeFrom(t, 4)
 }
 
-func rollingUpgradeFrom(t *testing.T, commit string, logVersion uint32) {
-	s := startRelease(t, commit)
+func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", crowdSeats, profileOf(crowdProfile)))
 	s.applyLicense(t, "proved", provedBlock)
 	program := s.newProgram(t, "prover", false)
