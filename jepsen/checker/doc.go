@@ -21,13 +21,14 @@
 //	C12  a read reflects every operation that completed before it started
 //	C13  a healthy holder never loses its seat (only in a run with Test.Steady)
 //
-// A run of the "rules" workload (Test.Ruled) has five more checkers:
+// A run of the "rules" workload (Test.Ruled) has six more checkers:
 //
 //	R1   the seats in use, booked and reserved never exceed the licensed count
 //	R2   no request overtakes a waiter, and no waiter waits while seats are available to it
 //	R3   a borrowed seat is not granted to anyone else until it expires or is returned
 //	R4   a job gets its booked seats
 //	R5   every grant complies with the current policy
+//	R6   each edition of a feature is counted by itself, also after a renewal with fewer seats
 //
 // The verdicts rely on three assumptions. All clients share the harness's monotonic clock. An invocation is timestamped
 // before the request is sent, and a completion after the response arrives. The audit logs show what the nodes really

@@ -20,10 +20,12 @@ type Test struct {
 	Nemesis     []string          `edn:"nemesis,omitempty"`
 	Pools       []Pool            `edn:"pools"`
 	// Ruled is true for the "rules" workload, which uses the wait queue, bookings, borrowing and policies.
-	Ruled   bool    `edn:"ruled,omitempty"`
-	Steady  Steady  `edn:"steady,omitempty"`
-	Limits  Limits  `edn:"limits"`
-	Require Require `edn:"require"`
+	Ruled bool `edn:"ruled,omitempty"`
+	// Editions names the feature that is sold in editions, if there is one. It is not listed in Pools.
+	Editions string  `edn:"editions,omitempty"`
+	Steady   Steady  `edn:"steady,omitempty"`
+	Limits   Limits  `edn:"limits"`
+	Require  Require `edn:"require"`
 }
 
 // Steady describes the clients that must keep their seats for the whole run. It is zero if the run has none.

@@ -76,6 +76,9 @@ func Judge(r *Run, o Options) Report {
 			rep.Verdicts = append(rep.Verdicts, c(r))
 		}
 	}
+	if r.Editions != "" && asked("R6") {
+		rep.Verdicts = append(rep.Verdicts, CheckEditions(r))
+	}
 	if asked("C0") {
 		rep.enough(r)
 	}

@@ -40,7 +40,7 @@ func (r *Run) LacksInLog() []string {
 		return nil
 	}
 	var list []string
-	for _, v := range Judge(r, Options{Only: []string{"C10", "R2", "R3", "R4", "R5"}}).Verdicts {
+	for _, v := range Judge(r, Options{Only: []string{"C10", "R2", "R3", "R4", "R5", "R6"}}).Verdicts {
 		if v.Result == Unknown {
 			list = append(list, v.Name+": "+v.Evidence[0])
 		}

@@ -88,7 +88,7 @@ func CheckBorrowed(r *Run) Verdict {
 	acc = r.newAccount(model.Hooks{
 		Granted: func(p *model.Lease, _ *history.Command, _ int) {
 			for _, o := range acc.Leases {
-				if o != p && o.Feature == p.Feature && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) }) {
+				if o != p && o.Feature == p.Feature && o.Version == p.Version && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) }) {
 					vb.violation("entry %d: lease %d is granted seats %v of %s, but lease %d of %s holds seats %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
 				}
 			}

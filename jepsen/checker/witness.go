@@ -35,7 +35,7 @@ func CheckWitness(r *Run) Verdict {
 		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
 		return vb.done("%d responses compared with the log", matched)
 	}
-	if r.Ruled { // the checks R1 to R5 replay this kind of log with model.Account
+	if r.Ruled { // the checks R1 to R6 replay this kind of log with model.Account
 		return vb.done("%d responses compared with the log", matched)
 	}
 	entries, reads := r.replay(vb)

@@ -32,6 +32,7 @@ func (r Result) Refused() bool {
 type Item struct {
 	Feature string `edn:"feature"`
 	Version string `edn:"version,omitempty"`
+	Variant string `edn:"variant,omitempty"`
 	Count   int    `edn:"count"`
 }
 

@@ -11,8 +11,8 @@ import (
 
 // Account replays the log of the "rules" workload. An Account tracks the held, borrowed and booked seats of each user,
 // the wait queue, and the current policy. An Account trusts the results in the log and predicts nothing. The checkers
-// R1 to R5 validate each step of the replay through Hooks. Account supports only the default tenant, and only features
-// that have a single pool without seat sharing.
+// R1 to R6 validate each step of the replay through Hooks. Account supports only the default tenant, and no seat
+// sharing. Its counts of seats add up all pools of a feature.
 type Account struct {
 	on  Hooks
 	log []*history.Entry
@@ -58,6 +58,7 @@ const (
 type Lease struct {
 	ID, token     uint64
 	Feature       string
+	Version       string
 	Count         int
 	Seats         []int
 	session, User string
@@ -214,7 +215,7 @@ func (acc *Account) plainEvents(c *history.Command) (list []history.AuditEvent) 
 	for _, x := range c.Result.Leases {
 		if acc.Leases[x.ID] == nil {
 			list = append(list, history.AuditEvent{Kind: history.EventGranted, ID: x.ID, Token: x.Token, Session: c.Session, User: acc.User[c.Session],
-				Feature: x.Feature, Count: x.Count, Seats: x.Seats, DeadlineNS: x.DeadlineNS})
+				Feature: x.Feature, Version: x.Version, Count: x.Count, Seats: x.Seats, DeadlineNS: x.DeadlineNS})
 		}
 	}
 	return list
@@ -258,7 +259,7 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 }
 
 func (acc *Account) grant(c *history.Command, x *history.AuditEvent) {
-	p := &Lease{ID: x.ID, token: x.Token, Feature: x.Feature, Count: x.Count, Seats: x.Seats, session: x.Session, User: x.User}
+	p := &Lease{ID: x.ID, token: x.Token, Feature: x.Feature, Version: x.Version, Count: x.Count, Seats: x.Seats, session: x.Session, User: x.User}
 	before := acc.Promised(p.Feature)
 	direct := false
 	for _, l := range c.Result.Leases {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -284,6 +285,8 @@ type Pool struct {
 	Share string
 	// Borrow is the longest borrow period. If Borrow is 0, seats cannot be borrowed.
 	Borrow time.Duration
+	// Version defaults to 1.0. Variant, if set, is also the entry's serial.
+	Version, Variant string
 }
 
 // Sign returns a signed license file with the given pools for one tenant. Each remark becomes a comment line
@@ -296,8 +299,11 @@ func (c *Cluster) Sign(id, tenant string, pools []Pool, remarks ...string) ([]by
 		if share == "" {
 			share = "none"
 		}
-		fmt.Fprintf(&b, "\nfeature: %s\nversion: 1.0\ncount: %d\nexpiry: never\nserial: %s-%s\nprofile: lifespan %s grace %s\nshare: %s\n",
-			p.Feature, p.Count, id, p.Feature, seconds(p.Lifespan), seconds(p.Grace), share)
+		fmt.Fprintf(&b, "\nfeature: %s\nversion: %s\ncount: %d\nexpiry: never\nserial: %s\nprofile: lifespan %s grace %s\nshare: %s\n",
+			p.Feature, cmp.Or(p.Version, "1.0"), p.Count, cmp.Or(p.Variant, id+"-"+p.Feature), seconds(p.Lifespan), seconds(p.Grace), share)
+		if p.Variant != "" {
+			fmt.Fprintf(&b, "variant: %s\n", p.Variant)
+		}
 		if p.Borrow > 0 {
 			fmt.Fprintf(&b, "borrow: %dh\n", int(p.Borrow.Hours()))
 		}
@@ -313,6 +319,9 @@ func (c *Cluster) Sign(id, tenant string, pools []Pool, remarks ...string) ([]by
 		return nil, err
 	}
 	signed := filepath.Join(c.Dir, "licences", id+".lic")
+	if err := os.RemoveAll(signed); err != nil { // a renewal has the ID of an earlier file
+		return nil, err
+	}
 	if _, err := c.Command("license", "sign", doc, "--key", filepath.Join(c.Dir, vendor+".signer.key"), "--out", signed); err != nil {
 		return nil, err
 	}

@@ -88,15 +88,16 @@ func pools() []node.Pool {
 
 // world is the state of a run in progress.
 type world struct {
-	cfg     Config
-	log     *runLog
-	cluster *node.Cluster
-	probe   *nemesis.Probe
-	rec     *workload.Recorder
-	writer  *history.Writer
-	file    *os.File
-	began   time.Time
-	test    checker.Test
+	cfg      Config
+	log      *runLog
+	cluster  *node.Cluster
+	probe    *nemesis.Probe
+	rec      *workload.Recorder
+	writer   *history.Writer
+	file     *os.File
+	began    time.Time
+	test     checker.Test
+	editions workload.Editions
 }
 
 // Execute performs a run and stores its files. Execute removes everything that it created except the files, even if ctx
@@ -190,7 +191,13 @@ func (w *world) bootstrap(ctx context.Context) error {
 			return fmt.Errorf("install the license of tenant %s: %w", id, err)
 		}
 	}
-	return nil
+	if !w.ruled() {
+		return nil
+	}
+	if w.editions, err = w.signEditions(); err != nil {
+		return err
+	}
+	return install(ctx, c, w.editions.Renewals[0])
 }
 
 // install installs a license, retrying for as long as the outcome is unknown.
@@ -242,6 +249,7 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 		Crew: workload.Crew{SDK: 3, Agents: 3, GRPC: 3, HTTP: 3, Reconnect: 2, Crash: 2, Fenced: 2, Readers: 2, Surge: 6}}
 	if w.ruled() {
 		cfg.Queued, cfg.Booked, cfg.Borrowed, cfg.Crew = queuedPool, bookedPool, borrowedPool, ruledCrew
+		cfg.Editions = w.editions
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err

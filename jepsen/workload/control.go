@@ -85,6 +85,7 @@ type Config struct {
 	// Queued, Booked and Borrowed name the features that workers queue for, book and borrow, respectively. The workers
 	// that wait in the queue request all three features.
 	Queued, Booked, Borrowed string
+	Editions                 Editions
 }
 
 // Crew is the number of workers of each kind. Late workers send heartbeats after their leases have expired, and are
@@ -98,12 +99,14 @@ type Crew struct {
 	// These workers make up the rules workload: waiters in the queue (using gRPC, HTTP or SDK sessions), jobs
 	// with bookings, borrowers, and operators who change the policy and revoke borrowed seats.
 	Waiters, HTTPWaiters, SDKWaiters, Jobs, Borrowers, Operators int
+	// EditionUsers hold seats of Config.Editions, and Renewers renew its license.
+	EditionUsers, Renewers int
 }
 
 // Workers returns the total number of workers.
 func (c Crew) Workers() int {
 	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Agents + c.Steady +
-		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Jobs + c.Borrowers + c.Operators
+		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Jobs + c.Borrowers + c.Operators + c.EditionUsers + c.Renewers
 }
 
 // Deliberate client bugs, for Config.Bug.
@@ -185,6 +188,8 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 		{"job", "grpc", cfg.Jobs, runJob},
 		{"borrower", "grpc", cfg.Borrowers, runBorrower},
 		{"operator", "grpc", cfg.Operators, runOperator},
+		{"edition", "grpc", cfg.EditionUsers, runEditionUser},
+		{"renewer", "grpc", cfg.Renewers, runRenewer},
 		{agents, "sdk", cfg.Agents, func(ctx context.Context, x *worker) error {
 			c, err := agent()
 			if err != nil {

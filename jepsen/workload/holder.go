@@ -172,16 +172,24 @@ func (h *holder) checkout(ctx context.Context, request string, items ...history.
 		Incarnation: h.incarnation, Seq: h.seq, Tenant: h.tenant,
 		WaitMs: uint32(h.wait.Milliseconds()), QueueMs: uint32(h.queue.Milliseconds()), Booking: h.booking}
 	for _, it := range items {
-		r.Items = append(r.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)})
+		r.Items = append(r.Items, itemOf(it))
 	}
 	return h.sendCheckout(ctx, &asked{checkout: r, request: request})
+}
+
+func itemOf(it history.Item) *pb.Item {
+	x := &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)}
+	if it.Variant != "" {
+		x.Accept = &pb.Accept{Variant: it.Variant}
+	}
+	return x
 }
 
 func (h *holder) sendCheckout(ctx context.Context, a *asked) ([]history.Lease, error) {
 	r := a.checkout
 	ask := history.Checkout{Tenant: r.Tenant, User: r.User, Host: r.Host, WaitMS: int64(r.WaitMs), QueueMS: int64(r.QueueMs), Booking: r.Booking}
 	for _, it := range r.Items {
-		ask.Items = append(ask.Items, history.Item{Feature: it.Feature, Version: it.Version, Count: int(it.Count)})
+		ask.Items = append(ask.Items, history.Item{Feature: it.Feature, Version: it.Version, Variant: it.Accept.GetVariant(), Count: int(it.Count)})
 	}
 	var answer *pb.CheckoutResponse
 	var sent client.Instant

@@ -27,21 +27,27 @@ type waiter struct {
 	request string
 	item    history.Item
 	until   time.Time // when to check in the current lease
+	// edition, if set, is the only item that the worker requests. The worker then does not join the queue.
+	edition history.Item
 }
 
 // runWaiter waits for seats, holds them briefly and checks them in. Occasionally the worker stops waiting, either by
 // leaving the queue or by abandoning its session.
 func runWaiter(ctx context.Context, w *worker) error {
-	a, err := w.api()
+	return (&waiter{worker: w}).run(ctx)
+}
+
+func (x *waiter) run(ctx context.Context) error {
+	a, err := x.api()
 	if err != nil {
 		return err
 	}
-	x := &waiter{worker: w, h: newHolder(a, w, "")}
+	x.h = newHolder(a, x.worker, "")
 	for ctx.Err() == nil {
-		if w.control.Mode() == Closing {
+		if x.control.Mode() == Closing {
 			return x.h.closeSession(ctx)
 		}
-		if w.newStorm() {
+		if x.newStorm() {
 			a.Drop()
 		}
 		x.step(ctx)
@@ -89,6 +95,9 @@ func (x *waiter) step(ctx context.Context) {
 // nextItem picks the next item to request. Every third worker requests three seats at once. An unfair queue would
 // starve these large requests in favor of smaller ones.
 func (x *waiter) nextItem() history.Item {
+	if x.edition.Feature != "" {
+		return x.edition
+	}
 	feature := x.cfg.Queued
 	switch k := x.rng.IntN(10); {
 	case k < 1:
@@ -105,9 +114,9 @@ func (x *waiter) nextItem() history.Item {
 
 // ask sends the current request once.
 func (x *waiter) ask(ctx context.Context) {
-	x.h.queue, x.h.wait = queueFor, 0
-	if x.rng.IntN(2) == 0 {
-		x.h.wait = waitAtServer
+	if x.edition.Feature == "" {
+		x.h.queue = queueFor
+		x.h.wait = waitAtServer * time.Duration(x.rng.IntN(2))
 	}
 	if _, err := x.h.checkout(ctx, x.request, x.item); err != nil {
 		if typ, result, _ := classify(err); typ == history.OK && result != history.Queued {
