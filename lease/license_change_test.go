@@ -263,6 +263,17 @@ func TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor(t *testing.T) 
 	}
 }
 
+func TestABorrowedSeatOfAReplacedVariantDisplacesNoProgram(t *testing.T) {
+	pro := variant("pro", endingSoon("cad", 1))
+	w := lendingWorld(t, pro)
+	w.must(checkout(1, "cad", 1))
+	w.replaceLicense(variant("basic", lendable("cad", 2, 168)))
+	w.must(borrow(2, "cad", day))
+	w.replaceLicense(pro)
+	w.equal("leases of pro", w.survivors(1), 1)
+	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+}
+
 func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
 	renewal := func(count int, version, edition string) lease.Entitlement {
 		e := variant(edition, endingSoon("cad", count))

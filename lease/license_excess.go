@@ -126,7 +126,9 @@ func (ld *Ledger) roomIn(family []poolSlot) []int {
 	for _, bounds := range slices.Backward(versions) { // lower versions can use the room that higher ones leave
 		left = max(left, 0)
 		for _, pool := range family[bounds[0]:bounds[1]] {
-			left += ld.capacity(pool) - ld.keptSeats(pool)
+			if ld.pools.At(pool).ReplacedBy == nil { // a borrowed seat of a replaced variant displaces no program
+				left += ld.capacity(pool) - ld.keptSeats(pool)
+			}
 		}
 		for at := bounds[0]; at < bounds[1]; at++ {
 			room[at] = left
@@ -271,7 +273,7 @@ func (ld *Ledger) rankAll(pool poolSlot) {
 }
 
 // keepWhatFits keeps the excess seats of a family for which there is room. Higher versions come first, because fewer
-// pools continue them. No pool continues a replaced variant, so its seats take no room.
+// pools continue them. No pool continues a replaced variant, so its seats stay excess seats.
 func (ld *Ledger) keepWhatFits(family []poolSlot) {
 	room := ld.roomIn(family)
 	for at, pool := range slices.Backward(family) {

@@ -77,8 +77,8 @@ var ruleFixes = []mutant{
 	// Renewals that change the variant.
 	{
 		name: "replaced-displaces", what: "the seats of a replaced variant take the room of its successor's programs",
-		edits: []edit{{"lease/license_excess.go", "ld.pools.At(pool).ReplacedBy == nil && ", ""}},
-		tests: []test{regression("TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor")},
+		edits: []edit{{"lease/license_excess.go", "ld.pools.At(pool).ReplacedBy == nil {", "true {"}},
+		tests: []test{regression("TestABorrowedSeatOfAReplacedVariantDisplacesNoProgram")},
 	},
 
 	// Borrowing.
