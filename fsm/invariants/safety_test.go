@@ -68,7 +68,10 @@ func (a *account) checkSharing(h *holding) {
 // checkEnd verifies that a lease does not end while its holder may use it or the vendor charges for it.
 func (a *account) checkEnd(h *holding, granted []*holding) {
 	require(h.borrowedUntil <= a.now, "borrowed lease %v was freed while its borrow token is valid", h.ID)
-	require(h.released || h.usableUntil <= a.now, "lease %v ended while its holder may use it", h.ID)
+	// Another session of the same user may replace a silent one on a shared seat, which then stays in use.
+	silent := h.usableUntil.Sub(a.now) <= h.grace
+	replaced := silent && a.terms[h.product].Share.By != 0 && slices.ContainsFunc(granted, func(x *holding) bool { return x.sharesSeatWith(h) && x.who == h.who })
+	require(h.released || replaced || h.usableUntil <= a.now, "lease %v ended while its holder may use it", h.ID)
 	if h.chargedUntil <= a.now {
 		return
 	}
