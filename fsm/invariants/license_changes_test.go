@@ -172,7 +172,9 @@ func (e *editions) checkPools(s result) {
 		if request, ok := s.cmd.(lease.Checkout); ok && s.reason() == lease.NoSeats {
 			item := request.Items[0]
 			anySeat := item.Count == 1 && item.Version == "" && cmp.Or(item.Accept.Variant, variant) == variant
-			require(!anySeat || n.inUse >= n.allowed || n.queued+n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
+			// A waiter claims seats in every pool that can serve it, even if it is served at the end of the same command.
+			claimed := n.queued > 0 || slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Dequeued })
+			require(!anySeat || n.inUse >= n.allowed || claimed || n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
 		}
 		r.Note("seats held back", n.heldBack > 0)
 		r.Note("another variant is overused", overused && n.excess == 0 && n.spare > 0)
