@@ -94,11 +94,12 @@ func (c *change) reused(l *listedLease) bool {
 }
 
 // exceedsLicense reports whether a heartbeat ended a lease because its feature, or the one that pays for it, had
-// more seats in use than are licensed.
+// more seats in use than are licensed. A license may also have ended on the date of the heartbeat's own log entry.
 func (c *change) exceedsLicense(e lease.Event) bool {
 	_, renews := c.cmd.(lease.Renew)
 	return renews && e.Release == lease.ReleasedLicenseExpired && slices.ContainsFunc(c.before.pools, func(p lease.PoolStatus) bool {
-		return p.Tenant == e.Tenant && p.Vendor == e.Vendor && (p.Feature == e.Feature || p.Feature == e.Payment.Feature) && p.InUse > p.Total
+		related := p.Tenant == e.Tenant && p.Vendor == e.Vendor && (p.Feature == e.Feature || p.Feature == e.Payment.Feature)
+		return related && (p.InUse > p.Total || c.shrinks(p.Feature))
 	})
 }
 
