@@ -36,8 +36,10 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 			if len(due) == 0 {
 				break
 			}
-			n.metrics.expired.Add(float64(countExpirations(due)))
-			if !n.submitDue(ctx, e, due) || len(due) < expireBatch {
+			expirations := countExpirations(due)
+			n.metrics.expired.Add(float64(expirations))
+			more := len(due) == expireBatch || expirations < len(due)
+			if !n.submitDue(ctx, e, due) || !more {
 				break
 			}
 		}

@@ -10,7 +10,8 @@
 //  1. checkout.go handles a checkout, and checkout_plan.go works out which seats it would take.
 //  2. admit.go decides whether a request may have those seats. Every request for seats goes through admit.
 //  3. session_heartbeat.go renews the lease. release.go ends it on request, and expiry.go ends it if heartbeats stop.
-//  4. queue.go makes a request wait if no seat is free, and queue_serve.go serves the waiters when seats become free.
+//  4. queue.go makes a request wait if no seat is free. queue_retry.go decides when a waiter is tried again, and
+//     queue_serve.go serves it.
 //  5. license_install.go installs a license, and license_change.go decides what a change does to running leases.
 //
 // DESIGN.md gives the reasons for the rules.
@@ -29,11 +30,13 @@
 //   - A draw holds the license tokens or suite seats that pay for a charge. They come from a second pool, the payer.
 //   - A share group is the sessions that share a charge, or the draw of a suite seat.
 //   - A pinned lease ends at a fixed time that heartbeats do not extend. Borrowed and lingering leases are pinned.
-//   - A queue entry is a request that waits for seats. It has a claim on the waitlist of each pool that could serve it.
+//   - A queue entry is a request that waits for seats. It has a claim on each pool that could serve it and that it may use.
 //   - An offer is a lease that the queue has granted and that its client has not yet collected.
 //   - A cutoff records that a vendor has withdrawn the licenses that it issued before a date.
 //   - A cap is the limit that a MAX rule of the policy sets.
 //   - A booking holds seats for a job that a scheduler is about to start.
+//   - The holder of a lease is the identity under which it is counted. That is the principal of its session, unless its
+//     seats come from a booking whose job has another user or project.
 //   - A mirror reports the seats of a third-party license server, which the ledger stores as external pools and
 //     external checkouts.
 //   - A slot is the number of a row in one of the ledger's tables. Slot 0 means "none".

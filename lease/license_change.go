@@ -72,10 +72,11 @@ func (ld *Ledger) adjustToTotals(tenants ...string) {
 
 // recountChanged recomputes the seat totals of a tenant whose valid licenses have changed.
 func (ld *Ledger) recountChanged(tenant string) {
-	before := ld.validFamilies(tenant)
+	pools := ld.poolsBesideSeatsInUse(tenant)
+	before := ld.validFamilies(pools)
 	ld.recountTenant(tenant)
 	if ld.applies(variantsAreSeparate) {
-		ld.replaceVariants(tenant, before)
+		ld.replaceVariants(tenant, pools, before)
 	}
 }
 

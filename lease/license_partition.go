@@ -131,6 +131,8 @@ func (ld *Ledger) assignPartitions(x *License) {
 // findPartitions fills in the existing partitions that matter to a license. The keys of the map are those of the license's
 // pools in partition 0.
 func (ld *Ledger) findPartitions(x *License, choices map[PoolKey]*partitionChoice) {
+	features := map[string]bool{}
+	x.eachLine(func(e *Entitlement, _ string) { features[e.Feature] = true })
 	choiceFor := func(k PoolKey) *partitionChoice {
 		k.Partition = 0
 		return choices[k]
@@ -150,6 +152,9 @@ func (ld *Ledger) findPartitions(x *License, choices map[PoolKey]*partitionChoic
 		}
 		same := other.Provenance() == provenance
 		other.eachLine(func(e *Entitlement, _ string) {
+			if !features[e.Feature] { // this is much cheaper than looking up the pool
+				return
+			}
 			if k := other.poolKey(e); choiceFor(k) != nil {
 				alike[k] = alike[k] || same
 			}

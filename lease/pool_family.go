@@ -46,10 +46,27 @@ func (ld *Ledger) familyKeyOf(p *PoolRecord) familyKey {
 	return k
 }
 
-// validFamilies returns the families of a tenant that have a valid license.
-func (ld *Ledger) validFamilies(tenant string) map[familyKey]bool {
-	valid := map[familyKey]bool{}
+// poolsBesideSeatsInUse returns the pools of a tenant's features that have seats in use. Only those can take part in
+// replaceVariants.
+func (ld *Ledger) poolsBesideSeatsInUse(tenant string) (pools []poolSlot) {
+	inUse := map[string]bool{}
 	for _, i := range ld.poolsOf(tenant) {
+		if p := ld.pools.At(i); p.ReplacedBy != nil || p.Charged > 0 && len(ld.poolIndex.ofFeature(p.feature())) > 1 {
+			inUse[p.Feature] = true
+		}
+	}
+	for _, i := range ld.poolsOf(tenant) {
+		if inUse[ld.pools.At(i).Feature] {
+			pools = append(pools, i)
+		}
+	}
+	return pools
+}
+
+// validFamilies returns the families in which one of some pools has a valid license.
+func (ld *Ledger) validFamilies(pools []poolSlot) map[familyKey]bool {
+	valid := map[familyKey]bool{}
+	for _, i := range pools {
 		if p := ld.pools.At(i); ld.poolIndex.valid(i) && !p.mirrored() {
 			valid[p.family()] = true
 		}
@@ -60,15 +77,15 @@ func (ld *Ledger) validFamilies(tenant string) map[familyKey]bool {
 // replaceVariants handles a renewal that changes the variant, as a FlexNet license with a new VENDOR_STRING does. If a
 // variant has seats in use but no valid license, its pools join the family of a variant that has just become valid.
 // Variants that were valid before are other products, and hold back nothing.
-func (ld *Ledger) replaceVariants(tenant string, before map[familyKey]bool) {
-	valid := ld.validFamilies(tenant)
+func (ld *Ledger) replaceVariants(tenant string, pools []poolSlot, before map[familyKey]bool) {
+	valid := ld.validFamilies(pools)
 	withVariant := func(p *PoolRecord, variant string) familyKey {
 		k := p.family()
 		k.variant = variant
 		return k
 	}
 	added := map[familyKey]*string{}
-	for _, i := range ld.poolsOf(tenant) {
+	for _, i := range pools {
 		p := ld.pools.At(i)
 		if valid[p.family()] && !before[p.family()] && added[withVariant(p, "")] == nil {
 			variant := p.Variant
@@ -76,7 +93,7 @@ func (ld *Ledger) replaceVariants(tenant string, before map[familyKey]bool) {
 		}
 	}
 	changed := false
-	for _, i := range ld.poolsOf(tenant) {
+	for _, i := range pools {
 		p := ld.pools.At(i)
 		by := p.ReplacedBy
 		switch {
