@@ -67,7 +67,8 @@ func (ld *Ledger) isExcess(g seatGroup) bool {
 }
 
 // stillCovered reports whether the license covers a program that uses some of the seats of a charge or draw. Programs
-// that share seats can need different numbers of them, so a small one may fit where a large one does not.
+// that share seats can need different numbers of them, so a small one may fit where a large one does not. Several
+// small programs can count on the same room, but only until the large ones have ended at their next heartbeats.
 func (ld *Ledger) stillCovered(g seatGroup, seats int) bool {
 	return !ld.isExcess(g) || seats < len(ld.seatsAt(g)) && seats <= ld.roomOf(ld.poolOfGroup(g))
 }
@@ -159,7 +160,7 @@ func (ld *Ledger) mayReuse(u usage) bool {
 		return true
 	}
 	if u.group != 0 && ld.rankOf(u.group) != rankIdle {
-		return ld.stillCovered(u.group, u.reused)
+		return !ld.isExcess(u.group)
 	}
 	if mirrored != nil { // the third-party server may have granted an idle seat to someone else
 		return ld.overUse(u.pool) == 0 && !ld.grantsNothing(mirrored)

@@ -93,6 +93,25 @@ func TestAProgramThatNeedsFewerSeatsThanItsSharerKeepsRunning(t *testing.T) {
 	w.equal("the program with four seats", w.survivors(1), 0)
 }
 
+func TestTwoExcessSeatsDoNotShareTheSameRoom(t *testing.T) {
+	for _, endsLeases := range []bool{false, true} {
+		e := shared("cad", 4, 4)
+		e.EndAtExpiry = endsLeases
+		w := newWorld(t, e)
+		w.must(by(1, "ann", "cad", 2))
+		w.must(by(2, "cy", "cad", 2))
+		w.must(by(3, "ann", "cad", 1))
+		w.must(by(4, "cy", "cad", 1))
+		e.Count = 1
+		w.must(replace(e))
+		w.refused(lease.NoSeats, by(5, "cy", "cad", 1))
+		if endsLeases {
+			w.equal("programs with two seats", w.survivors(1, 2), 0)
+			w.equal("programs with one seat", w.survivors(3, 4), 1)
+		}
+	}
+}
+
 func TestALingerRuleDoesNotDefeatARevocation(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.replace(issuedOn(1, license("rental", feature("cad", 9))))

@@ -418,7 +418,7 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 	}
 	w := modelPlan{pool: p, charge: charge, replaces: replaces}
 	need := count - min(count, len(p.charges[charge]))
-	if _, excess := p.excess[charge]; excess && (count >= len(p.charges[charge]) || count > m.room(p)) {
+	if _, excess := p.excess[charge]; excess {
 		if replaces != nil {
 			return modelPlan{}, lease.NoSeats
 		}
