@@ -387,6 +387,12 @@ func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer po
 		}
 		return p.Continues(&old.PoolKey)
 	}
+	if len(pools) == 0 && ld.applies(seatsFollowTheirFamily) { // a renewal may have fewer seats than are booked
+		one := line.Item
+		one.Count = 1
+		pools, _ = ld.bookable(r.Tenant, one)
+		pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return !continues(ld.pools.At(i)) })
+	}
 	// A new pool may be withholding seats because the job still has leases under the old license. Prefer that pool if
 	// it continues the old one, because its seats become free when the job's leases end.
 	rank := func(i poolSlot) int {

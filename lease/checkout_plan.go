@@ -208,8 +208,8 @@ func (ld *Ledger) reusableIn(pool poolSlot, it Item, req *request, earlier []pla
 }
 
 // shareRenewedSeat plans an item on a seat that the user got before a renewal. Such a pool has no license of its own, but
-// one of the given pools holds back seats for it. This is the last resort, because the license proof of the old pool
-// names no license, and some programs verify their seats without saying so in the request.
+// one of the given pools holds back seats for it and has the same share rule. This is the last resort, because the
+// license proof of the old pool names no license, and some programs verify their seats without saying so in the request.
 func (ld *Ledger) shareRenewedSeat(req *request, it Item, fit []poolSlot, earlier []plan) (plan, bool) {
 	if !ld.applies(sharedSeatsComeFirst) || req.books != nil {
 		return plan{}, false
@@ -219,7 +219,8 @@ func (ld *Ledger) shareRenewedSeat(req *request, it Item, fit []poolSlot, earlie
 		if x.Charged == 0 || ld.poolIndex.valid(pool) || !x.reusable(it) {
 			continue
 		}
-		if !slices.ContainsFunc(fit, func(i poolSlot) bool { return ld.pools.At(i).Continues(&x.PoolKey) }) {
+		sharesAlike := func(i poolSlot) bool { return ld.pools.At(i).Continues(&x.PoolKey) && ld.pools.At(i).Share == x.Share }
+		if !slices.ContainsFunc(fit, sharesAlike) {
 			continue
 		}
 		p := plan{item: it, pool: pool}

@@ -195,7 +195,7 @@ func TestAReplacedLicenseOfFewerSeatsStillCountsTheSharedOnes(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(as(checkout(1, "cad", 2), "ann", "ws1"))
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})
-	w.must(as(checkout(2, "cad", 1), "ann", "ws1")) // charges nothing
+	w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "ann", "ws1")) // her seats are excess seats
 	w.refused(lease.NoSeats, as(checkout(3, "cad", 1), "bob", "ws1"))
 }
 

@@ -14,7 +14,7 @@ import (
 // An excess seat is kept again as soon as there is room for it.
 
 // keepRank is the order in which seats are kept, lowest first. Seats with running programs have the ranks below
-// rankSilent, and those with the most programs come first. Ties go to the lowest seat number.
+// rankSilent; see runningRank. Ties go to the lowest seat number.
 type keepRank uint8
 
 const (
@@ -22,13 +22,23 @@ const (
 	// stored rank of every seat that is not an excess seat.
 	rankKept keepRank = 0
 	// rankSilent is for a seat whose programs have missed their heartbeats, or have not yet collected it.
-	rankSilent keepRank = MaxShareSessions + 1
+	rankSilent keepRank = rankedSizes*MaxShareSessions + 1
 	// rankPaysForExcess is for license tokens and suite seats that pay only for excess seats.
-	rankPaysForExcess keepRank = MaxShareSessions + 2
+	rankPaysForExcess = rankSilent + 1
 	// rankIdle is for a seat that no program uses, such as a lingering one. Idle seats are never kept while their
 	// family is overused.
-	rankIdle keepRank = MaxShareSessions + 3
+	rankIdle = rankSilent + 2
 )
+
+// rankedSizes is the number of seats per program beyond which all charges rank alike.
+const rankedSizes = 30
+
+// runningRank ranks seats so that as many programs as possible keep running. The fewest seats per program come first, and
+// then the most programs.
+func runningRank(seats, programs int) keepRank {
+	perProgram := min((seats+programs-1)/programs, rankedSizes)
+	return keepRank(perProgram*MaxShareSessions - min(programs, MaxShareSessions) + 1)
+}
 
 // groupInPool is a charge or draw with its pool, which is still known after the charge or draw has ended.
 type groupInPool struct {
@@ -88,7 +98,7 @@ func (ld *Ledger) rankOf(g seatGroup) keepRank {
 		}
 	}
 	if running > 0 {
-		rank = rankSilent - keepRank(min(running, MaxShareSessions))
+		rank = runningRank(len(ld.seatsAt(g)), running)
 	}
 	kept := func(charge chargeSlot) bool { return ld.storedRank(seatGroup(charge)) == rankKept }
 	if draw := g.draw(); draw != 0 && !slices.ContainsFunc(ld.draws.At(draw).Charges, kept) {

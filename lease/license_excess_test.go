@@ -43,6 +43,16 @@ func TestTheSeatWithTheFewestProgramsIsTheExcessSeat(t *testing.T) {
 	w.equal("Ann's programs", w.survivors(1), 0)
 }
 
+func TestOneLargeProgramEndsInsteadOfTwoSmallOnes(t *testing.T) {
+	w := newWorld(t, strict(feature("cad", 4)))
+	w.must(checkout(1, "cad", 2))
+	w.must(checkout(2, "cad", 1))
+	w.must(checkout(3, "cad", 1))
+	w.must(replace(strict(feature("cad", 2))))
+	w.equal("the small programs", w.survivors(2, 3), 2)
+	w.equal("the large program", w.survivors(1), 0)
+}
+
 func TestLingeringSeatsAreFreedBeforeAProgramEnds(t *testing.T) {
 	w := newWorld(t, strict(feature("cad", 4)))
 	w.lingerFor(day)

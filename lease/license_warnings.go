@@ -95,22 +95,22 @@ func (x *License) Warnings(others []*License, now Date) (list []string) {
 			continue
 		}
 		if old.ID == x.ID {
-			if old.document() != x.document() { // the cluster keeps all signatures of one document
-				replaced = append(replaced, old)
+			if old.document() == x.document() { // the cluster keeps all signatures of one document
+				continue
 			}
-			continue
+			replaced = append(replaced, old)
 		}
 		before := len(superseded)
 		for i := range old.Entitlements {
 			switch e := &old.Entitlements[i]; {
 			case e.StandingAt(now) == Expired:
-			case old.issued(e) < supersedes[e.Feature]:
+			case old.ID == x.ID, old.issued(e) < supersedes[e.Feature]:
 				superseded = append(superseded, licenseLine{old, e})
 			default:
 				kept = append(kept, licenseLine{old, e})
 			}
 		}
-		if len(superseded) > before {
+		if old.ID != x.ID && len(superseded) > before {
 			replaced = append(replaced, old)
 		}
 	}
@@ -139,7 +139,7 @@ func (x *License) lockedOutPrograms(replaced []*License) (list []string) {
 		}
 	}
 	if len(dropped) > 0 {
-		list = append(list, fmt.Sprintf("this file is not signed with %s, unlike the license that it replaces; programs that know only a missing key will be denied with %s",
+		list = append(list, fmt.Sprintf("this file is not signed with %s, unlike the license that it replaces or supersedes; programs that know only a missing key will be denied with %s",
 			nameList(dropped), NotGenuine))
 	}
 	if len(bound) > 0 {
@@ -149,7 +149,7 @@ func (x *License) lockedOutPrograms(replaced []*License) (list []string) {
 	return list
 }
 
-// lostEditions describes the variants that a license supersedes without providing them.
+// lostEditions describes the variants that a license replaces or supersedes without providing them.
 func (x *License) lostEditions(superseded []licenseLine) []string {
 	provided := map[[2]string]bool{}
 	features := map[string]bool{}
@@ -167,7 +167,7 @@ func (x *License) lostEditions(superseded []licenseLine) []string {
 	if len(lost) == 0 {
 		return nil
 	}
-	return []string{"this file supersedes all variants of a feature, so it also removes the seats of " + nameList(lost) + "; to keep them, the file must include them"}
+	return []string{"this file removes the seats of " + nameList(lost) + ", and another variant does not renew them; to keep them, the file must include them"}
 }
 
 // mixedAttributes describes the pools in which an entitlement of a license has other attributes than an entitlement that

@@ -37,9 +37,10 @@ func TestInstallingALicenseWarnsOfAVendorsMistakes(t *testing.T) {
 		"an added binding":               {signedBy(first(cad), 1), boundAndSigned(renewal(cad)), ""},
 		"another vendor's license":       {boundAndSigned(first(cad)), ofZeta(renewal(cad)), ""},
 		"a superseded edition":           {first(variant("standard", cad)), second(superseding(variant("pro", cad))), `cad (variant "standard", license first)`},
+		"a replaced edition":             {signedBy(first(variant("basic", cad)), 1), signedBy(renewal(variant("pro", cad)), 1), `cad (variant "basic", license first)`},
 		"an edition that is renewed":     {first(variant("pro", cad)), second(superseding(variant("pro", cad))), ""},
 		"different attributes":           {first(cores("2")), second(cores("64")), "different attributes"},
-		"replaced attributes":            {first(cores("2")), renewal(cores("64")), ""},
+		"replaced attributes":            {signedBy(first(cores("2")), 1), signedBy(renewal(cores("64")), 1), ""},
 		"attributes of successive years": {first(thisYear), second(nextYear), ""},
 		"attributes of two variants":     {first(cores("2")), second(variant("big", cores("64"))), ""},
 	} {

@@ -34,6 +34,22 @@ func TestOnlyTheActiveMirrorProcessCanReport(t *testing.T) {
 	w.equal("seats", w.pool("cad").Total, 2)
 }
 
+func TestFencingTokensIncreaseWhenANewPoolTakesTheNameOfARenamedOne(t *testing.T) {
+	w := newWorld(t, feature("other", 1))
+	claim := w.must(claimBy("a")).Claim
+	w.must(reportOf(claim, 0, cadPool(1)))
+	w.Floor = 1 << 32 // as after a restore, when tokens no longer follow the log index
+	first := w.must(checkout(1, "cad", 1)).Leases[0]
+	renamed := cadPool(1)
+	renamed.Was = renamed.ExternalKey
+	renamed.Version = "2"
+	w.must(reportOf(claim, 1, renamed))
+	w.must(reportOf(claim, 2, cadPool(1)))
+	if second := w.must(checkout(2, "cad", 1)).Leases[0]; second.Token <= first.Token {
+		t.Errorf("the fencing token %d follows %d", second.Token, first.Token)
+	}
+}
+
 func TestAReportIsStaleAfterAnOutageThatClusterTimeDidNotSee(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(5)))

@@ -67,11 +67,16 @@ func (m *model) markAllAsExcess(p *modelPool) {
 		if _, excess := p.excess[charge]; excess {
 			continue
 		}
-		p.excess[charge] = 0
+		running := 0
 		for _, l := range m.leases {
 			if l.pool == p && l.charge == charge && l.over == 0 && m.deadline(l) > m.now {
-				p.excess[charge]++
+				running++
 			}
+		}
+		p.excess[charge] = math.MinInt32
+		if running > 0 {
+			seatsPerProgram := int(math.Ceil(float64(len(p.charges[charge])) / float64(running)))
+			p.excess[charge] = running - 100*seatsPerProgram
 		}
 	}
 }
@@ -82,7 +87,8 @@ func (m *model) keepWhatFits(of *modelPool) {
 	}
 }
 
-// keep keeps the excess seats that fit into the room. Seats with more programs come first.
+// keep keeps the excess seats that fit into the room. The values of p.excess put the fewest seats per
+// program first, and then the most programs.
 func (p *modelPool) keep(room int) {
 	order := func(x, y string) int { return cmp.Or(p.excess[y]-p.excess[x], p.charges[x][0]-p.charges[y][0]) }
 	for _, charge := range slices.SortedFunc(maps.Keys(p.excess), order) {

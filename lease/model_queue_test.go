@@ -167,10 +167,23 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 			claimed += s.after.wants(x, pool)
 		}
 	}
-	if free := s.after.free(pool); claimed > 0 && free < claimed {
+	if free := s.after.free(pool) + s.grantedBehind(g, own, pool); claimed > 0 && free < claimed {
 		return fmt.Errorf("overtaken: session %d got %s; those ahead want %d of %s, %d are free; queue %+v", g.Session[0], g.Feature, claimed, pool, free, s.before.places)
 	}
 	return nil
+}
+
+// grantedBehind returns the seats that the command granted after g to places behind own. Those grants are checked by
+// themselves, and may be allowed to overtake.
+func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool string) (seats int) {
+	after := false
+	for i, e := range s.events {
+		if after && e.Kind == lease.Granted && servedBefore(own, s.placeServedBy(i)) {
+			seats += cost(e.Feature, e.Count, pool)
+		}
+		after = after || e.Kind == lease.Granted && e.Lease == g.Lease
+	}
+	return seats
 }
 
 // inReach reports whether enough seats of a pool can be free before the deadline of a place.

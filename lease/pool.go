@@ -163,6 +163,9 @@ func (ld *Ledger) renamePool(from, to PoolKey) (renamed bool) {
 	ld.pools.Edit(ld.gen, pool).PoolKey = to
 	at, _ := ld.searchPools(list, &to)
 	ld.poolIndex.byFeature[to.feature()] = slices.Insert(list, at, pool)
+	if ld.applies(renamesRaiseTokens) { // a new pool may take the old name
+		ld.Floor = max(ld.Floor, ld.High)
+	}
 	return true
 }
 

@@ -138,6 +138,25 @@ func TestASecondWindowDoesNotShareASeatThatCannotServeIt(t *testing.T) {
 	w.equal("variant", second.Origin.Variant, "pro")
 }
 
+func TestASecondWindowSharesARenewedSeatOnlyIfTheRenewalAllowsIt(t *testing.T) {
+	w := newWorld(t, shared("cad", 1, 4))
+	w.must(by(1, "ann", "cad", 1))
+	w.must(replace(inVersion(shared("cad", 1, 4), "2027.0")))
+	w.must(by(2, "ann", "cad", 1))
+	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
+	w.refused(lease.NoSeats, by(3, "ann", "cad", 1))
+}
+
+func TestABookingFollowsARenewalThatHasFewerSeats(t *testing.T) {
+	w := newWorld(t, feature("cad", 2))
+	w.must(bookingFor("ann", "job", "cad", 2))
+	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
+	w.refused(lease.NoSeats, by(1, "bob", "cad", 1))
+	step := by(2, "ann", "cad", 1)
+	step.Booking = "job"
+	w.must(step)
+}
+
 func TestTheSessionLimitOfAShareRuleCountsAllPools(t *testing.T) {
 	e := shared("cad", 2, 2)
 	e.Share.Total = 3

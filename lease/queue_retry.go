@@ -20,7 +20,7 @@ import (
 // The unit of queue work is about a tenth of a microsecond. Work is counted instead of timed, so that replicas agree.
 const (
 	// serveWork limits the work that one command starts for one tenant.
-	serveWork = 100_000
+	serveWork = 150_000
 	// backlogWork replaces serveWork for a tenant that already has a backlog, except in a Tick. Hundreds of the tenant's
 	// commands can share one log entry.
 	backlogWork = serveWork / 64

@@ -194,6 +194,8 @@ const (
 	reservationsPreferBound ruleChange = 6
 	// poolsRememberLicenses records the licenses that leave a pool while its seats are in use.
 	poolsRememberLicenses ruleChange = 6
+	// renamesRaiseTokens raises the minimum fencing token when a mirror's report renames a pool.
+	renamesRaiseTokens ruleChange = 6
 
 	// Log version 6: the wait queue.
 

@@ -87,8 +87,9 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 license whichever of the keys they have.
 
 For a renewal or an additional order, name the customer's earlier files with
---previous. The command then warns if the new file drops a key or the cluster
-binding, supersedes another variant, or gives one pool different attributes.`,
+--previous. The command then warns if the new file replaces a license but drops
+one of its keys, its variants or its cluster binding, or if it gives one pool
+different attributes.`,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
   seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic
   seatkeeper license sign renewal.txt --key acme.signer.key --previous acme.lic`,
@@ -174,6 +175,8 @@ func signingWarnings(a *cli.App, signed []byte, earlierFiles []string) ([]string
 			return nil, cli.Exitf(cli.ExitError1, "--previous %s: the file is not signed; name the signed file that the customer received", name)
 		case old.Vendor != l.Vendor || old.Tenant != l.Tenant:
 			warnings = append(warnings, fmt.Sprintf("%s is for vendor %s and tenant %s, so this file does not affect it", name, old.Vendor, old.Tenant))
+		case old.ID == l.ID && old.Issued > l.Issued:
+			warnings = append(warnings, fmt.Sprintf("%s has a later issue date, so a cluster warns of this file, or refuses it if that one is final", name))
 		}
 		earlier = append(earlier, &old)
 	}

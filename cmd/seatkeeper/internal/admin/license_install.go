@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -196,10 +197,10 @@ func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte
 	return answer, "", cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
 }
 
-// drawPoolChanges prints one row for each feature, version and vendor, with its seats and expiry before and after a
-// change.
+// drawPoolChanges prints one row for each feature, version, vendor and variant, with its seats and expiry before and
+// after a change. The variant's column is left out if no pool has one.
 func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
-	type key struct{ feature, version, vendor string }
+	type key struct{ feature, version, vendor, variant string }
 	type sum struct {
 		seats, inUse int32
 		uncounted    bool
@@ -209,7 +210,7 @@ func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
 	sums := map[key]*[2]sum{}
 	for side, pools := range [][]*pb.PoolStatus{before, after} {
 		for _, p := range pools {
-			k := key{p.Feature, poolVersion(p), p.Vendor}
+			k := key{p.Feature, poolVersion(p), p.Vendor, p.GetTerms().GetVariant()}
 			if sums[k] == nil {
 				keys, sums[k] = append(keys, k), new([2]sum)
 			}
@@ -219,10 +220,17 @@ func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
 		}
 	}
 	t.Secondary("VENDOR")
-	t.Row("FEATURE", "VERSION", "VENDOR", "IN USE", "SEATS NOW", "SEATS AFTER", "EXPIRY NOW", "EXPIRY AFTER")
+	hasVariants := slices.ContainsFunc(keys, func(k key) bool { return k.variant != "" })
+	row := func(variant string, cells ...any) {
+		if hasVariants {
+			cells = append(cells, variant)
+		}
+		t.Row(cells...)
+	}
+	row("VARIANT", "FEATURE", "VERSION", "VENDOR", "IN USE", "SEATS NOW", "SEATS AFTER", "EXPIRY NOW", "EXPIRY AFTER")
 	for _, k := range keys {
 		now, next := sums[k][0], sums[k][1]
-		t.Row(k.feature, k.version, k.vendor, now.inUse, seatsOf(now.uncounted, now.seats), seatsOf(next.uncounted, next.seats), now.expiry, next.expiry)
+		row(cmp.Or(k.variant, "-"), k.feature, k.version, k.vendor, now.inUse, seatsOf(now.uncounted, now.seats), seatsOf(next.uncounted, next.seats), now.expiry, next.expiry)
 	}
 }
 
