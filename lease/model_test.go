@@ -401,7 +401,9 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 		}
 	}
 	for _, old := range m.family(fit[0]) { // the user may still have a seat under a license that was renewed
-		renews := func(p *modelPool) bool { return number(p.ent.Version) >= number(old.ent.Version) }
+		renews := func(p *modelPool) bool {
+			return number(p.ent.Version) >= number(old.ent.Version) && p.ent.Share == old.ent.Share
+		}
 		if number(old.ent.Version) >= number(it.Version) && slices.ContainsFunc(fit, renews) {
 			if w, r := m.planIn(old, who, it.Count); r == "" {
 				return w, ""

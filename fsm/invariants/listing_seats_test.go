@@ -139,6 +139,7 @@ func newSeatChecker() seatChecker {
 }
 
 func (k seatChecker) check(c *change) {
+	k.followRenames(c)
 	k.updateBeliefs(c)
 	for _, e := range c.events {
 		l := c.after.byID[e.Lease.ID]
@@ -159,6 +160,25 @@ func (k seatChecker) check(c *change) {
 		for ref, b := range k.beliefs {
 			require(ref == l.Ref || !b.overlaps(l) || c.after.sharedWith(l, b.who),
 				"lease %v got the seats %v of %s, but the holder of lease %v may use %v for %v more", l.ID, l.Seats, l.Feature, ref.ID, b.seats, b.until.Sub(c.at))
+		}
+	}
+}
+
+// followRenames moves the beliefs about a pool that a mirror's report has renamed. A new pool may then take its old name.
+func (k seatChecker) followRenames(c *change) {
+	if _, report := c.cmd.(lease.UpdateMirror); !report {
+		return
+	}
+	for _, old := range c.before.leases {
+		l := c.after.byID[old.ID]
+		if l == nil || l.pool == old.pool {
+			continue
+		}
+		for ref, b := range k.beliefs {
+			if b.pool == old.pool {
+				b.pool = l.pool
+				k.beliefs[ref] = b
+			}
 		}
 	}
 }
