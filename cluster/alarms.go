@@ -46,6 +46,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	if wrong := n.dates.wrong.Load(); wrong != nil {
 		raise(AlarmClock, *wrong...)
 	}
+	raise(lease.AlarmCalendar, n.calendarAhead()...)
 	return slices.Concat(out, n.faultAlarms(), nameAlarms(n.gossiped()))
 }
 

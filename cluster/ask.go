@@ -100,6 +100,7 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a.LogVersion = n.fsm.Understands()
 	a.Build = n.cfg.Version
 	a.Wall = n.clocks.Wall().UnixMilli()
+	a.Stepped = n.stepped()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
 	a.KeysID, a.UnstoredKeysID = n.keysIDs()
 	if store := n.History(); store != nil {

@@ -14,6 +14,9 @@ import (
 
 // License dates depend on the nodes' wall clocks, and any one clock may be wrong by years. The leader therefore asks
 // all voters for the time and uses the median. It raises an alarm for each clock that is far from the median.
+//
+// All clocks can also be wrong together. A jump on which they agree looks like an outage, except to a node that has been
+// running since before the jump. Each node therefore compares its wall clock with its monotonic clock.
 
 const (
 	// dateInterval is how often the leader compares the clocks. A quartz clock drifts by less than a millisecond
@@ -28,15 +31,42 @@ const (
 type dates struct {
 	off   atomic.Int64             // nanoseconds to add to this node's wall clock
 	wrong atomic.Pointer[[]string] // alarms about wrong clocks
+	// origin is when the monotonic clock read zero, according to the last wall-clock time that agreed with the calendar.
+	origin atomic.Pointer[time.Time]
 }
 
-// date returns the wall-clock time to put in proposals. On the leader, the result is the local clock, adjusted to match
+// Date returns the wall-clock time to put in proposals. On the leader, the result is the local clock, adjusted to match
 // the median of the voters' clocks.
-func (n *Node) date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
+func (n *Node) Date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
+
+// clockOrigin returns when the monotonic clock read zero, according to the wall clock. The result changes only when the
+// wall clock is set.
+func (n *Node) clockOrigin() time.Time {
+	return n.clocks.Wall().Round(0).Add(-n.clocks.Mono() - suspended())
+}
+
+// stepped implements transport.Answer.Stepped.
+func (n *Node) stepped() *int64 {
+	origin := n.dates.origin.Load()
+	if origin == nil {
+		return nil
+	}
+	return new(n.clockOrigin().UnixMilli() - origin.UnixMilli())
+}
+
+// calendarAhead returns an alarm if the license calendar is ahead of the clocks.
+func (n *Node) calendarAhead() []string {
+	_, calendar := n.fsm.Access()
+	if n.dates.wrong.Load() == nil || calendar.Time().Sub(n.Date()) <= lease.CalendarSlack {
+		return nil
+	}
+	return []string{fmt.Sprintf("the cluster's date (%s) is ahead of the nodes' clocks; if the clocks are right, run seatkeeper operator confirm-date",
+		calendar.Time().Format("2006-01-02 15:04 UTC"))}
+}
 
 // watchDates compares the voters' clocks while this node is the leader. The state machine does not immediately accept a
 // large jump in the date, such as after all nodes were off for a weekend. If a quorum of clocks agrees on the new date,
-// watchDates confirms the jump.
+// watchDates confirms the jump, unless the monotonic clocks contradict it.
 func (n *Node) watchDates(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -48,6 +78,11 @@ func (n *Node) watchDates(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		var h lease.Header
+		n.fsm.Read(func(b *lease.Ledger) { h = b.Header })
+		if h.Calendar.Time().Sub(n.clocks.Wall()).Abs() <= lease.CalendarSlack {
+			n.dates.origin.Store(new(n.clockOrigin()))
+		}
 		e := n.current.Load()
 		now := n.clocks.Mono()
 		if e == nil || n.asker == nil {
@@ -55,8 +90,7 @@ func (n *Node) watchDates(ctx context.Context) {
 			n.dates.wrong.Store(nil)
 			continue
 		}
-		held := false
-		n.fsm.Read(func(b *lease.Ledger) { held = b.HeldSince != 0 })
+		held := h.HeldSince != 0 && h.Disputed == 0
 		if e == compared && now < next && !held {
 			continue
 		}
@@ -65,13 +99,23 @@ func (n *Node) watchDates(ctx context.Context) {
 		c := compareClocks(n.askClocks(ctx))
 		n.dates.off.Store(int64(c.middle))
 		n.dates.wrong.Store(&c.wrong)
-		if held && c.agreed {
-			agree := lease.Tick{Agreed: lease.DateOf(n.date())}
-			if err := e.proposer.submitOwn(ctx, []lease.Command{agree}); err != nil {
-				n.log.Warn("failed to commit the date that the nodes' clocks agree on; will retry", "error", err)
+		if cmd := c.verdict(lease.DateOf(n.Date()), h.LogVersion); held && cmd != nil {
+			if err := e.proposer.submitOwn(ctx, []lease.Command{cmd}); err != nil {
+				n.log.Warn("failed to commit the result of comparing the nodes' clocks; will retry", "error", err)
 			}
 		}
 	}
+}
+
+// verdict returns the command that accepts or disputes a jump to the median's date, or nil if there is none.
+func (c comparison) verdict(date lease.Date, logVersion uint32) lease.Command {
+	switch {
+	case c.contradicted && logVersion >= lease.DisputesVersion:
+		return lease.DisputeDate{Date: date}
+	case c.agreed && !c.contradicted:
+		return lease.Tick{Agreed: date}
+	}
+	return nil
 }
 
 // ahead records how far a voter's clock is ahead of this node's clock.
@@ -79,6 +123,9 @@ type ahead struct {
 	id    string
 	by    time.Duration
 	known bool
+	// stepped is how much of that comes from a jump that the voter has seen. It is valid if witness is true.
+	stepped time.Duration
+	witness bool
 }
 
 func (n *Node) askClocks(ctx context.Context) []ahead {
@@ -90,7 +137,12 @@ func (n *Node) askClocks(ctx context.Context) []ahead {
 		before := n.clocks.Wall()
 		r := n.askServer(ctx, s, 0)
 		middle := before.Add(n.clocks.Wall().Sub(before) / 2)
-		list = append(list, ahead{string(s.ID), time.UnixMilli(r.Wall).Sub(middle), r.err == nil && r.Wall != 0})
+		x := ahead{id: string(s.ID), by: time.UnixMilli(r.Wall).Sub(middle), known: r.err == nil && r.Wall != 0}
+		if x.known && r.Stepped != nil {
+			x.witness = true
+			x.stepped = time.Duration(*r.Stepped) * time.Millisecond
+		}
+		list = append(list, x)
 	}
 	return list
 }
@@ -99,6 +151,8 @@ type comparison struct {
 	middle time.Duration // how far the median clock is ahead of this node's
 	agreed bool          // a quorum of voters is within dateTolerance of the median
 	wrong  []string      // alarms
+	// contradicted is true if the median is far ahead of the date by the monotonic clocks of at least half the witnesses.
+	contradicted bool
 }
 
 // compareClocks finds the median clock. With an even number of clocks, the median is the earlier of the two middle
@@ -115,6 +169,7 @@ func compareClocks(list []ahead) (c comparison) {
 	}
 	slices.Sort(known)
 	c.middle = known[(len(known)-1)/2]
+	c.contradicted = contradicts(list, c.middle)
 	near := 0
 	for _, a := range list {
 		if !a.known {
@@ -131,4 +186,18 @@ func compareClocks(list []ahead) (c comparison) {
 		c.wrong = []string{"the nodes' clocks disagree on the date and time; synchronize them with NTP"}
 	}
 	return c
+}
+
+func contradicts(list []ahead, median time.Duration) bool {
+	var witnesses, against int
+	for _, a := range list {
+		if !a.witness {
+			continue
+		}
+		witnesses++
+		if median-(a.by-a.stepped) > lease.LargeJump {
+			against++
+		}
+	}
+	return against > 0 && 2*against >= witnesses
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -43,8 +44,7 @@ func TestTheClockInTheMiddleCounts(t *testing.T) {
 // silent stands for a node that does not answer.
 const silent = time.Duration(1<<63 - 1)
 
-// A leader whose clock is ten years ahead ends no license; after a weekend for which all nodes
-// were off they have the date at once.
+// One clock that is ten years ahead ends no license, and a small jump on which all clocks agree is accepted at once.
 func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -83,12 +83,134 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 		})
 
 		for i := range off {
-			off[i].Store(int64(4 * 24 * time.Hour))
+			off[i].Store(int64(9 * time.Hour))
 		}
 		eventually(t, "the date on which all agree is taken over", func() bool {
 			ahead, held := date()
-			return !held && ahead > 4*24*time.Hour-time.Minute
+			return !held && ahead > 9*time.Hour-time.Minute
 		})
 		eventually(t, "no alarm to be left", func() bool { return !anyContains(leaderOf(t, nodes...).Alarms(), "clock") })
 	})
+}
+
+func TestAJumpIsContradictedByTheNodesThatSawIt(t *testing.T) {
+	const years = 3 * 365 * 24 * time.Hour
+	restarted := ahead{known: true}
+	jumped := ahead{known: true, witness: true, stepped: years}
+	steady := ahead{known: true, witness: true}
+	for name, c := range map[string]struct {
+		voters []ahead
+		want   bool
+	}{
+		"all were off":                       {[]ahead{restarted, restarted, restarted}, false},
+		"all saw the jump":                   {[]ahead{jumped, jumped, jumped}, true},
+		"two have restarted since":           {[]ahead{restarted, restarted, jumped}, true},
+		"one ran through the outage":         {[]ahead{restarted, restarted, steady}, false},
+		"one was paused during the outage":   {[]ahead{steady, steady, jumped}, false},
+		"one has a right clock":              {[]ahead{restarted, restarted, {known: true, witness: true, by: -years}}, true},
+		"one has jumped beyond the others":   {[]ahead{restarted, restarted, {known: true, witness: true, by: years, stepped: years}}, false},
+		"the jump is smaller than the limit": {[]ahead{{known: true, witness: true, stepped: 9 * time.Hour}}, false},
+	} {
+		if got := compareClocks(c.voters).contradicted; got != c.want {
+			t.Errorf("%s: contradicted is %v", name, got)
+		}
+	}
+}
+
+// clockedCluster is a cluster of three nodes whose wall clocks have the same error.
+type clockedCluster struct {
+	t     *testing.T
+	nodes []*Node
+	error atomic.Int64
+}
+
+func startClocked(t *testing.T) *clockedCluster {
+	c := &clockedCluster{t: t}
+	dir := t.TempDir()
+	for _, name := range []string{"n1", "n2", "n3"} {
+		var join []string
+		if len(c.nodes) > 0 {
+			join = []string{gossipAddr(c.nodes[0])}
+		}
+		cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
+		cfg.wall = func() time.Time { return time.Now().Add(time.Duration(c.error.Load())) }
+		c.nodes = append(c.nodes, start(t, cfg))
+	}
+	c.waitFor("the first date", 0, "")
+	eventually(t, "all nodes to have seen the date", func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.stepped() == nil })
+	})
+	return c
+}
+
+func (c *clockedCluster) restartAll(clockError time.Duration) {
+	var configs []Config
+	for _, n := range c.nodes {
+		configs = append(configs, again(n))
+		stop(c.t, n)
+	}
+	c.error.Store(int64(clockError))
+	for i, cfg := range configs {
+		c.nodes[i] = start(c.t, cfg)
+	}
+}
+
+// waitFor waits until the calendar has the given error, and the leader raises the given alarm about it or none.
+func (c *clockedCluster) waitFor(what string, calendarError time.Duration, alarm string) {
+	c.t.Helper()
+	eventually(c.t, what, func() (ok bool) {
+		leader := leaderOf(c.t, c.nodes...)
+		<-time.After(DefaultTick / 10)
+		alarms := leader.Raised()
+		leader.fsm.Read(func(b *lease.Ledger) {
+			ok = (time.Until(b.Calendar().Time()) - calendarError).Abs() < lease.CalendarSlack
+			alarms = append(alarms, b.Raised("")...)
+		})
+		at := slices.IndexFunc(alarms, func(a lease.Alarm) bool { return a.Kind == lease.AlarmCalendar })
+		if at < 0 {
+			return ok && alarm == ""
+		}
+		return ok && alarm != "" && strings.Contains(alarms[at].Text, alarm)
+	})
+}
+
+func (c *clockedCluster) confirm() {
+	c.t.Helper()
+	leader := leaderOf(c.t, c.nodes...)
+	if a, err := leader.Propose(c.t.Context(), lease.ConfirmDate{Date: lease.DateOf(leader.Date())}); err != nil || a.Reply.Refusal != nil {
+		c.t.Fatal(err, a.Reply.Refusal)
+	}
+}
+
+func TestWrongClocksOnAllNodesAreSurvivable(t *testing.T) {
+	const years = 3 * 365 * 24 * time.Hour
+	const disputed = "while the nodes were running"
+	for name, story := range map[string]func(c *clockedCluster){
+		"a jump is ignored until the clocks return": func(c *clockedCluster) {
+			c.error.Store(int64(years))
+			c.waitFor("the jump to be disputed", 0, disputed)
+			c.restartAll(years)
+			c.waitFor("the dispute to outlast a restart", 0, disputed)
+			c.error.Store(0)
+			c.waitFor("the alarm to clear", 0, "")
+		},
+		"an administrator confirms a jump": func(c *clockedCluster) {
+			c.error.Store(int64(years))
+			c.waitFor("the jump to be disputed", 0, disputed)
+			c.confirm()
+			c.waitFor("the new date", years, "")
+		},
+		"a jump during a restart is taken back": func(c *clockedCluster) {
+			c.restartAll(years)
+			c.waitFor("the jump to be taken for an outage", years, "")
+			c.error.Store(0)
+			c.waitFor("the alarm", years, "is ahead of the nodes' clocks")
+			c.confirm()
+			c.waitFor("the right date", 0, "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onWires(t, func(t *testing.T) { story(startClocked(t)) })
+		})
+	}
 }

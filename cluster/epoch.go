@@ -124,7 +124,7 @@ func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 		id = n.newClusterID
 	}
 	lead := fsm.Lead{Node: n.id, APIAddress: n.cfg.APIAddress, ClusterID: id, Version: n.cfg.Version}
-	entry, err := fsm.EncodeLead(lead, lease.DateOf(n.date()))
+	entry, err := fsm.EncodeLead(lead, lease.DateOf(n.Date()))
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -157,7 +157,7 @@ func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 // requests.
 func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.proposer = &proposer{
-		epoch: e.Epoch, raft: n.raft, clocks: Clocks{Mono: n.clocks.Mono, Wall: n.date}, clock: c,
+		epoch: e.Epoch, raft: n.raft, clocks: Clocks{Mono: n.clocks.Mono, Wall: n.Date}, clock: c,
 		queue:   newQueue(n.cfg.MaxQueue),
 		entries: n.cfg.EntriesInFlight,
 		waiters: &n.waiters, progress: &e.progress, metrics: n.metrics, minLatency: &e.minLatency, warn: n.log.Warn, handOver: n.handOver,

@@ -76,6 +76,8 @@ type AuditCommand struct {
 	Restore     *AuditRestore   `json:"restore,omitempty"`
 	Borrow      *AuditBorrow    `json:"borrow,omitempty"`
 	Result      *AuditResult    `json:"result,omitempty"`
+	// DateMS is the date of a dispute_date or confirm_date command, or the date of a jump that a tick accepts.
+	DateMS int64 `json:"date_ms,string,omitempty"`
 	// Note is the key of a note that was set or removed.
 	Note string `json:"note,omitempty"`
 	// VendorKey is the public key of a trust_key or untrust_key command.
@@ -350,6 +352,10 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "set_cluster_key"}
 	case lease.Fence:
 		return AuditCommand{Kind: "fence"}
+	case lease.DisputeDate:
+		return AuditCommand{Kind: "dispute_date", DateMS: int64(c.Date)}
+	case lease.ConfirmDate:
+		return AuditCommand{Kind: "confirm_date", DateMS: int64(c.Date), By: c.By}
 	case lease.LiftFence:
 		return AuditCommand{Kind: "lift_fence", Tenant: c.Tenant, Feature: c.Feature, By: c.By}
 	case lease.CancelWaiter:
@@ -370,7 +376,7 @@ func auditCommand(cmd lease.Command) AuditCommand {
 	case lease.ExpireBooking:
 		return AuditCommand{Kind: "expire_booking", Ticket: c.Number}
 	case lease.Tick:
-		return AuditCommand{Kind: "tick"}
+		return AuditCommand{Kind: "tick", DateMS: int64(c.Agreed)}
 	case RestorePart:
 		return AuditCommand{Kind: "restore_part", Restore: &AuditRestore{Sum: hex.EncodeToString(c.Sum[:]), Offset: c.Offset, Size: uint64(len(c.Data))}}
 	case Restore:

@@ -254,6 +254,10 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_LiftFence{LiftFence: &logv1.LiftFence{Tenant: c.Tenant, Feature: c.Feature, By: c.By}}
 	case lease.Tick:
 		pb.Kind = &logv1.Command_Tick{Tick: &logv1.Tick{Agreed: int64(c.Agreed)}}
+	case lease.DisputeDate:
+		pb.Kind = &logv1.Command_DisputeDate{DisputeDate: &logv1.DisputeDate{Date: int64(c.Date)}}
+	case lease.ConfirmDate:
+		pb.Kind = &logv1.Command_ConfirmDate{ConfirmDate: &logv1.ConfirmDate{Date: int64(c.Date), By: c.By}}
 	case RestorePart:
 		pb.Kind = &logv1.Command_RestorePart{RestorePart: toPart(c)}
 	case Restore:
@@ -345,6 +349,10 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return fromInstall(k.InstallLicenceV3)
 	case *logv1.Command_InstallLicenceV5:
 		return fromInstall(k.InstallLicenceV5)
+	case *logv1.Command_DisputeDate:
+		return lease.DisputeDate{Date: lease.Date(k.DisputeDate.GetDate())}
+	case *logv1.Command_ConfirmDate:
+		return lease.ConfirmDate{Date: lease.Date(k.ConfirmDate.GetDate()), By: k.ConfirmDate.GetBy()}
 	case *logv1.Command_LiftFence:
 		return lease.LiftFence{Tenant: k.LiftFence.Tenant, Feature: k.LiftFence.Feature, By: k.LiftFence.By}
 	case *logv1.Command_SetNote:

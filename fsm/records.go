@@ -11,6 +11,12 @@ import (
 // This file has the encoder and the decoder for each kind of snapshot record.
 
 func headerRecord(st Status, h lease.Header) *logv1.SnapshotRecord {
+	var jumps []*logv1.CalendarJump
+	for _, j := range h.Jumps {
+		if j != (lease.Jump{}) {
+			jumps = append(jumps, &logv1.CalendarJump{From: int64(j.From), At: int64(j.At)})
+		}
+	}
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Header{Header: &logv1.SnapshotHeader{
 		Version: h.LogVersion, ClusterId: st.ClusterID,
 		EpochIndex: st.Epoch.Index, EpochTerm: st.Epoch.Term, EpochNode: st.Epoch.Node, EpochApiAddress: st.Epoch.APIAddress,
@@ -20,6 +26,7 @@ func headerRecord(st Status, h lease.Header) *logv1.SnapshotRecord {
 		ServedPriority: int64(h.ServedTo.Priority), ServedTicket: h.ServedTo.Ticket,
 		Floor: uint64(h.Floor), High: uint64(h.High), Grants: h.Grants, Places: h.Places, Bookings: h.Bookings, Handles: h.Handles,
 		Recoveries: st.Recoveries, Lineage: st.Lineage,
+		Disputed: int64(h.Disputed), Jumps: jumps, Rewinds: h.Rewind.Count, RewindKept: int64(h.Rewind.Kept), RewindShift: int64(h.Rewind.Shift),
 	}}}
 }
 
@@ -32,7 +39,12 @@ func fromHeader(x *logv1.SnapshotHeader) (Status, lease.Header) {
 		Recoveries: x.Recoveries, Lineage: x.Lineage,
 	}
 	copy(st.StateHash[:], x.StateHash)
+	var jumps lease.Jumps
+	for at, j := range x.Jumps[:min(len(x.Jumps), len(jumps))] {
+		jumps[at] = lease.Jump{From: lease.Date(j.GetFrom()), At: lease.Time(j.GetAt())}
+	}
 	return st, lease.Header{
+		Disputed: lease.Date(x.Disputed), Jumps: jumps, Rewind: lease.Rewind{Count: x.Rewinds, Kept: lease.Date(x.RewindKept), Shift: lease.Date(x.RewindShift)},
 		LogVersion: x.Version, Now: lease.Time(x.Now), Calendar: lease.Date(x.Calendar), Anchor: lease.Date(x.Anchor), AnchorTime: lease.Time(x.AnchorTime),
 		HeldSince: lease.Time(x.HeldSince), FenceUntil: lease.Time(x.FenceUntil), UnknownSince: lease.Time(x.UnknownSince),
 		ServedTo: lease.Turn{Priority: int(x.ServedPriority), Ticket: x.ServedTicket},

@@ -73,6 +73,8 @@ var since = map[protowire.Number]uint32{
 	170: 5, // trust_key
 	175: 5, // join_node
 	190: 6, // checkout_v6
+	191: 6, // dispute_date
+	192: 6, // confirm_date
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

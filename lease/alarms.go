@@ -58,10 +58,3 @@ func (ld *Ledger) Raised(tenant string) (out []Alarm) {
 func (ld *Ledger) RaisedFor(tenant, vendor string) []Alarm {
 	return append(ld.calendarAlarms(), ld.poolAlarms(tenant, vendor)...)
 }
-
-func (ld *Ledger) calendarAlarms() (out []Alarm) {
-	if ld.HeldSince != 0 {
-		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"})
-	}
-	return out
-}

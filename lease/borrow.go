@@ -442,7 +442,7 @@ func (ld *Ledger) rotateBorrowKey(c RotateBorrowKey) Reply {
 		if k.Kid == c.Kid {
 			return Reply{Refusal: refuse(Invalid, "key %s already exists; nothing changed", c.Kid)}
 		}
-		if k.Last > ld.Calendar() {
+		if k.Last > ld.SettledDate() {
 			public := *k
 			public.Seed = [32]byte{}
 			kept = append(kept, &public)
@@ -488,7 +488,7 @@ func (ld *Ledger) keepKeys(old *Ledger, known bool) {
 	}
 	var kept []*BorrowKey
 	for _, k := range old.keys {
-		if !slices.ContainsFunc(ld.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid }) && k.Last > ld.Calendar() {
+		if !slices.ContainsFunc(ld.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid }) && k.Last > ld.SettledDate() {
 			public := *k
 			public.Seed = [32]byte{}
 			kept = append(kept, &public)

@@ -46,9 +46,9 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 		}
 		return fit, nil
 	case early:
-		return nil, refuse(NotStarted, "feature %s: its license is not valid yet", it.Feature)
+		return nil, refuse(NotStarted, "feature %s: its license is not valid yet (the cluster's date is %s)", it.Feature, dayText(ld.Calendar()))
 	case expired:
-		return nil, refuse(LicenseExpired, "feature %s: its license has expired; install a new one", it.Feature)
+		return nil, refuse(LicenseExpired, "feature %s: its license has expired (the cluster's date is %s); install a new one", it.Feature, dayText(ld.Calendar()))
 	case highest != "":
 		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
 	}

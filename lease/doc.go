@@ -51,7 +51,8 @@
 //
 //	ledger, tables     the ledger and its commands, and the tables that hold its state
 //	view, load, check  reading the state for a snapshot or report, loading a snapshot, and verifying the state
-//	time, belief       cluster time and the license calendar, and how long a client may rely on a lease
+//	time, belief       cluster time, and how long a client may rely on a lease
+//	calendar*          the date that decides whether licenses are valid, and how it copes with wrong clocks
 //	session*           sessions, duplicate requests, heartbeats and lost leases
 //	lease, handle      leases, and the short numbers by which people refer to them
 //	charge, draw       the seats that leases hold, and the license tokens or suite seats that pay for them

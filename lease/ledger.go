@@ -159,6 +159,10 @@ func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {
 		ld.acceptAgreedDate(c.Agreed)
 		ld.serveBacklog(index)
 		return Reply{}
+	case DisputeDate:
+		return ld.disputeDate(c)
+	case ConfirmDate:
+		return ld.confirmDate(c)
 	case Borrow:
 		return ld.borrow(index, c)
 	case RenewBorrow:

@@ -39,14 +39,19 @@ func (ld *Ledger) recountDueTenants() {
 		}
 	}
 	slices.Sort(due)
-	for _, tenant := range due {
+	ld.datesChanged(due)
+}
+
+// datesChanged recomputes the seat totals of tenants after the calendar has moved.
+func (ld *Ledger) datesChanged(tenants []string) {
+	for _, tenant := range tenants {
 		ld.recountChanged(tenant)
 	}
 	ld.findNextDate()
-	for _, tenant := range due {
+	for _, tenant := range tenants {
 		ld.chooseExcess(tenant)
 	}
-	ld.adjustToTotals(due...)
+	ld.adjustToTotals(tenants...)
 	ld.settleReservations()
 }
 

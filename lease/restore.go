@@ -43,22 +43,7 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 		times.coverLedger(old)
 	}
 	was := ld.Now()
-	date := ld.Header.Calendar
-	if old.Now() >= ld.Now() { // otherwise the backup's cluster time is later, and is kept
-		h := &old.Header
-		ld.Header.Now = h.Now
-		ld.Anchor = h.Anchor
-		ld.AnchorTime = h.AnchorTime
-		ld.HeldSince = h.HeldSince
-		ld.Header.Calendar = h.Calendar
-	}
-	date = max(date, old.Header.Calendar)
-	if ld.Header.Calendar < date { // the date and the cluster time come from different ledgers, so link them again
-		ld.Header.Calendar = date
-		ld.Anchor = date
-		ld.AnchorTime = ld.Now()
-		ld.HeldSince = 0
-	}
+	ld.resumeCalendar(old, known, max(was, old.Now()))
 	ld.emptyQueue()
 	ld.recount()
 	ld.startFences(times, fence)

@@ -55,6 +55,10 @@ type Header struct {
 	AnchorTime       Time
 	// HeldSince is when the wall clock was first seen to be implausibly far ahead, or 0 if it is not ahead.
 	HeldSince Time
+	// Disputed is the date of the wall clocks that the calendar refuses to follow, or 0; see DisputeDate.
+	Disputed Date
+	Jumps    Jumps
+	Rewind   Rewind
 	// FenceUntil blocks checkouts of all features until the given cluster time. A FenceRecord can block a single
 	// feature for longer.
 	FenceUntil Time

@@ -219,6 +219,11 @@ const (
 	// seatsFollowTheirFamily puts a booking that moves, and a checkout that a mirror reports, in a pool that continues its
 	// own.
 	seatsFollowTheirFamily ruleChange = 6
+
+	// Log version 6: accidents.
+
+	// jumpsCanBeUndone records large jumps of the calendar, and keeps the calendar running while it is far ahead of the clocks.
+	jumpsCanBeUndone ruleChange = 6
 )
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a

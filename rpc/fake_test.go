@@ -216,6 +216,8 @@ func (n *fakeNode) Leader() (fsm.Epoch, bool) {
 
 func (n *fakeNode) EntryTime() time.Duration { return time.Millisecond }
 
+func (n *fakeNode) Date() time.Time { return time.Now() }
+
 func (n *fakeNode) Leading() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

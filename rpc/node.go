@@ -55,6 +55,8 @@ type Node interface {
 	RemovePeer(ctx context.Context, id string) error
 	// Mark returns the current position in this node's stream of events, for use with DequeuedSince.
 	Mark() fsm.Mark
+	// Date returns the time according to the nodes' wall clocks.
+	Date() time.Time
 	// DequeuedSince returns an event for each request that has left the wait queue since the given position. It also
 	// returns the position after those events. The boolean result is false if some events were missed. The returned
 	// channel is closed when further events are available.

@@ -107,6 +107,9 @@ func (s *Source) SplitDays() (files []DayFile) {
 	for _, day := range slices.Backward(slices.Sorted(maps.Keys(days))) {
 		h := s.file.Header
 		contents, _ := json.Marshal([]any{h.ClusterID, s.inventory.Summaries[day], days[day]}) // cannot fail for plain data
+		if n := s.inventory.Rewinds; n > 0 {                                                   // the calendar was taken back, so this day can have come twice
+			contents = fmt.Append(contents, n)
+		}
 		sum := sha256.Sum256(contents)
 		f := DayFile{fmt.Sprintf("%s-%x%s", day.Time().Format(time.DateOnly), sum[:8], DayFileSuffix), &Source{store: s.store, parts: days[day], file: File{
 			Header:  fsm.BackupHeader{Format: historyFormat, LogVersion: HistoryVersion, ClusterID: h.ClusterID, MadeAt: h.MadeAt, MadeBy: h.MadeBy, Version: h.Version},

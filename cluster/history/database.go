@@ -43,6 +43,8 @@ type state struct {
 	Deleted byStream[lease.Date]
 	// Started is when the cluster started, and SampleUntil is when its sample data ends. Both are 0 if unknown.
 	Started, SampleUntil lease.Date
+	// Rewinds is the lease.Rewind.Count for which the records' dates have been corrected.
+	Rewinds uint32
 	// DenialBytes estimates the space that the denials take. SummaryBytes is the size of all summaries.
 	DenialBytes, SummaryBytes int64
 	// Migrated is when the files of an earlier release were imported, and MigratedBytes is their size at that time.

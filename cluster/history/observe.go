@@ -23,6 +23,8 @@ type observer struct {
 	cluster  string
 	at       Position
 	now      lease.Time
+	settled  lease.Date // see lease.Header.SettledDate
+	rewind   lease.Rewind
 	queued   Position // the end of the range that has been passed to the writer or given up
 	policies lease.Policies
 	ledger   *lease.Ledger // only compared, to notice that a restore has replaced the ledger
@@ -38,6 +40,9 @@ type entry struct {
 	covers  Range // ends at the entry
 	starts  bool  // the first entry of the cluster
 	events  []lease.Event
+	// rewind is the ledger's last rewind of the calendar. If rewinds is true, this entry has made it.
+	rewind  lease.Rewind
+	rewinds bool
 	// policies were in force before the entry. If regrouped is set, the entry changed them to the given ones.
 	policies   lease.Policies
 	regrouped  *lease.Policies
@@ -85,6 +90,9 @@ func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 		}
 		o.reset(cluster, first, b)
 	}
+	if b.Rewind != o.rewind {
+		events = s.observeRewind(b, events)
+	}
 	e := entry{cluster: cluster, covers: Range{o.queued, at}, starts: starts, events: events, policies: o.policies}
 	if at.Date-o.at.Date >= minOutage || DayOf(at.Date) != DayOf(o.at.Date) {
 		o.passTime(&e, b.Now().Sub(o.now))
@@ -99,6 +107,7 @@ func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 	}
 	o.at = at
 	o.now = b.Now()
+	o.settled = b.SettledDate()
 	o.policies = policies
 	o.ledger = b
 	if starts || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
@@ -120,7 +129,7 @@ func (s *Store) Restored(cluster string, index uint64, b *lease.Ledger) {
 }
 
 func (o *observer) reset(cluster string, at Position, b *lease.Ledger) {
-	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), policies: b.AllPolicies(), ledger: b, capacity: map[string][]lease.Capacity{}, restate: true,
+	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), settled: b.SettledDate(), rewind: b.Rewind, policies: b.AllPolicies(), ledger: b, capacity: map[string][]lease.Capacity{}, restate: true,
 		polling: pollingStatesOf(b, "")}
 	if at.Index == lastIndex {
 		o.at.Date++

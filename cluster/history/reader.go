@@ -42,7 +42,7 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 		return d.scan(ctx, func(sc *scanner) error {
 			at := view.Position()
 			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.DateOf(s.cfg.Wall()),
-				expired: s.ageFloor(&sc.state, at.Date, s.cfg.RecordDays), handoverOf: map[int64]*handover{}})
+				expired: s.ageFloor(&sc.state, s.cfg.RecordDays), handoverOf: map[int64]*handover{}})
 		})
 	})
 	if isDamage(err) {

@@ -46,8 +46,12 @@ func (s *Store) limits(st *state) sizes {
 }
 
 // ageFloor returns the date before which records are older than the given number of days. Migrated records count as
-// written at the migration, so that an upgrade deletes nothing. The node's own clock must agree that a record is old.
-func (s *Store) ageFloor(st *state, now lease.Date, days int) lease.Date {
+// written at the migration, so that an upgrade deletes nothing. A recent jump of the calendar makes no record older,
+// and the node's own clock must agree that a record is old.
+func (s *Store) ageFloor(st *state, days int) lease.Date {
+	s.mu.Lock()
+	now := s.observer.settled
+	s.mu.Unlock()
 	floor := DayOf(min(now, lease.DateOf(s.cfg.Wall()))) - lease.Date(days)*Day
 	if floor <= st.Migrated {
 		return 0
@@ -57,9 +61,8 @@ func (s *Store) ageFloor(st *state, now lease.Date, days int) lease.Date {
 
 // ageFloors returns the dates before which records and summaries are too old.
 func (s *Store) ageFloors(st *state) (records byStream[lease.Date], summaries lease.Date) {
-	now := s.applied().Date
-	floor := s.ageFloor(st, now, s.cfg.RecordDays)
-	return byStream[lease.Date]{Usage: floor, Denials: floor}, s.ageFloor(st, now, s.cfg.SummaryDays)
+	floor := s.ageFloor(st, s.cfg.RecordDays)
+	return byStream[lease.Date]{Usage: floor, Denials: floor}, s.ageFloor(st, s.cfg.SummaryDays)
 }
 
 // floors returns the dates before which the store does not keep records and summaries, for their age or for lack of space.

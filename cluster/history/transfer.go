@@ -23,6 +23,8 @@ type Inventory struct {
 	Cluster string `json:"cluster"`
 	// Started is when the cluster started, or 0 if that is unknown.
 	Started lease.Date `json:"started"`
+	// Rewinds is how often the dates were corrected. Histories that differ in it cannot be compared.
+	Rewinds uint32 `json:"rewinds,omitempty"`
 	// Usage and Denials are the ranges for which the node has the records.
 	Usage   Ranges `json:"usage"`
 	Denials Ranges `json:"denials"`
@@ -113,7 +115,7 @@ func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) 
 
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
-	return Inventory{Cluster: cluster, Started: s.Started, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days, Logs: s.logs}, err
+	return Inventory{Cluster: cluster, Started: s.Started, Rewinds: s.Rewinds, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days, Logs: s.logs}, err
 }
 
 // scanNow runs a function in a read transaction that includes all observed entries.
@@ -150,7 +152,7 @@ func (s *Store) lacks(ctx context.Context, offered Inventory, floorsOf func(*sta
 	applied := s.applied()
 	err = s.scanNow(ctx, func(cluster string, sc *scanner) error {
 		own, err := sc.inventory(cluster)
-		if err != nil || cluster != offered.Cluster {
+		if err != nil || cluster != offered.Cluster || own.Rewinds != offered.Rewinds {
 			return err
 		}
 		own.floors, own.summaryFloor = floorsOf(&sc.state)
@@ -386,7 +388,8 @@ func (u *update) noteSource(c *Chunk) {
 // addChunk stores the contents of a chunk, except for records and summaries before their floors. The coverage does not
 // extend beyond the position upTo, because the node must still record the entries after it.
 func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Position) error {
-	if len(c.Summaries) > 0 && lease.Date(c.Summaries[0].Day) >= summaryFloor {
+	future := upTo.Date + Day // a backup can have dates that were later taken back
+	if len(c.Summaries) > 0 && Dates(summaryFloor, future).contains(Position{Date: lease.Date(c.Summaries[0].Day)}) {
 		if err := u.addSummary(c.Summaries); err != nil {
 			return err
 		}
@@ -397,7 +400,7 @@ func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Positio
 	if c.Stream == hv1.Stream_STREAM_UNSPECIFIED {
 		return nil
 	}
-	have := u.Covered[c.Stream].With(Dates(0, floor))
+	have := u.Covered[c.Stream].With(Dates(0, floor)).With(Range{Before(future), everything.Through})
 	if err := errors.Join(addLacking(have, c.Leases, u.addFetchedLease), addLacking(have, c.Denials, u.addDenial),
 		addLacking(have, c.Capacities, u.addCapacity), addLacking(have, c.Outages, u.addOutage), addLacking(have, c.Pollings, u.addPolling)); err != nil {
 		return err

@@ -33,6 +33,7 @@ type batch struct {
 // enqueue passes an entry to the writer. The caller holds s.mu.
 func (s *Store) enqueue(e entry) {
 	s.observer.queued = e.covers.Through
+	e.rewind = s.observer.rewind
 	b := &s.next
 	if b.events > maxQueued {
 		b.dropped = true
@@ -154,6 +155,9 @@ func (s *Store) writeTo(cluster string, entries []entry, durable bool, convert *
 		return err
 	}
 	return s.use(func(d *database) error {
+		if d.state.Load().Rewinds < entries[len(entries)-1].rewind.Count {
+			defer s.revision.Add(1)
+		}
 		transaction := d.update
 		if durable {
 			transaction = d.updateDurably
@@ -170,6 +174,16 @@ func (s *Store) writeTo(cluster string, entries []entry, durable bool, convert *
 }
 
 func (u *update) addEntry(e *entry, convert *converter) error {
+	switch {
+	case e.rewind.Count < u.Rewinds:
+		return nil // Raft has replayed an entry whose records have since been moved
+	case e.rewinds && e.rewind.Count == u.Rewinds+1:
+		return u.moveRecords(e, convert)
+	case e.rewind.Count > u.Rewinds:
+		if err := u.dropWrongDates(e.rewind); err != nil {
+			return err
+		}
+	}
 	if e.starts {
 		u.noteStart(e.covers.Through.Date)
 	}

@@ -55,6 +55,9 @@ type Answer struct {
 	Build      string `json:"build"`
 	// Wall is the responder's wall clock in Unix milliseconds. Older builds do not send the time, so Wall is then 0.
 	Wall int64 `json:"wall,omitempty"`
+	// Stepped is how many milliseconds the wall clock has gained on the monotonic clock since it last agreed with the
+	// license calendar. It is nil if the two have not agreed since the responder started.
+	Stepped *int64 `json:"stepped,omitempty"`
 	// Index and Hash are the responder's state digest (see fsm.Digest). Older builds do not send a digest.
 	Index uint64 `json:"index,omitempty"`
 	Hash  []byte `json:"hash,omitempty"`

@@ -70,6 +70,8 @@ const (
 	KindRemove        = "remove_licence"
 	KindFence         = "fence"
 	KindTick          = "tick"
+	KindDisputeDate   = "dispute_date"
+	KindConfirmDate   = "confirm_date"
 	KindRestorePart   = "restore_part" // one chunk of a backup; it does not change the state
 	KindRestore       = "restore"
 	KindRaise         = "raise_version"
@@ -128,6 +130,9 @@ type Command struct {
 
 	Restore *AuditRestore `edn:"restore,omitempty"` // restore, restore_part
 	By      string        `edn:"by,omitempty"`      // kill, restore
+
+	// DateMS is the date that a tick or confirm_date command gives the calendar, or 0.
+	DateMS int64 `edn:"date-ms,omitempty"`
 
 	Renewals []Renewal `edn:"renewals,omitempty"` // renew_many
 

@@ -212,7 +212,13 @@ func (h *House) applyCommand(c *history.Command) {
 		h.remove(c)
 	case history.KindFence:
 		h.fence(c)
-	case history.KindTick, history.KindRaise, history.KindClusterKey:
+	case history.KindTick, history.KindConfirmDate:
+		h.expectReason(c, "")
+		if c.DateMS > h.Calendar || c.Kind == history.KindConfirmDate {
+			h.Calendar = c.DateMS
+			h.recount()
+		}
+	case history.KindRaise, history.KindClusterKey, history.KindDisputeDate:
 		h.expectReason(c, "")
 	case history.KindRestorePart: // has no effect until the restore command
 	case history.KindRestore:

@@ -16,6 +16,9 @@ import (
 func clockFamilies() []Family {
 	return []Family{
 		{Name: "clock-jump", For: processFor, Needs: canSkewClocks, begin: clockJump(-48*time.Hour, -time.Minute, 30*time.Second, time.Hour, 400*24*time.Hour)},
+		{Name: "clocks-all-jump", For: time.Second, Needs: canSkewClocks, begin: allClocksJump(false)},
+		// The history enforces its retention every five seconds.
+		{Name: "clocks-all-restart", For: 6 * time.Second, Needs: canSkewClocks, begin: allClocksJump(true)},
 		{Name: "clock-rate", For: 6 * time.Second, Needs: canSkewClocks, begin: clockRate},
 		{Name: "uptime-offset", For: time.Second, begin: uptimeOffset},
 	}

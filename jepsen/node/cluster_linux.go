@@ -287,6 +287,8 @@ type Pool struct {
 	Borrow time.Duration
 	// Version defaults to 1.0. Variant, if set, is also the entry's serial.
 	Version, Variant string
+	// Expiry is the last day of the license. The default is never.
+	Expiry string
 }
 
 // Sign returns a signed license file with the given pools for one tenant. Each remark becomes a comment line
@@ -299,8 +301,8 @@ func (c *Cluster) Sign(id, tenant string, pools []Pool, remarks ...string) ([]by
 		if share == "" {
 			share = "none"
 		}
-		fmt.Fprintf(&b, "\nfeature: %s\nversion: %s\ncount: %d\nexpiry: never\nserial: %s\nprofile: lifespan %s grace %s\nshare: %s\n",
-			p.Feature, cmp.Or(p.Version, "1.0"), p.Count, cmp.Or(p.Variant, id+"-"+p.Feature), seconds(p.Lifespan), seconds(p.Grace), share)
+		fmt.Fprintf(&b, "\nfeature: %s\nversion: %s\ncount: %d\nexpiry: %s\nserial: %s\nprofile: lifespan %s grace %s\nshare: %s\n",
+			p.Feature, cmp.Or(p.Version, "1.0"), p.Count, cmp.Or(p.Expiry, "never"), cmp.Or(p.Variant, id+"-"+p.Feature), seconds(p.Lifespan), seconds(p.Grace), share)
 		if p.Variant != "" {
 			fmt.Fprintf(&b, "variant: %s\n", p.Variant)
 		}

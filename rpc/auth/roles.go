@@ -58,6 +58,7 @@ var Rules = map[string]Rule{
 	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.Cluster_Kill_FullMethodName:               {Roles: operators},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
+	pb.Cluster_ConfirmDate_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Cluster_LicenseApply_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
 	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
 	pb.Cluster_LicenseList_FullMethodName:        {Roles: reportReaders, Vendor: VendorInRequest},

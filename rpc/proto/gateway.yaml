@@ -43,6 +43,7 @@ http:
     - {selector: seatkeeper.v1.Trust.TrustedKeyAdd, post: /v1/trusted-keys, body: "*"}
     - {selector: seatkeeper.v1.Trust.TrustedKeyRemove, post: /v1/trusted-keys/remove, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LiftFence, post: /v1/operator/lift-fence, body: "*"}
+    - {selector: seatkeeper.v1.Cluster.ConfirmDate, post: /v1/operator/confirm-date, body: "*"}
     - {selector: seatkeeper.v1.Cluster.RemovePeer, post: /v1/operator/remove-peer, body: "*"}
     - {selector: seatkeeper.v1.Cluster.TransferLeadership, post: /v1/operator/transfer-leader, body: "*"}
     - {selector: seatkeeper.v1.Borrowing.Borrow, post: /v1/borrow, body: "*"}

@@ -146,6 +146,7 @@ func (*node) Access() (*access.Table, lease.Date) { return nil, 0 }
 func (*node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Index: 1, Term: 1, Node: "n1"}, true }
 func (*node) Leading() bool                       { return true }
 func (*node) EntryTime() time.Duration            { return 0 }
+func (*node) Date() time.Time                     { return time.Now() }
 func (*node) Peers() []cluster.Peer               { return nil }
 func (*node) ID() string                          { return "n1" }
 func (*node) Name() string                        { return "n1" }

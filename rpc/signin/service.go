@@ -116,7 +116,11 @@ func (s *Service) failure(ctx context.Context, err error) error {
 func (s *Service) issue(ctx context.Context, token access.Token, by string) (secret string, err error) {
 	table, now := s.node.Access()
 	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return t.Description != description })
-	obsolete := tokensToRevoke(signedIn, token, now)
+	var settled lease.Date // a token that has expired only because of wrong clocks becomes valid again
+	if _, err := s.node.Read(ctx, func(b *lease.Ledger) { settled = b.SettledDate() }); err != nil {
+		return "", err
+	}
+	obsolete := tokensToRevoke(signedIn, token, settled)
 	if len(signedIn)-len(obsolete) >= maxSignedIn {
 		return "", apierror.Overloaded(fmt.Sprintf("the cluster has reached its limit of %d active sign-ins; try again later", maxSignedIn))
 	}

@@ -103,7 +103,7 @@ var single = []mutant{
 	// Licenses.
 	{
 		name: "calendar-hold", what: "a jump of the wall clock moves the license calendar immediately",
-		edits: []edit{{"lease/time.go", "if h.Calendar == 0 {", "if true {"}},
+		edits: []edit{{"lease/calendar.go", "if h.Calendar == 0 {", "if true {"}},
 		tests: []test{model},
 	},
 	{

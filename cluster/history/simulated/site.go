@@ -87,6 +87,11 @@ func (s *Site) Outage(d time.Duration) {
 	s.entry(d, 0, lease.Tick{Agreed: lease.DateOf(s.Now().Add(d))})
 }
 
+// CorrectClocks sets the clocks back, and confirms their date as an administrator would.
+func (s *Site) CorrectClocks(back time.Duration) *lease.Refusal {
+	return s.entry(-back, 0, lease.ConfirmDate{Date: lease.DateOf(s.Now().Add(-back))}).Refusal
+}
+
 func (s *Site) entry(passed, served time.Duration, cmd lease.Command) lease.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -58,6 +58,8 @@ var stepKinds = []stepKind{
 	{weight: 25, run: (*Generator).expireSome, needs: LateExpiry},
 	{weight: 3, run: (*Generator).tick},
 	{weight: 5, run: (*Generator).shiftClock, needs: WrongClocks},
+	{weight: 2, run: (*Generator).disputeDate, needs: WrongClocks},
+	{weight: 3, run: (*Generator).confirmDate, needs: WrongClocks},
 
 	// cluster.go
 	{weight: 14, run: (*Generator).reloadReplica, essential: true},

@@ -57,5 +57,17 @@ func (g *Generator) tick() {
 }
 
 func (g *Generator) shiftClock() {
-	g.cluster.Clock().Error += proptest.Pick(g.r, time.Minute, 20*time.Minute, -30*time.Minute, 26*time.Hour, 80*time.Hour)
+	g.cluster.Clock().Error += proptest.Pick(g.r, time.Minute, 20*time.Minute, -30*time.Minute, 26*time.Hour, 80*time.Hour, -50*time.Hour)
+}
+
+func (g *Generator) disputeDate() {
+	g.propose(lease.DisputeDate{Date: g.cluster.Clock().Date()})
+}
+
+// confirmDate confirms the date of the clocks, which an administrator has usually corrected first.
+func (g *Generator) confirmDate() {
+	if !g.r.OneIn(3) {
+		g.cluster.Clock().Error = 0
+	}
+	g.propose(lease.ConfirmDate{Date: g.cluster.Clock().Date(), By: "root"})
 }

@@ -10,6 +10,7 @@ import base64
 import os
 import secrets
 import sys
+import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -185,6 +186,7 @@ def main() -> None:
     provoke_errors(node)
     wait_and_book(node)
     read_everything(node)
+    node.call("POST /v1/operator/confirm-date", {"date": time.strftime("%Y-%m-%d")})
     node.call("POST /v1/operator/transfer-leader", {})
     untested = node.routes() - node.succeeded - UNREACHABLE.keys()
     assert not untested, f"add a valid request for {sorted(untested)}"

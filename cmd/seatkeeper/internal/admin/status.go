@@ -239,7 +239,7 @@ func OperatorCommand(a *cli.App) *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	raft.AddCommand(listPeersCommand(a), addPeerCommand(a), replacePeerCommand(a), removePeerCommand(a), transferLeaderCommand(a))
-	cmd.AddCommand(raft, autopilotCommand(a), gossipCommand(a), upgradeStateCommand(a), recoverCommand(a), liftFenceCommand(a))
+	cmd.AddCommand(raft, autopilotCommand(a), gossipCommand(a), upgradeStateCommand(a), recoverCommand(a), liftFenceCommand(a), confirmDateCommand(a))
 	return cmd
 }
 

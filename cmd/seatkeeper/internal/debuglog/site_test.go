@@ -62,6 +62,7 @@ func (node) Access() (*access.Table, lease.Date) { return nil, 0 }
 func (node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Node: "n"}, true }
 func (node) Leading() bool                       { return true }
 func (node) EntryTime() time.Duration            { return 0 }
+func (node) Date() time.Time                     { return time.Now() }
 func (node) Peers() []cluster.Peer               { return []cluster.Peer{{ID: "n"}} }
 func (node) ID() string                          { return "n" }
 func (node) Name() string                        { return "n" }

@@ -34,7 +34,7 @@ var alarmFindings = map[string]Finding{
 	cluster.AlarmVersion:     {Do: "run seatkeeper operator upgrade to see which node to upgrade next (see docs/upgrades.md)"},
 	cluster.AlarmLedger:      {Do: "find the node whose state has diverged and replace it (see docs/troubleshooting.md)"},
 	cluster.AlarmClock:       {Do: "check the clocks of the nodes (see docs/troubleshooting.md)"},
-	lease.AlarmCalendar:      {Do: "check the clocks of the nodes (see docs/troubleshooting.md)"},
+	lease.AlarmCalendar:      {Do: "correct the clocks of the nodes; if the alarm remains, run seatkeeper operator confirm-date (see docs/troubleshooting.md)"},
 	lease.AlarmRestored:      {Do: "wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires (to lift a fence early, see docs/disaster-recovery.md)"},
 	lease.AlarmFenceLifted:   {Do: "make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have expired"},
 	lease.AlarmReclaimed:     {Do: "stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"},

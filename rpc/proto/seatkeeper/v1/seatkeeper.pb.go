@@ -2921,6 +2921,117 @@ func (x *LiftFenceResponse) GetTenant() string {
 	return ""
 }
 
+// ConfirmDateRequest is the request for `Cluster.ConfirmDate`.
+type ConfirmDateRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Today's date in any time zone, such as `2026-12-28`. The call fails unless the nodes' clocks agree with it. Required.
+	Date          string `protobuf:"bytes,1,opt,name=date,proto3" json:"date,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmDateRequest) Reset() {
+	*x = ConfirmDateRequest{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmDateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmDateRequest) ProtoMessage() {}
+
+func (x *ConfirmDateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmDateRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmDateRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ConfirmDateRequest) GetDate() string {
+	if x != nil {
+		return x.Date
+	}
+	return ""
+}
+
+// ConfirmDateResponse is the response from `Cluster.ConfirmDate`.
+type ConfirmDateResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The date of the license calendar, in RFC 3339 format. The calendar goes back no further than the date before its jump
+	// plus the cluster time since, so this can be later than the confirmed date.
+	Calendar      string `protobuf:"bytes,3,opt,name=calendar,proto3" json:"calendar,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmDateResponse) Reset() {
+	*x = ConfirmDateResponse{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmDateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmDateResponse) ProtoMessage() {}
+
+func (x *ConfirmDateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmDateResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmDateResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ConfirmDateResponse) GetRaftIndex() uint64 {
+	if x != nil {
+		return x.RaftIndex
+	}
+	return 0
+}
+
+func (x *ConfirmDateResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *ConfirmDateResponse) GetCalendar() string {
+	if x != nil {
+		return x.Calendar
+	}
+	return ""
+}
+
 // LicenseApplyRequest is the request for `Cluster.LicenseApply`.
 type LicenseApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2934,7 +3045,7 @@ type LicenseApplyRequest struct {
 
 func (x *LicenseApplyRequest) Reset() {
 	*x = LicenseApplyRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3057,7 @@ func (x *LicenseApplyRequest) String() string {
 func (*LicenseApplyRequest) ProtoMessage() {}
 
 func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3070,7 @@ func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyRequest.ProtoReflect.Descriptor instead.
 func (*LicenseApplyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LicenseApplyRequest) GetFile() []byte {
@@ -2993,7 +3104,7 @@ type LicenseApplyResponse struct {
 
 func (x *LicenseApplyResponse) Reset() {
 	*x = LicenseApplyResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3116,7 @@ func (x *LicenseApplyResponse) String() string {
 func (*LicenseApplyResponse) ProtoMessage() {}
 
 func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3129,7 @@ func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyResponse.ProtoReflect.Descriptor instead.
 func (*LicenseApplyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LicenseApplyResponse) GetLicense() *License {
@@ -3062,7 +3173,7 @@ type LicenseCheckRequest struct {
 
 func (x *LicenseCheckRequest) Reset() {
 	*x = LicenseCheckRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3185,7 @@ func (x *LicenseCheckRequest) String() string {
 func (*LicenseCheckRequest) ProtoMessage() {}
 
 func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3198,7 @@ func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseCheckRequest.ProtoReflect.Descriptor instead.
 func (*LicenseCheckRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LicenseCheckRequest) GetFile() []byte {
@@ -3123,7 +3234,7 @@ type LicenseCheckResponse struct {
 
 func (x *LicenseCheckResponse) Reset() {
 	*x = LicenseCheckResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3135,7 +3246,7 @@ func (x *LicenseCheckResponse) String() string {
 func (*LicenseCheckResponse) ProtoMessage() {}
 
 func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3148,7 +3259,7 @@ func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseCheckResponse.ProtoReflect.Descriptor instead.
 func (*LicenseCheckResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LicenseCheckResponse) GetLicense() *License {
@@ -3217,7 +3328,7 @@ type License struct {
 
 func (x *License) Reset() {
 	*x = License{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3340,7 @@ func (x *License) String() string {
 func (*License) ProtoMessage() {}
 
 func (x *License) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3353,7 @@ func (x *License) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use License.ProtoReflect.Descriptor instead.
 func (*License) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *License) GetId() string {
@@ -3377,7 +3488,7 @@ type LicenseFeature struct {
 
 func (x *LicenseFeature) Reset() {
 	*x = LicenseFeature{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3500,7 @@ func (x *LicenseFeature) String() string {
 func (*LicenseFeature) ProtoMessage() {}
 
 func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3513,7 @@ func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseFeature.ProtoReflect.Descriptor instead.
 func (*LicenseFeature) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LicenseFeature) GetFeature() string {
@@ -3583,7 +3694,7 @@ type LicenseListRequest struct {
 
 func (x *LicenseListRequest) Reset() {
 	*x = LicenseListRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3706,7 @@ func (x *LicenseListRequest) String() string {
 func (*LicenseListRequest) ProtoMessage() {}
 
 func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3719,7 @@ func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListRequest.ProtoReflect.Descriptor instead.
 func (*LicenseListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LicenseListRequest) GetTenant() string {
@@ -3652,7 +3763,7 @@ type LicenseListResponse struct {
 
 func (x *LicenseListResponse) Reset() {
 	*x = LicenseListResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +3775,7 @@ func (x *LicenseListResponse) String() string {
 func (*LicenseListResponse) ProtoMessage() {}
 
 func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +3788,7 @@ func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListResponse.ProtoReflect.Descriptor instead.
 func (*LicenseListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LicenseListResponse) GetLicenses() []*License {
@@ -3709,7 +3820,7 @@ type LicenseRemoveRequest struct {
 
 func (x *LicenseRemoveRequest) Reset() {
 	*x = LicenseRemoveRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3832,7 @@ func (x *LicenseRemoveRequest) String() string {
 func (*LicenseRemoveRequest) ProtoMessage() {}
 
 func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3845,7 @@ func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveRequest.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LicenseRemoveRequest) GetTenant() string {
@@ -3773,7 +3884,7 @@ type LicenseRemoveResponse struct {
 
 func (x *LicenseRemoveResponse) Reset() {
 	*x = LicenseRemoveResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +3896,7 @@ func (x *LicenseRemoveResponse) String() string {
 func (*LicenseRemoveResponse) ProtoMessage() {}
 
 func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +3909,7 @@ func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveResponse.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LicenseRemoveResponse) GetRaftIndex() uint64 {
@@ -3834,7 +3945,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +3957,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +3970,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -3880,7 +3991,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4003,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4016,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TransferLeadershipResponse) GetLeader() string {
@@ -3928,7 +4039,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +4051,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +4064,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -3981,7 +4092,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3993,7 +4104,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4006,7 +4117,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemovePeerResponse) GetId() string {
@@ -4312,7 +4423,14 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
-	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"C\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"(\n" +
+	"\x12ConfirmDateRequest\x12\x12\n" +
+	"\x04date\x18\x01 \x01(\tR\x04date\"d\n" +
+	"\x13ConfirmDateResponse\x12\x1d\n" +
+	"\n" +
+	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bcalendar\x18\x03 \x01(\tR\bcalendar\"C\n" +
 	"\x13LicenseApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\"\x97\x01\n" +
@@ -4406,7 +4524,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bPipeline\x12\x1e.seatkeeper.v1.PipelineRequest\x1a\x1f.seatkeeper.v1.PipelineResponse(\x010\x01\x12H\n" +
 	"\aCheckin\x12\x1d.seatkeeper.v1.CheckinRequest\x1a\x1e.seatkeeper.v1.CheckinResponse\x12H\n" +
 	"\aPreview\x12\x1d.seatkeeper.v1.PreviewRequest\x1a\x1e.seatkeeper.v1.PreviewResponse\x12E\n" +
-	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xbd\b\n" +
+	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\x93\t\n" +
 	"\aCluster\x12E\n" +
 	"\x06Status\x12\x1c.seatkeeper.v1.StatusRequest\x1a\x1d.seatkeeper.v1.StatusResponse\x12W\n" +
 	"\fStatusLeader\x12\".seatkeeper.v1.StatusLeaderRequest\x1a#.seatkeeper.v1.StatusLeaderResponse\x12T\n" +
@@ -4414,7 +4532,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06Leases\x12\x1c.seatkeeper.v1.LeasesRequest\x1a\x1d.seatkeeper.v1.LeasesResponse\x12B\n" +
 	"\x05Usage\x12\x1b.seatkeeper.v1.UsageRequest\x1a\x1c.seatkeeper.v1.UsageResponse\x12?\n" +
 	"\x04Kill\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12N\n" +
-	"\tLiftFence\x12\x1f.seatkeeper.v1.LiftFenceRequest\x1a .seatkeeper.v1.LiftFenceResponse\x12W\n" +
+	"\tLiftFence\x12\x1f.seatkeeper.v1.LiftFenceRequest\x1a .seatkeeper.v1.LiftFenceResponse\x12T\n" +
+	"\vConfirmDate\x12!.seatkeeper.v1.ConfirmDateRequest\x1a\".seatkeeper.v1.ConfirmDateResponse\x12W\n" +
 	"\fLicenseApply\x12\".seatkeeper.v1.LicenseApplyRequest\x1a#.seatkeeper.v1.LicenseApplyResponse\x12W\n" +
 	"\fLicenseCheck\x12\".seatkeeper.v1.LicenseCheckRequest\x1a#.seatkeeper.v1.LicenseCheckResponse\x12T\n" +
 	"\vLicenseList\x12!.seatkeeper.v1.LicenseListRequest\x1a\".seatkeeper.v1.LicenseListResponse\x12Z\n" +
@@ -4435,7 +4554,7 @@ func file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescData
 }
 
-var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PreviewRequest)(nil),             // 0: seatkeeper.v1.PreviewRequest
 	(*PreviewResponse)(nil),            // 1: seatkeeper.v1.PreviewResponse
@@ -4462,83 +4581,85 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*KillResponse)(nil),               // 22: seatkeeper.v1.KillResponse
 	(*LiftFenceRequest)(nil),           // 23: seatkeeper.v1.LiftFenceRequest
 	(*LiftFenceResponse)(nil),          // 24: seatkeeper.v1.LiftFenceResponse
-	(*LicenseApplyRequest)(nil),        // 25: seatkeeper.v1.LicenseApplyRequest
-	(*LicenseApplyResponse)(nil),       // 26: seatkeeper.v1.LicenseApplyResponse
-	(*LicenseCheckRequest)(nil),        // 27: seatkeeper.v1.LicenseCheckRequest
-	(*LicenseCheckResponse)(nil),       // 28: seatkeeper.v1.LicenseCheckResponse
-	(*License)(nil),                    // 29: seatkeeper.v1.License
-	(*LicenseFeature)(nil),             // 30: seatkeeper.v1.LicenseFeature
-	(*LicenseListRequest)(nil),         // 31: seatkeeper.v1.LicenseListRequest
-	(*LicenseListResponse)(nil),        // 32: seatkeeper.v1.LicenseListResponse
-	(*LicenseRemoveRequest)(nil),       // 33: seatkeeper.v1.LicenseRemoveRequest
-	(*LicenseRemoveResponse)(nil),      // 34: seatkeeper.v1.LicenseRemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 35: seatkeeper.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 36: seatkeeper.v1.TransferLeadershipResponse
-	(*RemovePeerRequest)(nil),          // 37: seatkeeper.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),         // 38: seatkeeper.v1.RemovePeerResponse
-	(*Item)(nil),                       // 39: seatkeeper.v1.Item
-	(*Accept)(nil),                     // 40: seatkeeper.v1.Accept
-	(*Lease)(nil),                      // 41: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 42: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 43: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 44: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 45: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 46: seatkeeper.v1.PoolEnd
-	(*ExternalPool)(nil),               // 47: seatkeeper.v1.ExternalPool
-	(*LeaseDraw)(nil),                  // 48: seatkeeper.v1.LeaseDraw
-	(*ExternalLease)(nil),              // 49: seatkeeper.v1.ExternalLease
-	(*Coverage)(nil),                   // 50: seatkeeper.v1.Coverage
-	(*LicenseTokens)(nil),              // 51: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 52: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 53: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 54: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 55: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 56: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 57: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 58: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 59: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 60: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 61: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 62: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 63: seatkeeper.v1.CheckinResponse
+	(*ConfirmDateRequest)(nil),         // 25: seatkeeper.v1.ConfirmDateRequest
+	(*ConfirmDateResponse)(nil),        // 26: seatkeeper.v1.ConfirmDateResponse
+	(*LicenseApplyRequest)(nil),        // 27: seatkeeper.v1.LicenseApplyRequest
+	(*LicenseApplyResponse)(nil),       // 28: seatkeeper.v1.LicenseApplyResponse
+	(*LicenseCheckRequest)(nil),        // 29: seatkeeper.v1.LicenseCheckRequest
+	(*LicenseCheckResponse)(nil),       // 30: seatkeeper.v1.LicenseCheckResponse
+	(*License)(nil),                    // 31: seatkeeper.v1.License
+	(*LicenseFeature)(nil),             // 32: seatkeeper.v1.LicenseFeature
+	(*LicenseListRequest)(nil),         // 33: seatkeeper.v1.LicenseListRequest
+	(*LicenseListResponse)(nil),        // 34: seatkeeper.v1.LicenseListResponse
+	(*LicenseRemoveRequest)(nil),       // 35: seatkeeper.v1.LicenseRemoveRequest
+	(*LicenseRemoveResponse)(nil),      // 36: seatkeeper.v1.LicenseRemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 37: seatkeeper.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 38: seatkeeper.v1.TransferLeadershipResponse
+	(*RemovePeerRequest)(nil),          // 39: seatkeeper.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),         // 40: seatkeeper.v1.RemovePeerResponse
+	(*Item)(nil),                       // 41: seatkeeper.v1.Item
+	(*Accept)(nil),                     // 42: seatkeeper.v1.Accept
+	(*Lease)(nil),                      // 43: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 44: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 45: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 46: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 47: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 48: seatkeeper.v1.PoolEnd
+	(*ExternalPool)(nil),               // 49: seatkeeper.v1.ExternalPool
+	(*LeaseDraw)(nil),                  // 50: seatkeeper.v1.LeaseDraw
+	(*ExternalLease)(nil),              // 51: seatkeeper.v1.ExternalLease
+	(*Coverage)(nil),                   // 52: seatkeeper.v1.Coverage
+	(*LicenseTokens)(nil),              // 53: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 54: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 55: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 56: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 57: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 58: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 59: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 60: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 61: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 62: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 63: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 64: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 65: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
-	39, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
-	40, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
+	41, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
+	42, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
 	2,  // 2: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	41, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	43, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	7,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	8,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	42, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	43, // 7: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	44, // 8: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	45, // 9: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	46, // 10: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	47, // 11: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	44, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	45, // 7: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	46, // 8: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	47, // 9: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	48, // 10: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	49, // 11: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
 	13, // 12: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	48, // 13: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	49, // 14: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	50, // 13: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	51, // 14: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
 	15, // 15: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
 	17, // 16: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
 	19, // 17: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	50, // 18: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	52, // 18: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	15, // 19: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	29, // 20: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	29, // 21: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	29, // 22: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	31, // 20: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	31, // 21: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	31, // 22: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
 	8,  // 23: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
 	8,  // 24: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	30, // 25: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	51, // 26: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	52, // 27: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	53, // 28: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	29, // 29: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	29, // 30: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	54, // 31: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	55, // 32: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	56, // 33: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	57, // 34: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	58, // 35: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	32, // 25: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	53, // 26: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	54, // 27: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	55, // 28: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	31, // 29: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	31, // 30: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	56, // 31: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	57, // 32: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	58, // 33: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	59, // 34: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	60, // 35: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
 	0,  // 36: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
 	3,  // 37: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
 	5,  // 38: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
@@ -4548,34 +4669,36 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	18, // 42: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
 	21, // 43: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
 	23, // 44: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	25, // 45: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	27, // 46: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	31, // 47: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	33, // 48: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	35, // 49: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	37, // 50: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	59, // 51: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	60, // 52: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	61, // 53: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	62, // 54: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	63, // 55: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 56: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 57: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 58: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 59: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 60: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 61: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 62: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 63: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 64: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	26, // 65: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	28, // 66: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	32, // 67: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	34, // 68: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	36, // 69: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	38, // 70: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	51, // [51:71] is the sub-list for method output_type
-	31, // [31:51] is the sub-list for method input_type
+	25, // 45: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	27, // 46: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	29, // 47: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	33, // 48: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	35, // 49: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	37, // 50: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	39, // 51: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	61, // 52: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	62, // 53: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	63, // 54: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	64, // 55: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	65, // 56: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 57: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 58: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 59: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 60: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 61: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 62: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 63: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 64: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 65: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	26, // 66: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	28, // 67: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	30, // 68: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	34, // 69: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	36, // 70: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	38, // 71: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	40, // 72: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	52, // [52:73] is the sub-list for method output_type
+	31, // [31:52] is the sub-list for method input_type
 	31, // [31:31] is the sub-list for extension type_name
 	31, // [31:31] is the sub-list for extension extendee
 	0,  // [0:31] is the sub-list for field type_name
@@ -4597,14 +4720,14 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
-	file_seatkeeper_v1_seatkeeper_proto_msgTypes[28].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seatkeeper_proto_rawDesc), len(file_seatkeeper_v1_seatkeeper_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

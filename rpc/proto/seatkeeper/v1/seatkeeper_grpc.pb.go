@@ -392,6 +392,7 @@ const (
 	Cluster_Usage_FullMethodName              = "/seatkeeper.v1.Cluster/Usage"
 	Cluster_Kill_FullMethodName               = "/seatkeeper.v1.Cluster/Kill"
 	Cluster_LiftFence_FullMethodName          = "/seatkeeper.v1.Cluster/LiftFence"
+	Cluster_ConfirmDate_FullMethodName        = "/seatkeeper.v1.Cluster/ConfirmDate"
 	Cluster_LicenseApply_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseApply"
 	Cluster_LicenseCheck_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseCheck"
 	Cluster_LicenseList_FullMethodName        = "/seatkeeper.v1.Cluster/LicenseList"
@@ -421,6 +422,9 @@ type ClusterClient interface {
 	// LiftFence lets checkouts resume before the fence that follows a restore or recovery has expired. A seat may then be
 	// in use twice until the fence would have expired.
 	LiftFence(ctx context.Context, in *LiftFenceRequest, opts ...grpc.CallOption) (*LiftFenceResponse, error)
+	// ConfirmDate makes the license calendar follow the nodes' clocks. It accepts a jump that the cluster has refused to
+	// follow, or takes the calendar back after the clocks have been corrected.
+	ConfirmDate(ctx context.Context, in *ConfirmDateRequest, opts ...grpc.CallOption) (*ConfirmDateResponse, error)
 	// LicenseApply verifies and installs a signed license file.
 	LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error)
 	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything. It is a separate
@@ -514,6 +518,16 @@ func (c *clusterClient) LiftFence(ctx context.Context, in *LiftFenceRequest, opt
 	return out, nil
 }
 
+func (c *clusterClient) ConfirmDate(ctx context.Context, in *ConfirmDateRequest, opts ...grpc.CallOption) (*ConfirmDateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmDateResponse)
+	err := c.cc.Invoke(ctx, Cluster_ConfirmDate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LicenseApplyResponse)
@@ -595,6 +609,9 @@ type ClusterServer interface {
 	// LiftFence lets checkouts resume before the fence that follows a restore or recovery has expired. A seat may then be
 	// in use twice until the fence would have expired.
 	LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error)
+	// ConfirmDate makes the license calendar follow the nodes' clocks. It accepts a jump that the cluster has refused to
+	// follow, or takes the calendar back after the clocks have been corrected.
+	ConfirmDate(context.Context, *ConfirmDateRequest) (*ConfirmDateResponse, error)
 	// LicenseApply verifies and installs a signed license file.
 	LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error)
 	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything. It is a separate
@@ -638,6 +655,9 @@ func (UnimplementedClusterServer) Kill(context.Context, *KillRequest) (*KillResp
 }
 func (UnimplementedClusterServer) LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LiftFence not implemented")
+}
+func (UnimplementedClusterServer) ConfirmDate(context.Context, *ConfirmDateRequest) (*ConfirmDateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmDate not implemented")
 }
 func (UnimplementedClusterServer) LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LicenseApply not implemented")
@@ -804,6 +824,24 @@ func _Cluster_LiftFence_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_ConfirmDate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmDateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ConfirmDate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ConfirmDate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ConfirmDate(ctx, req.(*ConfirmDateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_LicenseApply_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LicenseApplyRequest)
 	if err := dec(in); err != nil {
@@ -946,6 +984,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LiftFence",
 			Handler:    _Cluster_LiftFence_Handler,
+		},
+		{
+			MethodName: "ConfirmDate",
+			Handler:    _Cluster_ConfirmDate_Handler,
 		},
 		{
 			MethodName: "LicenseApply",

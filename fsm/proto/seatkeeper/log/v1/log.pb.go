@@ -231,6 +231,8 @@ type Command struct {
 	//	*Command_TrustKey
 	//	*Command_JoinNode
 	//	*Command_CheckoutV6
+	//	*Command_DisputeDate
+	//	*Command_ConfirmDate
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -741,6 +743,24 @@ func (x *Command) GetCheckoutV6() *Checkout {
 	return nil
 }
 
+func (x *Command) GetDisputeDate() *DisputeDate {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DisputeDate); ok {
+			return x.DisputeDate
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetConfirmDate() *ConfirmDate {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ConfirmDate); ok {
+			return x.ConfirmDate
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -961,6 +981,14 @@ type Command_CheckoutV6 struct {
 	CheckoutV6 *Checkout `protobuf:"bytes,190,opt,name=checkout_v6,json=checkoutV6,proto3,oneof"`
 }
 
+type Command_DisputeDate struct {
+	DisputeDate *DisputeDate `protobuf:"bytes,191,opt,name=dispute_date,json=disputeDate,proto3,oneof"`
+}
+
+type Command_ConfirmDate struct {
+	ConfirmDate *ConfirmDate `protobuf:"bytes,192,opt,name=confirm_date,json=confirmDate,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -1064,6 +1092,10 @@ func (*Command_TrustKey) isCommand_Kind() {}
 func (*Command_JoinNode) isCommand_Kind() {}
 
 func (*Command_CheckoutV6) isCommand_Kind() {}
+
+func (*Command_DisputeDate) isCommand_Kind() {}
+
+func (*Command_ConfirmDate) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2523,6 +2555,104 @@ func (x *Tick) GetAgreed() int64 {
 	return 0
 }
 
+// DisputeDate reports a date of the wall clocks that the nodes' monotonic clocks contradict.
+type DisputeDate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Date          int64                  `protobuf:"varint,1,opt,name=date,proto3" json:"date,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DisputeDate) Reset() {
+	*x = DisputeDate{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DisputeDate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DisputeDate) ProtoMessage() {}
+
+func (x *DisputeDate) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DisputeDate.ProtoReflect.Descriptor instead.
+func (*DisputeDate) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *DisputeDate) GetDate() int64 {
+	if x != nil {
+		return x.Date
+	}
+	return 0
+}
+
+// ConfirmDate sets the calendar to a date that an administrator has confirmed.
+type ConfirmDate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Date          int64                  `protobuf:"varint,1,opt,name=date,proto3" json:"date,omitempty"`
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmDate) Reset() {
+	*x = ConfirmDate{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmDate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmDate) ProtoMessage() {}
+
+func (x *ConfirmDate) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmDate.ProtoReflect.Descriptor instead.
+func (*ConfirmDate) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ConfirmDate) GetDate() int64 {
+	if x != nil {
+		return x.Date
+	}
+	return 0
+}
+
+func (x *ConfirmDate) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 // RestorePart stages one chunk of a backup. A chunk at offset 0 discards any chunks staged before.
 type RestorePart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2535,7 +2665,7 @@ type RestorePart struct {
 
 func (x *RestorePart) Reset() {
 	*x = RestorePart{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2677,7 @@ func (x *RestorePart) String() string {
 func (*RestorePart) ProtoMessage() {}
 
 func (x *RestorePart) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2690,7 @@ func (x *RestorePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePart.ProtoReflect.Descriptor instead.
 func (*RestorePart) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RestorePart) GetSum() []byte {
@@ -2599,7 +2729,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +2741,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +2754,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Restore) GetSum() []byte {
@@ -2690,7 +2820,7 @@ type Licence struct {
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2832,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2845,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Licence) GetId() string {
@@ -2825,7 +2955,7 @@ type Entitlement struct {
 
 func (x *Entitlement) Reset() {
 	*x = Entitlement{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2967,7 @@ func (x *Entitlement) String() string {
 func (*Entitlement) ProtoMessage() {}
 
 func (x *Entitlement) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2980,7 @@ func (x *Entitlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entitlement.ProtoReflect.Descriptor instead.
 func (*Entitlement) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Entitlement) GetFeature() string {
@@ -3015,7 +3145,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3157,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3170,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Terms) GetUncounted() bool {
@@ -3134,7 +3264,7 @@ type Draw struct {
 
 func (x *Draw) Reset() {
 	*x = Draw{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3146,7 +3276,7 @@ func (x *Draw) String() string {
 func (*Draw) ProtoMessage() {}
 
 func (x *Draw) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3159,7 +3289,7 @@ func (x *Draw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draw.ProtoReflect.Descriptor instead.
 func (*Draw) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Draw) GetOf() string {
@@ -3209,7 +3339,7 @@ type Component struct {
 
 func (x *Component) Reset() {
 	*x = Component{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3351,7 @@ func (x *Component) String() string {
 func (*Component) ProtoMessage() {}
 
 func (x *Component) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3364,7 @@ func (x *Component) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Component.ProtoReflect.Descriptor instead.
 func (*Component) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Component) GetFeature() string {
@@ -3271,7 +3401,7 @@ type ApplyPolicy struct {
 
 func (x *ApplyPolicy) Reset() {
 	*x = ApplyPolicy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3413,7 @@ func (x *ApplyPolicy) String() string {
 func (*ApplyPolicy) ProtoMessage() {}
 
 func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3426,7 @@ func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPolicy.ProtoReflect.Descriptor instead.
 func (*ApplyPolicy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ApplyPolicy) GetPolicy() *Policy {
@@ -3336,7 +3466,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3478,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3491,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Policy) GetTenant() string {
@@ -3420,7 +3550,7 @@ type PolicyGroup struct {
 
 func (x *PolicyGroup) Reset() {
 	*x = PolicyGroup{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +3562,7 @@ func (x *PolicyGroup) String() string {
 func (*PolicyGroup) ProtoMessage() {}
 
 func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +3575,7 @@ func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyGroup.ProtoReflect.Descriptor instead.
 func (*PolicyGroup) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PolicyGroup) GetName() string {
@@ -3503,7 +3633,7 @@ type PolicyRule struct {
 
 func (x *PolicyRule) Reset() {
 	*x = PolicyRule{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3645,7 @@ func (x *PolicyRule) String() string {
 func (*PolicyRule) ProtoMessage() {}
 
 func (x *PolicyRule) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3658,7 @@ func (x *PolicyRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRule.ProtoReflect.Descriptor instead.
 func (*PolicyRule) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PolicyRule) GetKind() uint32 {
@@ -3605,7 +3735,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3747,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3760,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Leave) GetSession() *SessionRef {
@@ -3657,7 +3787,7 @@ type Dequeue struct {
 
 func (x *Dequeue) Reset() {
 	*x = Dequeue{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3799,7 @@ func (x *Dequeue) String() string {
 func (*Dequeue) ProtoMessage() {}
 
 func (x *Dequeue) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3812,7 @@ func (x *Dequeue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dequeue.ProtoReflect.Descriptor instead.
 func (*Dequeue) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Dequeue) GetSlot() uint32 {
@@ -3715,7 +3845,7 @@ type MakeBooking struct {
 
 func (x *MakeBooking) Reset() {
 	*x = MakeBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3857,7 @@ func (x *MakeBooking) String() string {
 func (*MakeBooking) ProtoMessage() {}
 
 func (x *MakeBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3870,7 @@ func (x *MakeBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeBooking.ProtoReflect.Descriptor instead.
 func (*MakeBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MakeBooking) GetTenant() string {
@@ -3803,7 +3933,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +3945,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +3958,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Job) GetIdentity() *Principal {
@@ -3856,7 +3986,7 @@ type HoldBooking struct {
 
 func (x *HoldBooking) Reset() {
 	*x = HoldBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +3998,7 @@ func (x *HoldBooking) String() string {
 func (*HoldBooking) ProtoMessage() {}
 
 func (x *HoldBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4011,7 @@ func (x *HoldBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldBooking.ProtoReflect.Descriptor instead.
 func (*HoldBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HoldBooking) GetBooking() *MakeBooking {
@@ -3916,7 +4046,7 @@ type CancelBooking struct {
 
 func (x *CancelBooking) Reset() {
 	*x = CancelBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3928,7 +4058,7 @@ func (x *CancelBooking) String() string {
 func (*CancelBooking) ProtoMessage() {}
 
 func (x *CancelBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3941,7 +4071,7 @@ func (x *CancelBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBooking.ProtoReflect.Descriptor instead.
 func (*CancelBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CancelBooking) GetTenant() string {
@@ -3975,7 +4105,7 @@ type ExpireBooking struct {
 
 func (x *ExpireBooking) Reset() {
 	*x = ExpireBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4117,7 @@ func (x *ExpireBooking) String() string {
 func (*ExpireBooking) ProtoMessage() {}
 
 func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,7 +4130,7 @@ func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireBooking.ProtoReflect.Descriptor instead.
 func (*ExpireBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExpireBooking) GetSlot() uint32 {
@@ -4031,7 +4161,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4043,7 +4173,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4056,7 +4186,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -4097,7 +4227,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4239,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4252,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -4152,7 +4282,7 @@ type JoinNode struct {
 
 func (x *JoinNode) Reset() {
 	*x = JoinNode{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4294,7 @@ func (x *JoinNode) String() string {
 func (*JoinNode) ProtoMessage() {}
 
 func (x *JoinNode) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4307,7 @@ func (x *JoinNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNode.ProtoReflect.Descriptor instead.
 func (*JoinNode) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JoinNode) GetTokenId() string {
@@ -4226,7 +4356,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4368,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4251,7 +4381,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Token) GetId() string {
@@ -4330,7 +4460,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4342,7 +4472,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4355,7 +4485,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -4383,7 +4513,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4525,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4538,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -4444,7 +4574,7 @@ type CancelWaiter struct {
 
 func (x *CancelWaiter) Reset() {
 	*x = CancelWaiter{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4586,7 @@ func (x *CancelWaiter) String() string {
 func (*CancelWaiter) ProtoMessage() {}
 
 func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4599,7 @@ func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWaiter.ProtoReflect.Descriptor instead.
 func (*CancelWaiter) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CancelWaiter) GetTenant() string {
@@ -4505,7 +4635,7 @@ type LiftFence struct {
 
 func (x *LiftFence) Reset() {
 	*x = LiftFence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4647,7 @@ func (x *LiftFence) String() string {
 func (*LiftFence) ProtoMessage() {}
 
 func (x *LiftFence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4660,7 @@ func (x *LiftFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiftFence.ProtoReflect.Descriptor instead.
 func (*LiftFence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LiftFence) GetTenant() string {
@@ -4566,7 +4696,7 @@ type TrustKey struct {
 
 func (x *TrustKey) Reset() {
 	*x = TrustKey{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4578,7 +4708,7 @@ func (x *TrustKey) String() string {
 func (*TrustKey) ProtoMessage() {}
 
 func (x *TrustKey) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4591,7 +4721,7 @@ func (x *TrustKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustKey.ProtoReflect.Descriptor instead.
 func (*TrustKey) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TrustKey) GetKey() string {
@@ -4627,7 +4757,7 @@ type SetPrices struct {
 
 func (x *SetPrices) Reset() {
 	*x = SetPrices{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4769,7 @@ func (x *SetPrices) String() string {
 func (*SetPrices) ProtoMessage() {}
 
 func (x *SetPrices) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4782,7 @@ func (x *SetPrices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrices.ProtoReflect.Descriptor instead.
 func (*SetPrices) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetPrices) GetTenant() string {
@@ -4689,7 +4819,7 @@ type PriceChange struct {
 
 func (x *PriceChange) Reset() {
 	*x = PriceChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4701,7 +4831,7 @@ func (x *PriceChange) String() string {
 func (*PriceChange) ProtoMessage() {}
 
 func (x *PriceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4714,7 +4844,7 @@ func (x *PriceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceChange.ProtoReflect.Descriptor instead.
 func (*PriceChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PriceChange) GetVendor() string {
@@ -4769,7 +4899,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xce\x1b\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xda\x1c\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -4828,7 +4958,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\ttrust_key\x18\xaa\x01 \x01(\v2\x1b.seatkeeper.log.v1.TrustKeyH\x00R\btrustKey\x12;\n" +
 	"\tjoin_node\x18\xaf\x01 \x01(\v2\x1b.seatkeeper.log.v1.JoinNodeH\x00R\bjoinNode\x12?\n" +
 	"\vcheckout_v6\x18\xbe\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
-	"checkoutV6B\x06\n" +
+	"checkoutV6\x12D\n" +
+	"\fdispute_date\x18\xbf\x01 \x01(\v2\x1e.seatkeeper.log.v1.DisputeDateH\x00R\vdisputeDate\x12D\n" +
+	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDateB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -4933,7 +5065,12 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x04seed\x18\x01 \x01(\fR\x04seed\"\a\n" +
 	"\x05Fence\"\x1e\n" +
 	"\x04Tick\x12\x16\n" +
-	"\x06agreed\x18\x01 \x01(\x03R\x06agreed\"K\n" +
+	"\x06agreed\x18\x01 \x01(\x03R\x06agreed\"!\n" +
+	"\vDisputeDate\x12\x12\n" +
+	"\x04date\x18\x01 \x01(\x03R\x04date\"1\n" +
+	"\vConfirmDate\x12\x12\n" +
+	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x0e\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"K\n" +
 	"\vRestorePart\x12\x10\n" +
 	"\x03sum\x18\x01 \x01(\fR\x03sum\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x12\n" +
@@ -5138,7 +5275,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -5166,39 +5303,41 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*ClusterKey)(nil),       // 23: seatkeeper.log.v1.ClusterKey
 	(*Fence)(nil),            // 24: seatkeeper.log.v1.Fence
 	(*Tick)(nil),             // 25: seatkeeper.log.v1.Tick
-	(*RestorePart)(nil),      // 26: seatkeeper.log.v1.RestorePart
-	(*Restore)(nil),          // 27: seatkeeper.log.v1.Restore
-	(*Licence)(nil),          // 28: seatkeeper.log.v1.Licence
-	(*Entitlement)(nil),      // 29: seatkeeper.log.v1.Entitlement
-	(*Terms)(nil),            // 30: seatkeeper.log.v1.Terms
-	(*Draw)(nil),             // 31: seatkeeper.log.v1.Draw
-	(*Component)(nil),        // 32: seatkeeper.log.v1.Component
-	(*ApplyPolicy)(nil),      // 33: seatkeeper.log.v1.ApplyPolicy
-	(*Policy)(nil),           // 34: seatkeeper.log.v1.Policy
-	(*PolicyGroup)(nil),      // 35: seatkeeper.log.v1.PolicyGroup
-	(*PolicyRule)(nil),       // 36: seatkeeper.log.v1.PolicyRule
-	(*Leave)(nil),            // 37: seatkeeper.log.v1.Leave
-	(*Dequeue)(nil),          // 38: seatkeeper.log.v1.Dequeue
-	(*MakeBooking)(nil),      // 39: seatkeeper.log.v1.MakeBooking
-	(*Job)(nil),              // 40: seatkeeper.log.v1.Job
-	(*HoldBooking)(nil),      // 41: seatkeeper.log.v1.HoldBooking
-	(*CancelBooking)(nil),    // 42: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),    // 43: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),      // 44: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),      // 45: seatkeeper.log.v1.RevokeToken
-	(*JoinNode)(nil),         // 46: seatkeeper.log.v1.JoinNode
-	(*Token)(nil),            // 47: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),     // 48: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),      // 49: seatkeeper.log.v1.ToldVersion
-	(*CancelWaiter)(nil),     // 50: seatkeeper.log.v1.CancelWaiter
-	(*LiftFence)(nil),        // 51: seatkeeper.log.v1.LiftFence
-	(*TrustKey)(nil),         // 52: seatkeeper.log.v1.TrustKey
-	(*SetPrices)(nil),        // 53: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),      // 54: seatkeeper.log.v1.PriceChange
-	(*ClaimMirror)(nil),      // 55: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 56: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 57: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 58: seatkeeper.log.v1.ReserveForMirror
+	(*DisputeDate)(nil),      // 26: seatkeeper.log.v1.DisputeDate
+	(*ConfirmDate)(nil),      // 27: seatkeeper.log.v1.ConfirmDate
+	(*RestorePart)(nil),      // 28: seatkeeper.log.v1.RestorePart
+	(*Restore)(nil),          // 29: seatkeeper.log.v1.Restore
+	(*Licence)(nil),          // 30: seatkeeper.log.v1.Licence
+	(*Entitlement)(nil),      // 31: seatkeeper.log.v1.Entitlement
+	(*Terms)(nil),            // 32: seatkeeper.log.v1.Terms
+	(*Draw)(nil),             // 33: seatkeeper.log.v1.Draw
+	(*Component)(nil),        // 34: seatkeeper.log.v1.Component
+	(*ApplyPolicy)(nil),      // 35: seatkeeper.log.v1.ApplyPolicy
+	(*Policy)(nil),           // 36: seatkeeper.log.v1.Policy
+	(*PolicyGroup)(nil),      // 37: seatkeeper.log.v1.PolicyGroup
+	(*PolicyRule)(nil),       // 38: seatkeeper.log.v1.PolicyRule
+	(*Leave)(nil),            // 39: seatkeeper.log.v1.Leave
+	(*Dequeue)(nil),          // 40: seatkeeper.log.v1.Dequeue
+	(*MakeBooking)(nil),      // 41: seatkeeper.log.v1.MakeBooking
+	(*Job)(nil),              // 42: seatkeeper.log.v1.Job
+	(*HoldBooking)(nil),      // 43: seatkeeper.log.v1.HoldBooking
+	(*CancelBooking)(nil),    // 44: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),    // 45: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),      // 46: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),      // 47: seatkeeper.log.v1.RevokeToken
+	(*JoinNode)(nil),         // 48: seatkeeper.log.v1.JoinNode
+	(*Token)(nil),            // 49: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),     // 50: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),      // 51: seatkeeper.log.v1.ToldVersion
+	(*CancelWaiter)(nil),     // 52: seatkeeper.log.v1.CancelWaiter
+	(*LiftFence)(nil),        // 53: seatkeeper.log.v1.LiftFence
+	(*TrustKey)(nil),         // 54: seatkeeper.log.v1.TrustKey
+	(*SetPrices)(nil),        // 55: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 56: seatkeeper.log.v1.PriceChange
+	(*ClaimMirror)(nil),      // 57: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 58: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 59: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 60: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -5213,84 +5352,86 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	16, // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
 	24, // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
 	25, // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
-	26, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
-	27, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
+	28, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
+	29, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
 	9,  // 14: seatkeeper.log.v1.Command.renew_many:type_name -> seatkeeper.log.v1.RenewMany
 	10, // 15: seatkeeper.log.v1.Command.renew_at:type_name -> seatkeeper.log.v1.RenewAt
 	15, // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
 	15, // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
 	23, // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	33, // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
+	35, // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
 	17, // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
 	18, // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
 	19, // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
 	20, // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
 	21, // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
-	37, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
-	38, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
-	39, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	42, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	43, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	41, // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
-	44, // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	45, // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	39, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
+	40, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
+	41, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
+	44, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	45, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	43, // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
+	46, // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	47, // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
 	15, // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
 	16, // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
-	33, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
-	48, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	35, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
+	50, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
 	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
 	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
-	50, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
-	51, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	53, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	55, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	56, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	57, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	58, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
-	44, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
+	52, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	53, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	55, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	57, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	58, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	59, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	60, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	46, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
 	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
-	39, // 49: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	41, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	52, // 51: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	46, // 52: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	41, // 49: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	43, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	54, // 51: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	48, // 52: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
 	7,  // 53: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
-	3,  // 54: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 55: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 56: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 57: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 58: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 59: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 60: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 61: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 62: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 63: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 64: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 65: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 66: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 67: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 68: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 69: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 70: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 71: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 72: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 73: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 74: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 75: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 76: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 77: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 78: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	40, // 79: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 80: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	39, // 81: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	47, // 82: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	49, // 83: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	54, // 84: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	26, // 54: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	27, // 55: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	3,  // 56: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 57: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 58: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 59: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 60: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 61: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 62: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 63: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 64: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	30, // 65: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 66: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 67: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 68: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 69: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 70: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	31, // 71: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	32, // 72: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	34, // 73: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	33, // 74: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	36, // 75: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	37, // 76: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	38, // 77: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 78: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 79: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 80: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	42, // 81: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 82: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	41, // 83: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	49, // 84: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	51, // 85: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	56, // 86: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	87, // [87:87] is the sub-list for method output_type
+	87, // [87:87] is the sub-list for method input_type
+	87, // [87:87] is the sub-list for extension type_name
+	87, // [87:87] is the sub-list for extension extendee
+	0,  // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5352,6 +5493,8 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_TrustKey)(nil),
 		(*Command_JoinNode)(nil),
 		(*Command_CheckoutV6)(nil),
+		(*Command_DisputeDate)(nil),
+		(*Command_ConfirmDate)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5359,7 +5502,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -573,8 +573,14 @@ type SnapshotHeader struct {
 	UnknownSince   int64  `protobuf:"varint,150,opt,name=unknown_since,json=unknownSince,proto3" json:"unknown_since,omitempty"`
 	ServedPriority int64  `protobuf:"zigzag64,151,opt,name=served_priority,json=servedPriority,proto3" json:"served_priority,omitempty"`
 	ServedTicket   uint64 `protobuf:"varint,152,opt,name=served_ticket,json=servedTicket,proto3" json:"served_ticket,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// This field and the following ones were added in log version 6.
+	Disputed      int64           `protobuf:"varint,190,opt,name=disputed,proto3" json:"disputed,omitempty"`
+	Jumps         []*CalendarJump `protobuf:"bytes,191,rep,name=jumps,proto3" json:"jumps,omitempty"`
+	Rewinds       uint32          `protobuf:"varint,192,opt,name=rewinds,proto3" json:"rewinds,omitempty"`
+	RewindKept    int64           `protobuf:"varint,193,opt,name=rewind_kept,json=rewindKept,proto3" json:"rewind_kept,omitempty"`
+	RewindShift   int64           `protobuf:"varint,194,opt,name=rewind_shift,json=rewindShift,proto3" json:"rewind_shift,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -789,6 +795,94 @@ func (x *SnapshotHeader) GetServedTicket() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetDisputed() int64 {
+	if x != nil {
+		return x.Disputed
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetJumps() []*CalendarJump {
+	if x != nil {
+		return x.Jumps
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetRewinds() uint32 {
+	if x != nil {
+		return x.Rewinds
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetRewindKept() int64 {
+	if x != nil {
+		return x.RewindKept
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetRewindShift() int64 {
+	if x != nil {
+		return x.RewindShift
+	}
+	return 0
+}
+
+// CalendarJump is a large jump of the calendar, with the date before it and its cluster time.
+type CalendarJump struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          int64                  `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	At            int64                  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CalendarJump) Reset() {
+	*x = CalendarJump{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CalendarJump) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CalendarJump) ProtoMessage() {}
+
+func (x *CalendarJump) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CalendarJump.ProtoReflect.Descriptor instead.
+func (*CalendarJump) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CalendarJump) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *CalendarJump) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
 type PoolRecord struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Slot             uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -819,7 +913,7 @@ type PoolRecord struct {
 
 func (x *PoolRecord) Reset() {
 	*x = PoolRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -831,7 +925,7 @@ func (x *PoolRecord) String() string {
 func (*PoolRecord) ProtoMessage() {}
 
 func (x *PoolRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -844,7 +938,7 @@ func (x *PoolRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolRecord.ProtoReflect.Descriptor instead.
 func (*PoolRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PoolRecord) GetSlot() uint32 {
@@ -999,7 +1093,7 @@ type FormerLicense struct {
 
 func (x *FormerLicense) Reset() {
 	*x = FormerLicense{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1105,7 @@ func (x *FormerLicense) String() string {
 func (*FormerLicense) ProtoMessage() {}
 
 func (x *FormerLicense) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1118,7 @@ func (x *FormerLicense) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerLicense.ProtoReflect.Descriptor instead.
 func (*FormerLicense) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FormerLicense) GetDocument() uint64 {
@@ -1059,7 +1153,7 @@ type PartitionedLicense struct {
 
 func (x *PartitionedLicense) Reset() {
 	*x = PartitionedLicense{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1165,7 @@ func (x *PartitionedLicense) String() string {
 func (*PartitionedLicense) ProtoMessage() {}
 
 func (x *PartitionedLicense) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1178,7 @@ func (x *PartitionedLicense) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionedLicense.ProtoReflect.Descriptor instead.
 func (*PartitionedLicense) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PartitionedLicense) GetLicense() *Licence {
@@ -1113,7 +1207,7 @@ type FeaturePartition struct {
 
 func (x *FeaturePartition) Reset() {
 	*x = FeaturePartition{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1219,7 @@ func (x *FeaturePartition) String() string {
 func (*FeaturePartition) ProtoMessage() {}
 
 func (x *FeaturePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1232,7 @@ func (x *FeaturePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeaturePartition.ProtoReflect.Descriptor instead.
 func (*FeaturePartition) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FeaturePartition) GetFeature() string {
@@ -1182,7 +1276,7 @@ type SeatRecords struct {
 
 func (x *SeatRecords) Reset() {
 	*x = SeatRecords{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1288,7 @@ func (x *SeatRecords) String() string {
 func (*SeatRecords) ProtoMessage() {}
 
 func (x *SeatRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1301,7 @@ func (x *SeatRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeatRecords.ProtoReflect.Descriptor instead.
 func (*SeatRecords) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SeatRecords) GetPool() uint32 {
@@ -1250,7 +1344,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1356,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1369,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Refusal) GetReason() string {
@@ -1320,7 +1414,7 @@ type LostRecord struct {
 
 func (x *LostRecord) Reset() {
 	*x = LostRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1426,7 @@ func (x *LostRecord) String() string {
 func (*LostRecord) ProtoMessage() {}
 
 func (x *LostRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1439,7 @@ func (x *LostRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRecord.ProtoReflect.Descriptor instead.
 func (*LostRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LostRecord) GetRef() *Ref {
@@ -1395,7 +1489,7 @@ type ReleasedRecord struct {
 
 func (x *ReleasedRecord) Reset() {
 	*x = ReleasedRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1501,7 @@ func (x *ReleasedRecord) String() string {
 func (*ReleasedRecord) ProtoMessage() {}
 
 func (x *ReleasedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1514,7 @@ func (x *ReleasedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedRecord.ProtoReflect.Descriptor instead.
 func (*ReleasedRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReleasedRecord) GetRef() *Ref {
@@ -1465,7 +1559,7 @@ type DoneRecord struct {
 
 func (x *DoneRecord) Reset() {
 	*x = DoneRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1571,7 @@ func (x *DoneRecord) String() string {
 func (*DoneRecord) ProtoMessage() {}
 
 func (x *DoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1584,7 @@ func (x *DoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoneRecord.ProtoReflect.Descriptor instead.
 func (*DoneRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DoneRecord) GetKind() uint32 {
@@ -1565,7 +1659,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1671,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1684,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SessionRecord) GetSlot() uint32 {
@@ -1755,7 +1849,7 @@ type GroupRecord struct {
 
 func (x *GroupRecord) Reset() {
 	*x = GroupRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1767,7 +1861,7 @@ func (x *GroupRecord) String() string {
 func (*GroupRecord) ProtoMessage() {}
 
 func (x *GroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1780,7 +1874,7 @@ func (x *GroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
 func (*GroupRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GroupRecord) GetSlot() uint32 {
@@ -1854,7 +1948,7 @@ type LeaseRecord struct {
 
 func (x *LeaseRecord) Reset() {
 	*x = LeaseRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1960,7 @@ func (x *LeaseRecord) String() string {
 func (*LeaseRecord) ProtoMessage() {}
 
 func (x *LeaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1973,7 @@ func (x *LeaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRecord.ProtoReflect.Descriptor instead.
 func (*LeaseRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaseRecord) GetSlot() uint32 {
@@ -2015,7 +2109,7 @@ type PinRecord struct {
 
 func (x *PinRecord) Reset() {
 	*x = PinRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2121,7 @@ func (x *PinRecord) String() string {
 func (*PinRecord) ProtoMessage() {}
 
 func (x *PinRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2134,7 @@ func (x *PinRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinRecord.ProtoReflect.Descriptor instead.
 func (*PinRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PinRecord) GetSlot() uint32 {
@@ -2092,7 +2186,7 @@ type BorrowKeyRecord struct {
 
 func (x *BorrowKeyRecord) Reset() {
 	*x = BorrowKeyRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2198,7 @@ func (x *BorrowKeyRecord) String() string {
 func (*BorrowKeyRecord) ProtoMessage() {}
 
 func (x *BorrowKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2211,7 @@ func (x *BorrowKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowKeyRecord.ProtoReflect.Descriptor instead.
 func (*BorrowKeyRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BorrowKeyRecord) GetKid() string {
@@ -2173,7 +2267,7 @@ type OverdrawnRecord struct {
 
 func (x *OverdrawnRecord) Reset() {
 	*x = OverdrawnRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2279,7 @@ func (x *OverdrawnRecord) String() string {
 func (*OverdrawnRecord) ProtoMessage() {}
 
 func (x *OverdrawnRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2292,7 @@ func (x *OverdrawnRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverdrawnRecord.ProtoReflect.Descriptor instead.
 func (*OverdrawnRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *OverdrawnRecord) GetRef() *Ref {
@@ -2279,7 +2373,7 @@ type DrawRecord struct {
 
 func (x *DrawRecord) Reset() {
 	*x = DrawRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2291,7 +2385,7 @@ func (x *DrawRecord) String() string {
 func (*DrawRecord) ProtoMessage() {}
 
 func (x *DrawRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2304,7 +2398,7 @@ func (x *DrawRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrawRecord.ProtoReflect.Descriptor instead.
 func (*DrawRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DrawRecord) GetSlot() uint32 {
@@ -2353,7 +2447,7 @@ type RefusedRecord struct {
 
 func (x *RefusedRecord) Reset() {
 	*x = RefusedRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2459,7 @@ func (x *RefusedRecord) String() string {
 func (*RefusedRecord) ProtoMessage() {}
 
 func (x *RefusedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2472,7 @@ func (x *RefusedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedRecord.ProtoReflect.Descriptor instead.
 func (*RefusedRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RefusedRecord) GetItem() *Item {
@@ -2426,7 +2520,7 @@ type PlaceRecord struct {
 
 func (x *PlaceRecord) Reset() {
 	*x = PlaceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2532,7 @@ func (x *PlaceRecord) String() string {
 func (*PlaceRecord) ProtoMessage() {}
 
 func (x *PlaceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2545,7 @@ func (x *PlaceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceRecord.ProtoReflect.Descriptor instead.
 func (*PlaceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlaceRecord) GetSlot() uint32 {
@@ -2604,7 +2698,7 @@ type StirredRecord struct {
 
 func (x *StirredRecord) Reset() {
 	*x = StirredRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2710,7 @@ func (x *StirredRecord) String() string {
 func (*StirredRecord) ProtoMessage() {}
 
 func (x *StirredRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2723,7 @@ func (x *StirredRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StirredRecord.ProtoReflect.Descriptor instead.
 func (*StirredRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StirredRecord) GetPools() []uint32 {
@@ -2660,7 +2754,7 @@ type BookingRecord struct {
 
 func (x *BookingRecord) Reset() {
 	*x = BookingRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2766,7 @@ func (x *BookingRecord) String() string {
 func (*BookingRecord) ProtoMessage() {}
 
 func (x *BookingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2779,7 @@ func (x *BookingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingRecord.ProtoReflect.Descriptor instead.
 func (*BookingRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BookingRecord) GetSlot() uint32 {
@@ -2785,7 +2879,7 @@ type BookedLineRecord struct {
 
 func (x *BookedLineRecord) Reset() {
 	*x = BookedLineRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2891,7 @@ func (x *BookedLineRecord) String() string {
 func (*BookedLineRecord) ProtoMessage() {}
 
 func (x *BookedLineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2904,7 @@ func (x *BookedLineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedLineRecord.ProtoReflect.Descriptor instead.
 func (*BookedLineRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BookedLineRecord) GetItem() *Item {
@@ -2855,7 +2949,7 @@ type BookedLeaseRecord struct {
 
 func (x *BookedLeaseRecord) Reset() {
 	*x = BookedLeaseRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2961,7 @@ func (x *BookedLeaseRecord) String() string {
 func (*BookedLeaseRecord) ProtoMessage() {}
 
 func (x *BookedLeaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2974,7 @@ func (x *BookedLeaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedLeaseRecord.ProtoReflect.Descriptor instead.
 func (*BookedLeaseRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BookedLeaseRecord) GetSlot() uint32 {
@@ -2932,7 +3026,7 @@ type FenceRecord struct {
 
 func (x *FenceRecord) Reset() {
 	*x = FenceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2944,7 +3038,7 @@ func (x *FenceRecord) String() string {
 func (*FenceRecord) ProtoMessage() {}
 
 func (x *FenceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2957,7 +3051,7 @@ func (x *FenceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRecord.ProtoReflect.Descriptor instead.
 func (*FenceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FenceRecord) GetTenant() string {
@@ -3005,7 +3099,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3111,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3124,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SnapshotEnd) GetRecords() uint64 {
@@ -3049,7 +3143,7 @@ type TrustedKeyRecord struct {
 
 func (x *TrustedKeyRecord) Reset() {
 	*x = TrustedKeyRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3061,7 +3155,7 @@ func (x *TrustedKeyRecord) String() string {
 func (*TrustedKeyRecord) ProtoMessage() {}
 
 func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3074,7 +3168,7 @@ func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedKeyRecord.ProtoReflect.Descriptor instead.
 func (*TrustedKeyRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TrustedKeyRecord) GetKey() string {
@@ -3097,7 +3191,7 @@ type PriceRecord struct {
 
 func (x *PriceRecord) Reset() {
 	*x = PriceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3203,7 @@ func (x *PriceRecord) String() string {
 func (*PriceRecord) ProtoMessage() {}
 
 func (x *PriceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3216,7 @@ func (x *PriceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceRecord.ProtoReflect.Descriptor instead.
 func (*PriceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PriceRecord) GetTenant() string {
@@ -3176,7 +3270,7 @@ type CutoffRecord struct {
 
 func (x *CutoffRecord) Reset() {
 	*x = CutoffRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3282,7 @@ func (x *CutoffRecord) String() string {
 func (*CutoffRecord) ProtoMessage() {}
 
 func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3295,7 @@ func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutoffRecord.ProtoReflect.Descriptor instead.
 func (*CutoffRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CutoffRecord) GetTenant() string {
@@ -3292,7 +3386,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
 	"trustedKey\x12Y\n" +
 	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicenseB\x06\n" +
-	"\x04kind\"\xa2\x06\n" +
+	"\x04kind\"\xd8\a\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3330,7 +3424,16 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\alineage\x18y \x01(\tR\alineage\x12$\n" +
 	"\runknown_since\x18\x96\x01 \x01(\x03R\funknownSince\x12(\n" +
 	"\x0fserved_priority\x18\x97\x01 \x01(\x12R\x0eservedPriority\x12$\n" +
-	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\x82\x05\n" +
+	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\x12\x1b\n" +
+	"\bdisputed\x18\xbe\x01 \x01(\x03R\bdisputed\x126\n" +
+	"\x05jumps\x18\xbf\x01 \x03(\v2\x1f.seatkeeper.log.v1.CalendarJumpR\x05jumps\x12\x19\n" +
+	"\arewinds\x18\xc0\x01 \x01(\rR\arewinds\x12 \n" +
+	"\vrewind_kept\x18\xc1\x01 \x01(\x03R\n" +
+	"rewindKept\x12\"\n" +
+	"\frewind_shift\x18\xc2\x01 \x01(\x03R\vrewindShift\"2\n" +
+	"\fCalendarJump\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\"\x82\x05\n" +
 	"\n" +
 	"PoolRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
@@ -3573,112 +3676,114 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
-	(*PoolRecord)(nil),           // 2: seatkeeper.log.v1.PoolRecord
-	(*FormerLicense)(nil),        // 3: seatkeeper.log.v1.FormerLicense
-	(*PartitionedLicense)(nil),   // 4: seatkeeper.log.v1.PartitionedLicense
-	(*FeaturePartition)(nil),     // 5: seatkeeper.log.v1.FeaturePartition
-	(*SeatRecords)(nil),          // 6: seatkeeper.log.v1.SeatRecords
-	(*Refusal)(nil),              // 7: seatkeeper.log.v1.Refusal
-	(*LostRecord)(nil),           // 8: seatkeeper.log.v1.LostRecord
-	(*ReleasedRecord)(nil),       // 9: seatkeeper.log.v1.ReleasedRecord
-	(*DoneRecord)(nil),           // 10: seatkeeper.log.v1.DoneRecord
-	(*SessionRecord)(nil),        // 11: seatkeeper.log.v1.SessionRecord
-	(*GroupRecord)(nil),          // 12: seatkeeper.log.v1.GroupRecord
-	(*LeaseRecord)(nil),          // 13: seatkeeper.log.v1.LeaseRecord
-	(*PinRecord)(nil),            // 14: seatkeeper.log.v1.PinRecord
-	(*BorrowKeyRecord)(nil),      // 15: seatkeeper.log.v1.BorrowKeyRecord
-	(*OverdrawnRecord)(nil),      // 16: seatkeeper.log.v1.OverdrawnRecord
-	(*DrawRecord)(nil),           // 17: seatkeeper.log.v1.DrawRecord
-	(*RefusedRecord)(nil),        // 18: seatkeeper.log.v1.RefusedRecord
-	(*PlaceRecord)(nil),          // 19: seatkeeper.log.v1.PlaceRecord
-	(*StirredRecord)(nil),        // 20: seatkeeper.log.v1.StirredRecord
-	(*BookingRecord)(nil),        // 21: seatkeeper.log.v1.BookingRecord
-	(*BookedLineRecord)(nil),     // 22: seatkeeper.log.v1.BookedLineRecord
-	(*BookedLeaseRecord)(nil),    // 23: seatkeeper.log.v1.BookedLeaseRecord
-	(*FenceRecord)(nil),          // 24: seatkeeper.log.v1.FenceRecord
-	(*SnapshotEnd)(nil),          // 25: seatkeeper.log.v1.SnapshotEnd
-	(*TrustedKeyRecord)(nil),     // 26: seatkeeper.log.v1.TrustedKeyRecord
-	(*PriceRecord)(nil),          // 27: seatkeeper.log.v1.PriceRecord
-	(*CutoffRecord)(nil),         // 28: seatkeeper.log.v1.CutoffRecord
-	(*Licence)(nil),              // 29: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),          // 30: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),           // 31: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),               // 32: seatkeeper.log.v1.Policy
-	(*Token)(nil),                // 33: seatkeeper.log.v1.Token
-	(*Note)(nil),                 // 34: seatkeeper.log.v1.Note
-	(*MirrorRecord)(nil),         // 35: seatkeeper.log.v1.MirrorRecord
-	(*ExternalPoolRecord)(nil),   // 36: seatkeeper.log.v1.ExternalPoolRecord
-	(*ExternalHolderRecord)(nil), // 37: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 38: seatkeeper.log.v1.Terms
-	(*Ref)(nil),                  // 39: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 40: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 41: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 42: seatkeeper.log.v1.Job
+	(*CalendarJump)(nil),         // 2: seatkeeper.log.v1.CalendarJump
+	(*PoolRecord)(nil),           // 3: seatkeeper.log.v1.PoolRecord
+	(*FormerLicense)(nil),        // 4: seatkeeper.log.v1.FormerLicense
+	(*PartitionedLicense)(nil),   // 5: seatkeeper.log.v1.PartitionedLicense
+	(*FeaturePartition)(nil),     // 6: seatkeeper.log.v1.FeaturePartition
+	(*SeatRecords)(nil),          // 7: seatkeeper.log.v1.SeatRecords
+	(*Refusal)(nil),              // 8: seatkeeper.log.v1.Refusal
+	(*LostRecord)(nil),           // 9: seatkeeper.log.v1.LostRecord
+	(*ReleasedRecord)(nil),       // 10: seatkeeper.log.v1.ReleasedRecord
+	(*DoneRecord)(nil),           // 11: seatkeeper.log.v1.DoneRecord
+	(*SessionRecord)(nil),        // 12: seatkeeper.log.v1.SessionRecord
+	(*GroupRecord)(nil),          // 13: seatkeeper.log.v1.GroupRecord
+	(*LeaseRecord)(nil),          // 14: seatkeeper.log.v1.LeaseRecord
+	(*PinRecord)(nil),            // 15: seatkeeper.log.v1.PinRecord
+	(*BorrowKeyRecord)(nil),      // 16: seatkeeper.log.v1.BorrowKeyRecord
+	(*OverdrawnRecord)(nil),      // 17: seatkeeper.log.v1.OverdrawnRecord
+	(*DrawRecord)(nil),           // 18: seatkeeper.log.v1.DrawRecord
+	(*RefusedRecord)(nil),        // 19: seatkeeper.log.v1.RefusedRecord
+	(*PlaceRecord)(nil),          // 20: seatkeeper.log.v1.PlaceRecord
+	(*StirredRecord)(nil),        // 21: seatkeeper.log.v1.StirredRecord
+	(*BookingRecord)(nil),        // 22: seatkeeper.log.v1.BookingRecord
+	(*BookedLineRecord)(nil),     // 23: seatkeeper.log.v1.BookedLineRecord
+	(*BookedLeaseRecord)(nil),    // 24: seatkeeper.log.v1.BookedLeaseRecord
+	(*FenceRecord)(nil),          // 25: seatkeeper.log.v1.FenceRecord
+	(*SnapshotEnd)(nil),          // 26: seatkeeper.log.v1.SnapshotEnd
+	(*TrustedKeyRecord)(nil),     // 27: seatkeeper.log.v1.TrustedKeyRecord
+	(*PriceRecord)(nil),          // 28: seatkeeper.log.v1.PriceRecord
+	(*CutoffRecord)(nil),         // 29: seatkeeper.log.v1.CutoffRecord
+	(*Licence)(nil),              // 30: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 31: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 32: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 33: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 34: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 35: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 36: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 37: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 38: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 39: seatkeeper.log.v1.Terms
+	(*Ref)(nil),                  // 40: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 41: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 42: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 43: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	29, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
-	2,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
-	6,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
-	11, // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
-	12, // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
-	13, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
-	25, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	30, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	31, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	17, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
-	14, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	32, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
-	19, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
-	20, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
-	21, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
-	23, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
-	15, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
-	16, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	33, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	34, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
-	24, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
-	27, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	35, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
-	36, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
-	37, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
-	28, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
-	26, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
-	4,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
-	38, // 29: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	3,  // 30: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
-	29, // 31: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
-	5,  // 32: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
-	39, // 33: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	39, // 34: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	7,  // 35: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	39, // 36: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	9,  // 37: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	8,  // 38: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	18, // 39: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	40, // 40: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	10, // 41: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	8,  // 42: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	39, // 43: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	40, // 44: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	41, // 45: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	7,  // 46: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	41, // 47: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	42, // 48: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	40, // 49: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	40, // 50: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	22, // 51: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	42, // 52: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	41, // 53: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	30, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
+	7,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
+	12, // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
+	13, // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
+	14, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
+	26, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
+	31, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	32, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	18, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
+	15, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
+	33, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	20, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
+	21, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
+	22, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
+	24, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
+	16, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
+	17, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
+	34, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	35, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	25, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
+	28, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
+	36, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	37, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	38, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	29, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
+	27, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
+	5,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
+	2,  // 29: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
+	39, // 30: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	4,  // 31: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
+	30, // 32: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
+	6,  // 33: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
+	40, // 34: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	40, // 35: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	8,  // 36: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	40, // 37: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	10, // 38: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	9,  // 39: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	19, // 40: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	41, // 41: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	11, // 42: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	9,  // 43: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	40, // 44: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	41, // 45: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	42, // 46: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	8,  // 47: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	42, // 48: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	43, // 49: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	41, // 50: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	41, // 51: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	23, // 52: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	43, // 53: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	42, // 54: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	55, // [55:55] is the sub-list for method output_type
+	55, // [55:55] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3719,14 +3824,14 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_TrustedKey)(nil),
 		(*SnapshotRecord_PartitionedLicense)(nil),
 	}
-	file_seatkeeper_log_v1_snapshot_proto_msgTypes[2].OneofWrappers = []any{}
+	file_seatkeeper_log_v1_snapshot_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

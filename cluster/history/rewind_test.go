@@ -1,0 +1,70 @@
+package history_test
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// The error is not a whole number of days, so that the wrong midnights are not the real ones.
+const clockError = 3*365*24*time.Hour + 7*time.Hour
+
+// workAcrossAJump runs three days of work with a restart in the middle, at which the clocks gain an error. It calls
+// beforeCorrection, and then corrects the clocks.
+func workAcrossAJump(t *testing.T, site *simulated.Site, gain time.Duration, beforeCorrection func()) {
+	checkOut := func(user string) lease.Checkout {
+		c := site.Checkout("cad", 1, lease.Principal{User: user})
+		site.Apply(c)
+		return c
+	}
+	license(site)
+	checkOut("always")
+	early := checkOut("early")
+	work(site, 5)
+	site.Pass(20 * time.Hour)
+	site.Outage(time.Hour + gain)
+	site.Pass(time.Hour)
+	checkOut("late")
+	site.Apply(site.Checkout("cad", 99, lease.Principal{User: "denied"}))
+	site.Pass(30 * time.Hour)
+	site.Apply(simulated.CheckIn(early))
+	work(site, 5)
+	beforeCorrection()
+	if refusal := site.CorrectClocks(gain); refusal != nil {
+		t.Fatal(refusal)
+	}
+	work(site, 5)
+	site.Pass(24 * time.Hour)
+}
+
+func TestTheHistoryIsRightAgainAfterTheCalendarIsTakenBack(t *testing.T) {
+	start := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	rightSite := simulated.NewSite("c", start)
+	right := open(t, rightSite, history.Config{})
+	workAcrossAJump(t, rightSite, 0, func() {})
+	right.maintain()
+
+	site := simulated.NewSite("c", start)
+	present := open(t, site, history.Config{})
+	absent := open(t, site, history.Config{})
+	workAcrossAJump(t, site, clockError, func() {
+		present.maintain()
+		absent.maintain()
+		absent.close()
+	})
+	present.maintain()
+	returned := open(t, site, history.Config{Dir: absent.dir})
+	returned.fetch(present)
+	returned.maintain()
+
+	want := right.contents()
+	for name, n := range map[string]*node{"a node that was running": present, "a node that was down": returned} {
+		if got := n.contents(); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s has\n%+v\nwant\n%+v", name, got, want)
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package lease_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const years = 3 * 365 * day
+
+// expiringWorld has a running program, and a license that expires after 100 days.
+func expiringWorld(t *testing.T) *world {
+	cad := feature("cad", 5)
+	cad.Expiry = launch + ms(100*day)
+	w := newWorld(t, cad)
+	w.must(checkout(1, "cad", 1))
+	return w
+}
+
+// restartOn lets the nodes start with clocks that agree on a date.
+func (w *world) restartOn(date lease.Date) {
+	w.Advance(w.Now(), date)
+	w.must(lease.Tick{Agreed: date})
+}
+
+func TestADisputedJumpIsIgnoredUntilTheClocksReturn(t *testing.T) {
+	w := expiringWorld(t)
+	wrong := launch + ms(years)
+	w.Advance(w.Now(), wrong)
+	w.must(lease.DisputeDate{Date: wrong})
+	w.Advance(w.Now().Add(day), wrong+ms(day))
+	w.must(lease.Tick{Agreed: wrong + ms(day)})
+	w.equal("date", w.Calendar(), launch+ms(day))
+	w.equal("alarm", w.hasAlarm(lease.AlarmCalendar), true)
+	w.must(checkout(2, "cad", 1))
+
+	w.restartOn(launch + ms(30*day))
+	w.equal("date after a month without power", w.Calendar(), launch+ms(30*day))
+	w.equal("alarm", w.hasAlarm(lease.AlarmCalendar), false)
+}
+
+func TestAnAcceptedJumpCanBeTakenBack(t *testing.T) {
+	w := expiringWorld(t)
+	w.restartOn(launch + ms(years) - ms(time.Minute))
+	refusal := w.do(checkout(2, "cad", 1)).Refusal
+	if refusal.Reason != lease.LicenseExpired || !strings.Contains(refusal.Message, "2029-02-28") {
+		t.Errorf("the refusal does not state the date: %v", refusal)
+	}
+	w.equal("the date for deleting records", w.SettledDate(), launch)
+
+	w.Advance(w.Now().Add(time.Minute), launch+ms(time.Minute))
+	w.must(lease.ConfirmDate{Date: launch + ms(time.Minute)})
+	w.equal("date", w.Calendar(), launch+ms(time.Minute))
+	w.must(checkout(3, "cad", 1))
+}
+
+func TestTheWayBackRevivesNoLicenseThatExpiredInClusterTime(t *testing.T) {
+	w := expiringWorld(t)
+	w.restartOn(launch + ms(2*day))
+	w.wait(101 * day)
+	w.must(lease.ConfirmDate{Date: launch})
+	w.equal("date", w.Calendar(), launch+ms(101*day))
+	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
+	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch})
+}
+
+func TestThereIsNoWayBackWithoutAJump(t *testing.T) {
+	w := expiringWorld(t)
+	w.wait(101 * day)
+	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch})
+}
+
+func TestTheFirstDateCanBeCorrectedUntilASeatIsGranted(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(lease.ConfirmDate{Date: launch - ms(30*day)})
+	w.equal("date", w.Calendar(), launch-ms(30*day))
+	w.must(checkout(1, "cad", 1))
+	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch - ms(60*day)})
+}
+
+func TestOnlyTheWrongJumpsAreTakenBack(t *testing.T) {
+	w := expiringWorld(t)
+	afterOutage := launch + ms(10*day)
+	w.restartOn(afterOutage)
+	since := w.must(checkout(2, "cad", 1)).Leases[0].Since
+	w.restartOn(launch + ms(years))
+	w.restartOn(launch + ms(2*years))
+	w.must(lease.ConfirmDate{Date: afterOutage})
+	w.equal("date", w.Calendar(), afterOutage)
+	w.equal("the last date that stays", w.Rewind.Kept, since)
+}
+
+func TestAWrongDateInABackupCanBeTakenBack(t *testing.T) {
+	for name, known := range map[string]bool{"the same cluster": true, "a new cluster": false} {
+		t.Run(name, func(t *testing.T) {
+			w := expiringWorld(t)
+			w.restartOn(launch + ms(years))
+			backup, err := reloaded(w.Ledger)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !known {
+				w = newWorld(t)
+			}
+			w.must(lease.ConfirmDate{Date: launch})
+			backup.Resume(w.Ledger, known)
+			w.Ledger = backup
+			if !known {
+				w.must(lease.ConfirmDate{Date: launch})
+			}
+			w.equal("date", w.Calendar(), launch)
+			w.equal("seats", w.pool("cad").Total, 5)
+		})
+	}
+}
