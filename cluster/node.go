@@ -113,6 +113,7 @@ type Node struct {
 	spent          atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
 	snapshots    raft.SnapshotStore
+	stable       raft.StableStore
 	storedLog    *storage.Log                 // nil without a data directory
 	storedCommit atomic.Uint64                // last index that was known to be committed before the start
 	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable

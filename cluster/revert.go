@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -77,7 +79,10 @@ func entryAt(logs raft.LogStore, snaps raft.SnapshotStore, index uint64) transpo
 
 // heedPeers applies the positions that the peers reported at startup. It must be called before Raft starts.
 func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
-	n.require(peers)
+	n.stable = stable
+	if err := errors.Join(n.loadRequired(), n.require(peers)); err != nil {
+		return fmt.Errorf("cannot keep track of the committed entries that this node lacks: %w", err)
+	}
 	var term uint64
 	for _, p := range peers {
 		term = max(term, p.Term)
@@ -85,13 +90,37 @@ func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
 	return storage.AbstainUpTo(stable, term)
 }
 
-// require makes the newest committed entry among the positions a condition for this node's vote.
-func (n *Node) require(peers []PeerPosition) {
+// keyRequired is the key under which the stable store keeps Node.required.
+var keyRequired = []byte("RequiredEntry")
+
+func (n *Node) loadRequired() error {
+	text, err := n.stable.Get(keyRequired)
+	if err != nil && err.Error() != "not found" { // Raft also recognizes a missing key by this text
+		return err
+	}
+	if len(text) == 0 {
+		return nil
+	}
+	p := &PeerPosition{}
+	n.required.Store(p)
+	return json.Unmarshal(text, p)
+}
+
+// require makes the newest committed entry among the positions a condition for this node's vote. The condition is stored,
+// so that a restart does not give up the entry.
+func (n *Node) require(peers []PeerPosition) error {
+	before := n.required.Load()
 	for _, p := range peers {
-		if n.electable(p.Committed) {
+		if old := n.required.Load(); old == nil || old.Committed.Before(p.Committed) {
 			n.required.Store(&p)
 		}
 	}
+	p := n.required.Load()
+	if p == before {
+		return nil
+	}
+	text, _ := json.Marshal(p) // cannot fail for plain data
+	return n.stable.Set(keyRequired, text)
 }
 
 // electable reports whether a log that ends with the given entry has everything that the peers reported as committed.
@@ -115,7 +144,9 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) 
 		}
 		_, leader := n.raft.LeaderWithID()
 		if leader == "" {
-			n.require(askPeers(ctx))
+			if err := n.require(askPeers(ctx)); err != nil {
+				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)
+			}
 		} else {
 			leaderSeen = time.Now()
 		}

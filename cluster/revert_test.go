@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,12 +91,15 @@ func TestRevertedNodesWaitForTheNodeThatHasTheCommittedEntries(t *testing.T) {
 						t.Errorf("%s does not say what it is waiting for: %q", n.Name(), own)
 					}
 				}
-				if lost { // the operator gives up the entries
-					for i, n := range r.reverted {
-						crash(t, n)
-						r.reverted[i] = start(t, again(n))
-					}
-					leaderOf(t, r.reverted...)
+				for i, n := range r.reverted { // as a supervisor or a reboot would
+					crash(t, n)
+					r.reverted[i] = start(t, again(n))
+				}
+				for _, n := range r.reverted {
+					eventually(t, "the node is held back again", func() bool { return n.faults.ofSelf()["held_back"] != "" })
+				}
+				if lost {
+					giveUpEntries(t, r.reverted)
 					return
 				}
 				cfg := again(r.witness)
@@ -106,6 +110,21 @@ func TestRevertedNodesWaitForTheNodeThatHasTheCommittedEntries(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// giveUpEntries recovers the cluster from a node that is held back, and checks that checkouts are fenced.
+func giveUpEntries(t *testing.T, nodes []*Node) {
+	t.Helper()
+	for _, n := range nodes {
+		crash(t, n)
+	}
+	recovery, err := OpenRecovery(recoveryOf(nodes[0]))
+	must(t, err)
+	_, err = recovery.Commit()
+	must(t, errors.Join(err, recovery.Close()))
+	if leaderOf(t, start(t, again(nodes[0]))).FSM().Fence() == 0 {
+		t.Error("checkouts are not fenced")
 	}
 }
 

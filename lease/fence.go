@@ -144,6 +144,18 @@ func (ld *Ledger) mayHaveLostLeases(session sessionSlot) bool {
 	return ld.Now() < ld.FenceUntil || len(ld.fences) > 0 && ld.Now() < max(ld.fenceIndex.ends[""], ld.fenceIndex.ends[ld.owner(session).tenant()])
 }
 
+// mayHaveReleasedLease reports whether a session has a lease that its client may have released in changes that the
+// cluster has lost. Another client may hold that seat until the fence ends, so a restarted program must not adopt it.
+func (ld *Ledger) mayHaveReleasedLease(session sessionSlot) (found bool) {
+	if ld.Now() >= ld.ForgottenUntil {
+		return false
+	}
+	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, _ *leaseRow) {
+		found = found || ld.Now() < ld.fenceOf(ld.pools.At(ld.poolAt(slot)).feature())
+	})
+	return found
+}
+
 // setFences adds or replaces the given fences, and removes those that have expired.
 func (ld *Ledger) setFences(changed []FenceRecord) {
 	all := map[featureKey]FenceRecord{}

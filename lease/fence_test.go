@@ -146,3 +146,28 @@ func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
 	}
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
+
+func TestARestartedProgramAdoptsNoLeaseWhoseCheckInMayBeLost(t *testing.T) {
+	restarted := session(1)
+	restarted.Incarnation++
+	for name, known := range map[string]bool{"the later state is lost": false, "the later state is known": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, feature("cad", 1))
+			w.must(checkout(1, "cad", 1))
+			backup, err := reloaded(w.Ledger)
+			if err != nil {
+				t.Fatal(err)
+			}
+			backup.Resume(w.Ledger, known)
+			w.Ledger = backup
+			if !known {
+				w.refused(lease.SessionUnknown, lease.Renew{Session: restarted})
+				for w.FenceLeft("") > 0 { // the running program keeps its seat
+					w.wait(time.Minute)
+					w.must(lease.Renew{Session: session(1)})
+				}
+			}
+			w.equal("adopted leases", len(w.must(lease.Renew{Session: restarted}).Leases), 1)
+		})
+	}
+}

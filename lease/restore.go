@@ -47,6 +47,10 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	ld.emptyQueue()
 	ld.recount()
 	ld.startFences(times, fence)
+	ld.ForgottenUntil = old.ForgottenUntil
+	if !known && ld.applies(fencesStopResumption) {
+		ld.ForgottenUntil = ld.Now().Add(ld.FenceLeft(""))
+	}
 	ld.UnknownSince = old.UnknownSince
 	if !known && chosen == 0 && ld.applies(fencesPerFeature) {
 		ld.UnknownSince = max(ld.Now(), 1)

@@ -112,6 +112,9 @@ func (ld *Ledger) enterSession(ref SessionRef) (slot sessionSlot, s *sessionRow,
 	case Fenced:
 		return 0, nil, refuse(reason, "a newer process has taken over this session (it has incarnation %d, and this request has %d)", ld.sessions.At(slot).Incarnation, ref.Incarnation)
 	}
+	if slot != 0 && !ld.sessions.At(slot).closed() {
+		return 0, nil, refuse(reason, "session %s cannot be resumed, because the cluster was recovered and may have forgotten its check-ins; check out again with a new session", ref.ID)
+	}
 	if slot != 0 {
 		return 0, nil, refuse(reason, "session %s is closed; check out again with a new session", ref.ID)
 	}
@@ -138,6 +141,8 @@ func (ld *Ledger) mayAct(slot sessionSlot, incarnation uint64) Reason {
 		return SessionUnknown
 	case incarnation != 0 && incarnation < s.Incarnation:
 		return Fenced
+	case incarnation > s.Incarnation && ld.mayHaveReleasedLease(slot):
+		return SessionUnknown
 	}
 	return ""
 }

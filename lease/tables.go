@@ -66,6 +66,8 @@ type Header struct {
 	// If a license is installed after that restore, the period in which its checkouts are blocked also starts at this
 	// time.
 	UnknownSince Time
+	// ForgottenUntil is when the fences end that followed a restore or recovery without the later state.
+	ForgottenUntil Time
 	// ServedTo is the last waiting request that a command tried to serve before reaching its work limit. Only
 	// log version 5 uses it; see resumeMark.
 	ServedTo Turn

@@ -224,6 +224,8 @@ const (
 
 	// jumpsCanBeUndone records large jumps of the calendar, and keeps the calendar running while it is far ahead of the clocks.
 	jumpsCanBeUndone ruleChange = 6
+	// fencesStopResumption keeps a restarted program from resuming a session whose check-ins the cluster may have lost.
+	fencesStopResumption ruleChange = 6
 )
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a

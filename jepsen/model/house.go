@@ -53,12 +53,13 @@ type House struct {
 	leases   map[uint64]*lease
 	seenIDs  map[uint64]bool
 
-	closedUntil  int64               // no checkouts are allowed before this time, because of a restore
-	fences       map[featureOf]int64 // for each feature, when checkouts are allowed again after a restore
-	minToken     uint64              // every new fencing token is higher than minToken
-	topToken     uint64
-	tokensRaised bool // fencing tokens may be higher than the log index
-	dated        bool // some entitlement has a start or expiry date
+	forgottenUntil int64               // the end of the fences after a recovery
+	closedUntil    int64               // no checkouts are allowed before this time, because of a restore
+	fences         map[featureOf]int64 // for each feature, when checkouts are allowed again after a restore
+	minToken       uint64              // every new fencing token is higher than minToken
+	topToken       uint64
+	tokensRaised   bool // fencing tokens may be higher than the log index
+	dated          bool // some entitlement has a start or expiry date
 
 	past []*history.Entry // all entries so far, to rebuild the state of a backup
 

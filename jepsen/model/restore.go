@@ -56,11 +56,23 @@ func (h *House) restore(c *history.Command) {
 func (h *House) recovered(e *history.Entry) {
 	h.clock(e, h.Now)
 	h.fenceFor(recoveryFence, h)
+	h.forgottenUntil = h.closedUntil
+	for _, until := range h.fences {
+		h.forgottenUntil = max(h.forgottenUntil, until)
+	}
 	h.minToken, h.tokensRaised = max(h.minToken, h.topToken)+restoreTokenGap, true
 	for _, s := range h.sessions {
 		h.heartbeat(s)
 	}
 	h.epochIndex, h.epochTerm = e.Index, e.Term
+}
+
+// mayHaveReleased reports whether a session has a lease whose check-in the cluster may have lost in a recovery.
+func (h *House) mayHaveReleased(s *session) bool {
+	return h.Now < h.forgottenUntil && slices.ContainsFunc(s.leases, func(t *lease) bool {
+		p := t.seatGroup.pool
+		return h.Now < max(h.closedUntil, h.fences[featureOf{p.tenant, p.terms.Feature}])
+	})
 }
 
 // keepOnly removes leases and sessions from the backup's state if they no longer exist in the current state. Each

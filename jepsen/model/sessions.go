@@ -89,6 +89,8 @@ func (h *House) enter(c *history.Command) (*session, string) {
 		return nil, "session_unknown"
 	case c.Incarnation != 0 && c.Incarnation < s.run:
 		return nil, "fenced"
+	case c.Incarnation > s.run && h.mayHaveReleased(s):
+		return nil, "session_unknown"
 	}
 	if c.Incarnation > s.run {
 		s.run, s.seq, s.last = c.Incarnation, 0, answer{}

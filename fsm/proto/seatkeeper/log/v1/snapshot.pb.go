@@ -574,13 +574,14 @@ type SnapshotHeader struct {
 	ServedPriority int64  `protobuf:"zigzag64,151,opt,name=served_priority,json=servedPriority,proto3" json:"served_priority,omitempty"`
 	ServedTicket   uint64 `protobuf:"varint,152,opt,name=served_ticket,json=servedTicket,proto3" json:"served_ticket,omitempty"`
 	// This field and the following ones were added in log version 6.
-	Disputed      int64           `protobuf:"varint,190,opt,name=disputed,proto3" json:"disputed,omitempty"`
-	Jumps         []*CalendarJump `protobuf:"bytes,191,rep,name=jumps,proto3" json:"jumps,omitempty"`
-	Rewinds       uint32          `protobuf:"varint,192,opt,name=rewinds,proto3" json:"rewinds,omitempty"`
-	RewindKept    int64           `protobuf:"varint,193,opt,name=rewind_kept,json=rewindKept,proto3" json:"rewind_kept,omitempty"`
-	RewindShift   int64           `protobuf:"varint,194,opt,name=rewind_shift,json=rewindShift,proto3" json:"rewind_shift,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Disputed       int64           `protobuf:"varint,190,opt,name=disputed,proto3" json:"disputed,omitempty"`
+	Jumps          []*CalendarJump `protobuf:"bytes,191,rep,name=jumps,proto3" json:"jumps,omitempty"`
+	Rewinds        uint32          `protobuf:"varint,192,opt,name=rewinds,proto3" json:"rewinds,omitempty"`
+	RewindKept     int64           `protobuf:"varint,193,opt,name=rewind_kept,json=rewindKept,proto3" json:"rewind_kept,omitempty"`
+	RewindShift    int64           `protobuf:"varint,194,opt,name=rewind_shift,json=rewindShift,proto3" json:"rewind_shift,omitempty"`
+	ForgottenUntil int64           `protobuf:"varint,195,opt,name=forgotten_until,json=forgottenUntil,proto3" json:"forgotten_until,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -826,6 +827,13 @@ func (x *SnapshotHeader) GetRewindKept() int64 {
 func (x *SnapshotHeader) GetRewindShift() int64 {
 	if x != nil {
 		return x.RewindShift
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetForgottenUntil() int64 {
+	if x != nil {
+		return x.ForgottenUntil
 	}
 	return 0
 }
@@ -3386,7 +3394,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
 	"trustedKey\x12Y\n" +
 	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicenseB\x06\n" +
-	"\x04kind\"\xd8\a\n" +
+	"\x04kind\"\x82\b\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3430,7 +3438,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\arewinds\x18\xc0\x01 \x01(\rR\arewinds\x12 \n" +
 	"\vrewind_kept\x18\xc1\x01 \x01(\x03R\n" +
 	"rewindKept\x12\"\n" +
-	"\frewind_shift\x18\xc2\x01 \x01(\x03R\vrewindShift\"2\n" +
+	"\frewind_shift\x18\xc2\x01 \x01(\x03R\vrewindShift\x12(\n" +
+	"\x0fforgotten_until\x18\xc3\x01 \x01(\x03R\x0eforgottenUntil\"2\n" +
 	"\fCalendarJump\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\"\x82\x05\n" +

@@ -1029,6 +1029,13 @@ func (m *SnapshotHeader) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) 
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ForgottenUntil != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ForgottenUntil))
+		i--
+		dAtA[i] = 0xc
+		i--
+		dAtA[i] = 0x98
+	}
 	if m.RewindShift != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RewindShift))
 		i--
@@ -4179,6 +4186,9 @@ func (m *SnapshotHeader) SizeVT() (n int) {
 	if m.RewindShift != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.RewindShift))
 	}
+	if m.ForgottenUntil != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.ForgottenUntil))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -7078,6 +7088,25 @@ func (m *SnapshotHeader) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.RewindShift |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 195:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ForgottenUntil", wireType)
+			}
+			m.ForgottenUntil = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ForgottenUntil |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
