@@ -16,6 +16,7 @@ const (
 	AlarmLedger      = "ledger"
 	AlarmClock       = "clock"
 	AlarmName        = "name"
+	AlarmSettings    = "settings"
 	AlarmTrustedKeys = "trusted_keys"
 )
 
@@ -47,7 +48,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 		raise(AlarmClock, *wrong...)
 	}
 	raise(lease.AlarmCalendar, n.calendarAhead()...)
-	return slices.Concat(out, n.faultAlarms(), nameAlarms(n.gossiped()))
+	return slices.Concat(out, n.faultAlarms(), n.settingsAlarms(), nameAlarms(n.gossiped()))
 }
 
 // subjectOf returns the server ID from an alarm text that begins with "node ID". The text of every alarm about a single

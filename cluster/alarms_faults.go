@@ -20,6 +20,7 @@ const (
 	FaultCertificate  = "certificate"
 	FaultConfig       = "config"
 	FaultBackup       = "backup"
+	FaultBootstrap    = "bootstrap"
 	FaultDataDir      = "data_dir"
 	FaultMTU          = "mtu"
 	FaultNotify       = "notify"
@@ -33,6 +34,7 @@ var faultTexts = map[string]string{
 	FaultCertificate:  "its TLS certificate on disk cannot be loaded, so it is still using the previous one and would fail to restart",
 	FaultConfig:       "its config file is invalid, so it is still using the previous config and would fail to restart",
 	FaultBackup:       "it cannot write backups",
+	FaultBootstrap:    "it has bootstrap_expect: 1, so it would bootstrap a second cluster if it lost its data",
 	FaultDataDir:      "its data directory is missing, so it will lose all its data when it restarts",
 	FaultMTU:          "large packets from it do not reach another node (MTU mismatch)",
 	FaultNotify:       "it cannot deliver notifications",
@@ -48,6 +50,8 @@ type faults struct {
 	own  map[string]string           // errors by kind
 	keys []string                    // the trusted_keys setting; nil until it is set
 	said map[string]transport.Answer // by server ID
+	// settings has the fingerprints of the shared settings. The map is replaced, never modified.
+	settings map[string]string
 }
 
 // SetFault raises this node's alarm of the given kind, or clears it if err is nil.
@@ -147,10 +151,9 @@ func (n *Node) faultAlarms() (out []lease.Alarm) {
 		}
 	}
 	if len(configs) > 1 && len(byKeys) > 1 {
-		fewest := slices.MinFunc(slices.SortedFunc(maps.Values(byKeys), slices.Compare), func(a, b []string) int { return len(a) - len(b) })
 		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
 			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader; see seatkeeper doctor",
-				strings.Join(fewest, ", "))})
+				strings.Join(smallestGroup(byKeys), ", "))})
 	}
 	return out
 }

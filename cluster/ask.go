@@ -103,6 +103,7 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a.Stepped = n.stepped()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
 	a.KeysID, a.UnstoredKeysID = n.keysIDs()
+	a.Settings = n.faults.sharedSettings()
 	if store := n.History(); store != nil {
 		a.History = store.Revision()
 	}

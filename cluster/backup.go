@@ -2,11 +2,14 @@ package cluster
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
@@ -47,6 +50,7 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	b := n.fsm.Backup(n.id, n.cfg.Version, n.clocks.Wall())
+	b.Header.CAs = strings.Join(n.caFingerprints(), " ")
 	if err := e.verifier.verify(ctx); err != nil {
 		if errors.Is(err, errEpochOver) {
 			err = n.notLeader()
@@ -54,6 +58,25 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 		return nil, err
 	}
 	return b, nil
+}
+
+// caFingerprints identifies the CAs by their public keys, which stay the same if a CA's certificate is renewed.
+func (n *Node) caFingerprints() (list []string) {
+	if n.cfg.CAs == nil {
+		return nil
+	}
+	for _, ca := range n.cfg.CAs() {
+		sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
+		list = append(list, fmt.Sprintf("%x", sum[:8]))
+	}
+	return list
+}
+
+// lacksCAsOf reports whether a backup records CAs, and this node has none of them.
+func (n *Node) lacksCAsOf(backup fsm.BackupHeader) bool {
+	recorded := strings.Fields(backup.CAs)
+	isRecorded := func(ca string) bool { return slices.Contains(recorded, ca) }
+	return len(recorded) > 0 && !slices.ContainsFunc(n.caFingerprints(), isRecorded)
 }
 
 // RestoreOptions are the options of Restore.
@@ -71,6 +94,8 @@ type Restored struct {
 	Index  uint64 // index of the log entry that installed the backup
 	// Fence is how long checkouts are refused after the restore.
 	Fence time.Duration
+	// CADiffers is true if the backup was made by a cluster with another CA.
+	CADiffers bool
 }
 
 // Restore replaces the cluster's state with a backup. Restore first reads and validates the whole backup, then
@@ -98,7 +123,7 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	if err != nil {
 		return Restored{}, err
 	}
-	r := Restored{Backup: b.Header, Sum: b.Sum}
+	r := Restored{Backup: b.Header, Sum: b.Sum, CADiffers: n.lacksCAsOf(b.Header)}
 	if err := n.stageBackup(ctx, e, file, b.Sum); err != nil {
 		n.discardStaged(e)
 		return r, err

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -125,6 +126,8 @@ type Config struct {
 	DebugLog string
 	// LowSpace sets how little free space makes the data directory's disk count as nearly full.
 	LowSpace LowSpace
+	// CAs returns the certificates of the cluster's CAs, whose fingerprints a backup records. It may be nil.
+	CAs func() []*x509.Certificate
 	// DiskSpace returns the free and total space of a directory's file system. The default is storage.DiskSpace.
 	DiskSpace func(dir string) (free, total uint64, err error)
 	// SyncProbe measures the fsync latency of a directory with a few small writes. The default is storage.SyncProbe.

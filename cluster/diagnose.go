@@ -32,6 +32,7 @@ type Facts struct {
 	Match                          map[string]uint64
 	Stalled                        map[string]time.Duration // on the leader: how long replication to each member has made no progress
 	Receiving                      map[string]bool          // on the leader: the members that are receiving a large message
+	WantedVoters                   int
 	HistoryTrouble                 string
 	Faults                         map[string]string // errors by kind; see SetFault
 }
@@ -44,6 +45,7 @@ func (n *Node) Facts() Facts {
 		LastLog: n.raft.LastIndex(), Commit: n.raft.CommitIndex(), Applied: n.raft.AppliedIndex()}
 	_, id := n.raft.LeaderWithID()
 	f.Leader = string(id)
+	f.WantedVoters = n.WantedVoters()
 	f.Faults = n.faults.ofSelf()
 	f.Snap, _ = strconv.ParseUint(n.raft.Stats()["last_snapshot_index"], 10, 64)
 	if at := n.raft.LastContact(); !at.IsZero() {
@@ -94,9 +96,12 @@ type DiskTried struct {
 // If the disk is hung, TryDisk returns an error and only one goroutine stays blocked.
 func (n *Node) TryDisk(ctx context.Context) DiskTried {
 	d := tryDir(ctx, n.cfg, &n.tryingDisk)
-	d.NearlyFull = fullness(n.disk.Load()) != hasSpace
+	d.NearlyFull = n.DiskNearlyFull()
 	return d
 }
+
+// DiskNearlyFull reports whether the node treats the disk of its data directory as nearly full; see LowSpace.
+func (n *Node) DiskNearlyFull() bool { return fullness(n.disk.Load()) != hasSpace }
 
 // TryDir is like TryDisk, for the data directory of a node that is not running.
 func TryDir(ctx context.Context, dir string) DiskTried {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"sync"
 	"sync/atomic"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
@@ -22,7 +21,7 @@ type historyLink struct {
 	store *history.Store
 	node  atomic.Pointer[Node]
 	// inventories has the last history.Inventory that each member sent, by server ID.
-	inventories sync.Map
+	inventories atomic.Pointer[map[string]history.Inventory]
 	fetching    atomic.Int64 // how many parts remain to be fetched from the current peer
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
 const (
@@ -125,7 +127,6 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 		for id := range last {
 			if !hasServer(servers, string(id)) {
 				delete(last, id)
-				n.history.inventories.Delete(string(id))
 			}
 		}
 		for _, s := range servers {
@@ -156,7 +157,7 @@ func (n *Node) fetchHistory(ctx context.Context, s raft.Server) error {
 		if err != nil {
 			return err
 		}
-		h.inventories.Store(string(s.ID), r.Inventory)
+		n.rememberInventory(string(s.ID), r.Inventory)
 		wanted, err := h.store.Wanted(ctx, r.Inventory)
 		if err != nil || len(wanted) == 0 {
 			return err
@@ -176,6 +177,30 @@ func (n *Node) fetchHistory(ctx context.Context, s raft.Server) error {
 		n.log.Info("fetched usage history", "from", s.ID, "parts", len(wanted))
 		return nil
 	})
+}
+
+// knownInventories returns the last inventory that each member sent, even if this node has restarted since. The caller must
+// not modify the map.
+func (n *Node) knownInventories() map[string]history.Inventory {
+	if known := n.history.inventories.Load(); known != nil {
+		return *known
+	}
+	return nil
+}
+
+// rememberInventory records a member's inventory, and forgets those of former members.
+func (n *Node) rememberInventory(id string, inventory history.Inventory) {
+	known := map[string]history.Inventory{}
+	maps.Copy(known, n.knownInventories())
+	maps.DeleteFunc(known, func(id string, _ history.Inventory) bool { return !n.isMember(id) })
+	known[id] = inventory
+	n.history.inventories.Store(&known)
+	if n.cfg.DataDir == "" {
+		return
+	}
+	if err := storage.WriteInventories(n.cfg.DataDir, known); err != nil {
+		n.log.Warn("failed to save which usage history the other members have", "error", err)
+	}
 }
 
 // ErrCopyingHistory is returned while a member cannot be removed yet, because its history is still being copied.
@@ -204,12 +229,12 @@ func (n *Node) historyOnlyAt(ctx context.Context, id string) []history.Selection
 	if n.history == nil {
 		return nil
 	}
-	known, found := n.history.inventories.Load(id)
+	known, found := n.knownInventories()[id]
 	if !found {
 		return nil
 	}
 	// If this node's history is unavailable, a change of membership is more urgent than the check.
-	wanted, _ := n.history.store.Lacks(ctx, known.(history.Inventory))
+	wanted, _ := n.history.store.Lacks(ctx, known)
 	return slices.DeleteFunc(wanted, func(s history.Selection) bool { return s.Improves })
 }
 

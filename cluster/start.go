@@ -56,6 +56,7 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 		return nil, err
 	}
 	parts.history = &historyLink{}
+	parts.history.inventories.Store(new(storage.ReadInventories[history.Inventory](cfg.DataDir)))
 	if parts.FSM, parts.recorder, err = startMachine(cfg, dir, parts.history.config(cfg), opened); err != nil {
 		return nil, err
 	}

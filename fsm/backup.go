@@ -45,6 +45,9 @@ type BackupHeader struct {
 	Sessions   int       `json:"sessions"`
 	Leases     int       `json:"leases"`
 	SeatsInUse int       `json:"seats_in_use"`
+	// CAs has the fingerprints of the cluster's certificate authorities, separated by spaces. It is empty if the cluster
+	// had no TLS, or if an older build made the backup.
+	CAs string `json:"cas,omitempty"`
 	// LogVersion is the log version that a build must support to restore the backup. The field is omitted for log
 	// version 1.
 	LogVersion uint32 `json:"log_version,omitempty"`

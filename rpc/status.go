@@ -73,6 +73,9 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		LogVersion:    st.LogVersion,
 		Vendor:        vendor,
 	}
+	if n, ok := h.s.cfg.Node.(interface{ WantedVoters() int }); ok {
+		answer.WantedVoters = uint32(n.WantedVoters())
+	}
 	if epoch, ok := h.s.cfg.Node.Leader(); ok {
 		answer.Leader = epoch.Node
 		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 until the leader's first entry is applied

@@ -15,32 +15,32 @@ const (
 )
 
 // ReadAPIAddresses returns the addresses that WriteAPIAddresses saved.
-func ReadAPIAddresses(dir string) map[string]string { return readAddresses(dir, addressesFile) }
+func ReadAPIAddresses(dir string) map[string]string { return readByMember[string](dir, addressesFile) }
 
 // WriteAPIAddresses saves the members' API addresses for the next start.
 func WriteAPIAddresses(dir string, byID map[string]string) error {
-	return writeAddresses(dir, addressesFile, byID)
+	return writeByMember(dir, addressesFile, byID)
 }
 
 // ReadGossipAddresses returns the addresses that WriteGossipAddresses saved.
 func ReadGossipAddresses(dir string) map[string]string {
-	return readAddresses(dir, gossipAddressesFile)
+	return readByMember[string](dir, gossipAddressesFile)
 }
 
 // WriteGossipAddresses saves the members' gossip addresses for the next start.
 func WriteGossipAddresses(dir string, byID map[string]string) error {
-	return writeAddresses(dir, gossipAddressesFile, byID)
+	return writeByMember(dir, gossipAddressesFile, byID)
 }
 
-// readAddresses returns nil for an unreadable file instead of an error, because the addresses are only hints.
-func readAddresses(dir, file string) (byID map[string]string) {
+// readByMember returns nil for an unreadable file instead of an error, because a node can run without these files.
+func readByMember[T any](dir, file string) (byID map[string]T) {
 	if data, err := os.ReadFile(filepath.Join(dir, file)); err != nil || json.Unmarshal(data, &byID) != nil {
 		return nil
 	}
 	return byID
 }
 
-func writeAddresses(dir, file string, byID map[string]string) error {
+func writeByMember[T any](dir, file string, byID map[string]T) error {
 	data, err := json.Marshal(byID)
 	if err != nil {
 		return err

@@ -193,3 +193,14 @@ func removeSynced(dir, name string) error {
 	}
 	return errors.Join(err, atomicfile.SyncDir(dir))
 }
+
+// inventoriesFile records which parts of the usage history each member had when this node last compared them.
+const inventoriesFile = "history-inventories"
+
+// ReadInventories returns what WriteInventories saved.
+func ReadInventories[T any](dir string) map[string]T { return readByMember[T](dir, inventoriesFile) }
+
+// WriteInventories saves the members' inventories of their usage history, by server ID.
+func WriteInventories[T any](dir string, byID map[string]T) error {
+	return writeByMember(dir, inventoriesFile, byID)
+}

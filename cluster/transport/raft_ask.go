@@ -67,6 +67,9 @@ type Answer struct {
 	KeysID string   `json:"keys,omitempty"`
 	// UnstoredKeysID is like KeysID, but leaves out the keys that the cluster stores. Older builds do not send it.
 	UnstoredKeysID string `json:"unstored_keys,omitempty"`
+	// Settings has a fingerprint of each enabled config section that all voters should share. It is nil in the response
+	// of an older build.
+	Settings map[string]string `json:"settings,omitzero"`
 	// History is the revision of the responder's usage history. It is 0 if the responder does not share its history.
 	History uint32 `json:"usage,omitempty"`
 	// Position is sent only in response to a query that is not addressed to the responder's ID. Older builds omit it.

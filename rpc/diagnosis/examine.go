@@ -82,6 +82,10 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 		UptimeMs: uint64(mono.Milliseconds()), Tls: d.api.TLS, TokensRequired: d.api.TokensRequired,
 		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: expiringTokens(node.Access()),
 	}
+	answer.WantedVoters = uint32(f.WantedVoters)
+	if d.process.Backups != nil {
+		answer.Backups = d.process.Backups()
+	}
 	peers := node.Peers()
 	for _, p := range peers {
 		if p.ID == node.ID() {

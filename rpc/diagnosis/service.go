@@ -48,6 +48,8 @@ type Process struct {
 	CheckFiles func()
 	// ProbeProvider tests the connection to the SSO identity provider, and returns nil if there is none.
 	ProbeProvider func(context.Context) *pb.ProviderProbe
+	// Backups describes the automatic backups. It must not block.
+	Backups func() *pb.BackupStatus
 	// Log is the buffer that Monitor reads.
 	Log *logbuffer.Buffer
 }

@@ -87,7 +87,7 @@ var siteFaults = []siteFault{
 		finding: `FAIL  config/reload: node node-3.*lgo.*config validate`, alarm: "config file is invalid", mend: on(goodFiles+reloadNode, 3)},
 	{name: "trusted_keys missing", plant: on(editConfig("/trusted_keys/d")+reloadNode, 3),
 		finding: `FAIL  config/trusted_keys: .*none on node-3.*same trusted_keys`, alarm: "trusted_keys differ on node-3", mend: on(goodFiles+reloadNode, 3)},
-	{name: "no folder for backups", plant: on(addConfig("backups: {dir: /var/backups}")+restartNode, 3),
+	{name: "no folder for backups", plant: on(editConfig("s|^backups: .*|backups: {dir: /var/backups}|")+restartNode, 3),
 		finding: `FAIL  backup: node node-3.*/var/backups.*make sure that backups.dir exists`, alarm: "cannot write backups", mend: on("install -d -o seatkeeper /var/backups", 3)},
 	{name: "another gossip key", plant: on(editConfig("/^gossip/s|key: .*|key: $(head -c 32 /dev/urandom | base64)}|")+reloadNode, 3),
 		finding: `FAIL  gossip/key: .*on node-3.*same gossip.key`, mend: on(goodFiles+restartNode, 3)},
@@ -176,7 +176,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 		{name: "as installed", nodes: 3},
 		{name: "one node", nodes: 1, changes: alone},
 		{name: "plain text", nodes: 3, changes: []string{"tls: {", "insecure: true\n#", "https://", "", "export SEATKEEPER_CACERT", "#"}},
-		{name: "backups and a hook", nodes: 3, changes: []string{lastLine, lastLine + "\nbackups: {dir: /var/cache/seatkeeper}\nnotify: {command: [cat]}"}},
+		{name: "backups and a hook", nodes: 3, changes: []string{"/var/lib/seatkeeper/backups", "/var/cache/seatkeeper", lastLine, lastLine + "\nnotify: {command: [cat]}"}},
 		{name: "grown to five", nodes: 5, past: func(s *site) {
 			s.sh(on(editConfig("s/expect: 3/expect: 5/"), 1))
 			s.setUp(4)

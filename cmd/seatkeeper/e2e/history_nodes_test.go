@@ -234,6 +234,12 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 			id := idOf(h.autopilot(t), last.Name)
 			stopNode(last)
 			h.destroyHistory(t, others...)
+			if command == "remove-peer" { // the knowledge must survive a restart
+				for _, n := range others {
+					stopNode(n)
+					startNode(t, n)
+				}
+			}
 
 			args := []string{"operator", "raft", command, id}
 			if command == "replace-peer" {

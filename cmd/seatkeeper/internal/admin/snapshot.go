@@ -339,6 +339,9 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []
 			r.HistoryError = err.Error()
 		}
 	}
+	if r.CaDiffers {
+		a.Warnf("the backup was made by a cluster with another CA, so clients that trust only that CA cannot connect: give them this cluster's CA certificate, or switch the nodes to the old CA (see docs/tls.md)")
+	}
 	if len(r.TrustedKeysAdded) > 0 {
 		a.Warnf("the cluster now also trusts these vendor keys from the backup: %s; remove any that you no longer trust with `seatkeeper license untrust ID`", strings.Join(r.TrustedKeysAdded, ", "))
 	}

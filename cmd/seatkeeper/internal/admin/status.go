@@ -151,6 +151,11 @@ func status(ctx context.Context, a *cli.App) error {
 	if err := a.Print(answer, func(t *cli.Table) { drawStatus(t, answer) }); err != nil {
 		return err
 	}
+	if a.Cfg.Client.Format == "table" {
+		for _, warning := range statusWarnings(answer) {
+			a.Warnf("%s", warning)
+		}
+	}
 	return noLeader
 }
 

@@ -17,6 +17,8 @@ type Backups struct {
 	Every string `yaml:"every"`
 	// Keep is the number of backups to keep in Dir. Older backups are deleted.
 	Keep int `yaml:"keep"`
+	// MaxMiB limits the space that the backups and their usage history take up in Dir. Zero means no limit.
+	MaxMiB int `yaml:"max_mib"`
 }
 
 // These constants limit and schedule automatic backups. More than one backup a minute would keep the disk busy, and a
@@ -25,6 +27,7 @@ const (
 	minBackupEvery = time.Minute
 	maxBackupEvery = 7 * 24 * time.Hour
 	maxBackupKeep  = 1000
+	maxBackupMiB   = 1 << 30
 	// BackupLook is how often a node checks whether it is the leader and a backup is due.
 	BackupLook = 5 * time.Second
 	// BackupRetry is how long a node waits after a failed backup.

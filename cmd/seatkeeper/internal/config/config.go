@@ -166,14 +166,17 @@ func (d Disk) Low() cluster.LowSpace {
 
 // Client holds the settings that CLI commands use to connect to a cluster.
 type Client struct {
-	Addr       string `yaml:"addr" env:"SEATKEEPER_ADDR"`
-	Token      string `yaml:"token" env:"SEATKEEPER_TOKEN" secret:"true"`
-	Tenant     string `yaml:"tenant" env:"SEATKEEPER_TENANT"`
-	CACert     string `yaml:"cacert" env:"SEATKEEPER_CACERT"`
-	ClientCert string `yaml:"client_cert" env:"SEATKEEPER_CLIENT_CERT"`
-	ClientKey  string `yaml:"client_key" env:"SEATKEEPER_CLIENT_KEY"`
-	Proxy      string `yaml:"proxy" env:"SEATKEEPER_PROXY" secret:"true"` // the URL may contain a password
-	Format     string `yaml:"format" env:"SEATKEEPER_FORMAT"`
+	Addr string `yaml:"addr" env:"SEATKEEPER_ADDR"`
+	// MembersFrom is the data directory of a node on this host. The addresses of the members that this node has saved
+	// are added to Addr.
+	MembersFrom string `yaml:"members_from"`
+	Token       string `yaml:"token" env:"SEATKEEPER_TOKEN" secret:"true"`
+	Tenant      string `yaml:"tenant" env:"SEATKEEPER_TENANT"`
+	CACert      string `yaml:"cacert" env:"SEATKEEPER_CACERT"`
+	ClientCert  string `yaml:"client_cert" env:"SEATKEEPER_CLIENT_CERT"`
+	ClientKey   string `yaml:"client_key" env:"SEATKEEPER_CLIENT_KEY"`
+	Proxy       string `yaml:"proxy" env:"SEATKEEPER_PROXY" secret:"true"` // the URL may contain a password
+	Format      string `yaml:"format" env:"SEATKEEPER_FORMAT"`
 }
 
 // These are the default ports of a node. Clients need only APIPort.
@@ -311,6 +314,9 @@ func (c *Config) Validate() []Problem {
 	}
 	if n := c.Backups.Keep; n < 1 || n > maxBackupKeep {
 		bad("backups.keep", "%d is out of range: use 1 to %d", n, maxBackupKeep)
+	}
+	if n := c.Backups.MaxMiB; n < 0 || n > maxBackupMiB {
+		bad("backups.max_mib", "%d is out of range: use 1 to %d, or 0 for no limit", n, maxBackupMiB)
 	}
 	if dir := c.Backups.Dir; dir != "" && samePath(dir, c.DataDir) {
 		bad("backups.dir", "%s is the same as data_dir: choose another directory, preferably on another disk", dir)

@@ -13,6 +13,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
@@ -68,7 +69,25 @@ func Load(file string, lookupEnv func(string) (string, bool), flags map[string]s
 		}
 		l.Origin[f.Key] = source
 	}
+	if l.Client.MembersFrom != "" && !l.overridden("client.addr") {
+		l.Client.addSavedMembers()
+	}
 	return l, nil
+}
+
+// addSavedMembers appends the addresses that the node in MembersFrom has saved. They use TLS if Addr does.
+func (c *Client) addSavedMembers() {
+	var scheme string
+	if strings.Contains(c.Addr, "https://") {
+		scheme = "https://"
+	}
+	list := SplitList(c.Addr)
+	for _, address := range slices.Sorted(maps.Values(storage.ReadAPIAddresses(c.MembersFrom))) {
+		if address != "" && !slices.Contains(list, scheme+address) {
+			list = append(list, scheme+address)
+		}
+	}
+	c.Addr = strings.Join(list, ",")
 }
 
 // OnlyForClients reports whether the config file has a client section, and no settings of a server.

@@ -19,6 +19,7 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultCertificate:  {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
 	cluster.FaultConfig:       {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
 	cluster.FaultBackup:       {Level: LevelFail, Check: "backup", Do: "on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"},
+	cluster.FaultBootstrap:    {Level: LevelWarn, Check: "config/bootstrap", Do: "set bootstrap_expect to the number of voters, list the other nodes in join, and restart the node"},
 	cluster.FaultDataDir:      {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/membership.md)"},
 	cluster.FaultMTU:          {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
 	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
@@ -27,6 +28,7 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, stop the waiting nodes and run seatkeeper operator recover on one of them (see docs/disaster-recovery.md)"},
 	cluster.FaultOverwritten:  {Level: LevelFail, Check: "cluster/overwritten", Do: "read the copy and repeat the changes that were lost, then move it out of the data directory to clear the alarm (see docs/disaster-recovery.md)"},
 	cluster.AlarmTrustedKeys:  {Level: LevelFail, Check: "config/trusted_keys", Do: "run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"},
+	cluster.AlarmSettings:     {Level: LevelWarn, Check: "config/shared", Do: "compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to notify, and restart it after any other change"},
 	cluster.AlarmName:         {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
 
 	cluster.AlarmJoin:        {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/troubleshooting.md); otherwise replace the node (see docs/membership.md)"},
@@ -62,6 +64,8 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 			switch about := d.node(a.Subject); {
 			case a.Kind == cluster.AlarmTrustedKeys:
 				x.Node, x.What = "", x.What+" ("+trustedKeys(nodes)+")"
+			case a.Kind == cluster.AlarmSettings:
+				x.Node = ""
 			case about == nil || x.Level == "" || a.Kind == cluster.AlarmName:
 			case a.Kind == cluster.FaultMTU || about.Faults[a.Kind] == "":
 				continue // the node's latest probes and status are more recent than the alarm

@@ -58,6 +58,8 @@ func (d *Doctor) checkCluster() {
 	d.checkIdentity(nodes)
 	nodes = slices.DeleteFunc(nodes, func(v *Visit) bool { return v.Who.ClusterId != "" && v.Who.ClusterId != d.cluster() })
 	d.checkQuorum(nodes)
+	d.checkMissingVoters()
+	d.checkBackups(nodes)
 	d.checkVersions(nodes)
 	d.checkLogVersion(nodes)
 	d.checkTokens(nodes)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -24,7 +25,7 @@ import (
 
 // expirySoon is how far in advance doctor warns that a license, certificate or access token will expire. The warning
 // comes early enough to arrange a renewal.
-const expirySoon = 30 * 24 * time.Hour
+const expirySoon = admin.ExpirySoon
 
 const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/tls.md)"
 

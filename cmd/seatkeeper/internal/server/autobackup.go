@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -23,6 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // These constants form the file name of a backup. All backup names have the same length, so sorting them by name sorts
@@ -39,6 +41,7 @@ const abandonedAfter = time.Hour
 // backupSource is the subset of cluster.Node that a backupScheduler uses.
 type backupSource interface {
 	Leading() bool
+	DiskNearlyFull() bool
 	SetFault(kind string, err error)
 	Backup(ctx context.Context) (*fsm.Backup, error)
 	History() *history.Store
@@ -46,28 +49,35 @@ type backupSource interface {
 
 // backupScheduler writes periodic backups while its node is the leader.
 type backupScheduler struct {
-	node    backupSource
-	dir     string
-	every   time.Duration
-	keep    int
-	log     hclog.Logger
-	now     func() time.Time
-	written prometheus.Gauge
-	failed  prometheus.Counter
+	node      backupSource
+	dir       string
+	every     time.Duration
+	keep      int
+	budget    int64 // in bytes; 0 means no limit
+	inDataDir bool
+	log       hclog.Logger
+	now       func() time.Time
+	written   prometheus.Gauge
+	failed    prometheus.Counter
 
+	newest atomic.Pointer[time.Time] // the time of the newest backup at the last look; nil if there was none
+
+	writtenAt     int64     // the value of the written gauge
 	lastErr       error     // the error of the last backup attempt
-	incomplete    error     // why the last backup lacks usage history
+	incomplete    error     // why the last backup lacks usage history or exceeds the budget
 	retry         time.Time // the earliest time for the next attempt after a failure
 	dirWritableAt time.Time // when the directory last passed the write check; zero if the check failed
 }
 
-func newBackupScheduler(b *config.Backups, node backupSource, log hclog.Logger, reg prometheus.Registerer) (*backupScheduler, error) {
+func newBackupScheduler(c *config.Config, node backupSource, log hclog.Logger, reg prometheus.Registerer) (*backupScheduler, error) {
+	b := c.Backups
 	every, err := b.Interval()
 	if err != nil {
 		return nil, err
 	}
 	k := &backupScheduler{
 		node: node, dir: b.Dir, every: every, keep: b.Keep, log: log, now: time.Now,
+		budget: int64(b.MaxMiB) << 20, inDataDir: c.InDataDir(b.Dir),
 		written: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "backup",
 			Name: "last_timestamp_seconds", Help: "Unix time at which this node last wrote an automatic backup."}),
 		failed: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "seatkeeper", Subsystem: "backup",
@@ -83,6 +93,7 @@ func (k *backupScheduler) run(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		k.node.SetFault(cluster.FaultBackup, cmp.Or(k.probeDir(), k.lastErr, k.incomplete))
+		k.noteNewest()
 		select {
 		case <-ctx.Done():
 			return
@@ -101,10 +112,14 @@ func (k *backupScheduler) writeIfDue(ctx context.Context) {
 			k.log.Error("failed to write a backup", "dir", k.dir, "error", k.lastErr)
 			k.retry = k.now().Add(config.BackupRetry)
 		case name != "":
-			k.written.Set(float64(k.now().Unix()))
+			k.writtenAt = k.now().Unix()
 			k.log.Info("backup written", "file", name)
 		}
 	}
+	if k.writtenAt > k.now().Unix() { // a time from a wrong clock would hide that the backups have stopped
+		k.writtenAt = 0
+	}
+	k.written.Set(float64(k.writtenAt))
 	if !k.node.Leading() {
 		k.lastErr, k.incomplete = nil, nil // only the leader writes backups, so a follower clears its backup error
 	}
@@ -115,6 +130,9 @@ func (k *backupScheduler) writeIfDue(ctx context.Context) {
 func (k *backupScheduler) probeDir() error {
 	if k.now().Sub(k.dirWritableAt) < config.BackupRetry {
 		return nil
+	}
+	if k.inDataDir { // any other directory may be a mount point, whose absence must not be hidden
+		_ = os.Mkdir(k.dir, 0o700) // the next step reports a failure
 	}
 	f, err := os.CreateTemp(k.dir, backupPrefix+"*"+backupSuffix+".tmp")
 	if err != nil {
@@ -135,11 +153,12 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 		return "", err
 	}
 	now := k.now().UTC()
-	if n := len(list); n > 0 {
-		// A backup dated in the future came from a wrong clock and must not block new backups.
-		if last, ok := backupTimeOf(list[n-1]); ok && !last.After(now) && now.Sub(last) < k.every {
-			return "", nil
-		}
+	if last, found := k.newestOf(list); found && now.Sub(last) < k.every {
+		return "", nil
+	}
+	keep := k.keep
+	if k.inDataDir && k.node.DiskNearlyFull() { // the remaining space is reserved for the Raft log
+		keep = min(keep, max(len(list), 1))
 	}
 	name = filepath.Join(k.dir, backupPrefix+now.Format(backupTime)+backupSuffix)
 	historyErr, err := k.write(ctx, name)
@@ -149,11 +168,42 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 	if k.incomplete = nil; historyErr != nil {
 		k.incomplete = fmt.Errorf("the last backup has the whole state, but not all of the usage history: %w", historyErr)
 	}
-	return name, cmp.Or(k.prune(), k.pruneDays())
+	return name, cmp.Or(k.prune(keep), k.pruneDays())
+}
+
+// newestOf returns the time of the last backup in a result of list, unless that backup is dated in the future.
+func (k *backupScheduler) newestOf(list []string) (made time.Time, found bool) {
+	if len(list) == 0 {
+		return made, false
+	}
+	made, _ = backupTimeOf(list[len(list)-1])
+	return made, !made.After(k.now())
+}
+
+// noteNewest looks up the newest backup for status, which must not wait for the directory.
+func (k *backupScheduler) noteNewest() {
+	list, _ := k.list() // probeDir reports a directory that cannot be used
+	if made, found := k.newestOf(list); found {
+		k.newest.Store(&made)
+	} else {
+		k.newest.Store(nil)
+	}
+}
+
+// status describes the backups for doctor. The scheduler is nil if automatic backups are off.
+func (k *backupScheduler) status() *pb.BackupStatus {
+	if k == nil {
+		return &pb.BackupStatus{}
+	}
+	s := &pb.BackupStatus{Dir: k.dir, EveryMs: uint64(k.every.Milliseconds())}
+	if made := k.newest.Load(); made != nil {
+		s.NewestAgeMs = new(uint64(max(k.now().Sub(*made), 0).Milliseconds()))
+	}
+	return s
 }
 
 // The list method returns the names of the backups in the directory, oldest first. Files that are not backups are
-// ignored.
+// ignored. Backups that are dated in the future come first, because they were written before the clock was set back.
 func (k *backupScheduler) list() (names []string, err error) {
 	entries, err := os.ReadDir(k.dir)
 	if err != nil {
@@ -165,7 +215,14 @@ func (k *backupScheduler) list() (names []string, err error) {
 		}
 	}
 	slices.Sort(names)
-	return names, nil
+	future := slices.IndexFunc(names, func(name string) bool {
+		made, _ := backupTimeOf(name)
+		return made.After(k.now())
+	})
+	if future < 0 {
+		return names, nil
+	}
+	return slices.Concat(names[future:], names[:future]), nil
 }
 
 func backupTimeOf(name string) (time.Time, bool) {
@@ -226,14 +283,19 @@ func writeVerified(ctx context.Context, name string, source *backupfile.Source) 
 	return nil
 }
 
-// The prune method deletes the oldest backups until only the configured number remain. The method also deletes
-// temporary files that a killed process left behind.
-func (k *backupScheduler) prune() error {
+// The prune method deletes the oldest backups until at most keep remain and they fit the budget. It never deletes the
+// newest backup. The method also deletes temporary files that a killed process left behind.
+func (k *backupScheduler) prune(keep int) error {
 	names, err := k.list()
-	if err != nil {
+	if err != nil || len(names) == 0 {
 		return err
 	}
-	for len(names) > k.keep {
+	fitting := k.countWithinBudget(names)
+	if fitting == 0 {
+		k.incomplete = fmt.Errorf("the newest backup alone exceeds backups.max_mib (%d), so no earlier backups are kept: raise the limit", k.budget>>20)
+	}
+	keep = min(keep, max(fitting, 1))
+	for len(names) > keep {
 		if err := os.Remove(filepath.Join(k.dir, names[0])); err != nil {
 			return config.PlainPath(err)
 		}
@@ -241,9 +303,38 @@ func (k *backupScheduler) prune() error {
 	}
 	left, _ := filepath.Glob(filepath.Join(k.dir, backupPrefix+"*"+backupSuffix+".tmp"))
 	for _, name := range left {
-		if info, err := os.Stat(name); err == nil && k.now().Sub(info.ModTime()) > abandonedAfter {
+		if info, err := os.Stat(name); err == nil && k.now().Sub(info.ModTime()).Abs() > abandonedAfter {
 			_ = os.Remove(name)
 		}
 	}
 	return nil
+}
+
+// countWithinBudget returns how many of the newest backups fit the budget, together with the day files that they need.
+func (k *backupScheduler) countWithinBudget(names []string) (count int) {
+	if k.budget == 0 {
+		return len(names)
+	}
+	var total int64
+	counted := map[string]bool{}
+	for _, name := range slices.Backward(names) {
+		paths := []string{filepath.Join(k.dir, name)}
+		days, _ := dayFilesOf(paths[0]) // pruneDays reports a backup that cannot be read
+		for _, day := range days {
+			if !counted[day] {
+				counted[day] = true
+				paths = append(paths, filepath.Join(k.dir, backupfile.DayFileDir, day))
+			}
+		}
+		for _, path := range paths {
+			if info, err := os.Stat(path); err == nil {
+				total += info.Size()
+			}
+		}
+		if total > k.budget {
+			break
+		}
+		count++
+	}
+	return count
 }

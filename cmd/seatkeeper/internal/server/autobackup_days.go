@@ -63,7 +63,7 @@ func (k *backupScheduler) pruneDays() error {
 	for _, e := range days {
 		// A new file may belong to a backup that another node is still writing.
 		info, err := e.Info()
-		if err != nil || needed[e.Name()] || !strings.Contains(e.Name(), backupfile.DayFileSuffix) || k.now().Sub(info.ModTime()) < abandonedAfter {
+		if err != nil || needed[e.Name()] || !strings.Contains(e.Name(), backupfile.DayFileSuffix) || k.now().Sub(info.ModTime()).Abs() < abandonedAfter {
 			continue
 		}
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {

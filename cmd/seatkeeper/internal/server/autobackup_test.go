@@ -24,11 +24,13 @@ type leaderOf struct {
 	machine *fsm.FSM
 	mu      sync.Mutex
 	fails   error
+	full    bool
 	faults  chan error
 }
 
 func (l *leaderOf) SetFault(_ string, err error) { l.faults <- err }
 func (l *leaderOf) History() *history.Store      { return nil }
+func (l *leaderOf) DiskNearlyFull() bool         { return l.full }
 func (l *leaderOf) Leading() bool                { return true }
 func (l *leaderOf) Backup(context.Context) (*fsm.Backup, error) {
 	l.mu.Lock()
@@ -45,7 +47,7 @@ func (l *leaderOf) fail(err error) {
 func testKeeper(t *testing.T, b config.Backups) (*backupScheduler, *leaderOf, *time.Time) {
 	t.Helper()
 	leader := &leaderOf{machine: fsm.New(fsm.Options{})}
-	k, err := newBackupScheduler(&b, leader, hclog.NewNullLogger(), prometheus.NewRegistry())
+	k, err := newBackupScheduler(&config.Config{DataDir: t.TempDir(), Backups: b}, leader, hclog.NewNullLogger(), prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,14 +115,90 @@ func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
 	}
 }
 
-func TestABackupFromTheFutureDoesNotStopTheNext(t *testing.T) {
+// backUpAfter advances the clock, and returns how many backups three looks at the directory write.
+func backUpAfter(t *testing.T, k *backupScheduler, now *time.Time, d time.Duration) (written int) {
+	t.Helper()
+	*now = now.Add(d)
+	for range 3 {
+		name, err := k.backUp(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name != "" {
+			written++
+		}
+		*now = now.Add(config.BackupLook)
+	}
+	*now = now.Add(-3 * config.BackupLook)
+	return written
+}
+
+func TestBackupsSurviveACorrectedClock(t *testing.T) {
+	const years = 3 * 365 * 24 * time.Hour
+	for name, jump := range map[string]time.Duration{"ahead": years, "behind": -years} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 4})
+			for _, step := range []time.Duration{0, time.Hour, jump + time.Hour, time.Hour, time.Hour - jump, time.Hour} {
+				if written := backUpAfter(t, k, now, step); written != 1 {
+					t.Errorf("wrote %d backups at %s, want 1", written, now)
+				}
+			}
+			want := []string{"seatkeeper-20260210T080000Z.snap", "seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T120000Z.snap", "seatkeeper-20260210T130000Z.snap"}
+			if got := names(t, dir); !slices.Equal(got, want) {
+				t.Errorf("the directory has %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestAFutureBackupIsNotReportedAsTheNewest(t *testing.T) {
+	k, _, now := testKeeper(t, config.Backups{Dir: t.TempDir(), Every: "1h", Keep: 4})
+	k.writeIfDue(t.Context())
+	*now = now.AddDate(3, 0, 0)
+	k.writeIfDue(t.Context())
+	*now = now.AddDate(-3, 0, 0).Add(time.Minute)
+	k.writeIfDue(t.Context())
+	k.noteNewest()
+	if age := k.status().GetNewestAgeMs(); age != 60_000 || k.writtenAt > now.Unix() {
+		t.Errorf("the age is %d ms and the metric is %d, at %d", age, k.writtenAt, now.Unix())
+	}
+}
+
+func TestBackupsStayWithinTheirBudget(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "seatkeeper-20990101T000000Z.snap"), nil, 0o600); err != nil {
+	k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 48, MaxMiB: 1})
+	backUpAfter(t, k, now, 0)
+	info, err := os.Stat(filepath.Join(dir, names(t, dir)[0]))
+	if err != nil {
 		t.Fatal(err)
 	}
-	k, _, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
-	if name, err := k.backUp(t.Context()); name == "" || err != nil {
-		t.Errorf("wrote %q (%v)", name, err)
+	k.budget = info.Size() * 5 / 2
+	for range 3 {
+		backUpAfter(t, k, now, time.Hour)
+	}
+	want := []string{"seatkeeper-20260210T100000Z.snap", "seatkeeper-20260210T110000Z.snap"}
+	if got := names(t, dir); !slices.Equal(got, want) || k.incomplete != nil {
+		t.Errorf("the directory has %v (%v), want %v", got, k.incomplete, want)
+	}
+	k.budget = info.Size() / 2
+	backUpAfter(t, k, now, time.Hour)
+	if got := names(t, dir); !slices.Equal(got, []string{"seatkeeper-20260210T120000Z.snap"}) || k.incomplete == nil {
+		t.Errorf("want only the newest backup and an alarm, got %v and %v", got, k.incomplete)
+	}
+}
+
+func TestBackupsDoNotGrowOnANearlyFullDataDisk(t *testing.T) {
+	dir := t.TempDir()
+	k, leader, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 48})
+	k.inDataDir = true
+	backUpAfter(t, k, now, 0)
+	backUpAfter(t, k, now, time.Hour)
+	leader.full = true
+	backUpAfter(t, k, now, time.Hour)
+	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap"}
+	if got := names(t, dir); !slices.Equal(got, want) {
+		t.Errorf("the directory has %v, want %v", got, want)
 	}
 }
 

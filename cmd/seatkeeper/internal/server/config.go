@@ -353,6 +353,8 @@ backups:
   dir: "{{.Backups.Dir}}"
   every: {{.Backups.Every}}
   keep: {{.Backups.Keep}}
+  # The most space that the backups may take up. 0 means no limit.
+  max_mib: {{.Backups.MaxMiB}}
 
 # Notifications about alarms, lost nodes, full pools and expiring licenses. Each one is sent as JSON
 # to the webhook at url, or to the standard input of command. Use the same settings on all nodes,
@@ -383,6 +385,8 @@ tracing:
 # names this file.
 client:
   addr: {{.Client.Addr}}
+  # Also use the members that a node on this host has saved in this data directory.
+  # members_from: /var/lib/seatkeeper
   tenant: {{.Client.Tenant}}
 
 # Settings for "seatkeeper agent", which also uses the client section. See docs/agent.md.

@@ -7,9 +7,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
+
+// maxSharedFile limits a file that a joining node receives. A bundle of all public CAs is smaller.
+const maxSharedFile = 1 << 20
 
 // enrollment implements rpc.Enrollment with the node's current certificates and settings.
 type enrollment struct {
@@ -45,6 +49,14 @@ func (e *enrollment) Settings() (*pb.JoinResponse, error) {
 		TrustedKeys: l.TrustedKeys, TrustedProxies: l.TrustedProxies, ClientCerts: l.TLS.ClientCerts, BindUser: l.TLS.BindUser, CertLifetime: l.TLS.CertLifetime}
 	for _, key := range e.node.GossipKeys() {
 		r.GossipKeys = append(r.GossipKeys, base64.StdEncoding.EncodeToString(key))
+	}
+	r.SharedSettings = l.SharedSettings()
+	r.SharedFiles = map[string][]byte{}
+	for key, path := range l.SharedFiles() {
+		// If the file cannot be read, the joining node reports that it is missing.
+		if data, err := files.ReadLimited(*path, maxSharedFile); err == nil {
+			r.SharedFiles[key] = data
+		}
 	}
 	return r, nil
 }

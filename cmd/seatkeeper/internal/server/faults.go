@@ -26,8 +26,8 @@ const (
 	mtuCheckAttempts = 3
 )
 
-// watchFaults updates the alarms about the node's files and network paths until ctx is canceled.
-func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func()) {
+// watchFaults updates the alarms about the node's files, settings and network paths until ctx is canceled.
+func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func(), bootstrapExpect int) {
 	repeat := func(every time.Duration, check func()) {
 		for {
 			select {
@@ -40,6 +40,17 @@ func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func()) {
 	}
 	go repeat(fileCheckInterval, checkFiles)
 	go repeat(mtuCheckInterval, func() { node.SetFault(cluster.FaultMTU, checkMTU(ctx, node)) })
+	if bootstrapExpect == 1 {
+		go repeat(fileCheckInterval, func() { node.SetFault(cluster.FaultBootstrap, checkAlone(node)) })
+	}
+}
+
+// checkAlone returns an error if the node is not the only member of its cluster.
+func checkAlone(node *cluster.Node) error {
+	if members := len(node.Peers()); members > 1 {
+		return fmt.Errorf("the cluster has %d members", members)
+	}
+	return nil
 }
 
 // fileChecker returns a function that updates the alarms about the node's certificates and data directory. If the disk

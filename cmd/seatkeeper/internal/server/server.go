@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -119,6 +120,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	settings := ClusterConfig(l, log, registry, func(reason string) { fatal <- reason })
 	if keys != nil {
 		settings.RaftTLS = keys.Raft
+		settings.CAs = func() []*x509.Certificate { return keys.Shown()["ca"] }
 	}
 	settings.Tracer = tracer
 	node, err := cluster.Start(settings)
@@ -146,6 +148,13 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		served.Diagnosis.Certificates = keys.Shown
 		served.Enrollment = &enrollment{node, keys, running.Load}
 	}
+	var backups *backupScheduler
+	if l.Backups.Dir != "" {
+		if backups, err = newBackupScheduler(&l.Config, node, log.Named("backup"), registry); err != nil {
+			return errors.Join(err, node.Shutdown(ctx))
+		}
+	}
+	served.Diagnosis.Backups = backups.status
 	api, err := rpc.New(served)
 	if err != nil {
 		return errors.Join(err, node.Shutdown(ctx))
@@ -153,14 +162,11 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	node.SetTrustedKeys(l.TrustedKeys)
-	watchFaults(watching, node, served.Diagnosis.CheckFiles)
+	node.SetSharedSettings(l.SharedFingerprints())
+	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
 	go notify.New(node, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
-	if l.Backups.Dir != "" {
-		scheduler, err := newBackupScheduler(&l.Backups, node, log.Named("backup"), registry)
-		if err != nil {
-			return errors.Join(err, node.Shutdown(ctx))
-		}
-		go scheduler.run(watching)
+	if backups != nil {
+		go backups.run(watching)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- api.Serve(listener) }()
@@ -340,6 +346,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	log.SetLevel(hclog.LevelFromString(next.Log.Level))
 	api.SetTrustedKeys(next.TrustedKeys)
 	node.SetTrustedKeys(next.TrustedKeys)
+	node.SetSharedSettings(next.SharedFingerprints())
 	node.SetLowSpace(next.Disk.Low())
 	if err := api.SetLimits(inFlight(&next.Limits)); err != nil {
 		log.Error("failed to reload the limits; keeping the old ones", "error", err)

@@ -68,12 +68,16 @@ tls:
 
 acl:
   required: true
-`))
+
+# Use the same settings for audit, backups, notify and oidc on all nodes. Only the paths may differ.
+{{.SharedYAML}}`))
 
 var adminTemplate = template.Must(template.New("admin").Funcs(quoting).Parse(`# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this
 # file secret. To use it, set SEATKEEPER_CONFIG to its path.
 client:
   addr: {{q .Addr}}
+  # On a node, commands also use the addresses of the members that it has saved in this directory.
+  members_from: {{q .MembersFrom}}
   cacert: {{q .CACert}}
   token: {{q .Token}}
 `))

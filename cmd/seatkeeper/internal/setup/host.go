@@ -22,6 +22,12 @@ import (
 // serviceConfig is the config file that the packaged systemd unit uses.
 const serviceConfig = "/etc/seatkeeper/seatkeeper.yaml"
 
+// A new node keeps its backups in the data directory, which is the only location that is known to be writable.
+const (
+	defaultBackupDir = "backups"
+	defaultBackupMiB = 2048
+)
+
 // A host holds the flags that describe the new node. The environment is not used, because the service would not have it.
 type host struct {
 	app *cli.App
@@ -75,6 +81,11 @@ func (h *host) settings(address string) (*config.Config, error) {
 	c := new(config.Default())
 	c.Name, c.BootstrapExpect, c.Voters, c.ACL.Required, c.Raft.TieBreaker = cmp.Or(h.name, c.Name), 0, h.voters, true, h.tieBreaker
 	c.DataDir, _ = filepath.Abs(h.dataDir)
+	if err := h.checkSandbox(h.cmd.Context(), c.DataDir); err != nil {
+		return nil, err
+	}
+	c.Backups.Dir = filepath.Join(c.DataDir, defaultBackupDir)
+	c.Backups.MaxMiB = defaultBackupMiB
 	c.API.Bind, c.API.Advertise = endpoint(0)
 	c.Raft.Bind, c.Raft.Advertise = endpoint(1)
 	c.Gossip.Bind, c.Gossip.Advertise = endpoint(2)
@@ -102,16 +113,22 @@ func (h *host) makeDirs(c *config.Config) error {
 	for dir, mode := range map[string]fs.FileMode{filepath.Dir(h.configFile()): 0o750, c.DataDir: 0o700} {
 		err := os.MkdirAll(dir, mode)
 		if err == nil {
-			var probe *os.File
-			if probe, err = os.CreateTemp(dir, ".probe"); err == nil {
-				err = errors.Join(probe.Close(), os.Remove(probe.Name()))
-			}
+			err = probeDir(dir)
 		}
 		if err != nil {
 			return cli.Exitf(cli.ExitNotAllowed, "cannot write to %s: %s: run the command as root, or choose other locations with --config and --data-dir", dir, files.Message(err))
 		}
 	}
 	return nil
+}
+
+// probeDir checks that this process can create files in a directory.
+func probeDir(dir string) error {
+	probe, err := os.CreateTemp(dir, ".probe")
+	if err != nil {
+		return err
+	}
+	return errors.Join(probe.Close(), os.Remove(probe.Name()))
 }
 
 // existing returns the config of a host that is already set up, or nil. It refuses flags that the config contradicts.

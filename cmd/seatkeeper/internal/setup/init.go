@@ -29,6 +29,7 @@ type result struct {
 	Address     string `json:"address"`
 	Config      string `json:"config"`
 	CA          string `json:"ca"`
+	Backups     string `json:"backups,omitempty"`
 	Running     bool   `json:"running"`
 	AdminConfig string `json:"admin_config,omitempty"`
 	JoinToken   string `json:"join_token,omitempty"`
@@ -36,7 +37,7 @@ type result struct {
 }
 
 func (h *host) result(c *config.Config) result {
-	return result{Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA}
+	return result{Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA, Backups: c.Backups.Dir}
 }
 
 // InitCommand returns "seatkeeper init".
@@ -117,6 +118,10 @@ func (h *host) printInit(t *cli.Table, r result) {
 		t.Text("To add a node, run this command on its host within one hour. Keep it secret.\n\n    seatkeeper join %s\n", r.JoinToken)
 	}
 	t.Text("The admin token is in %s. To install a license, run:\n\n    seatkeeper license apply FILE --trust VENDOR_KEY --config %s\n", r.AdminConfig, shellWord(r.AdminConfig))
+	if r.Backups != "" {
+		t.Text("The leader writes backups to %s. Copy them to another machine regularly.", r.Backups)
+	}
+	t.Text("No backup contains the CA, so keep a copy of %s and %s in a safe place.\n", r.CA, h.caKeyFile())
 	t.Text("Clients need a copy of %s.", r.CA)
 }
 
@@ -164,7 +169,7 @@ func (h *host) createCluster(ctx context.Context, clusterName string) (c *config
 	if err != nil {
 		return nil, "", err
 	}
-	if err := writeTemplate(h.adminFile(), adminTemplate, config.Client{Addr: h.result(c).Address, CACert: c.TLS.CA, Token: adminToken}); err != nil {
+	if err := writeTemplate(h.adminFile(), adminTemplate, config.Client{Addr: h.result(c).Address, MembersFrom: c.DataDir, CACert: c.TLS.CA, Token: adminToken}); err != nil {
 		return nil, "", err
 	}
 	return c, join.Text(), h.complete(c)

@@ -147,6 +147,9 @@ func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Con
 		return nil, "", cli.Usagef("--voters %d cannot lower the number of voters, which is %d: omit the flag", h.voters, given.Voters)
 	}
 	adopt(c, given, token.PeerName)
+	if err := h.adoptShared(ctx, c, given); err != nil {
+		return nil, "", err
+	}
 	if problems := c.Validate(); len(problems) > 0 {
 		return nil, "", fmt.Errorf("the cluster's settings are not valid on this host: %s", problems[0].Message)
 	}

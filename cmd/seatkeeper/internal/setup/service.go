@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"os/user"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
@@ -22,7 +24,11 @@ import (
 const (
 	// serviceName is the name of the packaged systemd unit, and of the user that it runs as.
 	serviceName = "seatkeeper"
-	dataDropIn  = "/etc/systemd/system/seatkeeper.service.d/data-dir.conf"
+	dropInDir   = "/etc/systemd/system/seatkeeper.service.d"
+	// serviceLogDir is created by systemd, and the service may write there.
+	serviceLogDir = "/var/log/seatkeeper"
+	// firstUnprivilegedPort is the lowest port that a process can bind without a capability.
+	firstUnprivilegedPort = 1024
 	// readyTimeout is how long a new node may take to hear from the leader.
 	readyTimeout = 30 * time.Second
 )
@@ -32,7 +38,7 @@ func (h *host) pendingFile() string { return h.configFile() + ".new" }
 
 // complete gives the node's files to the service's user, and puts the config file in place.
 func (h *host) complete(c *config.Config) error {
-	if err := errors.Join(os.Chmod(h.caFile(), 0o644), h.giveToService(c.DataDir)); err != nil {
+	if err := errors.Join(os.Chmod(h.caFile(), 0o644), h.giveToService(c)); err != nil {
 		return err
 	}
 	if err := os.Rename(h.pendingFile(), h.configFile()); err != nil {
@@ -43,7 +49,7 @@ func (h *host) complete(c *config.Config) error {
 
 // giveToService does nothing unless the files are for the packaged service. The service may read its config and the CA's
 // key, but not change them.
-func (h *host) giveToService(dataDir string) error {
+func (h *host) giveToService(c *config.Config) error {
 	account, _ := user.Lookup(serviceName) // nil if the package is not installed
 	if account == nil || h.configFile() != serviceConfig || os.Geteuid() != 0 {
 		return nil
@@ -51,10 +57,16 @@ func (h *host) giveToService(dataDir string) error {
 	uid, _ := strconv.Atoi(account.Uid)
 	gid, _ := strconv.Atoi(account.Gid)
 	err := os.Chown(filepath.Dir(serviceConfig), -1, gid)
-	for _, file := range []string{h.pendingFile(), h.caKeyFile()} {
+	readable := []string{h.pendingFile(), h.caKeyFile()}
+	for _, path := range c.SharedFiles() {
+		if *path != "" {
+			readable = append(readable, *path)
+		}
+	}
+	for _, file := range readable {
 		err = errors.Join(err, os.Chown(file, 0, gid), os.Chmod(file, 0o640))
 	}
-	root, openErr := os.OpenRoot(dataDir)
+	root, openErr := os.OpenRoot(c.DataDir)
 	if openErr != nil {
 		return openErr
 	}
@@ -67,17 +79,69 @@ func (h *host) giveToService(dataDir string) error {
 	}))
 }
 
+// hasService reports whether the packaged service will run the node.
+func (h *host) hasService(ctx context.Context) bool {
+	return h.configFile() == serviceConfig && serviceProperty(ctx, "LoadState") == "loaded"
+}
+
+func serviceProperty(ctx context.Context, name string) string {
+	value, _ := systemctl(ctx, "show", "--property="+name, "--value", serviceName) // an error text matches no value
+	return value
+}
+
+// hiddenDirs lists the directories that a property of the unit hides from the service, in spite of ReadWritePaths.
+var hiddenDirs = map[string][]string{"ProtectHome": {"/home", "/root", "/run/user"}, "PrivateTmp": {"/tmp", "/var/tmp"}}
+
+// checkSandbox refuses a data directory that the packaged service could not see.
+func (h *host) checkSandbox(ctx context.Context, dataDir string) error {
+	resolved := resolveLinks(dataDir)
+	for property, dirs := range hiddenDirs {
+		for _, dir := range dirs {
+			inside := strings.HasPrefix(resolved+"/", resolveLinks(dir)+"/")
+			if inside && h.hasService(ctx) && serviceProperty(ctx, property) == "yes" {
+				return cli.Usagef("the service cannot use --data-dir %s, because its sandbox hides %s (%s=yes): choose another directory, such as /srv/seatkeeper", dataDir, dir, property)
+			}
+		}
+	}
+	return nil
+}
+
+// resolveLinks follows the symbolic links in the part of an absolute path that exists.
+func resolveLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	parent := filepath.Dir(path)
+	if parent == path {
+		return path
+	}
+	return filepath.Join(resolveLinks(parent), filepath.Base(path))
+}
+
+// dropIns returns the settings by file name with which the service's sandbox allows the node's data directory and ports.
+func dropIns(c *config.Config) map[string]string {
+	byName := map[string]string{}
+	if c.DataDir != config.Default().DataDir {
+		byName["data-dir.conf"] = "ReadWritePaths=" + strconv.Quote(strings.ReplaceAll(c.DataDir, "%", "%%")) + "\n"
+	}
+	_, text, _ := net.SplitHostPort(c.API.Bind) // the config has been validated
+	if port, _ := strconv.Atoi(text); port < firstUnprivilegedPort {
+		byName["port.conf"] = "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE\n"
+	}
+	return byName
+}
+
 // start enables and starts the packaged service, and reports whether there is one.
 func (h *host) start(ctx context.Context, c *config.Config) (started bool, err error) {
-	if h.configFile() != serviceConfig {
+	if !h.hasService(ctx) {
 		return false, nil
 	}
-	if state, _ := systemctl(ctx, "show", "--property=LoadState", "--value", serviceName); state != "loaded" {
-		return false, nil
-	}
-	if c.DataDir != config.Default().DataDir && !exists(dataDropIn) { // the service's sandbox blocks other locations
-		text := "[Service]\nReadWritePaths=" + strconv.Quote(strings.ReplaceAll(c.DataDir, "%", "%%")) + "\n"
-		if err := errors.Join(os.MkdirAll(filepath.Dir(dataDropIn), 0o755), os.WriteFile(dataDropIn, []byte(text), 0o644)); err != nil {
+	for name, settings := range dropIns(c) {
+		path := filepath.Join(dropInDir, name)
+		if exists(path) {
+			continue
+		}
+		if err := errors.Join(os.MkdirAll(dropInDir, 0o755), os.WriteFile(path, []byte("[Service]\n"+settings), 0o644)); err != nil {
 			return false, err
 		}
 	}

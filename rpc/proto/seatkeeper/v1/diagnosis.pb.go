@@ -125,8 +125,12 @@ type ExamineResponse struct {
 	TrustedKeys []string `protobuf:"bytes,23,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
 	// The result of the identity provider test. Set only if `probe` was set and single sign-on is configured.
 	IdentityProvider *ProviderProbe `protobuf:"bytes,24,opt,name=identity_provider,json=identityProvider,proto3" json:"identity_provider,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The node's automatic backups. Not set by older releases.
+	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
+	// The number of voters that the cluster should have.
+	WantedVoters  uint32 `protobuf:"varint,41,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExamineResponse) Reset() {
@@ -348,6 +352,84 @@ func (x *ExamineResponse) GetIdentityProvider() *ProviderProbe {
 	return nil
 }
 
+func (x *ExamineResponse) GetBackups() *BackupStatus {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+func (x *ExamineResponse) GetWantedVoters() uint32 {
+	if x != nil {
+		return x.WantedVoters
+	}
+	return 0
+}
+
+// BackupStatus describes the automatic backups of one node.
+type BackupStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's `backups.dir` setting. Empty if automatic backups are off.
+	Dir string `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	// The interval between backups, in milliseconds.
+	EveryMs uint64 `protobuf:"varint,2,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
+	// The age of the newest backup in the directory, in milliseconds. Not set if there is none.
+	NewestAgeMs   *uint64 `protobuf:"varint,3,opt,name=newest_age_ms,json=newestAgeMs,proto3,oneof" json:"newest_age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupStatus) Reset() {
+	*x = BackupStatus{}
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupStatus) ProtoMessage() {}
+
+func (x *BackupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
+func (*BackupStatus) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BackupStatus) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetEveryMs() uint64 {
+	if x != nil {
+		return x.EveryMs
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetNewestAgeMs() uint64 {
+	if x != nil && x.NewestAgeMs != nil {
+		return *x.NewestAgeMs
+	}
+	return 0
+}
+
 // ProviderProbe is the result of OpenID Connect discovery from one node.
 type ProviderProbe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -367,7 +449,7 @@ type ProviderProbe struct {
 
 func (x *ProviderProbe) Reset() {
 	*x = ProviderProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +461,7 @@ func (x *ProviderProbe) String() string {
 func (*ProviderProbe) ProtoMessage() {}
 
 func (x *ProviderProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +474,7 @@ func (x *ProviderProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProviderProbe.ProtoReflect.Descriptor instead.
 func (*ProviderProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ProviderProbe) GetIssuer() string {
@@ -446,7 +528,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -458,7 +540,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -471,7 +553,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Alarm) GetKind() string {
@@ -510,7 +592,7 @@ type TokenEnd struct {
 
 func (x *TokenEnd) Reset() {
 	*x = TokenEnd{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +604,7 @@ func (x *TokenEnd) String() string {
 func (*TokenEnd) ProtoMessage() {}
 
 func (x *TokenEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +617,7 @@ func (x *TokenEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenEnd.ProtoReflect.Descriptor instead.
 func (*TokenEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TokenEnd) GetId() string {
@@ -572,7 +654,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +666,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +679,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeEndpoint) GetBind() string {
@@ -646,7 +728,7 @@ type RaftState struct {
 
 func (x *RaftState) Reset() {
 	*x = RaftState{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -658,7 +740,7 @@ func (x *RaftState) String() string {
 func (*RaftState) ProtoMessage() {}
 
 func (x *RaftState) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -671,7 +753,7 @@ func (x *RaftState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftState.ProtoReflect.Descriptor instead.
 func (*RaftState) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RaftState) GetState() string {
@@ -779,7 +861,7 @@ type RaftMember struct {
 
 func (x *RaftMember) Reset() {
 	*x = RaftMember{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +873,7 @@ func (x *RaftMember) String() string {
 func (*RaftMember) ProtoMessage() {}
 
 func (x *RaftMember) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +886,7 @@ func (x *RaftMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMember.ProtoReflect.Descriptor instead.
 func (*RaftMember) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RaftMember) GetId() string {
@@ -897,7 +979,7 @@ type PeerProbe struct {
 
 func (x *PeerProbe) Reset() {
 	*x = PeerProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +991,7 @@ func (x *PeerProbe) String() string {
 func (*PeerProbe) ProtoMessage() {}
 
 func (x *PeerProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1004,7 @@ func (x *PeerProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerProbe.ProtoReflect.Descriptor instead.
 func (*PeerProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PeerProbe) GetId() string {
@@ -1014,7 +1096,7 @@ type DiskProbe struct {
 
 func (x *DiskProbe) Reset() {
 	*x = DiskProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1108,7 @@ func (x *DiskProbe) String() string {
 func (*DiskProbe) ProtoMessage() {}
 
 func (x *DiskProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1121,7 @@ func (x *DiskProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskProbe.ProtoReflect.Descriptor instead.
 func (*DiskProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DiskProbe) GetDir() string {
@@ -1117,7 +1199,7 @@ type ProcessLimits struct {
 
 func (x *ProcessLimits) Reset() {
 	*x = ProcessLimits{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1211,7 @@ func (x *ProcessLimits) String() string {
 func (*ProcessLimits) ProtoMessage() {}
 
 func (x *ProcessLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1224,7 @@ func (x *ProcessLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessLimits.ProtoReflect.Descriptor instead.
 func (*ProcessLimits) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ProcessLimits) GetOpenFiles() uint64 {
@@ -1203,7 +1285,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1215,7 +1297,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1228,7 +1310,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Certificate) GetUse() string {
@@ -1289,7 +1371,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1383,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1396,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{13}
 }
 
 // ClockResponse is the response from `Diagnosis.Clock`.
@@ -1332,7 +1414,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1426,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1439,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ClockResponse) GetId() string {
@@ -1396,7 +1478,7 @@ type MonitorRequest struct {
 
 func (x *MonitorRequest) Reset() {
 	*x = MonitorRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1490,7 @@ func (x *MonitorRequest) String() string {
 func (*MonitorRequest) ProtoMessage() {}
 
 func (x *MonitorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1503,7 @@ func (x *MonitorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MonitorRequest.ProtoReflect.Descriptor instead.
 func (*MonitorRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MonitorRequest) GetLevel() string {
@@ -1458,7 +1540,7 @@ type MonitorResponse struct {
 
 func (x *MonitorResponse) Reset() {
 	*x = MonitorResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1552,7 @@ func (x *MonitorResponse) String() string {
 func (*MonitorResponse) ProtoMessage() {}
 
 func (x *MonitorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1565,7 @@ func (x *MonitorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MonitorResponse.ProtoReflect.Descriptor instead.
 func (*MonitorResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MonitorResponse) GetLine() string {
@@ -1513,7 +1595,7 @@ type CollectRequest struct {
 
 func (x *CollectRequest) Reset() {
 	*x = CollectRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1607,7 @@ func (x *CollectRequest) String() string {
 func (*CollectRequest) ProtoMessage() {}
 
 func (x *CollectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1620,7 @@ func (x *CollectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectRequest.ProtoReflect.Descriptor instead.
 func (*CollectRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CollectRequest) GetPart() string {
@@ -1566,7 +1648,7 @@ type CollectResponse struct {
 
 func (x *CollectResponse) Reset() {
 	*x = CollectResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1660,7 @@ func (x *CollectResponse) String() string {
 func (*CollectResponse) ProtoMessage() {}
 
 func (x *CollectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1673,7 @@ func (x *CollectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectResponse.ProtoReflect.Descriptor instead.
 func (*CollectResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CollectResponse) GetData() []byte {
@@ -1607,7 +1689,8 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\n" +
 	"\x1dseatkeeper/v1/diagnosis.proto\x12\rseatkeeper.v1\"&\n" +
 	"\x0eExamineRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xcc\t\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xa8\n" +
+	"\n" +
 	"\x0fExamineResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1639,10 +1722,17 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x06raised\x18\x15 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12B\n" +
 	"\x06faults\x18\x16 \x03(\v2*.seatkeeper.v1.ExamineResponse.FaultsEntryR\x06faults\x12!\n" +
 	"\ftrusted_keys\x18\x17 \x03(\tR\vtrustedKeys\x12I\n" +
-	"\x11identity_provider\x18\x18 \x01(\v2\x1c.seatkeeper.v1.ProviderProbeR\x10identityProvider\x1a9\n" +
+	"\x11identity_provider\x18\x18 \x01(\v2\x1c.seatkeeper.v1.ProviderProbeR\x10identityProvider\x125\n" +
+	"\abackups\x18( \x01(\v2\x1b.seatkeeper.v1.BackupStatusR\abackups\x12#\n" +
+	"\rwanted_voters\x18) \x01(\rR\fwantedVoters\x1a9\n" +
 	"\vFaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
+	"\fBackupStatus\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x19\n" +
+	"\bevery_ms\x18\x02 \x01(\x04R\aeveryMs\x12'\n" +
+	"\rnewest_age_ms\x18\x03 \x01(\x04H\x00R\vnewestAgeMs\x88\x01\x01B\x10\n" +
+	"\x0e_newest_age_ms\"\xa6\x01\n" +
 	"\rProviderProbe\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
@@ -1766,55 +1856,57 @@ func file_seatkeeper_v1_diagnosis_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_diagnosis_proto_rawDescData
 }
 
-var file_seatkeeper_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_seatkeeper_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_seatkeeper_v1_diagnosis_proto_goTypes = []any{
 	(*ExamineRequest)(nil),  // 0: seatkeeper.v1.ExamineRequest
 	(*ExamineResponse)(nil), // 1: seatkeeper.v1.ExamineResponse
-	(*ProviderProbe)(nil),   // 2: seatkeeper.v1.ProviderProbe
-	(*Alarm)(nil),           // 3: seatkeeper.v1.Alarm
-	(*TokenEnd)(nil),        // 4: seatkeeper.v1.TokenEnd
-	(*NodeEndpoint)(nil),    // 5: seatkeeper.v1.NodeEndpoint
-	(*RaftState)(nil),       // 6: seatkeeper.v1.RaftState
-	(*RaftMember)(nil),      // 7: seatkeeper.v1.RaftMember
-	(*PeerProbe)(nil),       // 8: seatkeeper.v1.PeerProbe
-	(*DiskProbe)(nil),       // 9: seatkeeper.v1.DiskProbe
-	(*ProcessLimits)(nil),   // 10: seatkeeper.v1.ProcessLimits
-	(*Certificate)(nil),     // 11: seatkeeper.v1.Certificate
-	(*ClockRequest)(nil),    // 12: seatkeeper.v1.ClockRequest
-	(*ClockResponse)(nil),   // 13: seatkeeper.v1.ClockResponse
-	(*MonitorRequest)(nil),  // 14: seatkeeper.v1.MonitorRequest
-	(*MonitorResponse)(nil), // 15: seatkeeper.v1.MonitorResponse
-	(*CollectRequest)(nil),  // 16: seatkeeper.v1.CollectRequest
-	(*CollectResponse)(nil), // 17: seatkeeper.v1.CollectResponse
-	nil,                     // 18: seatkeeper.v1.ExamineResponse.FaultsEntry
+	(*BackupStatus)(nil),    // 2: seatkeeper.v1.BackupStatus
+	(*ProviderProbe)(nil),   // 3: seatkeeper.v1.ProviderProbe
+	(*Alarm)(nil),           // 4: seatkeeper.v1.Alarm
+	(*TokenEnd)(nil),        // 5: seatkeeper.v1.TokenEnd
+	(*NodeEndpoint)(nil),    // 6: seatkeeper.v1.NodeEndpoint
+	(*RaftState)(nil),       // 7: seatkeeper.v1.RaftState
+	(*RaftMember)(nil),      // 8: seatkeeper.v1.RaftMember
+	(*PeerProbe)(nil),       // 9: seatkeeper.v1.PeerProbe
+	(*DiskProbe)(nil),       // 10: seatkeeper.v1.DiskProbe
+	(*ProcessLimits)(nil),   // 11: seatkeeper.v1.ProcessLimits
+	(*Certificate)(nil),     // 12: seatkeeper.v1.Certificate
+	(*ClockRequest)(nil),    // 13: seatkeeper.v1.ClockRequest
+	(*ClockResponse)(nil),   // 14: seatkeeper.v1.ClockResponse
+	(*MonitorRequest)(nil),  // 15: seatkeeper.v1.MonitorRequest
+	(*MonitorResponse)(nil), // 16: seatkeeper.v1.MonitorResponse
+	(*CollectRequest)(nil),  // 17: seatkeeper.v1.CollectRequest
+	(*CollectResponse)(nil), // 18: seatkeeper.v1.CollectResponse
+	nil,                     // 19: seatkeeper.v1.ExamineResponse.FaultsEntry
 }
 var file_seatkeeper_v1_diagnosis_proto_depIdxs = []int32{
-	5,  // 0: seatkeeper.v1.ExamineResponse.api:type_name -> seatkeeper.v1.NodeEndpoint
-	5,  // 1: seatkeeper.v1.ExamineResponse.raft:type_name -> seatkeeper.v1.NodeEndpoint
-	5,  // 2: seatkeeper.v1.ExamineResponse.gossip:type_name -> seatkeeper.v1.NodeEndpoint
-	6,  // 3: seatkeeper.v1.ExamineResponse.raft_state:type_name -> seatkeeper.v1.RaftState
-	8,  // 4: seatkeeper.v1.ExamineResponse.probes:type_name -> seatkeeper.v1.PeerProbe
-	9,  // 5: seatkeeper.v1.ExamineResponse.disk:type_name -> seatkeeper.v1.DiskProbe
-	10, // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
-	11, // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
-	4,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
-	3,  // 9: seatkeeper.v1.ExamineResponse.raised:type_name -> seatkeeper.v1.Alarm
-	18, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
-	2,  // 11: seatkeeper.v1.ExamineResponse.identity_provider:type_name -> seatkeeper.v1.ProviderProbe
-	7,  // 12: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
-	0,  // 13: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
-	12, // 14: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
-	14, // 15: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
-	16, // 16: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
-	1,  // 17: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
-	13, // 18: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
-	15, // 19: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
-	17, // 20: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
-	17, // [17:21] is the sub-list for method output_type
-	13, // [13:17] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	6,  // 0: seatkeeper.v1.ExamineResponse.api:type_name -> seatkeeper.v1.NodeEndpoint
+	6,  // 1: seatkeeper.v1.ExamineResponse.raft:type_name -> seatkeeper.v1.NodeEndpoint
+	6,  // 2: seatkeeper.v1.ExamineResponse.gossip:type_name -> seatkeeper.v1.NodeEndpoint
+	7,  // 3: seatkeeper.v1.ExamineResponse.raft_state:type_name -> seatkeeper.v1.RaftState
+	9,  // 4: seatkeeper.v1.ExamineResponse.probes:type_name -> seatkeeper.v1.PeerProbe
+	10, // 5: seatkeeper.v1.ExamineResponse.disk:type_name -> seatkeeper.v1.DiskProbe
+	11, // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
+	12, // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
+	5,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
+	4,  // 9: seatkeeper.v1.ExamineResponse.raised:type_name -> seatkeeper.v1.Alarm
+	19, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
+	3,  // 11: seatkeeper.v1.ExamineResponse.identity_provider:type_name -> seatkeeper.v1.ProviderProbe
+	2,  // 12: seatkeeper.v1.ExamineResponse.backups:type_name -> seatkeeper.v1.BackupStatus
+	8,  // 13: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
+	0,  // 14: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
+	13, // 15: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
+	15, // 16: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
+	17, // 17: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
+	1,  // 18: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
+	14, // 19: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
+	16, // 20: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
+	18, // 21: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_diagnosis_proto_init() }
@@ -1822,14 +1914,15 @@ func file_seatkeeper_v1_diagnosis_proto_init() {
 	if File_seatkeeper_v1_diagnosis_proto != nil {
 		return
 	}
-	file_seatkeeper_v1_diagnosis_proto_msgTypes[9].OneofWrappers = []any{}
+	file_seatkeeper_v1_diagnosis_proto_msgTypes[2].OneofWrappers = []any{}
+	file_seatkeeper_v1_diagnosis_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_diagnosis_proto_rawDesc), len(file_seatkeeper_v1_diagnosis_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -819,7 +819,12 @@ type JoinResponse struct {
 	// The setting `tls.cert_lifetime`.
 	CertLifetime string `protobuf:"bytes,12,opt,name=cert_lifetime,json=certLifetime,proto3" json:"cert_lifetime,omitempty"`
 	// The server ID of a dead member with the same name or address, which an admin must replace with the new node.
-	Replaces      string `protobuf:"bytes,13,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Replaces string `protobuf:"bytes,13,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	// The settings in the sections `audit`, `backups`, `notify` and `oidc` by key, with values in JSON. A relative path
+	// is relative to the data directory.
+	SharedSettings map[string]string `protobuf:"bytes,14,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The contents of the files that `notify.template` and `oidc.ca` name, by key.
+	SharedFiles   map[string][]byte `protobuf:"bytes,15,rep,name=shared_files,json=sharedFiles,proto3" json:"shared_files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -945,6 +950,20 @@ func (x *JoinResponse) GetReplaces() string {
 	return ""
 }
 
+func (x *JoinResponse) GetSharedSettings() map[string]string {
+	if x != nil {
+		return x.SharedSettings
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetSharedFiles() map[string][]byte {
+	if x != nil {
+		return x.SharedFiles
+	}
+	return nil
+}
+
 var File_seatkeeper_v1_membership_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_membership_proto_rawDesc = "" +
@@ -1004,7 +1023,7 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\akey_ids\x18\x02 \x03(\tR\x06keyIds\";\n" +
 	"\vJoinRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xc5\x03\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xf3\x05\n" +
 	"\fJoinResponse\x12'\n" +
 	"\x0fca_certificates\x18\x01 \x01(\tR\x0ecaCertificates\x12\x15\n" +
 	"\x06ca_key\x18\x02 \x01(\tR\x05caKey\x12\x1f\n" +
@@ -1020,7 +1039,15 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	" \x01(\tR\vclientCerts\x12\x1b\n" +
 	"\tbind_user\x18\v \x01(\bR\bbindUser\x12#\n" +
 	"\rcert_lifetime\x18\f \x01(\tR\fcertLifetime\x12\x1a\n" +
-	"\breplaces\x18\r \x01(\tR\breplaces2\x9f\x03\n" +
+	"\breplaces\x18\r \x01(\tR\breplaces\x12X\n" +
+	"\x0fshared_settings\x18\x0e \x03(\v2/.seatkeeper.v1.JoinResponse.SharedSettingsEntryR\x0esharedSettings\x12O\n" +
+	"\fshared_files\x18\x0f \x03(\v2,.seatkeeper.v1.JoinResponse.SharedFilesEntryR\vsharedFiles\x1aA\n" +
+	"\x13SharedSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
+	"\x10SharedFilesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\x9f\x03\n" +
 	"\n" +
 	"Membership\x12]\n" +
 	"\x0eAutopilotState\x12$.seatkeeper.v1.AutopilotStateRequest\x1a%.seatkeeper.v1.AutopilotStateResponse\x12H\n" +
@@ -1042,7 +1069,7 @@ func file_seatkeeper_v1_membership_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_membership_proto_rawDescData
 }
 
-var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*AutopilotStateRequest)(nil),  // 0: seatkeeper.v1.AutopilotStateRequest
 	(*AutopilotStateResponse)(nil), // 1: seatkeeper.v1.AutopilotStateResponse
@@ -1056,25 +1083,29 @@ var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*GossipKeysResponse)(nil),     // 9: seatkeeper.v1.GossipKeysResponse
 	(*JoinRequest)(nil),            // 10: seatkeeper.v1.JoinRequest
 	(*JoinResponse)(nil),           // 11: seatkeeper.v1.JoinResponse
+	nil,                            // 12: seatkeeper.v1.JoinResponse.SharedSettingsEntry
+	nil,                            // 13: seatkeeper.v1.JoinResponse.SharedFilesEntry
 }
 var file_seatkeeper_v1_membership_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.AutopilotStateResponse.servers:type_name -> seatkeeper.v1.ServerHealth
 	3,  // 1: seatkeeper.v1.AutopilotStateResponse.waiting:type_name -> seatkeeper.v1.WaitingServer
-	0,  // 2: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
-	4,  // 3: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
-	6,  // 4: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
-	8,  // 5: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
-	10, // 6: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
-	1,  // 7: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
-	5,  // 8: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
-	7,  // 9: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
-	9,  // 10: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
-	11, // 11: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
-	7,  // [7:12] is the sub-list for method output_type
-	2,  // [2:7] is the sub-list for method input_type
-	2,  // [2:2] is the sub-list for extension type_name
-	2,  // [2:2] is the sub-list for extension extendee
-	0,  // [0:2] is the sub-list for field type_name
+	12, // 2: seatkeeper.v1.JoinResponse.shared_settings:type_name -> seatkeeper.v1.JoinResponse.SharedSettingsEntry
+	13, // 3: seatkeeper.v1.JoinResponse.shared_files:type_name -> seatkeeper.v1.JoinResponse.SharedFilesEntry
+	0,  // 4: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
+	4,  // 5: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
+	6,  // 6: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
+	8,  // 7: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
+	10, // 8: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
+	1,  // 9: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
+	5,  // 10: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
+	7,  // 11: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
+	9,  // 12: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
+	11, // 13: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_membership_proto_init() }
@@ -1088,7 +1119,7 @@ func file_seatkeeper_v1_membership_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_membership_proto_rawDesc), len(file_seatkeeper_v1_membership_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -201,8 +201,10 @@ type SnapshotRestoreResponse struct {
 	HistoryError string `protobuf:"bytes,8,opt,name=history_error,json=historyError,proto3" json:"history_error,omitempty"`
 	// The IDs of the vendor keys that the cluster trusts since the restore. Only another cluster's backup adds keys.
 	TrustedKeysAdded []string `protobuf:"bytes,9,rep,name=trusted_keys_added,json=trustedKeysAdded,proto3" json:"trusted_keys_added,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// True if the backup records the CAs of its cluster, and this cluster has none of them.
+	CaDiffers     bool `protobuf:"varint,10,opt,name=ca_differs,json=caDiffers,proto3" json:"ca_differs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotRestoreResponse) Reset() {
@@ -296,6 +298,13 @@ func (x *SnapshotRestoreResponse) GetTrustedKeysAdded() []string {
 		return x.TrustedKeysAdded
 	}
 	return nil
+}
+
+func (x *SnapshotRestoreResponse) GetCaDiffers() bool {
+	if x != nil {
+		return x.CaDiffers
+	}
+	return false
 }
 
 // HistorySaveRequest is the request for `Operator.HistorySave`.
@@ -402,7 +411,7 @@ const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"\x16SnapshotRestoreRequest\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12(\n" +
 	"\x10force_cluster_id\x18\x02 \x01(\bR\x0eforceClusterId\x12!\n" +
-	"\fhistory_only\x18\x03 \x01(\bR\vhistoryOnly\"\xce\x02\n" +
+	"\fhistory_only\x18\x03 \x01(\bR\vhistoryOnly\"\xed\x02\n" +
 	"\x17SnapshotRestoreResponse\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12*\n" +
@@ -414,7 +423,10 @@ const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"\x06leases\x18\x06 \x01(\rR\x06leases\x12*\n" +
 	"\x11checkouts_wait_ms\x18\a \x01(\rR\x0fcheckoutsWaitMs\x12#\n" +
 	"\rhistory_error\x18\b \x01(\tR\fhistoryError\x12,\n" +
-	"\x12trusted_keys_added\x18\t \x03(\tR\x10trustedKeysAdded\"(\n" +
+	"\x12trusted_keys_added\x18\t \x03(\tR\x10trustedKeysAdded\x12\x1d\n" +
+	"\n" +
+	"ca_differs\x18\n" +
+	" \x01(\bR\tcaDiffers\"(\n" +
 	"\x12HistorySaveRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\")\n" +
 	"\x13HistorySaveResponse\x12\x12\n" +

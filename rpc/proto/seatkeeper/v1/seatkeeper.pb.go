@@ -606,7 +606,9 @@ type StatusResponse struct {
 	// The cluster's public key, which a license can be bound to. Empty before log version 3.
 	ClusterKey string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
 	// The same alarms as in `alarms`, with their kinds and subjects.
-	Raised        []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
+	Raised []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
+	// The number of voters that the cluster should have.
+	WantedVoters  uint32 `protobuf:"varint,40,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +753,13 @@ func (x *StatusResponse) GetRaised() []*Alarm {
 		return x.Raised
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetWantedVoters() uint32 {
+	if x != nil {
+		return x.WantedVoters
+	}
+	return 0
 }
 
 // NodeStatus is the status that one member reports for itself.
@@ -4180,7 +4189,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\"=\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\x8c\x04\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xb1\x04\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -4202,7 +4211,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"logVersion\x12\x1f\n" +
 	"\vcluster_key\x18\r \x01(\tR\n" +
 	"clusterKey\x12-\n" +
-	"\x06raised\x18\xbe\x01 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\"\xca\x01\n" +
+	"\x06raised\x18\xbe\x01 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12#\n" +
+	"\rwanted_voters\x18( \x01(\rR\fwantedVoters\"\xca\x01\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +

@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// SetSharedSettings records a fingerprint of each config section that all voters should share, so that a difference
+// raises an alarm. Sections that are disabled are left out. The caller must not modify the map afterward.
+func (n *Node) SetSharedSettings(bySection map[string]string) {
+	n.faults.mu.Lock()
+	defer n.faults.mu.Unlock()
+	n.faults.settings = bySection
+}
+
+func (f *faults) sharedSettings() map[string]string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.settings
+}
+
+// settingsAlarms returns an alarm if the voters differ in their shared settings. Older builds are not compared.
+func (n *Node) settingsAlarms() []lease.Alarm {
+	servers := n.configuration().Servers
+	byVoter := map[string]map[string]string{}
+	n.faults.mu.Lock()
+	for _, s := range servers {
+		id := string(s.ID)
+		settings := n.faults.said[id].Settings
+		if id == n.id {
+			settings = n.faults.settings
+		}
+		if s.Suffrage == raft.Voter && settings != nil {
+			byVoter[id] = settings
+		}
+	}
+	n.faults.mu.Unlock()
+	differences := settingsDifferences(byVoter)
+	if len(differences) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("the voters have different settings, so the cluster's behavior depends on which node is the leader (%s); see seatkeeper doctor",
+		strings.Join(differences, "; "))
+	return []lease.Alarm{{Kind: AlarmSettings, Text: text}}
+}
+
+// settingsDifferences describes each section in which the voters differ. It names the voters that lack the section, or
+// else the smallest group of voters with equal settings.
+func settingsDifferences(byVoter map[string]map[string]string) (list []string) {
+	sections := map[string]string{}
+	for _, settings := range byVoter {
+		maps.Copy(sections, settings)
+	}
+	for _, section := range slices.Sorted(maps.Keys(sections)) {
+		groups := map[string][]string{}
+		for _, id := range slices.Sorted(maps.Keys(byVoter)) {
+			fingerprint := byVoter[id][section]
+			groups[fingerprint] = append(groups[fingerprint], id)
+		}
+		if lacking := groups[""]; len(lacking) > 0 {
+			list = append(list, fmt.Sprintf("%s is not set on %s", section, strings.Join(lacking, ", ")))
+		} else if len(groups) > 1 {
+			list = append(list, fmt.Sprintf("%s differs on %s", section, strings.Join(smallestGroup(groups), ", ")))
+		}
+	}
+	return list
+}
+
+// smallestGroup returns the shortest list of server IDs. All nodes break a tie in the same way.
+func smallestGroup(groups map[string][]string) []string {
+	sorted := slices.SortedFunc(maps.Values(groups), slices.Compare)
+	return slices.MinFunc(sorted, func(a, b []string) int { return len(a) - len(b) })
+}

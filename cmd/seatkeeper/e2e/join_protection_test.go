@@ -1,0 +1,116 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// shownSettings returns the output of "config show" for the node's config.
+func (h *newHost) shownSettings() string {
+	return h.must("config", "show", "--config", h.file("seatkeeper.yaml"))
+}
+
+func (h *newHost) waitForFinding(want string) {
+	h.t.Helper()
+	h.waitFor(want, "doctor", "--config", h.file("admin.yaml"))
+}
+
+func TestJoinedNodesShareTheClustersSettings(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	hosts := newHosts(t, 3)
+	first, second, third := hosts[0], hosts[1], hosts[2]
+	token := joinTokenText.FindString(first.must(first.command("init")...))
+	template := write(t, "body.tmpl", `{"text": "{{.Text}}"}`)
+	const script = `cat >/dev/null && : "<#>"`
+	command, _ := json.Marshal(script)
+	first.edit("acl:", fmt.Sprintf(`audit: {file: %s}
+notify: {command: %s, template: %s}
+oidc: {issuer: "https://%s", client_id: seats, client_secret: "a&b: c", admins: [it], scopes: [], ca: %s}
+acl:`, first.file("data/audit.log"), command, template, loopback(first.port), first.file("ca.pem")))
+	first.edit("backups:", "backups:\n  every: 1m")
+	first.start()
+	first.waitForTolerance(0)
+	if _, _, stderr := run(t, nil, "status", "--config", first.file("admin.yaml")); !strings.Contains(stderr, "1 of 3 voters has joined") {
+		t.Errorf("status does not report the missing voters: %s", stderr)
+	}
+	for _, h := range hosts[1:] {
+		h.must(h.command("join", token)...)
+		h.start()
+	}
+	first.waitForTolerance(1)
+	for _, path := range []string{"data/audit.log", "data/backups", "notify.tmpl", "oidc-ca.pem"} {
+		if _, err := os.Stat(second.file(path)); err != nil || !strings.Contains(second.shownSettings(), second.file(path)) {
+			t.Errorf("the joined node does not use its own %s (%v):\n%s", path, err, second.shownSettings())
+		}
+	}
+
+	third.edit("notify:", "notify:\n  resolved: true")
+	third.server.signal(syscall.SIGHUP)
+	// The parenthesis shows that no other section differs.
+	first.waitFor("(notify differs on node-3", "status", "--config", first.file("admin.yaml"))
+	if status := first.admin("status"); strings.Contains(status, "oidc") {
+		t.Errorf("the SSO settings were not copied exactly:\n%s", status)
+	}
+
+	first.admin("operator", "raft", "transfer-leader", "node-2")
+	first.kill()
+	eventually(t, "a backup on the joined node", func() error {
+		if backups, _ := filepath.Glob(second.file("data/backups/*.snap")); len(backups) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	first.waitForFinding("the newest backup is") // admin.yaml names only the node that is down
+}
+
+func TestARestoreWarnsOfAnotherCA(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	hosts := newHosts(t, 2)
+	for _, h := range hosts {
+		h.must(h.command("init")...)
+		h.start()
+	}
+	lost, replacement := hosts[0], hosts[1]
+	warns := func(h *newHost, flags ...string) bool {
+		t.Helper()
+		h.waitForTolerance(0)
+		code, _, stderr := run(t, nil, append([]string{"snapshot", "restore", lost.file("backup"), "--yes", "--config", h.file("admin.yaml")}, flags...)...)
+		if code != 0 {
+			t.Fatal(stderr)
+		}
+		return strings.Contains(stderr, "another CA")
+	}
+	lost.waitForTolerance(0)
+	lost.admin("snapshot", "save", lost.file("backup"))
+	if warns(lost) {
+		t.Error("a restore warns of the cluster's own CA")
+	}
+	lost.kill()
+	if !warns(replacement, "--force-cluster-id") {
+		t.Error("a restore does not warn of another CA")
+	}
+}
+
+func TestALeftoverBootstrapExpectRaisesAnAlarm(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	hosts := newHosts(t, 2)
+	first, second := hosts[0], hosts[1]
+	token := joinTokenText.FindString(first.must(first.command("init")...))
+	first.edit("bootstrap_expect: 0", "bootstrap_expect: 1")
+	first.start()
+	first.waitForTolerance(0)
+	second.must(second.command("join", token)...)
+	second.start()
+	first.waitFor("it has bootstrap_expect: 1", "status", "--config", first.file("admin.yaml"))
+	first.waitForFinding("WARN  config/bootstrap")
+}

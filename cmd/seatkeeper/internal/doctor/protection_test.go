@@ -1,0 +1,43 @@
+package doctor_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func TestDoctorReportsAnUnprotectedCluster(t *testing.T) {
+	// backups enables hourly backups, and gives the first nodes one backup each.
+	backups := func(ages ...time.Duration) func(*doctorWorld) {
+		return func(w *doctorWorld) {
+			for _, n := range w.nodes {
+				n.who.UptimeMs = 24 * 3_600_000
+				n.who.Backups = &pb.BackupStatus{Dir: "/b", EveryMs: 3_600_000}
+			}
+			for i, age := range ages {
+				w.nodes[i].who.Backups.NewestAgeMs = new(uint64(age.Milliseconds()))
+			}
+		}
+	}
+	for _, c := range []struct {
+		name               string
+		plant              func(*doctorWorld)
+		level, check, what string
+	}{
+		{"backups are off", func(w *doctorWorld) { w.nodes[0].who.Backups = &pb.BackupStatus{} }, doctor.LevelWarn, "backup", "no automatic backups"},
+		{"no backup", backups(), doctor.LevelWarn, "backup", "no reachable node has"},
+		{"an old backup", backups(3 * time.Hour), doctor.LevelWarn, "backup", "3h0m0s old"},
+		{"a recent backup on a former leader", backups(9*time.Hour, time.Minute), doctor.LevelOK, "backup", "1m0s old, and is in /b on node-2"},
+		{"missing voters", func(w *doctorWorld) { w.nodes[0].who.WantedVoters = 5 }, doctor.LevelWarn, "quorum/missing", "3 of 5 voters have joined"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			if _, r := newDoctorWorld(t).examine(c.plant); !clitest.HasFinding(r, c.level, c.check, c.what, "") {
+				t.Errorf("want %s %s with %q, got:\n%s", c.level, c.check, c.what, r)
+			}
+		})
+	}
+}

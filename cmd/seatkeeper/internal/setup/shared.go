@@ -1,0 +1,92 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// sharedFileNames has the names under which join stores the files of config.Config.SharedFiles next to the config.
+var sharedFileNames = map[string]string{"notify.template": "notify.tmpl", "oidc.ca": "oidc-ca.pem"}
+
+// adoptShared copies the leader's settings for backups, notifications, SSO and the audit log, and the files that they name.
+func (h *host) adoptShared(ctx context.Context, c *config.Config, given *pb.JoinResponse) error {
+	if len(given.SharedSettings) == 0 {
+		h.app.Warnf("the leader runs an older release, so its settings for audit, backups, notify and oidc were not copied: add them to %s", h.configFile())
+		return nil
+	}
+	if err := c.SetSharedSettings(given.SharedSettings); err != nil {
+		return fmt.Errorf("the cluster's settings are not valid on this host: %w", err)
+	}
+	for key, path := range c.SharedFiles() {
+		if *path == "" {
+			continue
+		}
+		data, found := given.SharedFiles[key]
+		if !found {
+			return fmt.Errorf("the leader cannot read its file %s (%s): restore that file, and run this command again", *path, key)
+		}
+		*path = h.beside(sharedFileNames[key])
+		if err := atomicfile.Write(*path, data, atomicfile.SingleWriter); err != nil {
+			return err
+		}
+	}
+	h.placeAuditLog(ctx, c)
+	h.placeBackups(ctx, c)
+	if command := c.Notify.Command; len(command) > 0 {
+		if _, err := exec.LookPath(command[0]); err != nil {
+			h.app.Warnf("notify.command runs %s, which is not installed on this host: install it, or this node cannot send notifications", command[0])
+		}
+	}
+	return nil
+}
+
+// placeAuditLog adapts the leader's audit.file to this host. A node does not start if it cannot open that file.
+func (h *host) placeAuditLog(ctx context.Context, c *config.Config) {
+	path := c.Audit.File
+	if path == "" {
+		return
+	}
+	// Without the service, an existing file may be the log of another node on this host.
+	taken := exists(path) && !h.hasService(ctx)
+	if filepath.IsAbs(path) && h.nodeCanWrite(ctx, filepath.Dir(path)) && !taken {
+		return
+	}
+	c.Audit.File = filepath.Join(c.DataDir, filepath.Base(path))
+	if filepath.IsAbs(path) {
+		h.warnOfOtherPath("audit.file", path, c.Audit.File)
+	}
+}
+
+// placeBackups adapts the leader's backups.dir to this host.
+func (h *host) placeBackups(ctx context.Context, c *config.Config) {
+	b := &c.Backups
+	switch dir := b.Dir; {
+	case dir == "":
+		h.app.Warnf("the cluster has no automatic backups: set backups.dir on every node (see docs/disaster-recovery.md)")
+	case !filepath.IsAbs(dir):
+		b.Dir = filepath.Join(c.DataDir, filepath.Base(dir))
+	case !h.nodeCanWrite(ctx, dir):
+		b.Dir = filepath.Join(c.DataDir, defaultBackupDir)
+		b.MaxMiB = cmp.Or(b.MaxMiB, defaultBackupMiB)
+		h.warnOfOtherPath("backups.dir", dir, b.Dir)
+	}
+}
+
+func (h *host) warnOfOtherPath(key, leaders, own string) {
+	h.app.Warnf("this node uses %s for %s, because the leader's %s is not available to it: to change that, edit %s and restart the node", own, key, leaders, h.configFile())
+}
+
+// nodeCanWrite reports whether the node is certain to be able to create files in a directory outside its data directory.
+func (h *host) nodeCanWrite(ctx context.Context, dir string) bool {
+	if h.hasService(ctx) {
+		return dir == serviceLogDir
+	}
+	return probeDir(dir) == nil
+}
