@@ -83,7 +83,11 @@ func (p *sessionProgram) passTime(d time.Duration) {
 	case !p.clockWasWrong:
 		p.model.calendar = wall
 	case p.OneIn(2): // the date stands still
-		wall = p.model.calendar - 1000*lease.Date(p.IntN(1e7))
+		behind := 1000 * lease.Date(p.IntN(1e7))
+		wall = p.model.calendar - behind
+		if behind > ms(day) { // the calendar does not wait that long for the clocks
+			p.model.calendar += millis(p.model.now) - millis(before)
+		}
 	default: // the date follows cluster time
 		wall += 1000 * lease.Date(1e4+p.IntN(1e7))
 		p.model.calendar += millis(p.model.now) - millis(before)

@@ -160,10 +160,13 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 	}
 	claimed := 0
 	for _, x := range s.after.places {
-		if old, waited := s.before.place(x.Ticket); waited && servedBefore(x, own) && !old.Aside && !x.Aside && s.inReach(x, pool) {
-			if s.mayNeedSeatsOf(x, g) {
-				break
-			}
+		if !servedBefore(x, own) || x.Aside || !s.inReach(x, pool) {
+			continue
+		}
+		if s.mayNeedSeatsOf(x, g) { // this includes a place that the command has added
+			break
+		}
+		if old, waited := s.before.place(x.Ticket); waited && !old.Aside {
 			claimed += s.after.wants(x, pool)
 		}
 	}

@@ -39,7 +39,10 @@ type tokenNode struct {
 }
 
 func (n *tokenNode) Access() (*access.Table, lease.Date) { return n.table, n.now }
-func (n *tokenNode) Read(context.Context, func(*lease.Ledger)) (fsm.Status, error) {
+func (n *tokenNode) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
+	ledger := lease.NewLedger()
+	ledger.Advance(0, n.now)
+	fn(ledger)
 	return fsm.Status{}, nil
 }
 func (n *tokenNode) Propose(_ context.Context, cmd lease.Command) (a cluster.Applied, err error) {
