@@ -149,6 +149,13 @@ func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Tra
 	return t
 }
 
+// limitRequest limits the size and the commit index of a request. A follower commits up to its own last entry, but
+// the request proves only that the logs match up to the request's last entry. The commit index therefore ends there.
+func limitRequest(req *raft.AppendEntriesRequest, capCommit func(uint64) uint64) {
+	req.Entries = fitMessage(req.Entries)
+	req.LeaderCommitIndex = min(capCommit(req.LeaderCommitIndex), req.PrevLogEntry+uint64(len(req.Entries)))
+}
+
 // fitMessage shortens a list of entries so that it fits in maxMessage bytes. The first entry is always kept. Raft sends
 // up to 64 entries of any size. Raft determines a follower's progress from the shortened request, so it sends the
 // omitted entries in the next request.
@@ -169,8 +176,7 @@ func (t *wrapped) SetHeartbeatHandler(func(raft.RPC)) {}
 // AppendEntries sends one request and records its acknowledgment.
 func (t *wrapped) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := t.acks.next()
-	req.LeaderCommitIndex = t.capCommit(req.LeaderCommitIndex)
-	req.Entries = fitMessage(req.Entries)
+	limitRequest(req, t.capCommit)
 	began := time.Now()
 	err := t.Transport.AppendEntries(id, target, req, resp)
 	if err != nil {
@@ -249,14 +255,13 @@ func (p *pipeline) redundant(req *raft.AppendEntriesRequest) bool {
 // counts as contact with the follower. Returning a nil future is safe, because Raft reads responses only from the
 // Consumer channel.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	req.LeaderCommitIndex = p.capCommit(req.LeaderCommitIndex)
+	limitRequest(req, p.capCommit)
 	if p.redundant(req) {
 		return nil, nil
 	}
 	p.mu.Lock()
 	p.sent[req] = p.acks.next()
 	p.mu.Unlock()
-	req.Entries = fitMessage(req.Entries)
 	f, err := p.inner.AppendEntries(req, resp)
 	if err != nil {
 		p.forget(req)

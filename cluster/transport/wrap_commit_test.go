@@ -47,3 +47,30 @@ func TestCommitIndexIsSentOnlyIfTheFollowerMayNeedIt(t *testing.T) {
 		expect("a new entry", true, &raft.Log{Index: 6})
 	})
 }
+
+func TestCommitIndexEndsAtTheLastEntryOfTheRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a := raft.NewInmemTransport("a")
+		_, b := raft.NewInmemTransport("b")
+		a.Connect("b", b)
+		tr := Wrap(a, &Acks{}, func(commit uint64) uint64 { return commit })
+		p, err := tr.AppendEntriesPipeline("b", "b")
+		must(t, err)
+		defer p.Close()
+		for name, send := range map[string]func(*raft.AppendEntriesRequest){
+			"single": func(req *raft.AppendEntriesRequest) {
+				_ = tr.AppendEntries("b", "b", req, &raft.AppendEntriesResponse{})
+			},
+			"pipelined": func(req *raft.AppendEntriesRequest) { _, _ = p.AppendEntries(req, &raft.AppendEntriesResponse{}) },
+		} {
+			large := make([]byte, maxMessage) // only the first entry fits in the message
+			go send(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 5, LeaderCommitIndex: 9, Entries: []*raft.Log{{Index: 6, Data: large}, {Index: 7, Data: large}}})
+			rpc := <-b.Consumer()
+			if got := rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex; got != 6 {
+				t.Errorf("a %s request that ends with entry 6 has the commit index %d", name, got)
+			}
+			rpc.Respond(&raft.AppendEntriesResponse{Term: 1, Success: true}, nil)
+			synctest.Wait()
+		}
+	})
+}
