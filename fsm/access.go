@@ -47,11 +47,23 @@ func (f *FSM) Access() (*access.Table, lease.Date) {
 	return f.tokens.Load(), lease.Date(f.today.Load())
 }
 
-func (f *FSM) createToken(c CreateToken) lease.Reply {
+func (f *FSM) createToken(index uint64, c CreateToken) (reply lease.Reply) {
+	before := f.tokens.Load()
 	if c.Reset {
-		return f.storeTokens(f.tokens.Load().Reset(c.Token, f.ledger.Calendar()))
+		reply = f.storeTokens(before.Reset(c.Token, f.ledger.Calendar()))
+	} else {
+		reply = f.storeTokens(before.Create(c.Token, c.First, f.ledger.Calendar()))
 	}
-	return f.storeTokens(f.tokens.Load().Create(c.Token, c.First, f.ledger.Calendar()))
+	f.exemptSessions(index, before)
+	return reply
+}
+
+// exemptSessions exempts the ledger's sessions if they were opened without authentication, which is now enabled. The
+// table holds the access tokens that existed together with those sessions.
+func (f *FSM) exemptSessions(index uint64, before *access.Table) {
+	if !before.Enforced() && f.tokens.Load().Enforced() {
+		f.ledger.ExemptSessions(index)
+	}
 }
 
 func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Reply {

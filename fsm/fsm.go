@@ -205,7 +205,7 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 		f.raise(l, c)
 		return lease.Reply{}
 	case CreateToken:
-		return f.createToken(c)
+		return f.createToken(l.Index, c)
 	case JoinNode:
 		return lease.Reply{Refusal: f.tokens.Load().AllowsJoin(c.TokenID, f.ledger.Calendar())}
 	case RevokeToken:

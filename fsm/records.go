@@ -133,6 +133,7 @@ func (m *sessionMessage) of(slot uint32, s *lease.SessionRecord) *logv1.Snapshot
 	x.Ephemeral = s.Ephemeral
 	x.Closed = s.Closed
 	x.UserVerified = s.UserVerified
+	x.Exempt = s.Exempt
 	x.Lost = toLost(s.Lost)
 	x.Told = int64(s.Told)
 	m.kind.Session = x
@@ -145,7 +146,7 @@ func fromSessionRecord(x *logv1.SessionRecord) lease.SessionRecord {
 		Tenant: x.Tenant, Principal: FromPrincipal(x.Principal), InstanceID: x.InstanceId,
 		Incarnation: x.Incarnation, Seq: x.Seq, Last: fromDone(x.Last), Renewed: lease.Time(x.Renewed), Rev: x.Rev,
 		Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace), First: x.First, Tail: x.Tail, Leases: x.Leases,
-		Ephemeral: x.Ephemeral, Closed: x.Closed, UserVerified: x.UserVerified, Lost: fromLost(x.Lost), Told: int(x.Told),
+		Ephemeral: x.Ephemeral, Closed: x.Closed, UserVerified: x.UserVerified, Exempt: x.Exempt, Lost: fromLost(x.Lost), Told: int(x.Told),
 	}
 	copy(s.ID[:], x.Id)
 	copy(s.Digest[:], x.Digest)

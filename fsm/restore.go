@@ -124,6 +124,7 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	f.setVersion(max(old.LogVersion, backup.LogVersion))  // never lower the version, because the log may already use it
 	f.ledger.Resume(old, known)
 	f.tokens.Store(f.tokens.Load().After(backup.tokens, known))
+	f.exemptSessions(l.Index, backup.tokens)
 	f.replaced = append(f.replaced, old.TakeEvents()...)
 	if !known {
 		f.status.Recoveries = max(f.status.Recoveries, backup.recoveries) + 1

@@ -95,6 +95,9 @@ func (ld *Ledger) checkout(index uint64, c Checkout) Reply {
 	if replay {
 		return ld.replayCheckout(slot)
 	}
+	if slot != 0 {
+		ld.setExempt(slot, false)
+	}
 	if slot != 0 && c.UserVerified { // the request may be served later from the queue
 		ld.sessions.Edit(ld.gen, slot).flags |= userVerified
 	}

@@ -103,6 +103,12 @@ type Reply struct {
 // Apply executes one command. The index argument is the Raft index of the log entry that contains the command.
 func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
 	r := ld.dispatch(index, cmd)
+	ld.settle(index)
+	return r
+}
+
+// settle serves the wait queue and fills the reservations after a change.
+func (ld *Ledger) settle(index uint64) {
 	ld.freeIdleExcess()
 	if len(ld.toServe) > 0 || ld.queue.marked() {
 		ld.serveQueue(index)
@@ -110,7 +116,6 @@ func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
 		ld.deferMarked()
 	}
 	ld.settleReservations()
-	return r
 }
 
 func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {

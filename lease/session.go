@@ -207,6 +207,7 @@ func (ld *Ledger) addSession(r SessionRecord) sessionSlot {
 	ld.sessionIndex.due.Push(slot, ld.sessionDue(slot))
 	live := ld.sessions.At(slot).liveCount()
 	ld.sessionIndex.live += live
+	ld.sessionIndex.exempt += ld.sessions.At(slot).exemptCount()
 	ld.tenants.countSession(r.Tenant, live, 1)
 	return slot
 }
@@ -233,6 +234,7 @@ func (ld *Ledger) forgetSession(slot sessionSlot) {
 	ld.endEntriesOf(slot, Left)
 	s := ld.sessions.At(slot)
 	ld.sessionIndex.live -= s.liveCount()
+	ld.sessionIndex.exempt -= s.exemptCount()
 	ld.tenants.countSession(ld.owner(slot).tenant(), -s.liveCount(), -s.unleasedCount())
 	ld.sessionIndex.byID.Remove(ld.sessionHash(slot), slot)
 	ld.sessionIndex.due.Remove(slot)
@@ -293,6 +295,8 @@ type sessionIndex struct {
 	byID  table.Index[sessionSlot]
 	due   table.Due[sessionSlot, Time] // the sessions without a lease
 	live  int                          // the sessions that are not closed
+	// exempt counts the sessions that are exempt from authentication.
+	exempt int
 	// unaware holds the sessions that have not been told yet that an operator killed a lease.
 	unaware map[sessionSlot]bool
 }
@@ -316,6 +320,7 @@ func (ld *Ledger) indexSessions() error {
 			x.due.Push(slot, ld.sessionDue(slot))
 		}
 		x.live += s.liveCount()
+		x.exempt += s.exemptCount()
 		ld.tenants.countSession(ld.owner(slot).tenant(), s.liveCount(), s.unleasedCount())
 		return true
 	})

@@ -33,6 +33,8 @@ type SessionRecord struct {
 	Closed      bool
 	// UserVerified is true if a checkout of the session had Checkout.UserVerified set.
 	UserVerified bool
+	// Exempt is true if the session may renew and check in without an access token; see ExemptSessions.
+	Exempt bool
 	// Lost lists the leases that the session has lost. Told is the number of entries at the start of Lost that the
 	// client already knows about.
 	Lost []Lost
@@ -63,12 +65,21 @@ const (
 	// is the usual case. All other results are stored in sessionExtra.
 	doneGranted
 	userVerified
+	exempt
 )
 
 func (r *sessionRow) ephemeral() bool { return r.flags&ephemeral != 0 }
 func (r *sessionRow) closed() bool    { return r.flags&closed != 0 }
 
 func (r *sessionRow) userVerified() bool { return r.flags&userVerified != 0 }
+func (r *sessionRow) exempt() bool       { return r.flags&exempt != 0 }
+
+func (r *sessionRow) exemptCount() int {
+	if r.exempt() {
+		return 1
+	}
+	return 0
+}
 
 func (r *sessionRow) liveCount() int {
 	if r.closed() {
@@ -173,7 +184,7 @@ func (t *tables) sessionRecord(slot sessionSlot, r *sessionRow) SessionRecord {
 		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.principalOf(slot), InstanceID: own[ownerInstance],
 		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastResult(slot), Renewed: r.Renewed, Rev: r.Rev,
 		Lifespan: span.Lifespan, Grace: span.Grace, First: uint32(r.First), Tail: uint32(r.Tail), Leases: uint32(r.Leases),
-		Ephemeral: r.ephemeral(), Closed: r.closed(), UserVerified: r.userVerified(), Lost: extra.lost, Told: extra.told,
+		Ephemeral: r.ephemeral(), Closed: r.closed(), UserVerified: r.userVerified(), Exempt: r.exempt(), Lost: extra.lost, Told: extra.told,
 	}
 }
 
@@ -190,6 +201,9 @@ func (ld *Ledger) putSession(slot sessionSlot, x *SessionRecord) {
 	}
 	if x.UserVerified {
 		r.flags |= userVerified
+	}
+	if x.Exempt {
+		r.flags |= exempt
 	}
 	*ld.sessions.Edit(ld.gen, slot) = r
 	*ld.owners.Edit(ld.gen, slot) = packOwner(x.Tenant, x.Principal, x.InstanceID)

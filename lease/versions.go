@@ -220,6 +220,11 @@ const (
 	// own.
 	seatsFollowTheirFamily ruleChange = 6
 
+	// Log version 6: authentication.
+
+	// earlierSessionsAreExempt lets the sessions that exist when authentication is enabled continue without an access token.
+	earlierSessionsAreExempt ruleChange = 6
+
 	// Log version 6: accidents.
 
 	// jumpsCanBeUndone records large jumps of the calendar, and keeps the calendar running while it is far ahead of the clocks.

@@ -168,6 +168,9 @@ func (n *fakeNode) applyAccess(cmd lease.Command) (reply lease.Reply, ok bool) {
 	switch c := cmd.(type) {
 	case fsm.CreateToken:
 		n.tokens, reply.Refusal = n.tokens.Create(c.Token, c.First, n.ledger.Calendar())
+		if c.First && reply.Refusal == nil {
+			n.ledger.ExemptSessions(n.index)
+		}
 	case fsm.RevokeToken:
 		n.tokens, reply.Refusal = n.tokens.Revoke(c.ID, n.ledger.Calendar())
 	default:

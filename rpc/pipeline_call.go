@@ -98,7 +98,7 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 		}
 	case *pb.RenewBatchRequest:
 		var many lease.RenewMany
-		many, x.err = renewManyOf(r)
+		many, x.err = decode.RenewMany(r)
 		x.cmd = many
 		x.size = max(1, len(many.Sessions))
 	case *pb.CheckinRequest:

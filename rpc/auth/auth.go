@@ -21,6 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // Node is the part of a cluster node that authentication uses.
@@ -52,7 +53,7 @@ type Caller struct {
 	IP string
 	// relayed is true if the call came through a proxy or another node.
 	relayed bool
-	// Token is the caller's validated access token. It is nil while authentication is disabled.
+	// Token is the caller's validated access token. It is nil while authentication is disabled, and for an exempt session.
 	Token *access.Token
 	// User is set if the caller's access token or certificate is restricted to one user. If User is empty, the caller
 	// may act as any user.
@@ -74,9 +75,21 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
 	r, known := Rules[method]
+	lacksToken := (table.Enforced() || a.TokensRequired) && !hasAuthorization(ctx)
+	exempt := false
+	if lacksToken && r.Keeps {
+		var err error
+		exempt, err = a.isExempt(req, table.Enforced())
+		if err != nil {
+			return who, err
+		}
+	}
 	switch {
 	case r.Open:
 		return who, nil
+	case lacksToken && method == pb.Seats_Pipeline_FullMethodName && a.mayOpenPipeline(table.Enforced()):
+		return who, nil
+	case exempt:
 	case !known:
 		r = Rule{Wide: true} // only admins may call a method that has no rule
 	case !table.Enforced() && a.TokensRequired:
@@ -89,7 +102,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		}
 		return who, apierror.BadToken(none)
 	}
-	if table.Enforced() {
+	if table.Enforced() && !exempt {
 		token, err := a.validateToken(ctx, table, today)
 		if err != nil {
 			return who, err

@@ -18,6 +18,9 @@ type Rule struct {
 	Acts bool
 	// Open marks a call that needs no access token.
 	Open bool
+	// Keeps marks a call that can only keep or release a session's seats. A session from before authentication was
+	// enabled may make the call without an access token.
+	Keeps bool
 	// Vendor says how the call is limited to one vendor. By default, an access token that is bound to a vendor may not
 	// make the call.
 	Vendor VendorScope
@@ -45,10 +48,10 @@ const MetricsMethod = "/metrics"
 var Rules = map[string]Rule{
 	pb.Seats_Checkout_FullMethodName:   {Roles: seatUsers, Acts: true},
 	pb.Seats_Preview_FullMethodName:    {Roles: allRoles, Acts: true},
-	pb.Seats_Renew_FullMethodName:      {Roles: seatUsers},
-	pb.Seats_RenewBatch_FullMethodName: {Roles: seatUsers},
+	pb.Seats_Renew_FullMethodName:      {Roles: seatUsers, Keeps: true},
+	pb.Seats_RenewBatch_FullMethodName: {Roles: seatUsers, Keeps: true},
 	pb.Seats_Pipeline_FullMethodName:   {Roles: seatUsers}, // each call on the stream is authorized separately
-	pb.Seats_Checkin_FullMethodName:    {Roles: seatUsers},
+	pb.Seats_Checkin_FullMethodName:    {Roles: seatUsers, Keeps: true},
 	pb.Seats_Verify_FullMethodName:     {Roles: allRoles, Vendor: VendorInHandler},
 
 	pb.Cluster_Status_FullMethodName:             {Roles: allRoles, Vendor: VendorInHandler},
@@ -113,7 +116,7 @@ var Rules = map[string]Rule{
 	pb.SignIn_SignOut_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
 	pb.Queue_QueueList_FullMethodName:     {Roles: queueReaders},
-	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers},
+	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers, Keeps: true},
 	pb.Queue_QueueCancel_FullMethodName:   {Roles: operators},
 	pb.Queue_BookingCreate_FullMethodName: {Roles: schedulers},
 	pb.Queue_BookingHold_FullMethodName:   {Roles: schedulers},

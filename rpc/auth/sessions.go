@@ -37,6 +37,12 @@ func (c Caller) NotOwn(what string) error {
 	return apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this %s belongs to another tenant", c.Tenant(), what))
 }
 
+// sessionRequest is a request that acts on one session.
+type sessionRequest interface {
+	GetSessionId() string
+	GetSessionSecret() string
+}
+
 // sessionsOf returns the sessions that a request acts on. Malformed session IDs are skipped here, because the request's
 // handler refuses them.
 func sessionsOf(req any) (ids []lease.SessionID) {
@@ -45,10 +51,7 @@ func sessionsOf(req any) (ids []lease.SessionID) {
 		for rest := r.GetSessionIds(); len(rest) >= len(lease.SessionID{}); rest = rest[len(lease.SessionID{}):] {
 			ids = append(ids, lease.SessionID(rest))
 		}
-	case interface {
-		GetSessionId() string
-		GetSessionSecret() string
-	}:
+	case sessionRequest:
 		if id, err := lease.ParseSessionID(r.GetSessionId()); err == nil {
 			ids = append(ids, id)
 		}

@@ -216,3 +216,36 @@ func SecretDigest[T string | []byte](secret T) lease.SecretDigest {
 	sum := sha256.Sum256([]byte(secret))
 	return lease.SecretDigest(sum[:16])
 }
+
+// RenewMany converts a batch of heartbeats to a command.
+func RenewMany(r *pb.RenewBatchRequest) (cmd lease.RenewMany, err error) {
+	const idLen = len(lease.SessionID{})
+	ids := r.GetSessionIds()
+	secrets := r.GetSessionSecrets()
+	incarnations := r.GetIncarnations()
+	n := len(ids) / idLen
+	switch {
+	case n == 0 || len(ids)%idLen != 0:
+		return cmd, apierror.Invalid(fmt.Sprintf("session_ids has %d bytes; it must have %d for each session", len(ids), idLen))
+	case n > lease.MaxRenewMany:
+		return cmd, apierror.Invalid(fmt.Sprintf("the batch has %d sessions; at most %d are allowed", n, lease.MaxRenewMany))
+	case len(secrets) == 0 || len(secrets)%n != 0:
+		return cmd, apierror.Invalid(fmt.Sprintf("session_secrets has %d bytes; it must hold one secret per session, all of the same length (session count: %d)",
+			len(secrets), n))
+	case len(secrets)/n > SecretBytes:
+		return cmd, apierror.Invalid(fmt.Sprintf("session secrets are %d bytes long; at most %d are allowed", len(secrets)/n, SecretBytes))
+	case len(incarnations) != 0 && len(incarnations) != n:
+		return cmd, apierror.Invalid(fmt.Sprintf("the number of incarnations (%d) does not match the number of sessions (%d)", len(incarnations), n))
+	}
+	width := len(secrets) / n
+	cmd.Sessions = make([]lease.Heartbeat, n)
+	for i := range cmd.Sessions {
+		s := &cmd.Sessions[i]
+		copy(s.ID[:], ids[i*idLen:])
+		s.Digest = SecretDigest(secrets[i*width : (i+1)*width])
+		if len(incarnations) > 0 {
+			s.Incarnation = incarnations[i]
+		}
+	}
+	return cmd, nil
+}

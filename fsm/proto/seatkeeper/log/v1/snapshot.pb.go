@@ -1661,6 +1661,7 @@ type SessionRecord struct {
 	Told        int64                  `protobuf:"varint,20,opt,name=told,proto3" json:"told,omitempty"`
 	// Added in log version 6.
 	UserVerified  bool `protobuf:"varint,21,opt,name=user_verified,json=userVerified,proto3" json:"user_verified,omitempty"`
+	Exempt        bool `protobuf:"varint,22,opt,name=exempt,proto3" json:"exempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1838,6 +1839,13 @@ func (x *SessionRecord) GetTold() int64 {
 func (x *SessionRecord) GetUserVerified() bool {
 	if x != nil {
 		return x.UserVerified
+	}
+	return false
+}
+
+func (x *SessionRecord) GetExempt() bool {
+	if x != nil {
+		return x.Exempt
 	}
 	return false
 }
@@ -3514,7 +3522,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\agranted\x18\x03 \x03(\v2\x16.seatkeeper.log.v1.RefR\agranted\x12=\n" +
 	"\breleased\x18\x04 \x03(\v2!.seatkeeper.log.v1.ReleasedRecordR\breleased\x121\n" +
 	"\x04lost\x18\x05 \x03(\v2\x1d.seatkeeper.log.v1.LostRecordR\x04lost\x12:\n" +
-	"\arefused\x18< \x03(\v2 .seatkeeper.log.v1.RefusedRecordR\arefused\"\xe9\x04\n" +
+	"\arefused\x18< \x03(\v2 .seatkeeper.log.v1.RefusedRecordR\arefused\"\x81\x05\n" +
 	"\rSessionRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x16\n" +
@@ -3538,7 +3546,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x06closed\x18\x12 \x01(\bR\x06closed\x121\n" +
 	"\x04lost\x18\x13 \x03(\v2\x1d.seatkeeper.log.v1.LostRecordR\x04lost\x12\x12\n" +
 	"\x04told\x18\x14 \x01(\x03R\x04told\x12#\n" +
-	"\ruser_verified\x18\x15 \x01(\bR\fuserVerified\"\x95\x01\n" +
+	"\ruser_verified\x18\x15 \x01(\bR\fuserVerified\x12\x16\n" +
+	"\x06exempt\x18\x16 \x01(\bR\x06exempt\"\x95\x01\n" +
 	"\vGroupRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +

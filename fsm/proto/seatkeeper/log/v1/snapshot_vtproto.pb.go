@@ -2040,6 +2040,18 @@ func (m *SessionRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Exempt {
+		i--
+		if m.Exempt {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.UserVerified {
 		i--
 		if m.UserVerified {
@@ -4581,6 +4593,9 @@ func (m *SessionRecord) SizeVT() (n int) {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Told))
 	}
 	if m.UserVerified {
+		n += 3
+	}
+	if m.Exempt {
 		n += 3
 	}
 	n += len(m.unknownFields)
@@ -9775,6 +9790,26 @@ func (m *SessionRecord) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.UserVerified = bool(v != 0)
+		case 22:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Exempt", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Exempt = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

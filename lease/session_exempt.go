@@ -1,0 +1,54 @@
+package lease
+
+import "crypto/subtle"
+
+// A program that started before authentication was enabled has no access token, and cannot be given one while it runs.
+// Its session is therefore exempt: the API accepts the session's secret in place of a token for heartbeats and
+// check-ins. A later checkout needs a token, and ends the exemption. Otherwise the seats that were taken with a token
+// could be kept after that token is revoked.
+
+// ExemptSessions exempts all existing sessions when the entry at the given index enables authentication. Their requests
+// leave the wait queue, so that they get no new seats. The sessions of waiting bookings and of mirrors have no secret,
+// and are not affected.
+func (ld *Ledger) ExemptSessions(index uint64) {
+	if !ld.applies(earlierSessionsAreExempt) {
+		return
+	}
+	ld.eachSession(func(slot sessionSlot, s *sessionRow) bool {
+		if s.Digest == (SecretDigest{}) {
+			return true
+		}
+		ld.setExempt(slot, true)
+		if len(ld.queue.ofSession[slot]) > 0 {
+			ld.endEntriesOf(slot, Left)
+			ld.dropEphemeral(slot)
+		}
+		return true
+	})
+	ld.settle(index)
+}
+
+func (ld *Ledger) setExempt(slot sessionSlot, value bool) {
+	if ld.sessions.At(slot).exempt() == value {
+		return
+	}
+	s := ld.sessions.Edit(ld.gen, slot)
+	ld.sessionIndex.exempt -= s.exemptCount()
+	s.flags ^= exempt
+	ld.sessionIndex.exempt += s.exemptCount()
+}
+
+// HasExemptSessions reports whether any session is exempt from authentication.
+func (ld *Ledger) HasExemptSessions() bool { return ld.sessionIndex.exempt > 0 }
+
+// CheckSecret reports whether a session exists and has the given secret. If so, it also reports whether the session is
+// exempt from authentication.
+func (ld *Ledger) CheckSecret(id SessionID, digest SecretDigest) (valid, exempt bool) {
+	slot := ld.findSession(id)
+	if slot == 0 {
+		return false, false
+	}
+	s := ld.sessions.At(slot)
+	valid = subtle.ConstantTimeCompare(s.Digest[:], digest[:]) == 1
+	return valid, valid && s.exempt()
+}
