@@ -43,6 +43,9 @@ func (n *Node) Raised() (out []lease.Alarm) {
 		raise(AlarmJoin, *waiting...)
 	}
 	raise(AlarmVersion, n.versionAlarms()...)
+	if refused := n.refusedJoins.Load(); refused != nil {
+		out = append(out, *refused...)
+	}
 	raise(AlarmLedger, n.disputed().alarms()...)
 	if wrong := n.dates.wrong.Load(); wrong != nil {
 		raise(AlarmClock, *wrong...)

@@ -26,6 +26,7 @@ const (
 	FaultNotify       = "notify"
 	FaultHistory      = "history"
 	FaultHistorySpace = "history_space"
+	FaultUnreachable  = "unreachable"
 	FaultHeldBack     = "held_back"
 	FaultOverwritten  = "overwritten"
 )
@@ -40,6 +41,7 @@ var faultTexts = map[string]string{
 	FaultNotify:       "it cannot deliver notifications",
 	FaultHistory:      "it cannot write its usage history, or found it damaged",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
+	FaultUnreachable:  "the leader cannot reach it at its advertised Raft address",
 	FaultHeldBack:     "it lacks committed log entries and is waiting for a node that has them to become the leader",
 	FaultOverwritten:  "the cluster has lost committed log entries, probably because other nodes were reverted to VM snapshots; this node kept a copy in its data directory (overwritten-*.jsonl)",
 }

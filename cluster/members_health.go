@@ -3,11 +3,12 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // Thresholds for a healthy member.
@@ -110,7 +111,7 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	for _, w := range n.waitingNodes(n.gossiped(), n.servers()) {
 		a.Waiting = append(a.Waiting, WaitingServer{w.ID, w.Name, w.RaftAddress, w.Why})
 	}
-	a.Waiting = append(a.Waiting, n.refusedForVersion()...)
+	a.Waiting = append(a.Waiting, n.refusedNodes()...)
 	for _, h := range a.Servers {
 		if !h.Voter {
 			a.Waiting = append(a.Waiting, WaitingServer{h.ID, h.Name, h.Address, "node " + h.ID + " is not a voter: " + n.whyNoVote(h, a)})
@@ -119,16 +120,15 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	return a, nil
 }
 
-// refusedForVersion returns the nodes that cannot join because their build is
-// too old; see withoutTooOld.
-func (n *Node) refusedForVersion() (list []WaitingServer) {
-	refused := n.tooOld.Load()
+// refusedNodes returns the nodes that cannot join because they are too old or unreachable; see withoutTooOld.
+func (n *Node) refusedNodes() (list []WaitingServer) {
+	refused := n.refusedJoins.Load()
 	if refused == nil {
 		return nil
 	}
 	for _, m := range n.gossiped() {
-		if at := slices.IndexFunc(*refused, func(why string) bool { return strings.HasPrefix(why, "node "+m.ID+" ") }); at >= 0 {
-			list = append(list, WaitingServer{m.ID, m.Name, m.RaftAddress, (*refused)[at]})
+		if at := slices.IndexFunc(*refused, func(a lease.Alarm) bool { return a.Subject == m.ID }); at >= 0 {
+			list = append(list, WaitingServer{m.ID, m.Name, m.RaftAddress, (*refused)[at].Text})
 		}
 	}
 	return list

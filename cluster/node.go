@@ -102,7 +102,7 @@ type Node struct {
 	asker          asker // nil if the transport cannot query other members
 	dates          dates
 	buildReports   atomic.Pointer[[]report]          // members' supported log versions; nil unless an upgrade is in progress
-	tooOld         atomic.Pointer[[]string]          // alarms about nodes that are too old to join
+	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
 	dispute        atomic.Pointer[dispute]           // nil until the first digest comparison
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
 	savedTokens    atomic.Pointer[fsm.KnownTokens]   // access tokens loaded at startup; nil once the log has caught up

@@ -134,6 +134,7 @@ func (n *Node) electable(last transport.EntryID) bool {
 // again, because the one with the newest entries may start a little later. It raises an alarm if the wait is long.
 func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) []PeerPosition) {
 	leaderSeen := time.Now()
+	var commits commitWatch
 	for {
 		// Ask often before the first election can take place, and less often during a long outage.
 		pause := min(max(n.cfg.HeartbeatTimeout/4, time.Since(leaderSeen)/4), heldBackAfter*n.cfg.HeartbeatTimeout)
@@ -144,20 +145,24 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) 
 		}
 		_, leader := n.raft.LeaderWithID()
 		if leader == "" {
-			if err := n.require(askPeers(ctx)); err != nil {
+			if err := n.require(commits.observe(askPeers(ctx))); err != nil {
 				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)
 			}
 		} else {
 			leaderSeen = time.Now()
 		}
 		last := entryAt(n.raftLog, n.snapshots, n.raft.LastIndex())
-		var heldBack error
+		var heldBack, unreachable error
+		if leader == "" && time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
+			unreachable = commits.fault(n.raftAddress)
+		}
+		n.SetFault(FaultUnreachable, unreachable)
 		if n.electable(last) {
 			if leader != "" {
 				n.SetFault(FaultHeldBack, nil)
 				return
 			}
-		} else if time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
+		} else if unreachable == nil && time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
 			p := n.required.Load()
 			heldBack = fmt.Errorf("%s has committed entry %d of term %d, but this node's log ends with entry %d of term %d; start that node, or see \"Reverted VM snapshots\" in docs/disaster-recovery.md",
 				p.ID, p.Committed.Index, p.Committed.Term, last.Index, last.Term)

@@ -103,7 +103,7 @@ func (n *Node) membersBehind(need uint32) (out []string) {
 	for _, r := range *reports {
 		switch {
 		case r.err != nil:
-			out = append(out, fmt.Sprintf("node %s (supported log version unknown: %v)", r.ID, r.err))
+			out = append(out, fmt.Sprintf("node %s (unreachable, so its log version is unknown: %v)", r.ID, r.err))
 		case r.LogVersion < need:
 			out = append(out, fmt.Sprintf("node %s (version %s, supports log version %d)", r.ID, r.Build, r.LogVersion))
 		}
@@ -144,41 +144,40 @@ func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 	return nil
 }
 
-// versionAlarms returns an alarm for each node that blocks an upgrade or is too old to join.
+// versionAlarms returns an alarm for each node that blocks an upgrade.
 func (n *Node) versionAlarms() (out []string) {
 	at := n.fsm.LogVersion()
 	for _, b := range n.membersBehind(n.fsm.Understands()) {
 		out = append(out, fmt.Sprintf("the cluster stays at log version %d until all members are upgraded; waiting for %s", at, b))
 	}
-	if list := n.tooOld.Load(); list != nil {
-		out = append(out, *list...)
-	}
 	return out
 }
 
 // withoutTooOld drops each membership change that would add a server whose build does not support the cluster's log
-// version. An alarm is raised for each server that is refused.
+// version, or that cannot be asked. An alarm is raised for each server that is refused.
 func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
 	at := n.fsm.LogVersion()
-	var refused []string
+	var refused []lease.Alarm
 	for _, c := range changes {
 		if joins := !c.voter && !n.isMember(c.m.ID); joins && at > fsm.FirstVersion && n.asker != nil {
 			r := n.askServer(ctx, serverOf(c.m), 0)
 			switch {
 			case r.err != nil:
-				refused = append(refused, fmt.Sprintf("node %s cannot join until it reports which log version it supports: %v", c.m.ID, r.err))
+				text := fmt.Sprintf("node %s cannot join because the leader cannot reach its Raft port at %s: %v", c.m.ID, c.m.RaftAddress, r.err)
+				refused = append(refused, lease.Alarm{Kind: FaultUnreachable, Subject: c.m.ID, Text: text})
 				continue
 			case r.LogVersion < at:
-				refused = append(refused, fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node",
-					c.m.ID, r.Build, r.LogVersion, at))
+				text := fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node",
+					c.m.ID, r.Build, r.LogVersion, at)
+				refused = append(refused, lease.Alarm{Kind: AlarmVersion, Subject: c.m.ID, Text: text})
 				continue
 			}
 		}
 		out = append(out, c)
 	}
-	if old := n.tooOld.Swap(&refused); len(refused) > 0 && (old == nil || !slices.Equal(*old, refused)) {
+	if old := n.refusedJoins.Swap(&refused); len(refused) > 0 && (old == nil || !slices.Equal(*old, refused)) {
 		for _, r := range refused {
-			n.log.Warn(r)
+			n.log.Warn(r.Text)
 		}
 	}
 	return out

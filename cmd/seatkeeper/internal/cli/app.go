@@ -78,9 +78,7 @@ func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) i
 // excerpt of the file.
 func (a *App) Report(err error) int {
 	var cfg *config.Error
-	var code *ExitError
-	switch {
-	case errors.As(err, &cfg):
+	if errors.As(err, &cfg) {
 		for _, p := range cfg.Problems {
 			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", p.Line(a.Named(cfg.File)))
 			if p.Excerpt != "" {
@@ -88,13 +86,13 @@ func (a *App) Report(err error) int {
 			}
 		}
 		return ExitConfig
-	case errors.As(err, &code):
-		if code.Err != nil {
-			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(code.Err.Error())))
-		}
-		return code.Code
 	}
-	fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(err.Error())))
+	if text := Message(err); text != "" {
+		fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(text)))
+	}
+	if exit, ok := errors.AsType[*ExitError](err); ok {
+		return exit.Code
+	}
 	return ExitError1
 }
 

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 )
 
 // Exit codes come from sysexits.h where possible, and otherwise follow the shell's conventions.
@@ -32,6 +34,16 @@ func (e *ExitError) Error() string {
 }
 
 func (e *ExitError) Unwrap() error { return e.Err }
+
+// Message returns the whole text of err, including what callers have wrapped around an ExitError. An ExitError that has
+// only a code adds no text.
+func Message(err error) string {
+	text := err.Error()
+	if exit, ok := errors.AsType[*ExitError](err); ok && exit.Err == nil {
+		text = strings.Trim(strings.Replace(text, exit.Error(), "", 1), "\n")
+	}
+	return text
+}
 
 func Exitf(code int, format string, args ...any) error {
 	return &ExitError{Code: code, Err: fmt.Errorf(format, args...)}

@@ -23,6 +23,7 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultDataDir:      {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/membership.md)"},
 	cluster.FaultMTU:          {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
 	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
+	cluster.FaultUnreachable:  {Level: LevelFail, Check: "reach/raft", Do: "allow TCP connections from the other nodes to that address in the firewall; if the address is not the node's own, correct the advertise settings in its config and restart it (see docs/troubleshooting.md)"},
 	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/history.md)"},
 	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/history.md)"},
 	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, stop the waiting nodes and run seatkeeper operator recover on one of them (see docs/disaster-recovery.md)"},
@@ -67,6 +68,7 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 			case a.Kind == cluster.AlarmSettings:
 				x.Node = ""
 			case about == nil || x.Level == "" || a.Kind == cluster.AlarmName:
+			case a.Kind == cluster.FaultUnreachable && about.Faults[a.Kind] == "": // the leader raises it for a joining node
 			case a.Kind == cluster.FaultMTU || about.Faults[a.Kind] == "":
 				continue // the node's latest probes and status are more recent than the alarm
 			default:

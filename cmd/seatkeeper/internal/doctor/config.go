@@ -115,12 +115,19 @@ func (d *Doctor) checkCertificate() {
 	}
 }
 
+const futureCertAdvice = "if this host's clock is behind, correct it; if the certificate was created while a clock was ahead, " +
+	"replace it, for a CA with seatkeeper tls ca create (see \"A node is waiting to start\" in docs/troubleshooting.md)"
+
 // checkServerAccepts reports any other reason why the server would refuse its TLS files.
 func (d *Doctor) checkServerAccepts() {
 	reported := slices.ContainsFunc(d.sorted(), func(f Finding) bool {
 		return f.Level == LevelFail && strings.HasPrefix(f.Check, "tls/") && f.Check != "tls/mode"
 	})
 	if !d.Server.TLS.Enabled() || reported {
+		return
+	}
+	if err := certs.CheckBegun(&d.Server.Config, d.Now()); err != nil {
+		d.Fail("tls/dates", d.Server.Name, err.Error()+"; the node waits until that time", futureCertAdvice)
 		return
 	}
 	if _, err := certs.Open(&d.Server.Config, hclog.NewNullLogger()); err != nil {

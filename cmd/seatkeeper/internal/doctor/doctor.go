@@ -246,6 +246,9 @@ func (d *Doctor) addresses() []string {
 	if d.Server == nil {
 		return list
 	}
+	if d.Server.TLS.APICert != "" && d.client.CACert == "" {
+		return list // the system's CAs can verify the node only by the name in its API certificate
+	}
 	own := config.Advertised(d.Server.API.Bind, d.Server.API.Advertise)
 	bound := d.Server.API.Bind
 	if host, port, err := net.SplitHostPort(bound); err == nil && config.IsWildcard(host) {

@@ -78,6 +78,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.UseNodeTLS()
 	if err := a.Use(cfg); err != nil {
 		return nil, err
 	}
@@ -85,14 +86,6 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 		return nil, cli.Usagef("%w", err)
 	}
 	d.client = cfg.Client
-	if t := cfg.TLS; t.Cert != "" { // when doctor runs on a node, use that node's TLS files by default
-		if d.client.CACert == "" {
-			d.client.CACert = t.CA
-		}
-		if d.client.ClientCert == "" && t.ClientCerts != config.ClientCertsNone {
-			d.client.ClientCert, d.client.ClientKey = t.Cert, t.Key
-		}
-	}
 	return d, nil
 }
 

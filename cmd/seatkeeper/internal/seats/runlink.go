@@ -60,7 +60,7 @@ type runReport struct {
 const pong = syscall.Signal(-1)
 
 func errorReport(err error) runReport {
-	r := runReport{Code: cli.ExitError1, Message: err.Error()}
+	r := runReport{Code: cli.ExitError1, Message: cli.Message(err)}
 	if e, ok := errors.AsType[*cli.ExitError](err); ok {
 		r.Code = e.Code
 	}

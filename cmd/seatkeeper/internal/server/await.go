@@ -60,7 +60,7 @@ func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 		return err
 	}
 	if err := certs.CheckBegun(&l.Config, time.Now()); err != nil {
-		return err
+		return fmt.Errorf("%w: correct the clock, or replace the certificate if it was created while a clock was ahead", err)
 	}
 	for _, bind := range []string{l.API.Bind, l.Raft.Bind, l.Gossip.Bind} {
 		host, _, _ := net.SplitHostPort(bind)

@@ -66,12 +66,11 @@ If the cluster requires client certificates, add --client-cert and --client-key.
 
 func (h *host) join(ctx context.Context, token jointoken.Token) error {
 	c, err := h.existing()
-	var replaces string
 	switch {
 	case err != nil:
 		return err
 	case c == nil:
-		if c, replaces, err = h.enroll(ctx, token); err != nil {
+		if c, err = h.enroll(ctx, token); err != nil {
 			return err
 		}
 	case !slices.ContainsFunc(certs.ReadCertificates(c.TLS.CA), token.Pins):
@@ -80,10 +79,12 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 		return fmt.Errorf("this host is a node of another cluster with the same CA, or has an old gossip key: to set it up again, stop the node and move %s and %s away", h.configFile(), c.DataDir)
 	}
 	r := h.result(c)
+	replaces := replacedMember(c.DataDir)
+	r.Replaces = replaces
 	if r.Running, err = h.start(ctx, c); err != nil {
 		return err
 	}
-	if r.Replaces = replaces; r.Running && replaces == "" {
+	if r.Running && replaces == "" {
 		if err := awaitReady(ctx, c); err != nil {
 			return fmt.Errorf("the node is running, but the cluster has not added it (%w): allow connections in both directions on %s (TCP) and %s (TCP and UDP), "+
 				"and see `seatkeeper status` for other causes; the node keeps trying", err, c.Raft.Advertise, c.Gossip.Advertise)
@@ -114,17 +115,16 @@ func hasGossipKey(c *config.Config, id string) bool {
 	return id == "" || slices.ContainsFunc(slices.Concat(configured, rotated), func(key []byte) bool { return transport.GossipKeyID(key) == id })
 }
 
-// enroll sets up a node with the keys and settings that it fetches from the cluster. It also returns the ID of a member
-// that the node must replace.
-func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Config, replaces string, err error) {
+// enroll sets up a node with the keys and settings that it fetches from the cluster.
+func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Config, err error) {
 	if hasNodeData(h.dataDir) {
-		return nil, "", errHasData(h.dataDir)
+		return nil, errHasData(h.dataDir)
 	}
 	if exists(h.caKeyFile()) && !slices.ContainsFunc(certs.ReadCertificates(h.caFile()), token.Pins) {
-		return nil, "", fmt.Errorf("%s is the CA key of another cluster than the join token's: move it away if that cluster is no longer needed", h.caKeyFile())
+		return nil, fmt.Errorf("%s is the CA key of another cluster than the join token's: move it away if that cluster is no longer needed", h.caKeyFile())
 	}
 	if h.voters < 0 {
-		return nil, "", cli.Usagef("--voters %d is out of range: a cluster usually has 3 or 5", h.voters)
+		return nil, cli.Usagef("--voters %d is out of range: a cluster usually has 3 or 5", h.voters)
 	}
 	given, err := callCluster(ctx, h.app, token, func(local net.IP) (*pb.JoinRequest, error) {
 		if config.IsLoopback(h.advertise) && !local.IsLoopback() {
@@ -141,25 +141,28 @@ func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Con
 		return &pb.JoinRequest{Name: c.Name, Address: c.Raft.Advertise}, h.makeDirs(c)
 	})
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	if h.voters != 0 && h.voters < int(given.Voters) {
-		return nil, "", cli.Usagef("--voters %d cannot lower the number of voters, which is %d: omit the flag", h.voters, given.Voters)
+		return nil, cli.Usagef("--voters %d cannot lower the number of voters, which is %d: omit the flag", h.voters, given.Voters)
 	}
 	adopt(c, given, token.PeerName)
 	if err := h.adoptShared(ctx, c, given); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	if problems := c.Validate(); len(problems) > 0 {
-		return nil, "", fmt.Errorf("the cluster's settings are not valid on this host: %s", problems[0].Message)
+		return nil, fmt.Errorf("the cluster's settings are not valid on this host: %s", problems[0].Message)
 	}
 	if err := h.writeCA([]byte(given.CaCertificates), []byte(given.CaKey)); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	if err := writeTemplate(h.pendingFile(), nodeTemplate, c); err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	return c, given.Replaces, h.complete(c)
+	if err := saveReplaced(c.DataDir, given.Replaces); err != nil {
+		return nil, err
+	}
+	return c, h.complete(c)
 }
 
 // adopt adds the cluster's settings to a node's config.
