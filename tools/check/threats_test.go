@@ -39,6 +39,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestWhatIsStolenForgedOrReplayedChangesNothing", "A request is replayed, or a license is modified"},
 	{"TestTokensAreKnownAfterARestartWithoutAMajority", "A node restarts without a quorum"},
 	{"TestRestoreOfABackupBringsNoRevokedTokenBack", "A backup contains an access token that has since been revoked"},
+	{"TestOnlySessionsFromBeforeAuthenticationAreExempt", "A client omits its revoked access token to keep its seats"},
 	{"TestLostAdminTokenIsReplacedByWhoHasTheMachine", "A remote attacker runs `acl bootstrap --reset`"},
 	{"TestARevokedTokenWaitsForNothing", "A long-running request outlives its access token"},
 	{"TestProfilesAskForAnOperator", "A caller misuses the profiling endpoints or the live log"},
