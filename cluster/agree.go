@@ -63,7 +63,7 @@ func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fs
 	v.with = votes[self]
 	rivals := map[fsm.Digest]int{}
 	for _, r := range reports {
-		if r.ID == self || r.err != nil {
+		if r.ID == self || r.err != nil || r.apart {
 			continue
 		}
 		theirs, known := r.Digest()
@@ -107,13 +107,15 @@ func (d dispute) alarms() (out []string) {
 	return out
 }
 
+func (n *Node) compareEvery() time.Duration { return max(compareInterval, n.cfg.HeartbeatTimeout) }
+
 // watchLedgers compares this node's state digest with those of the other members until ctx is done.
 func (n *Node) watchLedgers(ctx context.Context) {
 	differ := map[string]bool{} // divergent members exit, so remember them until they are removed
 	for quorumDisagrees := false; ; {
-		upTo := n.fsm.Digest(latestIndex).Index
+		upTo := max(n.fsm.Digest(latestIndex).Index, n.ancestry().Last())
 		select {
-		case <-time.After(max(compareInterval, n.cfg.HeartbeatTimeout)):
+		case <-time.After(n.compareEvery()):
 		case <-ctx.Done():
 			return
 		}

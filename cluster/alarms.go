@@ -16,6 +16,7 @@ const (
 	AlarmLedger      = "ledger"
 	AlarmClock       = "clock"
 	AlarmName        = "name"
+	AlarmRehearsal   = "rehearsal"
 	AlarmSettings    = "settings"
 	AlarmTrustedKeys = "trusted_keys"
 )
@@ -45,6 +46,9 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	raise(AlarmVersion, n.versionAlarms()...)
 	if refused := n.refusedJoins.Load(); refused != nil {
 		out = append(out, *refused...)
+	}
+	if n.Rehearsal() {
+		raise(AlarmRehearsal, "this cluster is a rehearsal of a recovery and must not serve real programs; it sends no notifications and writes no automatic backups")
 	}
 	raise(AlarmLedger, n.disputed().alarms()...)
 	if wrong := n.dates.wrong.Load(); wrong != nil {

@@ -43,7 +43,7 @@ var faultTexts = map[string]string{
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
 	FaultUnreachable:  "the leader cannot reach it at its advertised Raft address",
 	FaultHeldBack:     "it lacks committed log entries and is waiting for a node that has them to become the leader",
-	FaultOverwritten:  "the cluster has lost committed log entries, probably because other nodes were reverted to VM snapshots; this node kept a copy in its data directory (overwritten-*.jsonl)",
+	FaultOverwritten:  "it has committed log entries that other nodes lack, probably because those nodes were reverted to VM snapshots; it keeps its data and stays out of the cluster",
 }
 
 // faults holds the faults of this node and the faults that the other members last reported.

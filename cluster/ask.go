@@ -12,7 +12,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
-	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 const (
@@ -23,25 +22,23 @@ const (
 	askRoundTrips = 4
 )
 
-// asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not implement asker, so
-// a simulated cluster never raises its log version automatically. A simulated cluster compares state hashes only
-// through Parts.Digest.
+// asker sends queries to other nodes (see transport.Dialer.Ask).
 type asker interface {
 	Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 }
 
-// digestAsker is an asker whose responses contain only a state digest. See Parts.Digest.
-type digestAsker func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
+// askFunc is an asker for Parts.Ask.
+type askFunc func(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 
-func (ask digestAsker) Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error) {
-	d, err := ask(ctx, to.ID, q.UpTo)
-	return transport.Answer{ID: string(to.ID), Index: d.Index, Hash: d.Hash[:]}, err
+func (ask askFunc) Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error) {
+	return ask(ctx, to, q)
 }
 
 // report is a member's response to a query, or the error that the query failed with.
 type report struct {
 	transport.Answer
-	err error
+	err   error
+	apart bool // the member is on the other side of a fork
 }
 
 // askMembers queries every server in the Raft configuration, including non-voters, for its build
@@ -57,10 +54,24 @@ func (n *Node) askMembers(ctx context.Context, upTo uint64) []report {
 	return reports
 }
 
+// askServer queries one server, and compares the two logs if upTo is an index that this node has. A server on the other side
+// of a fork is reported as not sharing its usage history.
 func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report {
 	if string(s.ID) == n.id {
-		return report{Answer: n.fullAnswer(transport.Question{})}
+		return report{Answer: n.Answer(transport.Question{})}
 	}
+	r := n.query(ctx, s, upTo)
+	if r.err == nil && upTo > 0 && r.Landmark.Index <= n.ancestry().Last() {
+		n.compareLogs(s.ID, r.Answer)
+	}
+	if n.forks.of(s.ID).apart() {
+		r.apart = true
+		r.History = 0
+	}
+	return r
+}
+
+func (n *Node) query(ctx context.Context, s raft.Server, upTo uint64) report {
 	ctx, cancel := context.WithTimeout(ctx, n.askBound())
 	defer cancel()
 	q := questionFrom(n.self())
@@ -72,7 +83,7 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 		err = fmt.Errorf("a different server (%s) responded at its address", answer.ID)
 	}
 	answer.ID = string(s.ID)
-	return report{answer, err}
+	return report{Answer: answer, err: err}
 }
 
 func (n *Node) askBound() time.Duration { return max(askTimeout, askRoundTrips*n.cfg.HeartbeatTimeout) }
@@ -93,9 +104,9 @@ func shortAnswer(m Member, knowsAsker bool) transport.Answer {
 	return transport.Answer{ID: m.ID, ClusterID: m.ClusterID, Recoveries: m.Recoveries, KnowsAsker: knowsAsker}
 }
 
-// fullAnswer extends shortAnswer with this node's build, wall clock and faults, and with its state
-// hash if the query requests one.
-func (n *Node) fullAnswer(q transport.Question) transport.Answer {
+// Answer returns the response to a member's query. It has this node's build, wall clock and faults, and its state
+// hash and landmark if the query requests them.
+func (n *Node) Answer(q transport.Question) transport.Answer {
 	a := shortAnswer(n.self(), n.isMember(q.From))
 	a.LogVersion = n.fsm.Understands()
 	a.Build = n.cfg.Version
@@ -111,6 +122,8 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 		d := n.fsm.Digest(q.UpTo)
 		a.Index = d.Index
 		a.Hash = d.Hash[:]
+		a.Landmark = n.ancestry().At(q.UpTo)
+		n.forks.describe(&a, raft.ServerID(q.From))
 	}
 	return a
 }
@@ -118,12 +131,13 @@ func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 // respond handles queries from other nodes while this node is running.
 func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Answer)) {
 	if byID {
-		reply(n.fullAnswer(q))
+		reply(n.Answer(q))
 		n.failIfTooOld(q)
 	} else {
 		a := shortAnswer(n.self(), n.isMember(q.From))
 		position := n.Position()
 		a.Position = &position
+		a.Landmark = n.ancestry().At(q.UpTo)
 		reply(a)
 	}
 	n.exitIfOutdated(senderOf(q, byID))
@@ -132,11 +146,12 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 // startingResponder responds to queries while the node starts, using information from the data directory. The responder
 // ignores queries that are addressed to this node's ID. A starting node has no state hash yet, and the sender would
 // treat a response without a hash as agreement.
-func startingResponder(cfg Config, self Member, members []raft.Server, position transport.Position) transport.Responder {
+func startingResponder(cfg Config, self Member, data stored) transport.Responder {
 	return func(q transport.Question, byID bool, reply func(transport.Answer)) {
 		if !byID {
-			a := shortAnswer(self, hasServer(members, q.From))
-			a.Position = &position
+			a := shortAnswer(self, hasServer(data.members, q.From))
+			a.Position = &data.position
+			a.Landmark = data.ancestry.At(q.UpTo)
 			reply(a)
 		}
 		if why := outdated(self, senderOf(q, byID)); why != "" {

@@ -84,7 +84,9 @@ type RestoreOptions struct {
 	// TakeClusterID allows restoring a backup of another cluster. This cluster then adopts the cluster ID that is
 	// stored in the backup.
 	TakeClusterID bool
-	By            string // who requested the restore, for the audit log
+	// Rehearsal allows restoring a backup of another cluster too, but this cluster then takes the ID of a rehearsal.
+	Rehearsal bool
+	By        string // who requested the restore, for the audit log
 }
 
 // Restored is the result of a restore.
@@ -129,6 +131,9 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 		return r, err
 	}
 	cmd := fsm.Restore{Sum: b.Sum, Size: size, ClusterID: b.Header.ClusterID, BackupIndex: b.Header.Index, By: o.By}
+	if o.Rehearsal {
+		cmd.ClusterID = fsm.RehearsalID(cmd.ClusterID)
+	}
 	hash, _ := hex.DecodeString(b.Header.StateHash)
 	copy(cmd.BackupHash[:], hash)
 	// Ignore the caller's cancellation from here on. After a cancellation, the caller could not know whether the backup
@@ -179,7 +184,12 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
-	if own := n.fsm.Status().ClusterID; b.Header.ClusterID != own && !o.TakeClusterID {
+	switch own := n.fsm.Status().ClusterID; {
+	case o.Rehearsal && b.Header.ClusterID == own:
+		return nil, fmt.Errorf("%w: this cluster made the backup; a rehearsal needs a separate test cluster", ErrBadBackup)
+	case o.Rehearsal && n.fsm.LogVersion() < fsm.RehearsalVersion:
+		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.versionError("a rehearsal", fsm.RehearsalVersion))
+	case b.Header.ClusterID != own && !o.TakeClusterID && !o.Rehearsal:
 		return nil, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md",
 			ErrBadBackup, b.Header.ClusterID, own)
 	}

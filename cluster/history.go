@@ -32,7 +32,8 @@ func (h *historyLink) config(cfg Config) history.Config {
 
 func viewOf(machine *fsm.FSM) (v history.View) {
 	st := machine.Read(func(b *lease.Ledger) { v.Ledger = fsm.Freeze(b) })
-	v.Cluster, v.Index = st.ClusterID, st.AppliedIndex
+	v.Cluster = fsm.OriginalID(st.ClusterID)
+	v.Index = st.AppliedIndex
 	return v
 }
 

@@ -42,15 +42,16 @@ type Parts struct {
 	storedVersion uint32
 	// storedOrigin identifies the cluster that the data directory belongs to.
 	storedOrigin storage.Origin
-	// storedLog is the log in the data directory, which records how far the log was applied. storedLog may be nil.
-	storedLog *storage.Log
+	// Applied is the last index that the node had applied before the start, and Ancestry describes the log up to there.
+	Applied  uint64
+	Ancestry fsm.Ancestry
 	// Peers holds the positions that the other members reported just before the start. AskPeers, if not nil, asks them
-	// again.
+	// again, and requests their landmarks at the given index.
 	Peers    []PeerPosition
-	AskPeers func(context.Context) []PeerPosition
-	// Digest, if not nil, requests another node's state digest. Digest is needed only if the transport cannot send
-	// queries.
-	Digest func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
+	AskPeers func(ctx context.Context, upTo uint64) []PeerPosition
+	// Ask, if not nil, returns another node's response to a query (see Node.Answer). Ask is needed only if the transport
+	// cannot send queries.
+	Ask func(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 	// HandOver, if not nil, is called after an entry is encoded and before it is passed to Raft. The simulator uses it
 	// to inject scheduling delays. If HandOver returns a log entry, Raft receives that entry first. The simulator uses
 	// this to inject a delayed entry from an earlier period of leadership.
@@ -114,10 +115,9 @@ type Node struct {
 
 	snapshots    raft.SnapshotStore
 	stable       raft.StableStore
-	storedLog    *storage.Log                 // nil without a data directory
-	storedCommit atomic.Uint64                // last index that was known to be committed before the start
+	storedCommit uint64                       // last index that was known to be committed before the start
 	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable
-	abandoned    bool                         // the node accepts no more entries and is about to exit; owned by inspectEntries
+	forks        forks
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -150,8 +150,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.faults.own = map[string]string{}
 	n.faults.said = map[string]transport.Answer{}
 	n.asker, _ = parts.Transport.(asker)
-	if parts.Digest != nil {
-		n.asker = digestAsker(parts.Digest)
+	if parts.Ask != nil {
+		n.asker = askFunc(parts.Ask)
 	}
 	n.locator, _ = parts.Transport.(*transport.Raft)
 	if n.locator != nil {
@@ -172,15 +172,15 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		apiAddresses = storage.ReadAPIAddresses(n.cfg.DataDir)
 	}
 	n.apiAddresses.Store(&apiAddresses)
-	n.snapshots, n.storedLog = parts.Snapshots, parts.storedLog
-	if n.storedLog != nil {
-		n.storedCommit.Store(n.storedLog.Applied.Load())
-		n.reportCopies()
-	}
-	if err := n.startRaft(parts); err != nil {
+	n.snapshots = parts.Snapshots
+	n.storedCommit = parts.Applied
+	n.forks.stored = parts.Ancestry
+	gate, err := n.startRaft(parts)
+	if err != nil {
 		m.close()
 		return nil, err
 	}
+	go gate.Run(forkGuard{n}) // Raft closes the gate
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.tasks.Go(func() { n.followLeadership(ctx) })
@@ -188,12 +188,12 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.tasks.Go(func() { n.watchSuccessors(ctx) })
 	if n.asker != nil {
 		n.tasks.Go(func() { n.watchLedgers(ctx) })
+		n.tasks.Go(func() { n.watchForks(ctx) })
 	}
 	if parts.AskPeers != nil {
 		n.tasks.Go(func() { n.watchCatchUp(ctx, parts.AskPeers) })
 	}
 	if n.cfg.DataDir != "" {
-		n.tasks.Go(func() { n.watchCopies(ctx) })
 		n.tasks.Go(func() { n.informFormerMembers(ctx) })
 		n.tasks.Go(func() { n.watchSpace(ctx) })
 		n.tasks.Go(func() { n.watchVersions(ctx) })
@@ -217,7 +217,7 @@ func randomID() string {
 	return hex.EncodeToString(b[:])
 }
 
-func (n *Node) startRaft(parts Parts) (err error) {
+func (n *Node) startRaft(parts Parts) (_ *transport.Gate, err error) {
 	defer func() {
 		// Raft panics if it cannot write its term, for example on a full disk.
 		if p := recover(); p != nil {
@@ -231,19 +231,18 @@ func (n *Node) startRaft(parts Parts) (err error) {
 		alone := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: trans.LocalAddr()}}}
 		err := raft.BootstrapCluster(rc, n.raftLog, parts.StableStore, parts.Snapshots, trans, alone)
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-			return fmt.Errorf("raft: %w", err)
+			return nil, fmt.Errorf("raft: %w", err)
 		}
 	}
 	if err := n.heedPeers(parts.StableStore, parts.Peers); err != nil {
-		return err
+		return nil, err
 	}
 	gate, trans := transport.NewGate(trans, n.electable)
 	if n.raft, err = raft.NewRaft(rc, durableFSM{n.fsm, n}, n.raftLog, parts.StableStore, parts.Snapshots, trans); err != nil {
-		return fmt.Errorf("raft: %w", err)
+		return nil, fmt.Errorf("raft: %w", err)
 	}
 	n.raftLog.SetLeading(func() bool { return n.raft.State() == raft.Leader })
-	go gate.Run(func(req *raft.AppendEntriesRequest) error { return n.inspectEntries(gate, req) }) // Raft closes the gate
-	return nil
+	return gate, nil
 }
 
 func (n *Node) raftConfig() *raft.Config {

@@ -28,6 +28,8 @@ type RecoverOptions struct {
 	RaftTLS func() (dial, accept *tls.Config)
 	// Fence is how long checkouts are refused after the recovery. See lease.Ledger.Recover.
 	Fence time.Duration
+	// Rehearsal turns a copy of a node's data into a separate cluster. The original cluster may be running.
+	Rehearsal bool
 }
 
 // RecoveryPlan describes what a recovery would do.
@@ -53,6 +55,8 @@ type RecoveryPlan struct {
 	// Recoveries is the number of recoveries of this cluster, including this one.
 	Recoveries uint64 `json:"recoveries,string"`
 	FenceMs    int64  `json:"checkouts_wait_ms"`
+	// RehearsalID is the new cluster ID, if the recovery is a rehearsal.
+	RehearsalID string `json:"rehearsal_id,omitempty"`
 }
 
 // RecoveredMember is a member of the cluster before the recovery.
@@ -84,11 +88,11 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if _, err := checkAddr("Raft address", o.RaftAddress); err != nil {
 		return nil, err
 	}
-	r := &Recovery{opts: o, next: storage.Recovered{State: fsm.New(fsm.Options{})}}
+	r := &Recovery{opts: o, next: storage.Recovered{State: fsm.New(fsm.Options{}), Rehearsal: o.Rehearsal}}
 	if r.dir, err = storage.OpenForRecovery(o.DataDir, o.Name); err != nil {
 		return nil, err
 	}
-	if err = r.read(); err == nil {
+	if err = r.read(); err == nil && !o.Rehearsal {
 		err = r.checkMajorityLost()
 	}
 	if err != nil {
@@ -102,19 +106,15 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 func (r *Recovery) Close() error { return r.dir.Close() }
 
 // read replays the directory's snapshot and log into a new state machine, and fills in r.Plan.
-func (r *Recovery) read() (err error) {
-	defer func() {
-		if x := recover(); x != nil {
-			err = fmt.Errorf("cannot replay the log: %v", x)
-		}
-	}()
+func (r *Recovery) read() error {
 	id := r.dir.ID
 	machine := r.next.State
-	r.Plan = RecoveryPlan{DataDir: r.opts.DataDir, OldID: id, Address: r.opts.RaftAddress}
-	from, err := r.replay(machine)
+	log, err := replayStored(r.dir.Log, r.dir.Snapshots, machine)
 	if err != nil {
 		return err
 	}
+	r.Plan = RecoveryPlan{DataDir: r.opts.DataDir, OldID: id, Address: r.opts.RaftAddress, LastIndex: log.index, LastTerm: log.term, LastAt: log.at}
+	r.next.Former = log.members
 	st := machine.Status()
 	if st.ClusterID == "" || len(r.next.Former) == 0 {
 		return fmt.Errorf("cannot recover %s: it was never a member of a cluster; run the recovery on a node that was", id)
@@ -125,7 +125,7 @@ func (r *Recovery) read() (err error) {
 	}
 	r.next.Index = r.Plan.LastIndex + recoveryIndexJump
 	r.next.Term = max(current, r.Plan.LastTerm) + 1
-	if known := max(r.dir.Log.Applied.Load(), from); r.Plan.LastIndex > known {
+	if known := max(r.dir.Log.Applied.Load(), log.snapshot); r.Plan.LastIndex > known {
 		r.Plan.Uncertain = r.Plan.LastIndex - known
 	}
 	var random [4]byte
@@ -140,52 +140,13 @@ func (r *Recovery) read() (err error) {
 	r.Plan.Leases = b.Leases
 	r.Plan.Seats = b.SeatsInUse
 	r.Plan.Licenses = b.Licenses
-	machine.Recover(fsm.Recovery{Index: r.next.Index, Term: r.next.Term, Lineage: lineage, Fence: r.opts.Fence})
+	machine.Recover(fsm.Recovery{Index: r.next.Index, Term: r.next.Term, Lineage: lineage, Fence: r.opts.Fence, Rehearsal: r.opts.Rehearsal})
+	if r.opts.Rehearsal {
+		r.Plan.RehearsalID = machine.Status().ClusterID
+	}
 	r.Plan.Recoveries = machine.Status().Recoveries
 	r.Plan.FenceMs = machine.Fence().Milliseconds()
 	return nil
-}
-
-// replay restores the newest snapshot and applies the log entries after it. It returns the snapshot's index.
-func (r *Recovery) replay(machine *fsm.FSM) (from uint64, err error) {
-	log, snaps := r.dir.Log, r.dir.Snapshots
-	list, err := snaps.List()
-	if err != nil {
-		return 0, err
-	}
-	p := &r.Plan
-	if len(list) > 0 {
-		meta, state, err := snaps.Open(list[0].ID)
-		if err != nil {
-			return 0, err
-		}
-		if err := machine.Restore(state); err != nil {
-			return 0, err
-		}
-		p.LastIndex, p.LastTerm = meta.Index, meta.Term
-		r.next.Former = meta.Configuration.Servers
-	}
-	from = p.LastIndex
-	last, err := log.LastIndex()
-	if err != nil {
-		return 0, err
-	}
-	for i := from + 1; i <= last; i++ {
-		var l raft.Log
-		if err := log.GetLog(i, &l); err != nil {
-			return 0, fmt.Errorf("entry %d: %w", i, err)
-		}
-		switch l.Type {
-		case raft.LogCommand:
-			machine.Apply(&l)
-		case raft.LogConfiguration:
-			r.next.Former = raft.DecodeConfiguration(l.Data).Servers
-		}
-		p.LastIndex = l.Index
-		p.LastTerm = l.Term
-		p.LastAt = l.AppendedAt
-	}
-	return from, nil
 }
 
 // Commit writes the recovered state to the data directory and returns the path where the old files are kept. See
@@ -203,6 +164,6 @@ func (r *Recovery) completeHistory() {
 		return
 	}
 	defer recorder.Close()
-	_, _ = r.replay(fsm.New(fsm.Options{Observe: recorder.Observe, Restored: recorder.Restored}))
+	_, _ = replayStored(r.dir.Log, r.dir.Snapshots, fsm.New(fsm.Options{Observe: recorder.Observe, Restored: recorder.Restored}))
 	recorder.History.Persist()
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 const (
@@ -30,6 +31,18 @@ func (n *Node) origin() storage.Origin {
 		return storage.Origin{ClusterID: s.ClusterID, Recoveries: s.Recoveries, Lineage: s.Lineage}
 	}
 	return n.storedOrigin
+}
+
+// Rehearsal reports whether this node belongs to a copy of a cluster that was made to rehearse a recovery or a restore.
+func (n *Node) Rehearsal() bool { return fsm.IsRehearsal(n.origin().ClusterID) }
+
+// isolateRehearsal keeps the node of a rehearsed recovery out of the gossip of the original cluster, whose configuration it
+// has.
+func isolateRehearsal(c *transport.GossipConfig, origin storage.Origin) {
+	if fsm.IsRehearsal(origin.Lineage) {
+		c.ClusterName = origin.Lineage
+		c.Join = nil
+	}
 }
 
 // outdated returns the reason why this node must never serve again, or "". A node is outdated if another node shows
@@ -65,7 +78,7 @@ func askRecovered(ctx context.Context, ask asker, self Member, members []Member)
 // queries the join addresses and the Raft addresses of all members listed in the data directory. Nodes that do not
 // respond in time do not prevent startup.
 func checkNotOutdated(cfg Config, self Member, ask asker, members []raft.Server, g *transport.Gossip, asking *sync.WaitGroup) error {
-	if self.ClusterID == "" {
+	if self.ClusterID == "" || fsm.IsRehearsal(self.ClusterID) {
 		return nil
 	}
 	former, err := formerServers(cfg.DataDir)

@@ -102,7 +102,7 @@ func (r *Recovery) checkMajorityLost() error {
 		r.Plan.Members = append(r.Plan.Members, m)
 		if p.ID == r.Plan.OldID {
 			return fmt.Errorf("cannot recover from a copy of a running node's data: %s is running at %s and would be shut down permanently; "+
-				"if its cluster has lost quorum, stop that node and recover it there; to test a recovery, use a machine that is isolated from the cluster", p.ID, m.Address)
+				"if its cluster has lost quorum, stop that node and recover it there; to test a recovery on a copy, add --rehearsal", p.ID, m.Address)
 		}
 		if !m.Voter {
 			continue
@@ -117,7 +117,7 @@ func (r *Recovery) checkMajorityLost() error {
 	}
 	if alive >= majority(voters) {
 		return fmt.Errorf("cannot recover: the cluster still has a quorum (%d of %d voters are reachable), and a recovery would shut it down permanently; no data is lost, so start this node normally; "+
-			"if the voters cannot elect a leader, stop them before you recover; to test a recovery, use a machine that is isolated from the cluster", alive, voters)
+			"if the voters cannot elect a leader, stop them before you recover; to test a recovery on a copy, add --rehearsal", alive, voters)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 // Raft assumes that a node never forgets an entry or a vote. A node whose VM was reverted to a snapshot has forgotten
@@ -27,6 +28,7 @@ const heldBackAfter = 10
 type PeerPosition struct {
 	ID string
 	transport.Position
+	Landmark fsm.Landmark `json:"-"`
 }
 
 // askPositions returns the positions of the members that respond in time. Released builds report no position.
@@ -35,7 +37,7 @@ type PeerPosition struct {
 // cluster, because the peer would otherwise conclude from the wildcard that it is no longer a member (see senderOf).
 // Only a response with the member's ID counts. A node of another cluster has a different ID, and so has a recovered
 // node, so the positions always refer to this node's log.
-func askPositions(ctx context.Context, ask asker, self string, members []raft.Server) []PeerPosition {
+func askPositions(ctx context.Context, ask asker, self string, members []raft.Server, upTo uint64) []PeerPosition {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	positions := make([]PeerPosition, len(members))
@@ -45,9 +47,9 @@ func askPositions(ctx context.Context, ask asker, self string, members []raft.Se
 			continue
 		}
 		asking.Go(func() {
-			a, err := ask.Ask(ctx, raft.Server{ID: transport.Anybody, Address: s.Address}, transport.Question{From: self})
+			a, err := ask.Ask(ctx, raft.Server{ID: transport.Anybody, Address: s.Address}, transport.Question{From: self, UpTo: upTo})
 			if err == nil && a.ID == string(s.ID) && a.Position != nil {
-				positions[i] = PeerPosition{a.ID, *a.Position}
+				positions[i] = PeerPosition{a.ID, *a.Position, a.Landmark}
 			}
 		})
 	}
@@ -57,7 +59,7 @@ func askPositions(ctx context.Context, ask asker, self string, members []raft.Se
 
 // Position returns this node's current term and the last entry that it knows to be committed.
 func (n *Node) Position() transport.Position {
-	committed := max(n.raftLog.CapCommit(n.raft.CommitIndex()), n.storedCommit.Load())
+	committed := max(n.raftLog.CapCommit(n.raft.CommitIndex()), n.storedCommit)
 	return transport.Position{Committed: entryAt(n.raftLog, n.snapshots, committed), Term: n.raft.CurrentTerm()}
 }
 
@@ -80,6 +82,7 @@ func entryAt(logs raft.LogStore, snaps raft.SnapshotStore, index uint64) transpo
 // heedPeers applies the positions that the peers reported at startup. It must be called before Raft starts.
 func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
 	n.stable = stable
+	peers = n.onThisSide(peers)
 	if err := errors.Join(n.loadRequired(), n.require(peers)); err != nil {
 		return fmt.Errorf("cannot keep track of the committed entries that this node lacks: %w", err)
 	}
@@ -88,6 +91,14 @@ func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
 		term = max(term, p.Term)
 	}
 	return storage.AbstainUpTo(stable, term)
+}
+
+// onThisSide leaves out the peers on the other side of a fork, whose terms and entries mean nothing to this node.
+func (n *Node) onThisSide(peers []PeerPosition) []PeerPosition {
+	own := n.ancestry()
+	return slices.DeleteFunc(peers, func(p PeerPosition) bool {
+		return own.Contradicts(p.Landmark) || n.forks.of(raft.ServerID(p.ID)).apart()
+	})
 }
 
 // keyRequired is the key under which the stable store keeps Node.required.
@@ -132,7 +143,7 @@ func (n *Node) electable(last transport.EntryID) bool {
 
 // watchCatchUp runs until this node has a leader and the required entry. While there is no leader, it asks the peers
 // again, because the one with the newest entries may start a little later. It raises an alarm if the wait is long.
-func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) []PeerPosition) {
+func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, uint64) []PeerPosition) {
 	leaderSeen := time.Now()
 	var commits commitWatch
 	for {
@@ -145,7 +156,8 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) 
 		}
 		_, leader := n.raft.LeaderWithID()
 		if leader == "" {
-			if err := n.require(commits.observe(askPeers(ctx))); err != nil {
+			peers := n.onThisSide(askPeers(ctx, n.ancestry().Last()))
+			if err := n.require(commits.observe(peers)); err != nil {
 				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)
 			}
 		} else {
@@ -153,7 +165,8 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) 
 		}
 		last := entryAt(n.raftLog, n.snapshots, n.raft.LastIndex())
 		var heldBack, unreachable error
-		if leader == "" && time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
+		overdue := time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout && len(n.membersApart()) == 0 // a fork has its own alarm
+		if overdue {
 			unreachable = commits.fault(n.raftAddress)
 		}
 		n.SetFault(FaultUnreachable, unreachable)
@@ -162,7 +175,7 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context) 
 				n.SetFault(FaultHeldBack, nil)
 				return
 			}
-		} else if unreachable == nil && time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
+		} else if overdue && unreachable == nil {
 			p := n.required.Load()
 			heldBack = fmt.Errorf("%s has committed entry %d of term %d, but this node's log ends with entry %d of term %d; start that node, or see \"Reverted VM snapshots\" in docs/disaster-recovery.md",
 				p.ID, p.Committed.Index, p.Committed.Term, last.Index, last.Term)

@@ -12,6 +12,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -99,7 +102,9 @@ func TestRevertedNodesWaitForTheNodeThatHasTheCommittedEntries(t *testing.T) {
 					eventually(t, "the node is held back again", func() bool { return n.faults.ofSelf()["held_back"] != "" })
 				}
 				if lost {
-					giveUpEntries(t, r.reverted)
+					if recoverFrom(t, r.reverted[0], r.reverted[1:]).FSM().Fence() == 0 {
+						t.Error("checkouts are not fenced")
+					}
 					return
 				}
 				cfg := again(r.witness)
@@ -113,19 +118,17 @@ func TestRevertedNodesWaitForTheNodeThatHasTheCommittedEntries(t *testing.T) {
 	}
 }
 
-// giveUpEntries recovers the cluster from a node that is held back, and checks that checkouts are fenced.
-func giveUpEntries(t *testing.T, nodes []*Node) {
+// recoverFrom stops the nodes, recovers the cluster from the survivor, and returns the new leader.
+func recoverFrom(t *testing.T, survivor *Node, others []*Node) *Node {
 	t.Helper()
-	for _, n := range nodes {
+	for _, n := range append([]*Node{survivor}, others...) {
 		crash(t, n)
 	}
-	recovery, err := OpenRecovery(recoveryOf(nodes[0]))
+	recovery, err := OpenRecovery(recoveryOf(survivor))
 	must(t, err)
 	_, err = recovery.Commit()
 	must(t, errors.Join(err, recovery.Close()))
-	if leaderOf(t, start(t, again(nodes[0]))).FSM().Fence() == 0 {
-		t.Error("checkouts are not fenced")
-	}
+	return leaderOf(t, start(t, again(survivor)))
 }
 
 func TestARevertedNodeDoesNotVoteInATermThatItForgot(t *testing.T) {
@@ -150,12 +153,14 @@ func TestARevertedNodeDoesNotVoteInATermThatItForgot(t *testing.T) {
 	})
 }
 
-func TestOverwrittenEntriesAreKeptAndRaiseAnAlarm(t *testing.T) {
-	for name, c := range map[string]struct{ sameTerm, running, snapshot bool }{
-		"stopped":         {},
-		"term reused":     {sameTerm: true},
-		"still running":   {running: true},
-		"in its snapshot": {snapshot: true},
+func TestANodeWithLostEntriesStaysOutAndKeepsThem(t *testing.T) {
+	for name, c := range map[string]struct{ sameTerm, running, snapshot, noLandmarks bool }{
+		"stopped":                     {},
+		"term reused":                 {sameTerm: true},
+		"still running":               {running: true},
+		"in its snapshot":             {snapshot: true},
+		"fork unknown to its peers":   {noLandmarks: true},
+		"fork unknown, and same term": {noLandmarks: true, sameTerm: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onWires(t, func(t *testing.T) {
@@ -173,46 +178,95 @@ func TestOverwrittenEntriesAreKeptAndRaiseAnAlarm(t *testing.T) {
 				}
 				r.startReverted(t)
 				leader := leaderOf(t, r.reverted...)
+				if c.noLandmarks {
+					hideLandmarks(t, r.reverted)
+				}
 				if c.running {
 					link.set(0, false)
 				} else {
 					r.witness = start(t, again(r.witness))
 				}
-				if c.sameTerm || c.running || c.snapshot {
-					eventually(t, "it exits and names the copy", func() bool { return r.ended.saying("overwritten-") })
-					crash(t, r.witness)
-					if spent := r.witness.Spent() != nil; spent != c.snapshot {
-						t.Fatalf("its data directory is invalidated: %v", spent)
-					}
-					if !c.snapshot {
-						r.witness = start(t, again(r.witness))
-					}
-				}
-				if !c.snapshot {
-					eventually(t, "the leader shows the alarm", func() bool { return anyContains(leader.Alarms(), r.witness.ID(), "overwritten-") })
-					index := propose(t, leader).Index
-					eventually(t, "it follows the leader", func() bool { return r.witness.FSM().Status().AppliedIndex >= index })
-				}
+				eventually(t, "the leader shows the alarm", func() bool { return anyContains(leader.Alarms(), r.witness.ID(), "stays out") })
+				crash(t, r.witness)
+				r.witness = start(t, again(r.witness))
+				eventually(t, "the alarm is raised again", func() bool { return r.witness.faults.ofSelf()[FaultOverwritten] != "" })
+				propose(t, leader)
 				copies, _ := filepath.Glob(filepath.Join(r.witness.cfg.DataDir, "overwritten-*"))
 				if len(copies) != 1 {
 					t.Fatalf("copies: %q", copies)
 				}
 				checkCopyHasLicense(t, copies[0])
-				if c.snapshot {
-					return
+				if own := r.witness.faults.ofSelf(); !strings.Contains(own[FaultOverwritten], copies[0]) || len(own) != 1 {
+					t.Errorf("the node's alarms are %q, want one that names the copy", own)
 				}
-				if own := r.witness.faults.ofSelf(); !strings.Contains(own["overwritten"], copies[0]) {
-					t.Errorf("the alarm does not name the copy: %q", own)
-				}
-				must(t, os.Remove(copies[0]))
-				eventually(t, "the alarm clears", func() bool { return !anyContains(leader.Alarms(), "overwritten-") })
-				time.Sleep(3 * time.Second) // several comparisons of the states
-				if hasLicense(r.witness) || r.ended.saying("diverged") {
-					t.Error("its state differs from the leader's")
+				if !hasLicense(recoverFrom(t, r.witness, r.reverted)) {
+					t.Error("the node has lost the license")
 				}
 			})
 		})
 	}
+}
+
+// hideLandmarks makes nodes respond as a build without landmarks does.
+func hideLandmarks(t *testing.T, nodes []*Node) {
+	t.Helper()
+	for _, n := range nodes {
+		n.locator.SetResponder(func(q transport.Question, byID bool, reply func(transport.Answer)) {
+			n.respond(q, byID, func(a transport.Answer) {
+				a.Landmark = fsm.Landmark{}
+				reply(a)
+			})
+		})
+	}
+}
+
+func TestADirectoryThatWasInvalidatedBecauseOfAForkCanBeRecovered(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		r := revertFollowers(t, false)
+		crash(t, r.witness)
+		must(t, storage.MarkSpent(r.witness.cfg.DataDir, "the leader lacks log entries that this node has committed, probably because other "+
+			"nodes were reverted to VM snapshots; this node's hardware is not at fault, but its snapshot contains those entries"))
+		if !hasLicense(recoverFrom(t, r.witness, nil)) {
+			t.Error("the node has lost the license")
+		}
+	})
+}
+
+func TestARehearsedRecoveryLeavesTheOriginalClusterAlone(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		ended := &gaveUp{}
+		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
+		leader := leaderOf(t, nodes...)
+		_, err := leader.Propose(t.Context(), licenseOf(2))
+		must(t, err)
+		time.Sleep(5 * time.Second)
+		original := others(nodes, leader)[0]
+		crash(t, original)
+		o := recoveryOf(original)
+		o.Rehearsal = true
+		recovery, err := OpenRecovery(o)
+		must(t, err)
+		_, err = recovery.Commit()
+		must(t, errors.Join(err, recovery.Close()))
+		rehearsal := leaderOf(t, start(t, again(original))) // at an address that the original cluster knows
+		time.Sleep(time.Minute)
+
+		propose(t, leader)
+		if !hasLicense(rehearsal) || !anyContains(rehearsal.Alarms(), "rehearsal") {
+			t.Errorf("the copy lacks the license or the alarm: %q", rehearsal.Alarms())
+		}
+		if alarms := leader.Alarms(); anyContains(alarms, rehearsal.ID()) || ended.saying("") {
+			t.Errorf("the original cluster has noticed the copy: %q", alarms)
+		}
+		if key := clusterKeyOf(rehearsal); key == clusterKeyOf(leader) || key == (lease.ClusterSeed{}) {
+			t.Error("the copy has no cluster key of its own")
+		}
+	})
+}
+
+func clusterKeyOf(n *Node) (seed lease.ClusterSeed) {
+	n.ReadStale(func(b *lease.Ledger) { seed, _ = b.ClusterSeed() })
+	return seed
 }
 
 func checkCopyHasLicense(t *testing.T, path string) {

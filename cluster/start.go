@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -71,15 +72,20 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	port, g, peers, err := openPorts(cfg, memberOf(cfg, dir.ID, parts.storedOrigin), members, position, opened)
+	parts.Applied = dir.Log.Applied.Load()
+	if parts.Ancestry, err = ReadAncestry(dir.Log, dir.Snapshots, parts.Applied); err != nil {
+		return nil, fmt.Errorf("cannot read the newest snapshot: %w", err)
+	}
+	port, g, peers, err := openPorts(cfg, stored{dir.ID, parts.storedOrigin, members, position, parts.Ancestry}, opened)
 	if err != nil {
 		return nil, err
 	}
 	parts.Transport = port
 	parts.gossip = g
-	parts.storedLog = dir.Log
 	parts.Peers = peers
-	parts.AskPeers = func(ctx context.Context) []PeerPosition { return askPositions(ctx, port, dir.ID, members) }
+	parts.AskPeers = func(ctx context.Context, upTo uint64) []PeerPosition {
+		return askPositions(ctx, port, dir.ID, members, upTo)
+	}
 	n, err := New(cfg, parts)
 	if err != nil {
 		return nil, err
@@ -89,9 +95,19 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	return n, nil
 }
 
+// stored is what a starting node knows from its data directory.
+type stored struct {
+	id       string
+	origin   storage.Origin
+	members  []raft.Server
+	position transport.Position
+	ancestry fsm.Ancestry
+}
+
 // openPorts opens the Raft and gossip ports, and checks with the other nodes that this node is not outdated. It also
 // returns the positions of the members that responded.
-func openPorts(cfg Config, self Member, members []raft.Server, position transport.Position, opened *closers) (*transport.Raft, *transport.Gossip, []PeerPosition, error) {
+func openPorts(cfg Config, data stored, opened *closers) (*transport.Raft, *transport.Gossip, []PeerPosition, error) {
+	self := memberOf(cfg, data.id, data.origin)
 	var asking sync.WaitGroup // the queries finish soon after the ports are closed
 	opened.add(func() error { asking.Wait(); return nil })
 	m, unregister, err := transport.NewMetrics(cfg.Metrics)
@@ -106,20 +122,22 @@ func openPorts(cfg Config, self Member, members []raft.Server, position transpor
 	}
 	opened.add(port.Close)
 	self.RaftAddress = string(port.LocalAddr())
-	port.SetResponder(startingResponder(cfg, self, members, position))
+	port.SetResponder(startingResponder(cfg, self, data))
 	keys, err := gossipKeysAtStart(cfg)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	g, err := cfg.startGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
-		Join: joinAddresses(cfg, self.ID, members), Keys: keys, Logger: cfg.Logger, Metrics: m}, self)
+	gossip := transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
+		Join: joinAddresses(cfg, self.ID, data.members), Keys: keys, Logger: cfg.Logger, Metrics: m}
+	isolateRehearsal(&gossip, data.origin)
+	g, err := cfg.startGossip(gossip, self)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	opened.add(g.Close)
 	peers := make(chan []PeerPosition, 1) // both checks wait for the same unreachable nodes, so they run concurrently
-	asking.Go(func() { peers <- askPositions(context.Background(), port, self.ID, members) })
-	if err := checkNotOutdated(cfg, self, port, members, g, &asking); err != nil {
+	asking.Go(func() { peers <- askPositions(context.Background(), port, self.ID, data.members, data.ancestry.Last()) })
+	if err := checkNotOutdated(cfg, self, port, data.members, g, &asking); err != nil {
 		return nil, nil, nil, err
 	}
 	return port, g, <-peers, nil

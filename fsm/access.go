@@ -189,14 +189,15 @@ func (k KnownTokens) Write(out io.Writer) error {
 
 // ReadKnownTokens reads the output of KnownTokens.Write.
 func ReadKnownTokens(in io.Reader) (KnownTokens, error) {
-	st, ledger, _, tokens, err := readSnapshot(in, LatestVersion)
+	s, err := readSnapshot(in, LatestVersion)
 	if err != nil {
 		return KnownTokens{}, err
 	}
-	if tokens, err = loadTokens(invertBound(tokens.List())); err != nil {
+	tokens, err := loadTokens(invertBound(s.tokens.List()))
+	if err != nil {
 		return KnownTokens{}, err
 	}
-	return KnownTokens{st.AppliedIndex, tokens, ledger.Calendar()}, nil
+	return KnownTokens{s.status.AppliedIndex, tokens, s.ledger.Calendar()}, nil
 }
 
 // invertBound inverts the digests of the tokens that are bound to a vendor, or restores them. Unlike a snapshot, the file

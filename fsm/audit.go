@@ -354,6 +354,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "fence"}
 	case lease.DisputeDate:
 		return AuditCommand{Kind: "dispute_date", DateMS: int64(c.Date)}
+	case lease.FenceLostGrants:
+		return AuditCommand{Kind: "fence_lost_grants"}
 	case lease.ConfirmDate:
 		return AuditCommand{Kind: "confirm_date", DateMS: int64(c.Date), By: c.By}
 	case lease.LiftFence:

@@ -104,7 +104,7 @@ func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	if _, err := c.Write(append(head, header...)); err != nil {
 		return c.n, err
 	}
-	if err := writeSnapshot(c, b.snap.status, b.snap.view, stage{}, b.snap.tokens); err != nil {
+	if err := b.snap.write(c); err != nil {
 		return c.n, err
 	}
 	n, err := w.Write(sum.Sum(nil))
@@ -117,11 +117,11 @@ func ReadBackup(r io.Reader) (*Backup, error) { return readWholeBackup(r, Latest
 
 func readWholeBackup(r io.Reader, understands uint32) (*Backup, error) {
 	b, err := readBackup(r, understands, func(in io.Reader, b *Backup) error {
-		st, ledger, _, tokens, err := readSnapshot(in, understands)
-		b.ledger = ledger
-		b.tokens = tokens
-		b.LogVersion = st.LogVersion
-		b.recoveries = st.Recoveries
+		s, err := readSnapshot(in, understands)
+		b.ledger = s.ledger
+		b.tokens = s.tokens
+		b.LogVersion = s.status.LogVersion
+		b.recoveries = s.status.Recoveries
 		return err
 	})
 	if err != nil {

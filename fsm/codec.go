@@ -256,6 +256,8 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_Tick{Tick: &logv1.Tick{Agreed: int64(c.Agreed)}}
 	case lease.DisputeDate:
 		pb.Kind = &logv1.Command_DisputeDate{DisputeDate: &logv1.DisputeDate{Date: int64(c.Date)}}
+	case lease.FenceLostGrants:
+		pb.Kind = &logv1.Command_FenceLostGrants{FenceLostGrants: &logv1.FenceLostGrants{Since: int64(c.Since)}}
 	case lease.ConfirmDate:
 		pb.Kind = &logv1.Command_ConfirmDate{ConfirmDate: &logv1.ConfirmDate{Date: int64(c.Date), By: c.By}}
 	case RestorePart:
@@ -351,6 +353,8 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return fromInstall(k.InstallLicenceV5)
 	case *logv1.Command_DisputeDate:
 		return lease.DisputeDate{Date: lease.Date(k.DisputeDate.GetDate())}
+	case *logv1.Command_FenceLostGrants:
+		return lease.FenceLostGrants{Since: lease.Time(k.FenceLostGrants.GetSince())}
 	case *logv1.Command_ConfirmDate:
 		return lease.ConfirmDate{Date: lease.Date(k.ConfirmDate.GetDate()), By: k.ConfirmDate.GetBy()}
 	case *logv1.Command_LiftFence:

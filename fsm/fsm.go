@@ -96,6 +96,7 @@ type FSM struct {
 	version  atomic.Uint32 // copy of book's log version, for reading without the lock
 	events   ring
 	digests  digests
+	ancestry Ancestry
 	stage    stage // chunks of a backup that is being restored
 	tokens   atomic.Pointer[access.Table]
 	today    atomic.Int64  // copy of book's calendar date, for access token expiry
@@ -134,6 +135,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	named := f.named(e)
+	f.ancestry.extend(l, e, f.ledger.Now(), f.ledger.Grants)
 	o := f.applyEntry(l, e, named)
 	f.digests.add(Digest{l.Index, o.StateHash})
 	if f.opts.Observe != nil {
@@ -325,7 +327,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.unsaved.Store(0)
-	return &snapshot{status: f.statusLocked(), view: f.ledger.Freeze(), stage: f.stage, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
+	return &snapshot{status: f.statusLocked(), view: f.ledger.Freeze(), stage: f.stage, ancestry: f.ancestry, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
 }
 
 // Restore replaces the state with a snapshot. If the snapshot cannot be read, the old state is unchanged. If the
@@ -333,7 +335,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 // forever.
 func (f *FSM) Restore(r io.ReadCloser) error {
 	defer r.Close()
-	status, ledger, staged, tokens, err := readSnapshot(r, f.opts.Understands)
+	s, err := readSnapshot(r, f.opts.Understands)
 	if newer := (*NewerError)(nil); errors.As(err, &newer) {
 		f.opts.Fatal(err)
 	}
@@ -343,17 +345,18 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.unsaved.Store(0)
-	f.status = status
-	f.ledger = ledger
-	f.stage = staged
-	f.setVersion(status.LogVersion)
-	f.tokens.Store(tokens)
-	f.today.Store(int64(ledger.Calendar()))
+	f.status = s.status
+	f.ledger = s.ledger
+	f.stage = s.stage
+	f.ancestry = s.ancestry
+	f.setVersion(s.status.LogVersion)
+	f.tokens.Store(s.tokens)
+	f.today.Store(int64(s.ledger.Calendar()))
 	f.events.gap()
 	f.digests = digests{}
-	f.digests.add(Digest{status.AppliedIndex, status.StateHash})
+	f.digests.add(Digest{s.status.AppliedIndex, s.status.StateHash})
 	if f.opts.Restored != nil {
-		f.opts.Restored(f.statusLocked(), ledger)
+		f.opts.Restored(f.statusLocked(), s.ledger)
 	}
 	return nil
 }

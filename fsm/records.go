@@ -27,7 +27,7 @@ func headerRecord(st Status, h lease.Header) *logv1.SnapshotRecord {
 		Floor: uint64(h.Floor), High: uint64(h.High), Grants: h.Grants, Places: h.Places, Bookings: h.Bookings, Handles: h.Handles,
 		Recoveries: st.Recoveries, Lineage: st.Lineage,
 		Disputed: int64(h.Disputed), Jumps: jumps, Rewinds: h.Rewind.Count, RewindKept: int64(h.Rewind.Kept), RewindShift: int64(h.Rewind.Shift),
-		ForgottenUntil: int64(h.ForgottenUntil),
+		ForgottenUntil: int64(h.ForgottenUntil), LostSince: int64(h.LostSince),
 	}}}
 }
 
@@ -46,8 +46,8 @@ func fromHeader(x *logv1.SnapshotHeader) (Status, lease.Header) {
 	}
 	return st, lease.Header{
 		Disputed: lease.Date(x.Disputed), Jumps: jumps, Rewind: lease.Rewind{Count: x.Rewinds, Kept: lease.Date(x.RewindKept), Shift: lease.Date(x.RewindShift)},
-		ForgottenUntil: lease.Time(x.ForgottenUntil),
-		LogVersion:     x.Version, Now: lease.Time(x.Now), Calendar: lease.Date(x.Calendar), Anchor: lease.Date(x.Anchor), AnchorTime: lease.Time(x.AnchorTime),
+		ForgottenUntil: lease.Time(x.ForgottenUntil), LostSince: lease.Time(x.LostSince),
+		LogVersion: x.Version, Now: lease.Time(x.Now), Calendar: lease.Date(x.Calendar), Anchor: lease.Date(x.Anchor), AnchorTime: lease.Time(x.AnchorTime),
 		HeldSince: lease.Time(x.HeldSince), FenceUntil: lease.Time(x.FenceUntil), UnknownSince: lease.Time(x.UnknownSince),
 		ServedTo: lease.Turn{Priority: int(x.ServedPriority), Ticket: x.ServedTicket},
 		Floor:    lease.Token(x.Floor), High: lease.Token(x.High), Grants: x.Grants, Places: x.Places, Bookings: x.Bookings, Handles: x.Handles,

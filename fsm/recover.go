@@ -23,6 +23,8 @@ type Recovery struct {
 	Lineage string
 	// Fence is how long checkouts are blocked after the recovery. 0 selects the default of lease.Ledger.Recover.
 	Fence time.Duration
+	// Rehearsal gives the recovered cluster an identity of its own.
+	Rehearsal bool
 }
 
 // Recover turns the current state into the starting state of a recovered cluster. The recovered cluster gets a new
@@ -31,6 +33,11 @@ func (f *FSM) Recover(r Recovery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ledger.Recover(r.Fence)
+	if r.Rehearsal {
+		f.status.ClusterID = RehearsalID(f.status.ClusterID)
+		r.Lineage = RehearsalID(r.Lineage)
+		f.ledger.ForgetClusterKey()
+	}
 	f.stage = stage{}
 	f.status.Recoveries++
 	f.status.Lineage = r.Lineage
@@ -46,19 +53,27 @@ func (f *FSM) Recover(r Recovery) {
 
 // ReadStatus reads the status from a snapshot's header.
 func ReadStatus(in io.Reader) (Status, error) {
-	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
-	magic := make([]byte, len(snapshotMagic))
-	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
-		return Status{}, errors.New("this is not a Seatkeeper snapshot, or this build does not support its format")
-	}
-	rec, err := r.next()
+	header, err := readHeader(in)
 	if err != nil {
 		return Status{}, err
 	}
+	st, _ := fromHeader(header)
+	return st, nil
+}
+
+func readHeader(in io.Reader) (*logv1.SnapshotHeader, error) {
+	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
+	magic := make([]byte, len(snapshotMagic))
+	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
+		return nil, errNoSnapshot
+	}
+	rec, err := r.next()
+	if err != nil {
+		return nil, err
+	}
 	header, ok := rec.Kind.(*logv1.SnapshotRecord_Header)
 	if !ok {
-		return Status{}, errors.New("snapshot does not begin with its header")
+		return nil, errors.New("snapshot does not begin with its header")
 	}
-	st, _ := fromHeader(header.Header)
-	return st, nil
+	return header.Header, nil
 }

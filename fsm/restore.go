@@ -122,6 +122,9 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	f.stage = stage{}
 	f.ledger.Handles = max(f.ledger.Handles, old.Handles) // do not reuse the lease handles that were issued after the backup
 	f.setVersion(max(old.LogVersion, backup.LogVersion))  // never lower the version, because the log may already use it
+	if IsRehearsal(c.ClusterID) && !known {
+		f.ledger.ForgetClusterKey()
+	}
 	f.ledger.Resume(old, known)
 	f.tokens.Store(f.tokens.Load().After(backup.tokens, known))
 	f.exemptSessions(l.Index, backup.tokens)

@@ -28,10 +28,11 @@ var errNoSnapshot = errors.New("this is not a Seatkeeper snapshot, or this build
 
 // snapshot is a read-only copy of the state that is waiting to be written.
 type snapshot struct {
-	status Status
-	view   *lease.View
-	stage  stage
-	tokens *access.Table
+	status   Status
+	view     *lease.View
+	stage    stage
+	ancestry Ancestry
+	tokens   *access.Table
 
 	persisting func(Status) // may be nil
 }
@@ -41,7 +42,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if s.persisting != nil {
 		s.persisting(s.status)
 	}
-	if err := writeSnapshot(sink, s.status, s.view, s.stage, s.tokens); err != nil {
+	if err := s.write(sink); err != nil {
 		sink.Cancel()
 		return err
 	}
@@ -57,9 +58,8 @@ func (f *FSM) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	s := snap.(*snapshot)
 	c := &counter{w: w}
-	err = writeSnapshot(c, s.status, s.view, s.stage, s.tokens)
+	err = snap.(*snapshot).write(c)
 	return c.n, err
 }
 
@@ -122,10 +122,13 @@ func (w *recordWriter) end() error {
 	return w.w.Flush()
 }
 
-func writeSnapshot(out io.Writer, st Status, f *lease.View, staged stage, tokens *access.Table) error {
+func (s *snapshot) write(out io.Writer) error {
+	f := s.view
+	header := headerRecord(s.status, f.Header())
+	header.GetHeader().Spans = toSpans(s.ancestry, s.status.LogVersion)
 	w := newRecordWriter(out)
 	w.write([]byte(snapshotMagic))
-	w.put(headerRecord(st, f.Header()))
+	w.put(header)
 	if seed, ok := f.ClusterSeed(); ok {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_ClusterKey{ClusterKey: toClusterKey(seed)}})
 	}
@@ -161,8 +164,8 @@ func writeSnapshot(out io.Writer, st Status, f *lease.View, staged stage, tokens
 	for _, fence := range f.Fences() {
 		w.put(fenceRecord(fence))
 	}
-	putTokens(w, tokens.List())
-	staged.each(func(p RestorePart) bool {
+	putTokens(w, s.tokens.List())
+	s.stage.each(func(p RestorePart) bool {
 		return w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Staged{Staged: toPart(p)}})
 	})
 	return w.end()
@@ -185,61 +188,71 @@ func writePool(w *recordWriter, slot uint32, p *lease.PoolRecord) bool {
 	return flush()
 }
 
+// loaded is the content of a snapshot.
+type loaded struct {
+	status   Status
+	ledger   *lease.Ledger
+	stage    stage
+	ancestry Ancestry
+	tokens   *access.Table
+}
+
 // readSnapshot decodes and verifies a whole snapshot without touching the current state. It returns a
 // *NewerError if the snapshot's log version is higher than this node supports.
-func readSnapshot(in io.Reader, understands uint32) (st Status, ledger *lease.Ledger, staged stage, tokens *access.Table, err error) {
+func readSnapshot(in io.Reader, understands uint32) (s loaded, err error) {
 	crc := crc32.New(CRCTable)
 	r := &recordReader{r: bufio.NewReaderSize(in, 64<<10), crc: crc}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
-		return Status{}, nil, stage{}, nil, errNoSnapshot
+		return loaded{}, errNoSnapshot
 	}
 	var load *lease.Loader
 	var list []access.Token
 	for {
 		rec, err := r.next()
 		if err != nil {
-			return Status{}, nil, stage{}, nil, err
+			return loaded{}, err
 		}
 		switch k := rec.Kind.(type) {
 		case *logv1.SnapshotRecord_Header:
 			if k.Header.Version > understands {
-				return Status{}, nil, stage{}, nil, &NewerError{"the snapshot", k.Header.Version, understands}
+				return loaded{}, &NewerError{"the snapshot", k.Header.Version, understands}
 			}
 			if k.Header.Version < FirstVersion {
-				return Status{}, nil, stage{}, nil, errors.New("snapshot is damaged: its log version is 0")
+				return loaded{}, errors.New("snapshot is damaged: its log version is 0")
 			}
 			var h lease.Header
-			st, h = fromHeader(k.Header)
+			s.status, h = fromHeader(k.Header)
+			s.ancestry = fromSpans(k.Header.Spans)
 			load = lease.NewLoader(h)
 		case *logv1.SnapshotRecord_End:
 			if load == nil || k.End.Records != r.records-1 {
-				return Status{}, nil, stage{}, nil, fmt.Errorf("snapshot is damaged: its record count is %d, but should be %d", r.records-1, k.End.Records)
+				return loaded{}, fmt.Errorf("snapshot is damaged: its record count is %d, but should be %d", r.records-1, k.End.Records)
 			}
 			if err := r.checksum(); err != nil {
-				return Status{}, nil, stage{}, nil, err
+				return loaded{}, err
 			}
-			if tokens, err = loadTokens(list); err != nil {
-				return Status{}, nil, stage{}, nil, err
+			if s.tokens, err = loadTokens(list); err != nil {
+				return loaded{}, err
 			}
-			ledger, err := load.Finish()
-			return st, ledger, staged, tokens, err
+			s.ledger, err = load.Finish()
+			return s, err
 		case *logv1.SnapshotRecord_Token:
 			x, err := readToken(k.Token)
 			if err != nil {
-				return Status{}, nil, stage{}, nil, err
+				return loaded{}, err
 			}
 			list = append(list, x)
 		case *logv1.SnapshotRecord_Staged:
-			if refusal := staged.add(fromPart(k.Staged)); refusal != nil {
-				return Status{}, nil, stage{}, nil, fmt.Errorf("snapshot: %s", refusal.Message)
+			if refusal := s.stage.add(fromPart(k.Staged)); refusal != nil {
+				return loaded{}, fmt.Errorf("snapshot: %s", refusal.Message)
 			}
 		default:
 			if load == nil {
-				return Status{}, nil, stage{}, nil, errors.New("snapshot does not begin with its header")
+				return loaded{}, errors.New("snapshot does not begin with its header")
 			}
 			if err := loadRecord(load, rec); err != nil {
-				return Status{}, nil, stage{}, nil, err
+				return loaded{}, err
 			}
 			r.into = resetForReuse(rec)
 		}

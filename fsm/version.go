@@ -75,6 +75,7 @@ var since = map[protowire.Number]uint32{
 	190: 6, // checkout_v6
 	191: 6, // dispute_date
 	192: 6, // confirm_date
+	193: 6, // fence_lost_grants
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing
@@ -132,6 +133,9 @@ func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 	if c.Version > f.opts.Understands {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, &NewerError{"the cluster", c.Version, f.opts.Understands}))
 		return
+	}
+	if f.ledger.LogVersion < ancestryVersion && c.Version >= ancestryVersion {
+		f.ancestry.earlier = nil // older snapshots lack the spans, so replicas know different numbers of them
 	}
 	f.setVersion(max(f.ledger.LogVersion, c.Version))
 }

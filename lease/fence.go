@@ -102,7 +102,7 @@ func (ld *Ledger) refuseFenced(k featureKey) *Refusal {
 		return nil
 	}
 	left = max(left, ld.payerFenceOf(k).Sub(ld.Now()))
-	r := refuse(Overloaded, "feature %s: the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", k.feature, left.Round(time.Second))
+	r := refuse(Overloaded, "feature %s: %s; checkouts resume in %v", k.feature, ld.fenceCause(), left.Round(time.Second))
 	r.RetryAfter = left
 	return r
 }
@@ -206,6 +206,11 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 // coverLedger blocks each feature for the longest lease time that a ledger's licenses and policies allow. A feature is
 // blocked for longer if a live lease got a longer time from an earlier policy, or if an existing fence ends later.
 func (t leaseTimes) coverLedger(ld *Ledger) {
+	t.coverLeases(ld)
+	t.coverFences(ld)
+}
+
+func (t leaseTimes) coverLeases(ld *Ledger) {
 	ld.eachPool(func(i poolSlot, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
 		if x := ld.rulesOf(i); x != nil {
@@ -221,6 +226,9 @@ func (t leaseTimes) coverLedger(ld *Ledger) {
 		}
 		return true
 	})
+}
+
+func (t leaseTimes) coverFences(ld *Ledger) {
 	for _, f := range ld.fences {
 		if !f.Lifted {
 			t[f.key()] = max(t[f.key()], f.Until.Sub(ld.Now()))
@@ -333,7 +341,7 @@ func (ld *Ledger) fenceAlarms(tenant string) (list []Alarm) {
 		if ld.FenceUntil <= ld.Now() {
 			what += " of " + namesText(fenced)
 		}
-		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("the cluster was restored from a backup or recovered without a quorum, so %s are blocked for up to %v", what, left)})
+		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("%s, so %s are blocked for up to %v", ld.fenceCause(), what, left)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(lifted)) {
 		list = append(list, ld.liftedAlarm(name, lifted[name]))

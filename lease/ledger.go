@@ -144,6 +144,8 @@ func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {
 		return ld.applyPolicy(c)
 	case Fence:
 		return ld.fence()
+	case FenceLostGrants:
+		return ld.fenceLostGrants(c)
 	case LiftFence:
 		return ld.liftFence(c)
 	case CancelWaiter:

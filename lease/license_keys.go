@@ -180,6 +180,9 @@ func (ld *Ledger) offerClusterKey(seed ClusterSeed) {
 	}
 }
 
+// ForgetClusterKey removes the cluster key, so that a copy of a cluster cannot sign in the name of the original.
+func (ld *Ledger) ForgetClusterKey() { ld.clusterSeed = ClusterSeed{} }
+
 // ClusterSeed returns the cluster's private key, which must be used only for signing. ok is false if the
 // cluster has no key yet.
 func (ld *Ledger) ClusterSeed() (seed ClusterSeed, ok bool) {

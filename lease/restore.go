@@ -51,6 +51,7 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	if !known && ld.applies(fencesStopResumption) {
 		ld.ForgottenUntil = ld.Now().Add(ld.FenceLeft(""))
 	}
+	ld.LostSince = old.LostSince
 	ld.UnknownSince = old.UnknownSince
 	if !known && chosen == 0 && ld.applies(fencesPerFeature) {
 		ld.UnknownSince = max(ld.Now(), 1)

@@ -68,6 +68,8 @@ type Header struct {
 	UnknownSince Time
 	// ForgottenUntil is when the fences end that followed a restore or recovery without the later state.
 	ForgottenUntil Time
+	// LostSince is the time in the last FenceLostGrants command that had an effect.
+	LostSince Time
 	// ServedTo is the last waiting request that a command tried to serve before reaching its work limit. Only
 	// log version 5 uses it; see resumeMark.
 	ServedTo Turn

@@ -64,7 +64,8 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 	}
 	var trusted []string
 	o.s.cfg.Node.ReadStale(func(b *lease.Ledger) { trusted = b.TrustedKeys() })
-	r, err := o.s.cfg.Node.Restore(ctx, file.State(), cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), By: callerOf(ctx).Name})
+	how := cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), Rehearsal: options.GetRehearsal(), By: callerOf(ctx).Name}
+	r, err := o.s.cfg.Node.Restore(ctx, file.State(), how)
 	if err != nil {
 		return nil, badIfDamaged(err)
 	}

@@ -34,7 +34,7 @@ type Source struct {
 func New(ctx context.Context, state *fsm.Backup, store *history.Store) *Source {
 	s := &Source{file: File{Header: state.Header, Manifest: Manifest{HasState: true}}, state: state}
 	if store != nil && state.LogVersion >= HistoryVersion {
-		view := history.View{Cluster: state.Header.ClusterID, Index: state.Header.Index, Ledger: state.Ledger()}
+		view := history.View{Cluster: fsm.OriginalID(state.Header.ClusterID), Index: state.Header.Index, Ledger: state.Ledger()}
 		_ = s.addHistory(ctx, store, view, 0) // the file records the error
 	}
 	return s
@@ -176,7 +176,7 @@ func (s *Source) writeHistory(ctx context.Context, frames *history.FrameWriter) 
 		whole := false
 		err := s.store.Export(ctx, part, func(c *history.Chunk) error {
 			whole = whole || part.IsCompletedBy(c)
-			if c.ClusterId != s.file.Header.ClusterID { // another cluster's backup was restored in the meantime
+			if c.ClusterId != fsm.OriginalID(s.file.Header.ClusterID) { // another cluster's backup was restored in the meantime
 				return history.ErrUnavailable
 			}
 			return frames.Chunk(c)

@@ -54,7 +54,7 @@ func Open(cfg Config) (r *Recorder, err error) {
 // Observe records an applied entry; see fsm.Options.
 func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 	if !o.Stale {
-		r.History.Observe(history.Entry{Cluster: o.ClusterID, Index: l.Index, Events: events, Recounted: b.TakeRecounted()}, b)
+		r.History.Observe(history.Entry{Cluster: fsm.OriginalID(o.ClusterID), Index: l.Index, Events: events, Recounted: b.TakeRecounted()}, b)
 	}
 	if r.audit != nil {
 		r.audit.addObject(fsm.Audit(l, e, o, b, events))
@@ -66,7 +66,7 @@ func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.
 
 // Restored records that a snapshot has replaced the state.
 func (r *Recorder) Restored(s fsm.Status, b *lease.Ledger) {
-	r.History.Restored(s.ClusterID, s.AppliedIndex, b)
+	r.History.Restored(fsm.OriginalID(s.ClusterID), s.AppliedIndex, b)
 	if r.audit != nil {
 		r.audit.addLine(fsm.AuditState(s, b))
 	}

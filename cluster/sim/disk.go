@@ -23,6 +23,7 @@ type disk struct {
 	logs      map[uint64]*raft.Log
 	kv        map[string][]byte
 	snaps     []*diskSnapshot
+	applied   uint64 // last applied index, which a real node keeps in its high-water mark
 	hungUntil time.Time
 
 	writes int        // log, stable and snapshot writes so far
@@ -90,7 +91,7 @@ func (d *disk) durable() *disk {
 }
 
 func (d *disk) content() *disk {
-	return &disk{low: d.low, high: d.high, logs: maps.Clone(d.logs), kv: maps.Clone(d.kv), snaps: slices.Clone(d.snaps), writes: d.writes}
+	return &disk{low: d.low, high: d.high, logs: maps.Clone(d.logs), kv: maps.Clone(d.kv), snaps: slices.Clone(d.snaps), writes: d.writes, applied: d.applied}
 }
 
 // lie makes the disk acknowledge writes before they are durable.
@@ -104,6 +105,12 @@ func (d *disk) arm(n int, o outcome, then func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.armed = &powerFail{d.writes + n, o, then}
+}
+
+func (d *disk) markApplied(index uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.applied = max(d.applied, index)
 }
 
 func (d *disk) disarm() { d.mu.Lock(); defer d.mu.Unlock(); d.armed = nil }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -45,6 +46,9 @@ type run struct {
 	// steps holds the commands of the entry that is being applied.
 	steps []step
 }
+
+// shortestLog is the lowest number of entries that a node may keep behind its snapshot.
+const shortestLog = cluster.MaxEntriesInFlight + 1
 
 var errDown = errors.New("connection refused")
 
@@ -86,6 +90,7 @@ func (n *node) start() {
 			n.step(r, l, pb, reply, b, ev)
 		},
 		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, _ []lease.Event) {
+			d.markApplied(l.Index)
 			n.observe(r, l, e, o, b)
 		},
 	})
@@ -101,11 +106,17 @@ func (n *node) start() {
 	if e := n.w.cfg.snapshotEvery; e > 0 {
 		cfg.SnapshotThreshold = e
 		cfg.SnapshotInterval = 2 * time.Second
+		cfg.TrailingLogs = shortestLog
+	}
+	applied := d.fork().applied
+	ancestry, err := cluster.ReadAncestry(d, snapshots{d}, applied)
+	if err != nil {
+		panic(err)
 	}
 	c, err := cluster.New(cfg, cluster.Parts{
 		ID: string(n.id()), LogStore: d, StableStore: d, Snapshots: snapshots{d}, Transport: r.end,
-		Clocks: cluster.Clocks{Mono: n.mono, Wall: n.wall}, FSM: r.fsm, HandOver: n.handOver, Digest: n.asking(r.end),
-		Peers: n.askPeers(context.Background()), AskPeers: n.askPeers,
+		Clocks: cluster.Clocks{Mono: n.mono, Wall: n.wall}, FSM: r.fsm, HandOver: n.handOver, Ask: n.asking(r.end),
+		Applied: applied, Ancestry: ancestry, Peers: n.askPeers(context.Background(), ancestry.Last()), AskPeers: n.askPeers,
 	})
 	if err != nil {
 		n.w.mu.Lock()
@@ -263,27 +274,28 @@ func (n *node) propose(ctx context.Context, cmd lease.Command) (cluster.Applied,
 	return a, err
 }
 
-// asking returns a function that requests another node's state hash over the faulty network (see Parts.Digest).
-func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
-	return func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
+// asking returns a function that queries another node over the faulty network (see Parts.Ask).
+func (n *node) asking(e *endpoint) func(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error) {
+	return func(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error) {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 		defer cancel()
 		n.pause()
-		peer := n.w.nodes[slices.IndexFunc(n.w.nodes, func(m *node) bool { return m.id() == id })]
+		peer := n.w.nodes[slices.IndexFunc(n.w.nodes, func(m *node) bool { return m.id() == to.ID })]
 		arrives := e.net.pass(n.name, peer.name)
 		peer.mu.Lock()
 		r := peer.run
 		peer.mu.Unlock()
 		if r == nil || e.gone() {
-			return fsm.Digest{}, errNetwork // the peer is down, or the sender has crashed
+			return transport.Answer{}, errNetwork // the peer is down, or the sender has crashed
 		}
-		d := r.fsm.Digest(upTo)
+		a := r.node.Answer(q)
+		a.LogVersion = 0 // the simulator raises the log version itself
 		peer.pause()
 		if !arrives || !e.net.pass(peer.name, n.name) {
 			<-ctx.Done()
-			return fsm.Digest{}, errNetwork
+			return transport.Answer{}, errNetwork
 		}
-		return d, nil
+		return a, nil
 	}
 }
 
@@ -303,7 +315,7 @@ func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *le
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	if !r.dead {
+	if !r.dead && !n.w.unmonitored {
 		n.w.monitor.entry(n.name, l, e, o, steps)
 	}
 }
@@ -312,7 +324,7 @@ func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *le
 func (n *node) isNew(r *run, l *raft.Log) bool {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	return !r.dead && l.Index > n.w.monitor.high
+	return !r.dead && !n.w.unmonitored && l.Index > n.w.monitor.high
 }
 
 type state struct {

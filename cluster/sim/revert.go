@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// revertFault is enabled only by name. Together with network faults, it would produce the case that no node can
-// prevent: reverted nodes that reach no node with the newer entries.
+// revertFault is enabled only by name. Together with network faults, it would produce a fork, which RunFork
+// covers.
 var revertFault = fault{"revert", (*world).revert}
 
 // revert copies the disks, lets the cluster continue, and then restarts some or all followers from their copies. The
@@ -23,7 +24,7 @@ func (w *world) revert() (undo func()) {
 	if w.nemesis.IntN(2) == 0 { // the copies then also lack a term and a vote
 		w.leader().crash("before a revert", w.span(3*time.Second))
 	}
-	w.superviseUntil(5*time.Second+w.span(20*time.Second), func() bool { return false })
+	w.wait(5*time.Second + w.span(20*time.Second))
 	witness := w.leader()
 	if c := witness.current(); c == nil || !c.Leading() {
 		return nil
@@ -74,7 +75,7 @@ func (w *world) superviseUntil(limit time.Duration, done func() bool) bool {
 }
 
 // askPeers requests the other nodes' positions over the faulty network (see Parts.AskPeers).
-func (n *node) askPeers(context.Context) (positions []cluster.PeerPosition) {
+func (n *node) askPeers(_ context.Context, upTo uint64) (positions []cluster.PeerPosition) {
 	if n.w.cfg.Sabotage == NoRevertGuard {
 		return nil
 	}
@@ -89,7 +90,7 @@ func (n *node) askPeers(context.Context) (positions []cluster.PeerPosition) {
 			if c == nil {
 				return
 			}
-			p := cluster.PeerPosition{ID: c.ID(), Position: c.Position()}
+			p := cluster.PeerPosition{ID: c.ID(), Position: c.Position(), Landmark: c.Answer(transport.Question{UpTo: upTo}).Landmark}
 			// A peer that has crashed in the meantime may have reported writes that were discarded.
 			if peer.current() == c && n.w.net.pass(peer.name, n.name) {
 				mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -46,5 +47,16 @@ func TestRevertedNodesLoseEntriesWithoutTheGuard(t *testing.T) {
 	}
 	if t.Logf("%d of %d runs lost committed entries", lost, runs); lost == 0 {
 		t.Error("the fault has no effect")
+	}
+}
+
+func TestAServingQuorumKeepsServingWhenNodesReturnAfterAFork(t *testing.T) {
+	for i := range uint64(8 * *reverts) {
+		f := Fork{ReturningHasHigherTerm: i&1 != 0, Running: i&2 != 0, Compacted: i&4 != 0, LostLease: i&8 != 0}
+		synctest.Test(t, func(t *testing.T) {
+			if r := RunFork(*first+i, f); len(r.Violations) > 0 {
+				t.Errorf("%+v: %s", f, r)
+			}
+		})
 	}
 }

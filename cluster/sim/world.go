@@ -104,6 +104,8 @@ type world struct {
 	clients []*client
 	nemesis *rand.Rand
 	wallOK  bool // wall clocks never jump in this run, so entries carry real time
+	// unmonitored is set in a run that loses committed entries on purpose.
+	unmonitored bool
 
 	mu      sync.Mutex
 	monitor monitor

@@ -293,17 +293,6 @@ func (c *Log) MarkApplied(index uint64) {
 	}
 }
 
-// ForgetAppliedAfter lowers the applied index, because the entries after the given index are being overwritten.
-func (c *Log) ForgetAppliedAfter(index uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.Applied.Store(min(index, c.Applied.Load()))
-	c.mark.applied = min(index, c.mark.applied)
-	if c.marks != nil {
-		c.saveMark()
-	}
-}
-
 func (c *Log) saveMark() {
 	m := &c.mark
 	m.seq++

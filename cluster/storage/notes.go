@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// spentFile marks the data directory as invalidated and contains the reason. The file is never removed, because the
-// operator is expected to move the whole directory away.
+// spentFile marks the data directory as invalidated and contains the reason. The operator is expected to move the
+// whole directory away.
 const spentFile = "spent"
 
 // SpentError is returned for an invalidated data directory, which must never be used again. Restarting does not
@@ -30,6 +30,17 @@ type SpentError struct {
 
 func (e *SpentError) Error() string {
 	return fmt.Sprintf("%s; data directory %s can no longer be used: move it away and restart with an empty one to join as a new member", e.Why, e.Dir)
+}
+
+// intactReason begins the reason with which the release of log version 5 invalidated a node whose log had forked from the
+// leader's.
+const intactReason = "the leader lacks log entries that this node has committed"
+
+// isIntact reports whether an error is about a directory that was invalidated although nothing in it is damaged or outdated.
+// A recovery accepts such a directory.
+func isIntact(err error) bool {
+	var spent *SpentError
+	return errors.As(err, &spent) && strings.HasPrefix(spent.Why, intactReason)
 }
 
 // MarkSpent invalidates a data directory and records the reason. An earlier reason is not overwritten.

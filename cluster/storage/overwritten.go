@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -15,9 +14,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
-
-// overwrittenFiles matches the names of the copies of overwritten entries.
-const overwrittenFiles = "overwritten-*.jsonl"
 
 // savedEntry is one line of a copy.
 type savedEntry struct {
@@ -31,8 +27,8 @@ type savedEntry struct {
 	Data      []byte          `json:"data,omitempty"` // the content of an entry that cannot be decoded into Entry
 }
 
-// SaveOverwritten writes the log from the given index to its end into a new file in the data directory, with one line
-// of JSON for each entry. The committed argument is the last index that is known to be committed.
+// SaveOverwritten writes the log from the given index to its end into a file in the data directory, with one line
+// of JSON for each entry. The file is named after the date of the last entry, so that a restart adds no second copy. The committed argument is the last index that is known to be committed.
 func SaveOverwritten(dir string, logs raft.LogStore, from, committed uint64) (path string, err error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -40,8 +36,13 @@ func SaveOverwritten(dir string, logs raft.LogStore, from, committed uint64) (pa
 	}
 	var text bytes.Buffer
 	out := json.NewEncoder(&text)
-	for i := from; i <= last; i++ {
-		var l raft.Log
+	first, err := logs.FirstIndex()
+	if err != nil {
+		return "", err
+	}
+	var l raft.Log
+	for i := max(first, from); i <= last; i++ {
+		l = raft.Log{}
 		if err := logs.GetLog(i, &l); errors.Is(err, raft.ErrLogNotFound) {
 			continue // only the snapshot has this entry
 		} else if err != nil {
@@ -51,7 +52,7 @@ func SaveOverwritten(dir string, logs raft.LogStore, from, committed uint64) (pa
 			return "", err
 		}
 	}
-	path = filepath.Join(dir, fmt.Sprintf("overwritten-%s-%d.jsonl", time.Now().UTC().Format("20060102T150405Z"), from))
+	path = filepath.Join(dir, fmt.Sprintf("overwritten-%s-%d.jsonl", l.AppendedAt.UTC().Format("20060102T150405Z"), from))
 	return path, atomicfile.Write(path, text.Bytes())
 }
 
@@ -67,15 +68,4 @@ func describeEntry(l *raft.Log, committed uint64) savedEntry {
 		}
 	}
 	return saved
-}
-
-// OverwrittenCopies returns the paths of the files that SaveOverwritten has left in the data directory.
-func OverwrittenCopies(dir string) (paths []string) {
-	files, _ := os.ReadDir(dir) // a missing data directory has its own alarm
-	for _, f := range files {
-		if match, _ := filepath.Match(overwrittenFiles, f.Name()); match {
-			paths = append(paths, filepath.Join(dir, f.Name()))
-		}
-	}
-	return paths
 }

@@ -49,7 +49,7 @@ func OpenForRecovery(dir, name string) (_ *Dir, err error) {
 			d.Close()
 		}
 	}()
-	if err := CheckSpent(dir); err != nil {
+	if err := CheckSpent(dir); err != nil && !isIntact(err) {
 		return nil, err
 	}
 	if kept, err := finishRecovery(dir); err != nil {
@@ -82,6 +82,8 @@ type Recovered struct {
 	Index, Term uint64
 	State       *fsm.FSM
 	Former      []raft.Server // members before the recovery
+	// Rehearsal makes the recovered node forget the addresses of all former members.
+	Rehearsal bool
 }
 
 // Replace replaces the directory's contents with the recovered state, and returns the path where the old files are
@@ -145,6 +147,10 @@ func (r Recovered) writeNotes(dir, old string) error {
 	former, err := FormerMembers(old) // keep the addresses from earlier recoveries
 	if err != nil {
 		return err
+	}
+	if r.Rehearsal {
+		former = nil
+		r.Former = nil
 	}
 	var voters strings.Builder
 	for _, m := range r.Former {
@@ -224,6 +230,11 @@ func finishRecovery(dir string) (kept string, err error) {
 	}
 	for _, f := range recoveredFiles {
 		if err := swapIn(filepath.Join(ready, f), filepath.Join(dir, f), filepath.Join(kept, f)); err != nil {
+			return "", fmt.Errorf("completing the recovery in %s: %w", dir, err)
+		}
+	}
+	if isIntact(CheckSpent(dir)) {
+		if err := os.Rename(filepath.Join(dir, spentFile), filepath.Join(kept, spentFile)); err != nil {
 			return "", fmt.Errorf("completing the recovery in %s: %w", dir, err)
 		}
 	}

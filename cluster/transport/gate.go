@@ -1,7 +1,8 @@
 package transport
 
 import (
-	"sync"
+	"context"
+	"io"
 
 	"github.com/hashicorp/raft"
 )
@@ -24,14 +25,26 @@ type Position struct {
 	Committed EntryID `json:"committed"`
 }
 
-// Gate is a Raft transport that lets a node veto votes and inspect new entries before Raft sees them. Raft receives no
-// requests until Run is called.
+// A Guard decides which Raft requests a node sends and receives.
+type Guard interface {
+	// BeforeRequest returns an error if no request may be sent to the server. It may block until ctx is done.
+	BeforeRequest(ctx context.Context, to raft.Server) error
+	// AfterRequest receives the result of a request that was sent.
+	AfterRequest(to raft.ServerID, err error)
+	// Inspect returns an error if Raft must not see an incoming request. The drain function waits until Raft has
+	// handled all earlier requests, and returns false if the gate was closed first.
+	Inspect(from raft.ServerID, request any, drain func() bool) error
+}
+
+// Gate is a Raft transport that lets a node veto votes and other requests. No request passes until Run is called.
 type Gate struct {
 	raft.Transport
 	electable func(last EntryID) bool
+	guard     Guard // set when running is closed
 	out       chan raft.RPC
-	closed    chan struct{}
-	once      sync.Once
+	running   chan struct{}
+	open      context.Context // done when the gate is closed
+	close     context.CancelFunc
 }
 
 // preVoteGate is a Gate around a transport that supports pre-vote. See preVoteTransport.
@@ -43,11 +56,27 @@ type preVoteGate struct {
 // NewGate returns a gate and the transport to pass to Raft. The electable function decides whether a candidate whose
 // log ends with the given entry may receive votes and pre-votes. It applies to this node's own campaigns too.
 func NewGate(inner raft.Transport, electable func(last EntryID) bool) (*Gate, raft.Transport) {
-	g := &Gate{Transport: inner, electable: electable, out: make(chan raft.RPC), closed: make(chan struct{})}
+	g := &Gate{Transport: inner, electable: electable, out: make(chan raft.RPC), running: make(chan struct{})}
+	g.open, g.close = context.WithCancel(context.Background())
 	if pv, ok := inner.(raft.WithPreVote); ok {
 		return g, preVoteGate{g, pv}
 	}
 	return g, g
+}
+
+// send makes a request if the guard allows it.
+func (g *Gate) send(id raft.ServerID, target raft.ServerAddress, request func() error) error {
+	select {
+	case <-g.running:
+	case <-g.open.Done():
+		return raft.ErrTransportShutdown
+	}
+	if err := g.guard.BeforeRequest(g.open, raft.Server{ID: id, Address: target}); err != nil {
+		return err
+	}
+	err := request()
+	g.guard.AfterRequest(id, err)
+	return err
 }
 
 // RequestVote sends the request only if this node is electable. Otherwise the vote counts as refused.
@@ -55,7 +84,7 @@ func (g *Gate) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raf
 	if !g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) {
 		return nil
 	}
-	return g.Transport.RequestVote(id, target, req, resp)
+	return g.send(id, target, func() error { return g.Transport.RequestVote(id, target, req, resp) })
 }
 
 // RequestPreVote sends the request only if this node is electable. Otherwise the pre-vote counts as refused.
@@ -63,25 +92,37 @@ func (g preVoteGate) RequestPreVote(id raft.ServerID, target raft.ServerAddress,
 	if !g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) {
 		return nil
 	}
-	return g.inner.RequestPreVote(id, target, req, resp)
+	return g.send(id, target, func() error { return g.inner.RequestPreVote(id, target, req, resp) })
+}
+
+// AppendEntries sends the request if the guard allows it. Raft opens a pipeline only after such a request has succeeded.
+func (g *Gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	return g.send(id, target, func() error { return g.Transport.AppendEntries(id, target, req, resp) })
+}
+
+// InstallSnapshot sends the snapshot if the guard allows it.
+func (g *Gate) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	return g.send(id, target, func() error { return g.Transport.InstallSnapshot(id, target, req, resp, data) })
 }
 
 // Consumer returns the requests that have passed the gate.
 func (g *Gate) Consumer() <-chan raft.RPC { return g.out }
 
-// Run passes incoming requests to Raft until the gate is closed. It calls inspect for each request that carries
-// entries. If inspect returns an error, the sender receives the error and Raft does not see the request.
-func (g *Gate) Run(inspect func(*raft.AppendEntriesRequest) error) {
+// Run passes incoming requests to Raft until the gate is closed.
+func (g *Gate) Run(guard Guard) {
+	g.guard = guard
+	close(g.running)
 	in := g.Transport.Consumer()
 	for {
 		select {
 		case rpc := <-in:
-			if response, err := g.refusal(rpc.Command, inspect); response != nil {
+			if response, err := g.refusal(rpc.Command); response != nil {
 				rpc.Respond(response, err)
 			} else {
 				g.pass(rpc)
 			}
-		case <-g.closed:
+		case <-g.open.Done():
 			return
 		}
 	}
@@ -89,46 +130,49 @@ func (g *Gate) Run(inspect func(*raft.AppendEntriesRequest) error) {
 
 // refusal returns the response to a request that Raft must not see, or nil. A refused vote has term 0, which does not
 // affect the candidate's term.
-func (g *Gate) refusal(command any, inspect func(*raft.AppendEntriesRequest) error) (response any, err error) {
+func (g *Gate) refusal(command any) (response any, err error) {
+	var from []byte
+	electable := true
 	switch req := command.(type) {
 	case *raft.RequestVoteRequest:
-		if !g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) {
-			return &raft.RequestVoteResponse{}, nil
-		}
+		from, response = req.ID, &raft.RequestVoteResponse{}
+		electable = g.electable(EntryID{req.LastLogIndex, req.LastLogTerm})
 	case *raft.RequestPreVoteRequest:
-		if !g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) {
-			return &raft.RequestPreVoteResponse{}, nil
-		}
+		from, response = req.ID, &raft.RequestPreVoteResponse{}
+		electable = g.electable(EntryID{req.LastLogIndex, req.LastLogTerm})
 	case *raft.AppendEntriesRequest:
-		if len(req.Entries) > 0 {
-			if err := inspect(req); err != nil {
-				return &raft.AppendEntriesResponse{}, err
-			}
-		}
+		from, response = req.ID, &raft.AppendEntriesResponse{}
+	case *raft.InstallSnapshotRequest:
+		from, response = req.ID, &raft.InstallSnapshotResponse{}
+	default:
+		return nil, nil
 	}
-	return nil, nil
+	err = g.guard.Inspect(raft.ServerID(from), command, g.drain)
+	if err == nil && electable {
+		return nil, nil
+	}
+	return response, err
 }
 
 func (g *Gate) pass(rpc raft.RPC) bool {
 	select {
 	case g.out <- rpc:
 		return true
-	case <-g.closed:
+	case <-g.open.Done():
 		return false
 	}
 }
 
-// Drain waits until Raft has handled all requests that have passed the gate, and returns false if the gate was closed
-// first. Only the inspect function may call Drain. Raft handles one request at a time, so it is idle once it accepts
-// another one. Drain sends a request of term 0, which has no effect.
-func (g *Gate) Drain() bool {
+// drain relies on Raft handling one request at a time, so that it is idle once it accepts another one. A request of term 0
+// has no effect.
+func (g *Gate) drain() bool {
 	return g.pass(raft.RPC{RespChan: make(chan raft.RPCResponse, 1),
 		Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}})
 }
 
 // Close ends Run and closes the inner transport, if it can be closed.
 func (g *Gate) Close() error {
-	g.once.Do(func() { close(g.closed) })
+	g.close()
 	if c, ok := g.Transport.(raft.WithClose); ok {
 		return c.Close()
 	}

@@ -39,7 +39,7 @@ const (
 type Question struct {
 	ClusterID  string
 	LogVersion uint32 // the cluster's current log version
-	UpTo       uint64 // index of the requested state digest; 0 requests none
+	UpTo       uint64 // index of the requested state digest and landmark; 0 requests none
 	Recoveries uint64
 	From       string // the sender's server ID
 }
@@ -61,6 +61,12 @@ type Answer struct {
 	// Index and Hash are the responder's state digest (see fsm.Digest). Older builds do not send a digest.
 	Index uint64 `json:"index,omitempty"`
 	Hash  []byte `json:"hash,omitempty"`
+	// Landmark identifies the responder's log up to the requested index. Older builds do not send it.
+	Landmark fsm.Landmark `json:"landmark,omitzero"`
+	// Conflict is the index of a committed entry that one of the two nodes has tried to overwrite on the other.
+	Conflict uint64 `json:"conflict,omitempty"`
+	// NewestGrant identifies the newest lease of a responder that is left out because its log has forked.
+	NewestGrant uint64 `json:"grant,omitempty"`
 	// Faults lists the kinds of the responder's local alarms. KeysID is a fingerprint of the responder's trusted_keys
 	// setting.
 	Faults []string `json:"faults,omitempty"`

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var fenceCases = []string{"same cluster", "other cluster", "recovery", "fence lifted", "fences differ", "license installed later"}
+var fenceCases = []string{"same cluster", "other cluster", "recovery", "lost grants", "fence lifted", "fences differ", "license installed later"}
 
 // unknownFence is the minimum fence when nobody knows what was granted after the backup.
 const unknownFence = 4 * time.Minute
@@ -31,7 +31,20 @@ func fences(r *run) {
 	}
 	configure()
 	saved, minimum := c.Backup(), time.Duration(0)
-	switch kind := pick(r, "same cluster", "other cluster", "recovery"); kind {
+	var lostFor time.Duration
+	kinds := []string{"same cluster", "other cluster", "recovery"}
+	if r.version >= lease.LostGrantsVersion {
+		kinds = append(kinds, "lost grants")
+	}
+	switch kind := pick(r, kinds...); kind {
+	case "lost grants":
+		c.advance(time.Second)
+		loss := lease.FenceLostGrants{Since: c.now}
+		lostFor = r.Seconds(0, 230)
+		c.advance(lostFor)
+		c.must(loss)
+		minimum = unknownFence
+		r.Note(kind, true)
 	case "same cluster":
 		if r.OneIn(2) {
 			configure()
@@ -73,7 +86,7 @@ func fences(r *run) {
 			if _, ok := want[p]; !ok {
 				continue
 			}
-			if want[p] = max(want[p], minimum); lifted && (lift.Tenant == "" || lift.Tenant == tenant) {
+			if want[p] = max(want[p], minimum) - lostFor; lifted && (lift.Tenant == "" || lift.Tenant == tenant) {
 				want[p] = 0
 			}
 			products, times = append(products, p), append(times, want[p], max(0, want[p]-time.Millisecond))

@@ -44,7 +44,7 @@ func mixture(r *run) {
 
 var listingCases = slices.Concat(generatedCases, []string{
 	"RenewMany ok", "RenewAt ok", "Expire ok", "ExpireSession ok", "Dequeue ok", "ExpireBooking ok", "InstallLicense ok", "ApplyPolicy ok",
-	"Restore ok", "Fence ok", "Expire fenced", "Renew fenced", "Checkout forbidden", "Checkout stale_request",
+	"Restore ok", "Fence ok", "FenceLostGrants ok", "Expire fenced", "Renew fenced", "Checkout forbidden", "Checkout stale_request",
 	"Checkout no_seats", "Checkout no_feature", "Checkout license_expired", "Checkout too_many_requested",
 	"Borrow no_seats", "Borrow borrow_none_left", "Borrow borrow_too_long", "RenewBorrow borrow_off",
 	"restore of another cluster's backup", "preview compared", "duplicate request", "outdated request",

@@ -39,6 +39,7 @@ func processFamilies() []Family {
 		{Name: "power-all-torn", For: 2 * time.Second, Alone: true, begin: power(disk.Torn, true)},
 		{Name: "rolling-restart", For: time.Second, Alone: true, begin: rollingRestart},
 		{Name: "revert", For: time.Second, Alone: true, begin: revert},
+		{Name: "fork", For: time.Second, Alone: true, begin: fork},
 	}
 }
 

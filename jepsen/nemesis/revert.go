@@ -53,20 +53,13 @@ func revert(_ context.Context, a *attempt) (*active, error) {
 		}
 		reached = a.Probe.Applied(witness)
 		victims = slices.DeleteFunc(slices.Clone(a.Cluster.Nodes), func(x *node.Node) bool { return x == witness })
-		var errs []error
-		for _, x := range victims {
-			errs = append(errs, x.Kill())
-		}
+		errs := []error{killAll(victims)}
 		for _, x := range victims {
 			errs = append(errs, whileOff(x, func(data string) error { return replaceDir(data, filepath.Join(copies, x.Name)) }))
 		}
 		return errors.Join(errs...)
 	}, end: func(context.Context) (bool, string, error) {
-		var errs []error
-		for _, x := range victims {
-			errs = append(errs, x.Start())
-		}
-		return reached > copied, fmt.Sprintf("%d nodes were reverted from about entry %d to about entry %d", len(victims), reached, copied), errors.Join(errs...)
+		return reached > copied, fmt.Sprintf("%d nodes were reverted from about entry %d to about entry %d", len(victims), reached, copied), startAll(victims)
 	}}
 	return f.on(a.Cluster.Nodes, a.Cluster.Nodes), nil
 }

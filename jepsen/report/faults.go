@@ -24,7 +24,7 @@ var faultClasses = []struct {
 	prefixes []string
 }{
 	{"network", []string{"partition", "client-", "connection-limit", "half-open", "delay", "loss", "retry-storm", "slow-link", "duplicate", "reorder"}},
-	{"process", []string{"kill", "pause", "freeze", "starve", "rolling-restart", "revert"}},
+	{"process", []string{"kill", "pause", "freeze", "starve", "rolling-restart", "revert", "fork"}},
 	{"power", []string{"power"}},
 	{"disk", []string{"slow-disk", "hung-disk", "eio", "full-disk", "lying-fsync", "bit-flip", "truncate", "empty-disk"}},
 	{"clock", []string{"clock", "uptime"}},

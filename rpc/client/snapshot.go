@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -77,17 +78,23 @@ func download[Request, Response any, Piece interface {
 // After any other error, the cluster is unchanged. If the state was restored but its usage history was not, the
 // response has a HistoryError.
 func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forceClusterID bool) (*pb.SnapshotRestoreResponse, error) {
-	return c.upload(ctx, backup, forceClusterID, false)
+	return c.upload(ctx, backup, &pb.SnapshotRestoreRequest{ForceClusterId: forceClusterID})
+}
+
+// RehearseRestore restores another cluster's backup into this test cluster, which gets an identity of its own. The errors
+// are those of RestoreSnapshot.
+func (c *Client) RehearseRestore(ctx context.Context, backup io.ReadSeeker) (*pb.SnapshotRestoreResponse, error) {
+	return c.upload(ctx, backup, &pb.SnapshotRestoreRequest{Rehearsal: true})
 }
 
 // RestoreHistory adds the usage history of a backup to the cluster's, and leaves the state unchanged. The backup must be
 // one of this cluster. It is safe to repeat the call after any error.
 func (c *Client) RestoreHistory(ctx context.Context, backup io.ReadSeeker) error {
-	_, err := c.upload(ctx, backup, false, true)
+	_, err := c.upload(ctx, backup, &pb.SnapshotRestoreRequest{HistoryOnly: true})
 	return err
 }
 
-func (c *Client) upload(ctx context.Context, backup io.ReadSeeker, forceClusterID, historyOnly bool) (r *pb.SnapshotRestoreResponse, err error) {
+func (c *Client) upload(ctx context.Context, backup io.ReadSeeker, options *pb.SnapshotRestoreRequest) (r *pb.SnapshotRestoreResponse, err error) {
 	err = c.transfer(ctx, pb.Operator_SnapshotRestore_FullMethodName, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 		if _, err := backup.Seek(0, io.SeekStart); err != nil {
 			return &localError{err}
@@ -105,7 +112,12 @@ func (c *Client) upload(ctx context.Context, backup io.ReadSeeker, forceClusterI
 			if n == 0 && !first {
 				break
 			}
-			if stream.Send(&pb.SnapshotRestoreRequest{Data: buf[:n], ForceClusterId: first && forceClusterID, HistoryOnly: first && historyOnly}) != nil {
+			piece := &pb.SnapshotRestoreRequest{}
+			if first {
+				piece = proto.CloneOf(options)
+			}
+			piece.Data = buf[:n]
+			if stream.Send(piece) != nil {
 				break // CloseAndRecv returns the cause
 			}
 		}

@@ -274,6 +274,11 @@ var single = []mutant{
 		tests: []test{simulator("C8 F1", "revert")},
 	},
 	{
+		name: "forked", what: "nodes on different sides of a fork exchange Raft messages",
+		edits: []edit{{"cluster/forks.go", "return r.forked || r.conflict != 0", "return false"}},
+		tests: []test{{pkg: "cluster/sim", run: "^TestAServingQuorumKeepsServingWhenNodesReturnAfterAFork$", want: "deposed the leader"}},
+	},
+	{
 		name: "identity", what: "a node with an empty data directory keeps its old identity",
 		edits: []edit{{"cluster/storage/identity.go", "rand.Read(random[:])", ""}},
 	},

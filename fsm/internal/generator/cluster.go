@@ -79,7 +79,12 @@ func (g *Generator) recoverCluster() {
 }
 
 func (g *Generator) fence() {
-	g.propose(lease.Fence{})
+	if g.r.OneIn(2) {
+		g.propose(lease.Fence{})
+	} else {
+		ago := proptest.Pick(g.r, 0, time.Minute, time.Hour)
+		g.propose(lease.FenceLostGrants{Since: max(1, g.cluster.State().Status().Now.Add(-ago))})
+	}
 	g.waitForFence()
 }
 

@@ -15,7 +15,7 @@ import (
 
 func recoverCommand(a *cli.App) *cobra.Command {
 	var yes, dryRun bool
-	var fence time.Duration
+	var o cluster.RecoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover --config FILE",
 		Short: "Recover the cluster from one stopped node after a permanent loss of quorum",
@@ -30,9 +30,9 @@ again with their old data. The command cannot detect a running node that it
 cannot reach, and two old nodes that reach only each other would form a second
 cluster. Empty their data directories so that they join as new members.
 
-Warning: keep a test recovery isolated from production. If the recovered node
-has started serving and later connects to the old nodes, they shut down and
-refuse to restart with their data.
+To test a recovery on a copy of a node's data, add --rehearsal. The copy then
+becomes a separate cluster that can never affect the original. Without that
+flag, the old nodes shut down permanently when they learn of the recovery.
 
 Changes that the lost nodes acknowledged but this node never received are lost.
 To prevent a seat from being issued twice, each feature is fenced: it grants no
@@ -56,21 +56,24 @@ See docs/disaster-recovery.md.`,
 			if err := a.Use(l); err != nil {
 				return err
 			}
-			if fence < 0 {
-				return cli.Usagef("--fence %v is negative: use the longest TTL plus grace period of any license", fence)
+			if o.Fence < 0 {
+				return cli.Usagef("--fence %v is negative: use the longest TTL plus grace period of any license", o.Fence)
 			}
-			return recoverNode(a, l, fence, yes, dryRun)
+			return recoverNode(a, l, o, yes, dryRun)
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	f.BoolVar(&dryRun, "dry-run", false, "show what the recovery would do and lose, without changing anything")
-	f.DurationVar(&fence, "fence", 0, "minimum fence of every feature, to cover licenses that this node does not know (default 4m); a feature with longer leases is fenced for longer")
+	f.BoolVar(&o.Rehearsal, "rehearsal", false, "turn a copy of a node's data into a separate test cluster; the original cluster may be running")
+	f.DurationVar(&o.Fence, "fence", 0, "minimum fence of every feature, to cover licenses that this node does not know (default 4m); a feature with longer leases is fenced for longer")
 	return cmd
 }
 
-func recoverNode(a *cli.App, l *config.Loaded, fence time.Duration, yes, dryRun bool) error {
-	o := cluster.RecoverOptions{DataDir: l.DataDir, Name: l.Name, RaftAddress: config.Advertised(l.Raft.Bind, l.Raft.Advertise), Fence: fence}
+func recoverNode(a *cli.App, l *config.Loaded, o cluster.RecoverOptions, yes, dryRun bool) error {
+	o.DataDir = l.DataDir
+	o.Name = l.Name
+	o.RaftAddress = config.Advertised(l.Raft.Bind, l.Raft.Advertise)
 	certs, err := server.Certificates(l, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -99,6 +102,10 @@ func recoverNode(a *cli.App, l *config.Loaded, fence time.Duration, yes, dryRun 
 	}{r.Plan, kept}
 	return a.Print(done, func(t *cli.Table) {
 		t.Text("recovered: %s is now %s and the only voter; the old files are in %s", r.Plan.OldID, r.Plan.NewID, kept)
+		if o.Rehearsal {
+			t.Text("start this node to test the copy, whose cluster ID is %s", r.Plan.RehearsalID)
+			return
+		}
 		t.Text("start this node and wait until `seatkeeper status` shows it as the leader, then start the other nodes with empty data directories")
 	})
 }
@@ -133,6 +140,10 @@ func drawRecovery(t *cli.Table, p cluster.RecoveryPlan) {
 	t.Text("LOST: any later changes that the other nodes acknowledged; this node cannot tell what they were")
 	t.Text("kept: %s, %s, %s in use, %s", cli.Plural(p.Sessions, "session"), cli.Plural(p.Leases, "lease"), cli.Plural(p.Seats, "seat"), cli.Plural(p.Licenses, "license"))
 	t.Text("")
+	if p.RehearsalID != "" {
+		t.Text("afterwards: this data directory belongs to a separate test cluster, and can no longer be used in cluster %s", p.ClusterID)
+		return
+	}
 	t.Row("MEMBER UNTIL NOW", "RAFT ADDRESS", "VOTER", "TAKES CONNECTIONS")
 	for _, m := range p.Members {
 		t.Row(m.ID, m.Address, cli.YesNo(m.Voter), cli.YesNo(m.Answers))

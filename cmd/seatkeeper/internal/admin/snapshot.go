@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func SnapshotCommand(a *cli.App) *cobra.Command {
@@ -244,7 +245,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 }
 
 func snapshotRestoreCommand(a *cli.App) *cobra.Command {
-	var yes, forceID, historyOnly bool
+	var yes, forceID, rehearsal, historyOnly bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state of all tenants with a backup (- for stdin)",
@@ -262,7 +263,7 @@ the history of past days in the directory "history" next to it.
 Warning: never use --force-cluster-id while the original cluster is still
 running. That flag is for restoring into a new cluster that replaces a lost one.
 The new cluster then takes over the lost cluster's ID, to which licenses may be
-bound.
+bound. To test a backup on another cluster, use --rehearsal instead.
 
 See docs/disaster-recovery.md.`,
 		Example: `  seatkeeper snapshot restore cluster.backup
@@ -289,13 +290,14 @@ See docs/disaster-recovery.md.`,
 			if err := confirmRestore(a, info, yes); err != nil {
 				return err
 			}
-			return restoreSnapshot(cmd.Context(), a, info, days, forceID)
+			return restoreSnapshot(cmd.Context(), a, info, days, forceID, rehearsal)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	cmd.Flags().BoolVar(&forceID, "force-cluster-id", false, "restore a backup from another cluster and take over that cluster's ID")
 	cmd.Flags().BoolVar(&historyOnly, "history-only", false, "only add the backup's usage history, and leave the state unchanged")
-	cmd.MarkFlagsMutuallyExclusive("history-only", "force-cluster-id")
+	cmd.Flags().BoolVar(&rehearsal, "rehearsal", false, "restore a backup from another cluster into this test cluster, which can never affect the original")
+	cmd.MarkFlagsMutuallyExclusive("history-only", "force-cluster-id", "rehearsal")
 	return cmd
 }
 
@@ -317,7 +319,7 @@ func restorePrompt(madeAt time.Time) string {
 		madeAt.Local().Format("2006-01-02 15:04:05"), time.Since(madeAt).Round(time.Second))
 }
 
-func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []string, forceID bool) error {
+func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []string, forceID, rehearsal bool) error {
 	f, err := os.Open(info.File)
 	if err != nil {
 		return cli.Exitf(cli.ExitError1, "%s: %s", info.File, files.Message(err))
@@ -329,7 +331,13 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []
 	}
 	defer c.Close()
 	bar := newBar(a, "sending", info.Size)
-	r, err := c.Client.RestoreSnapshot(ctx, &countedFile{File: f, bar: bar}, forceID)
+	upload := &countedFile{File: f, bar: bar}
+	var r *pb.SnapshotRestoreResponse
+	if rehearsal {
+		r, err = c.Client.RehearseRestore(ctx, upload)
+	} else {
+		r, err = c.Client.RestoreSnapshot(ctx, upload, forceID)
+	}
 	bar.End()
 	if err != nil {
 		return cli.APIError(err)

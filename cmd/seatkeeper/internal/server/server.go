@@ -150,7 +150,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	}
 	var backups *backupScheduler
 	if l.Backups.Dir != "" {
-		if backups, err = newBackupScheduler(&l.Config, node, log.Named("backup"), registry); err != nil {
+		if backups, err = newBackupScheduler(&l.Config, production{node}, log.Named("backup"), registry); err != nil {
 			return errors.Join(err, node.Shutdown(ctx))
 		}
 	}
@@ -164,7 +164,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	node.SetTrustedKeys(l.TrustedKeys)
 	node.SetSharedSettings(l.SharedFingerprints())
 	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
-	go notify.New(node, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
+	go notify.New(production{node}, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if backups != nil {
 		go backups.run(watching)
 	}
@@ -378,3 +378,9 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	}
 	return waiting
 }
+
+// production hides the leadership of a rehearsal, which has the configuration of the original cluster. A rehearsal
+// therefore neither calls that cluster's webhooks nor deletes its backups.
+type production struct{ *cluster.Node }
+
+func (p production) Leading() bool { return p.Node.Leading() && !p.Rehearsal() }

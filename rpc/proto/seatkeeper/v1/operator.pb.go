@@ -123,7 +123,10 @@ type SnapshotRestoreRequest struct {
 	ForceClusterId bool `protobuf:"varint,2,opt,name=force_cluster_id,json=forceClusterId,proto3" json:"force_cluster_id,omitempty"`
 	// If true, only adds the file's usage history to the cluster's, and leaves the state unchanged. Adding the same history
 	// again changes nothing. Only the first message's value is used.
-	HistoryOnly   bool `protobuf:"varint,3,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
+	HistoryOnly bool `protobuf:"varint,3,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`
+	// If true, accepts a backup of a different cluster, and gives this cluster a new ID that marks it as a rehearsal. The
+	// backup's cluster key is not restored. Only the first message's value is used.
+	Rehearsal     bool `protobuf:"varint,4,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +178,13 @@ func (x *SnapshotRestoreRequest) GetForceClusterId() bool {
 func (x *SnapshotRestoreRequest) GetHistoryOnly() bool {
 	if x != nil {
 		return x.HistoryOnly
+	}
+	return false
+}
+
+func (x *SnapshotRestoreRequest) GetRehearsal() bool {
+	if x != nil {
+		return x.Rehearsal
 	}
 	return false
 }
@@ -407,11 +417,12 @@ const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"\x13SnapshotSaveRequest\x12'\n" +
 	"\x0fwithout_history\x18\x01 \x01(\bR\x0ewithoutHistory\"*\n" +
 	"\x14SnapshotSaveResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"y\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x97\x01\n" +
 	"\x16SnapshotRestoreRequest\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12(\n" +
 	"\x10force_cluster_id\x18\x02 \x01(\bR\x0eforceClusterId\x12!\n" +
-	"\fhistory_only\x18\x03 \x01(\bR\vhistoryOnly\"\xed\x02\n" +
+	"\fhistory_only\x18\x03 \x01(\bR\vhistoryOnly\x12\x1c\n" +
+	"\trehearsal\x18\x04 \x01(\bR\trehearsal\"\xed\x02\n" +
 	"\x17SnapshotRestoreResponse\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12*\n" +

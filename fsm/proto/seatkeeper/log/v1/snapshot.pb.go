@@ -580,8 +580,11 @@ type SnapshotHeader struct {
 	RewindKept     int64           `protobuf:"varint,193,opt,name=rewind_kept,json=rewindKept,proto3" json:"rewind_kept,omitempty"`
 	RewindShift    int64           `protobuf:"varint,194,opt,name=rewind_shift,json=rewindShift,proto3" json:"rewind_shift,omitempty"`
 	ForgottenUntil int64           `protobuf:"varint,195,opt,name=forgotten_until,json=forgottenUntil,proto3" json:"forgotten_until,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	LostSince      int64           `protobuf:"varint,196,opt,name=lost_since,json=lostSince,proto3" json:"lost_since,omitempty"`
+	// The ancestry of the log, oldest span first.
+	Spans         []*Span `protobuf:"bytes,197,rep,name=spans,proto3" json:"spans,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -838,6 +841,105 @@ func (x *SnapshotHeader) GetForgottenUntil() int64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetLostSince() int64 {
+	if x != nil {
+		return x.LostSince
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetSpans() []*Span {
+	if x != nil {
+		return x.Spans
+	}
+	return nil
+}
+
+// Span is a run of log entries that one leader wrote.
+type Span struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	First         uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint64                 `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	Began         int64                  `protobuf:"varint,5,opt,name=began,proto3" json:"began,omitempty"`
+	Grants        uint64                 `protobuf:"varint,6,opt,name=grants,proto3" json:"grants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Span) Reset() {
+	*x = Span{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Span) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Span) ProtoMessage() {}
+
+func (x *Span) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Span) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Span) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Span) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Span) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Span) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *Span) GetGrants() uint64 {
+	if x != nil {
+		return x.Grants
+	}
+	return 0
+}
+
 // CalendarJump is a large jump of the calendar, with the date before it and its cluster time.
 type CalendarJump struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -849,7 +951,7 @@ type CalendarJump struct {
 
 func (x *CalendarJump) Reset() {
 	*x = CalendarJump{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +963,7 @@ func (x *CalendarJump) String() string {
 func (*CalendarJump) ProtoMessage() {}
 
 func (x *CalendarJump) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[2]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +976,7 @@ func (x *CalendarJump) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarJump.ProtoReflect.Descriptor instead.
 func (*CalendarJump) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CalendarJump) GetFrom() int64 {
@@ -921,7 +1023,7 @@ type PoolRecord struct {
 
 func (x *PoolRecord) Reset() {
 	*x = PoolRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +1035,7 @@ func (x *PoolRecord) String() string {
 func (*PoolRecord) ProtoMessage() {}
 
 func (x *PoolRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[3]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1048,7 @@ func (x *PoolRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolRecord.ProtoReflect.Descriptor instead.
 func (*PoolRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PoolRecord) GetSlot() uint32 {
@@ -1101,7 +1203,7 @@ type FormerLicense struct {
 
 func (x *FormerLicense) Reset() {
 	*x = FormerLicense{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1215,7 @@ func (x *FormerLicense) String() string {
 func (*FormerLicense) ProtoMessage() {}
 
 func (x *FormerLicense) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[4]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1228,7 @@ func (x *FormerLicense) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerLicense.ProtoReflect.Descriptor instead.
 func (*FormerLicense) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FormerLicense) GetDocument() uint64 {
@@ -1161,7 +1263,7 @@ type PartitionedLicense struct {
 
 func (x *PartitionedLicense) Reset() {
 	*x = PartitionedLicense{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1275,7 @@ func (x *PartitionedLicense) String() string {
 func (*PartitionedLicense) ProtoMessage() {}
 
 func (x *PartitionedLicense) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[5]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1288,7 @@ func (x *PartitionedLicense) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionedLicense.ProtoReflect.Descriptor instead.
 func (*PartitionedLicense) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PartitionedLicense) GetLicense() *Licence {
@@ -1215,7 +1317,7 @@ type FeaturePartition struct {
 
 func (x *FeaturePartition) Reset() {
 	*x = FeaturePartition{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1329,7 @@ func (x *FeaturePartition) String() string {
 func (*FeaturePartition) ProtoMessage() {}
 
 func (x *FeaturePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[6]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1342,7 @@ func (x *FeaturePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeaturePartition.ProtoReflect.Descriptor instead.
 func (*FeaturePartition) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FeaturePartition) GetFeature() string {
@@ -1284,7 +1386,7 @@ type SeatRecords struct {
 
 func (x *SeatRecords) Reset() {
 	*x = SeatRecords{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1398,7 @@ func (x *SeatRecords) String() string {
 func (*SeatRecords) ProtoMessage() {}
 
 func (x *SeatRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[7]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1411,7 @@ func (x *SeatRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeatRecords.ProtoReflect.Descriptor instead.
 func (*SeatRecords) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SeatRecords) GetPool() uint32 {
@@ -1352,7 +1454,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1466,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[8]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1479,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Refusal) GetReason() string {
@@ -1422,7 +1524,7 @@ type LostRecord struct {
 
 func (x *LostRecord) Reset() {
 	*x = LostRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1536,7 @@ func (x *LostRecord) String() string {
 func (*LostRecord) ProtoMessage() {}
 
 func (x *LostRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[9]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1549,7 @@ func (x *LostRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRecord.ProtoReflect.Descriptor instead.
 func (*LostRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LostRecord) GetRef() *Ref {
@@ -1497,7 +1599,7 @@ type ReleasedRecord struct {
 
 func (x *ReleasedRecord) Reset() {
 	*x = ReleasedRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1611,7 @@ func (x *ReleasedRecord) String() string {
 func (*ReleasedRecord) ProtoMessage() {}
 
 func (x *ReleasedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[10]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1624,7 @@ func (x *ReleasedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedRecord.ProtoReflect.Descriptor instead.
 func (*ReleasedRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReleasedRecord) GetRef() *Ref {
@@ -1567,7 +1669,7 @@ type DoneRecord struct {
 
 func (x *DoneRecord) Reset() {
 	*x = DoneRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1681,7 @@ func (x *DoneRecord) String() string {
 func (*DoneRecord) ProtoMessage() {}
 
 func (x *DoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[11]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1694,7 @@ func (x *DoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoneRecord.ProtoReflect.Descriptor instead.
 func (*DoneRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DoneRecord) GetKind() uint32 {
@@ -1668,7 +1770,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1782,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[12]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1795,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SessionRecord) GetSlot() uint32 {
@@ -1865,7 +1967,7 @@ type GroupRecord struct {
 
 func (x *GroupRecord) Reset() {
 	*x = GroupRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1979,7 @@ func (x *GroupRecord) String() string {
 func (*GroupRecord) ProtoMessage() {}
 
 func (x *GroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[13]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1992,7 @@ func (x *GroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
 func (*GroupRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GroupRecord) GetSlot() uint32 {
@@ -1964,7 +2066,7 @@ type LeaseRecord struct {
 
 func (x *LeaseRecord) Reset() {
 	*x = LeaseRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2078,7 @@ func (x *LeaseRecord) String() string {
 func (*LeaseRecord) ProtoMessage() {}
 
 func (x *LeaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[14]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2091,7 @@ func (x *LeaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRecord.ProtoReflect.Descriptor instead.
 func (*LeaseRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseRecord) GetSlot() uint32 {
@@ -2125,7 +2227,7 @@ type PinRecord struct {
 
 func (x *PinRecord) Reset() {
 	*x = PinRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2239,7 @@ func (x *PinRecord) String() string {
 func (*PinRecord) ProtoMessage() {}
 
 func (x *PinRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2252,7 @@ func (x *PinRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinRecord.ProtoReflect.Descriptor instead.
 func (*PinRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PinRecord) GetSlot() uint32 {
@@ -2202,7 +2304,7 @@ type BorrowKeyRecord struct {
 
 func (x *BorrowKeyRecord) Reset() {
 	*x = BorrowKeyRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2316,7 @@ func (x *BorrowKeyRecord) String() string {
 func (*BorrowKeyRecord) ProtoMessage() {}
 
 func (x *BorrowKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2329,7 @@ func (x *BorrowKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowKeyRecord.ProtoReflect.Descriptor instead.
 func (*BorrowKeyRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BorrowKeyRecord) GetKid() string {
@@ -2283,7 +2385,7 @@ type OverdrawnRecord struct {
 
 func (x *OverdrawnRecord) Reset() {
 	*x = OverdrawnRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2397,7 @@ func (x *OverdrawnRecord) String() string {
 func (*OverdrawnRecord) ProtoMessage() {}
 
 func (x *OverdrawnRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2410,7 @@ func (x *OverdrawnRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverdrawnRecord.ProtoReflect.Descriptor instead.
 func (*OverdrawnRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OverdrawnRecord) GetRef() *Ref {
@@ -2389,7 +2491,7 @@ type DrawRecord struct {
 
 func (x *DrawRecord) Reset() {
 	*x = DrawRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2503,7 @@ func (x *DrawRecord) String() string {
 func (*DrawRecord) ProtoMessage() {}
 
 func (x *DrawRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2516,7 @@ func (x *DrawRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrawRecord.ProtoReflect.Descriptor instead.
 func (*DrawRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DrawRecord) GetSlot() uint32 {
@@ -2463,7 +2565,7 @@ type RefusedRecord struct {
 
 func (x *RefusedRecord) Reset() {
 	*x = RefusedRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2577,7 @@ func (x *RefusedRecord) String() string {
 func (*RefusedRecord) ProtoMessage() {}
 
 func (x *RefusedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2590,7 @@ func (x *RefusedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedRecord.ProtoReflect.Descriptor instead.
 func (*RefusedRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RefusedRecord) GetItem() *Item {
@@ -2536,7 +2638,7 @@ type PlaceRecord struct {
 
 func (x *PlaceRecord) Reset() {
 	*x = PlaceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2650,7 @@ func (x *PlaceRecord) String() string {
 func (*PlaceRecord) ProtoMessage() {}
 
 func (x *PlaceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2663,7 @@ func (x *PlaceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceRecord.ProtoReflect.Descriptor instead.
 func (*PlaceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlaceRecord) GetSlot() uint32 {
@@ -2714,7 +2816,7 @@ type StirredRecord struct {
 
 func (x *StirredRecord) Reset() {
 	*x = StirredRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2828,7 @@ func (x *StirredRecord) String() string {
 func (*StirredRecord) ProtoMessage() {}
 
 func (x *StirredRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2841,7 @@ func (x *StirredRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StirredRecord.ProtoReflect.Descriptor instead.
 func (*StirredRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StirredRecord) GetPools() []uint32 {
@@ -2770,7 +2872,7 @@ type BookingRecord struct {
 
 func (x *BookingRecord) Reset() {
 	*x = BookingRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2884,7 @@ func (x *BookingRecord) String() string {
 func (*BookingRecord) ProtoMessage() {}
 
 func (x *BookingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2897,7 @@ func (x *BookingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingRecord.ProtoReflect.Descriptor instead.
 func (*BookingRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BookingRecord) GetSlot() uint32 {
@@ -2895,7 +2997,7 @@ type BookedLineRecord struct {
 
 func (x *BookedLineRecord) Reset() {
 	*x = BookedLineRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3009,7 @@ func (x *BookedLineRecord) String() string {
 func (*BookedLineRecord) ProtoMessage() {}
 
 func (x *BookedLineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3022,7 @@ func (x *BookedLineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedLineRecord.ProtoReflect.Descriptor instead.
 func (*BookedLineRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BookedLineRecord) GetItem() *Item {
@@ -2965,7 +3067,7 @@ type BookedLeaseRecord struct {
 
 func (x *BookedLeaseRecord) Reset() {
 	*x = BookedLeaseRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3079,7 @@ func (x *BookedLeaseRecord) String() string {
 func (*BookedLeaseRecord) ProtoMessage() {}
 
 func (x *BookedLeaseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3092,7 @@ func (x *BookedLeaseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedLeaseRecord.ProtoReflect.Descriptor instead.
 func (*BookedLeaseRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BookedLeaseRecord) GetSlot() uint32 {
@@ -3042,7 +3144,7 @@ type FenceRecord struct {
 
 func (x *FenceRecord) Reset() {
 	*x = FenceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3156,7 @@ func (x *FenceRecord) String() string {
 func (*FenceRecord) ProtoMessage() {}
 
 func (x *FenceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3169,7 @@ func (x *FenceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRecord.ProtoReflect.Descriptor instead.
 func (*FenceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FenceRecord) GetTenant() string {
@@ -3115,7 +3217,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3229,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3242,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SnapshotEnd) GetRecords() uint64 {
@@ -3159,7 +3261,7 @@ type TrustedKeyRecord struct {
 
 func (x *TrustedKeyRecord) Reset() {
 	*x = TrustedKeyRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3273,7 @@ func (x *TrustedKeyRecord) String() string {
 func (*TrustedKeyRecord) ProtoMessage() {}
 
 func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3286,7 @@ func (x *TrustedKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustedKeyRecord.ProtoReflect.Descriptor instead.
 func (*TrustedKeyRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TrustedKeyRecord) GetKey() string {
@@ -3207,7 +3309,7 @@ type PriceRecord struct {
 
 func (x *PriceRecord) Reset() {
 	*x = PriceRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3321,7 @@ func (x *PriceRecord) String() string {
 func (*PriceRecord) ProtoMessage() {}
 
 func (x *PriceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3334,7 @@ func (x *PriceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceRecord.ProtoReflect.Descriptor instead.
 func (*PriceRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PriceRecord) GetTenant() string {
@@ -3286,7 +3388,7 @@ type CutoffRecord struct {
 
 func (x *CutoffRecord) Reset() {
 	*x = CutoffRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3400,7 @@ func (x *CutoffRecord) String() string {
 func (*CutoffRecord) ProtoMessage() {}
 
 func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3413,7 @@ func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutoffRecord.ProtoReflect.Descriptor instead.
 func (*CutoffRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CutoffRecord) GetTenant() string {
@@ -3402,7 +3504,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
 	"trustedKey\x12Y\n" +
 	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicenseB\x06\n" +
-	"\x04kind\"\x82\b\n" +
+	"\x04kind\"\xd2\b\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3447,7 +3549,17 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\vrewind_kept\x18\xc1\x01 \x01(\x03R\n" +
 	"rewindKept\x12\"\n" +
 	"\frewind_shift\x18\xc2\x01 \x01(\x03R\vrewindShift\x12(\n" +
-	"\x0fforgotten_until\x18\xc3\x01 \x01(\x03R\x0eforgottenUntil\"2\n" +
+	"\x0fforgotten_until\x18\xc3\x01 \x01(\x03R\x0eforgottenUntil\x12\x1e\n" +
+	"\n" +
+	"lost_since\x18\xc4\x01 \x01(\x03R\tlostSince\x12.\n" +
+	"\x05spans\x18\xc5\x01 \x03(\v2\x17.seatkeeper.log.v1.SpanR\x05spans\"\x82\x01\n" +
+	"\x04Span\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x04 \x01(\x04R\x04last\x12\x14\n" +
+	"\x05began\x18\x05 \x01(\x03R\x05began\x12\x16\n" +
+	"\x06grants\x18\x06 \x01(\x04R\x06grants\"2\n" +
 	"\fCalendarJump\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\"\x82\x05\n" +
@@ -3694,114 +3806,116 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
-	(*CalendarJump)(nil),         // 2: seatkeeper.log.v1.CalendarJump
-	(*PoolRecord)(nil),           // 3: seatkeeper.log.v1.PoolRecord
-	(*FormerLicense)(nil),        // 4: seatkeeper.log.v1.FormerLicense
-	(*PartitionedLicense)(nil),   // 5: seatkeeper.log.v1.PartitionedLicense
-	(*FeaturePartition)(nil),     // 6: seatkeeper.log.v1.FeaturePartition
-	(*SeatRecords)(nil),          // 7: seatkeeper.log.v1.SeatRecords
-	(*Refusal)(nil),              // 8: seatkeeper.log.v1.Refusal
-	(*LostRecord)(nil),           // 9: seatkeeper.log.v1.LostRecord
-	(*ReleasedRecord)(nil),       // 10: seatkeeper.log.v1.ReleasedRecord
-	(*DoneRecord)(nil),           // 11: seatkeeper.log.v1.DoneRecord
-	(*SessionRecord)(nil),        // 12: seatkeeper.log.v1.SessionRecord
-	(*GroupRecord)(nil),          // 13: seatkeeper.log.v1.GroupRecord
-	(*LeaseRecord)(nil),          // 14: seatkeeper.log.v1.LeaseRecord
-	(*PinRecord)(nil),            // 15: seatkeeper.log.v1.PinRecord
-	(*BorrowKeyRecord)(nil),      // 16: seatkeeper.log.v1.BorrowKeyRecord
-	(*OverdrawnRecord)(nil),      // 17: seatkeeper.log.v1.OverdrawnRecord
-	(*DrawRecord)(nil),           // 18: seatkeeper.log.v1.DrawRecord
-	(*RefusedRecord)(nil),        // 19: seatkeeper.log.v1.RefusedRecord
-	(*PlaceRecord)(nil),          // 20: seatkeeper.log.v1.PlaceRecord
-	(*StirredRecord)(nil),        // 21: seatkeeper.log.v1.StirredRecord
-	(*BookingRecord)(nil),        // 22: seatkeeper.log.v1.BookingRecord
-	(*BookedLineRecord)(nil),     // 23: seatkeeper.log.v1.BookedLineRecord
-	(*BookedLeaseRecord)(nil),    // 24: seatkeeper.log.v1.BookedLeaseRecord
-	(*FenceRecord)(nil),          // 25: seatkeeper.log.v1.FenceRecord
-	(*SnapshotEnd)(nil),          // 26: seatkeeper.log.v1.SnapshotEnd
-	(*TrustedKeyRecord)(nil),     // 27: seatkeeper.log.v1.TrustedKeyRecord
-	(*PriceRecord)(nil),          // 28: seatkeeper.log.v1.PriceRecord
-	(*CutoffRecord)(nil),         // 29: seatkeeper.log.v1.CutoffRecord
-	(*Licence)(nil),              // 30: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),          // 31: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),           // 32: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),               // 33: seatkeeper.log.v1.Policy
-	(*Token)(nil),                // 34: seatkeeper.log.v1.Token
-	(*Note)(nil),                 // 35: seatkeeper.log.v1.Note
-	(*MirrorRecord)(nil),         // 36: seatkeeper.log.v1.MirrorRecord
-	(*ExternalPoolRecord)(nil),   // 37: seatkeeper.log.v1.ExternalPoolRecord
-	(*ExternalHolderRecord)(nil), // 38: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 39: seatkeeper.log.v1.Terms
-	(*Ref)(nil),                  // 40: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 41: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 42: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 43: seatkeeper.log.v1.Job
+	(*Span)(nil),                 // 2: seatkeeper.log.v1.Span
+	(*CalendarJump)(nil),         // 3: seatkeeper.log.v1.CalendarJump
+	(*PoolRecord)(nil),           // 4: seatkeeper.log.v1.PoolRecord
+	(*FormerLicense)(nil),        // 5: seatkeeper.log.v1.FormerLicense
+	(*PartitionedLicense)(nil),   // 6: seatkeeper.log.v1.PartitionedLicense
+	(*FeaturePartition)(nil),     // 7: seatkeeper.log.v1.FeaturePartition
+	(*SeatRecords)(nil),          // 8: seatkeeper.log.v1.SeatRecords
+	(*Refusal)(nil),              // 9: seatkeeper.log.v1.Refusal
+	(*LostRecord)(nil),           // 10: seatkeeper.log.v1.LostRecord
+	(*ReleasedRecord)(nil),       // 11: seatkeeper.log.v1.ReleasedRecord
+	(*DoneRecord)(nil),           // 12: seatkeeper.log.v1.DoneRecord
+	(*SessionRecord)(nil),        // 13: seatkeeper.log.v1.SessionRecord
+	(*GroupRecord)(nil),          // 14: seatkeeper.log.v1.GroupRecord
+	(*LeaseRecord)(nil),          // 15: seatkeeper.log.v1.LeaseRecord
+	(*PinRecord)(nil),            // 16: seatkeeper.log.v1.PinRecord
+	(*BorrowKeyRecord)(nil),      // 17: seatkeeper.log.v1.BorrowKeyRecord
+	(*OverdrawnRecord)(nil),      // 18: seatkeeper.log.v1.OverdrawnRecord
+	(*DrawRecord)(nil),           // 19: seatkeeper.log.v1.DrawRecord
+	(*RefusedRecord)(nil),        // 20: seatkeeper.log.v1.RefusedRecord
+	(*PlaceRecord)(nil),          // 21: seatkeeper.log.v1.PlaceRecord
+	(*StirredRecord)(nil),        // 22: seatkeeper.log.v1.StirredRecord
+	(*BookingRecord)(nil),        // 23: seatkeeper.log.v1.BookingRecord
+	(*BookedLineRecord)(nil),     // 24: seatkeeper.log.v1.BookedLineRecord
+	(*BookedLeaseRecord)(nil),    // 25: seatkeeper.log.v1.BookedLeaseRecord
+	(*FenceRecord)(nil),          // 26: seatkeeper.log.v1.FenceRecord
+	(*SnapshotEnd)(nil),          // 27: seatkeeper.log.v1.SnapshotEnd
+	(*TrustedKeyRecord)(nil),     // 28: seatkeeper.log.v1.TrustedKeyRecord
+	(*PriceRecord)(nil),          // 29: seatkeeper.log.v1.PriceRecord
+	(*CutoffRecord)(nil),         // 30: seatkeeper.log.v1.CutoffRecord
+	(*Licence)(nil),              // 31: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 32: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 33: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 34: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 35: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 36: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 37: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 38: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 39: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 40: seatkeeper.log.v1.Terms
+	(*Ref)(nil),                  // 41: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 42: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 43: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 44: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	30, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
-	7,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
-	12, // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
-	13, // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
-	14, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
-	26, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	31, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	32, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	18, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
-	15, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	33, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
-	20, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
-	21, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
-	22, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
-	24, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
-	16, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
-	17, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	34, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	35, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
-	25, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
-	28, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	36, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
-	37, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
-	38, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
-	29, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
-	27, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
-	5,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
-	2,  // 29: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
-	39, // 30: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	4,  // 31: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
-	30, // 32: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
-	6,  // 33: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
-	40, // 34: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	40, // 35: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	8,  // 36: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	40, // 37: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	10, // 38: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	9,  // 39: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	19, // 40: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	41, // 41: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	11, // 42: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	9,  // 43: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	40, // 44: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	41, // 45: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	42, // 46: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	8,  // 47: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	42, // 48: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	43, // 49: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	41, // 50: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	41, // 51: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	23, // 52: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	43, // 53: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	42, // 54: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	31, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	4,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
+	8,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
+	13, // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
+	14, // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
+	15, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
+	27, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
+	32, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	33, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	19, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
+	16, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
+	34, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	21, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
+	22, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
+	23, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
+	25, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
+	17, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
+	18, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
+	35, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	36, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	26, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
+	29, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
+	37, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	38, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	39, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	30, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
+	28, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
+	6,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
+	3,  // 29: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
+	2,  // 30: seatkeeper.log.v1.SnapshotHeader.spans:type_name -> seatkeeper.log.v1.Span
+	40, // 31: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	5,  // 32: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
+	31, // 33: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
+	7,  // 34: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
+	41, // 35: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	41, // 36: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	9,  // 37: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	41, // 38: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	11, // 39: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	10, // 40: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	20, // 41: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	42, // 42: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	12, // 43: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	10, // 44: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	41, // 45: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	42, // 46: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	43, // 47: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	9,  // 48: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	43, // 49: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	44, // 50: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	42, // 51: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	42, // 52: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	24, // 53: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	44, // 54: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	43, // 55: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3842,14 +3956,14 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_TrustedKey)(nil),
 		(*SnapshotRecord_PartitionedLicense)(nil),
 	}
-	file_seatkeeper_log_v1_snapshot_proto_msgTypes[3].OneofWrappers = []any{}
+	file_seatkeeper_log_v1_snapshot_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
