@@ -158,6 +158,14 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 	if own.Booking != "" || lingered || len(s.after.pools[pool].rulesFor(lease.RuleReserve, g.Principal)) > 0 {
 		return nil // it may have got seats that those ahead could not have
 	}
+	for _, e := range s.events {
+		// A grant can make the session's own earlier request invalid. That request was still waiting at the time of the grant.
+		x, waited := s.before.place(e.Ticket)
+		invalidated := waited && e.Kind == lease.Dequeued && e.Reason == lease.Invalid && e.Session == g.Session
+		if invalidated && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
+			own = x
+		}
+	}
 	claimed := 0
 	for _, x := range s.after.places {
 		if !servedBefore(x, own) || x.Aside || !s.inReach(x, pool) {
