@@ -48,6 +48,8 @@ type holding struct {
 	drawn lease.Drawn
 	// mirrored is true if the seats belong to a third-party server, so that no license applies.
 	mirrored bool
+	// reported is true if a third-party server has granted the lease, so that the ledger could not refuse it.
+	reported bool
 	granted  lease.Time
 	// coveredIn is the last era in which the ledger treated the lease as covered by a license.
 	coveredIn int
@@ -182,7 +184,7 @@ func (a *account) record(s result, ledger *lease.Ledger) {
 		a.checkEnd(h, granted)
 	}
 	for _, h := range granted {
-		if !h.mirrored {
+		if !h.mirrored && !h.reported {
 			a.checkCapacity(h, before)
 			a.checkCovered(h)
 			a.checkAccepted(s, h)
@@ -198,6 +200,7 @@ func (a *account) newHolding(e lease.Event, listing []lease.Lease) *holding {
 		Ref: e.Lease, family: family{product: product{e.Tenant, e.Vendor, e.Feature}}, number: a.grants, version: e.Version,
 		count: e.Count, client: generator.ClientNumber(e.Session), who: e.Principal, charge: int(e.Charge), granted: a.now,
 	}
+	h.reported = e.InstanceID == lease.MirrorProjectPrefix+generator.MirrorName
 	if e.External.Mirror == generator.MirrorName {
 		h.mirrored = true
 		h.vendor = "third party" // so that the terms of installed licenses do not apply
