@@ -26,6 +26,9 @@ func (n *Node) Alarms() []string { return lease.AlarmTexts(n.Raised()) }
 
 // Raised returns the active alarms of this node, and those of other nodes that it knows about.
 func (n *Node) Raised() (out []lease.Alarm) {
+	if n.knowsItIsRetired() { // what it knows about the cluster is outdated
+		return slices.DeleteFunc(n.faultAlarms(), func(a lease.Alarm) bool { return a.Kind != FaultRetired })
+	}
 	raise := func(kind string, texts ...string) {
 		for _, text := range texts {
 			out = append(out, lease.Alarm{Kind: kind, Subject: subjectOf(text), Text: text})

@@ -128,8 +128,16 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	return a
 }
 
-// respond handles queries from other nodes while this node is running.
+// respond handles queries from other nodes while this node is running. A retired node learns only that it is retired.
 func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Answer)) {
+	if n.LockedOut(q.From) {
+		if !byID { // see startingResponder
+			a := shortAnswer(n.self(), false)
+			a.AskerRetired = true
+			reply(a)
+		}
+		return
+	}
 	if byID {
 		reply(n.Answer(q))
 		n.failIfTooOld(q)

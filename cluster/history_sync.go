@@ -86,7 +86,13 @@ func (n *Node) serveHistory(ctx context.Context, conn net.Conn) {
 			return
 		}
 		if r.Part != nil {
-			if err = store.Export(ctx, *r.Part, out.Chunk); err == nil {
+			send := func(c *history.Chunk) error {
+				if !n.isMember(r.From) {
+					return errors.New("the peer is no longer a member")
+				}
+				return out.Chunk(c)
+			}
+			if err = store.Export(ctx, *r.Part, send); err == nil {
 				err = out.End()
 			}
 			continue
@@ -207,15 +213,15 @@ func (n *Node) rememberInventory(id string, inventory history.Inventory) {
 var ErrCopyingHistory = errors.New("the leader is still fetching usage history from other members")
 
 // CheckHistoryKept returns an error if a member had a part of the usage history that this node lacks, when this node last
-// compared their histories. The error wraps ErrCopyingHistory if a member that is still running has that part too.
+// compared their histories. The error wraps ErrCopyingHistory if a member that is still running has that part.
 func (n *Node) CheckHistoryKept(ctx context.Context, id string) error {
 	lacking := n.historyOnlyAt(ctx, id)
 	if len(lacking) == 0 {
 		return nil
 	}
 	for _, s := range n.configuration().Servers {
-		if string(s.ID) != id && n.inContact(string(s.ID)) && len(n.historyOnlyAt(ctx, string(s.ID))) > 0 {
-			return fmt.Errorf("cannot remove %s yet: %w; try again in a few minutes", id, ErrCopyingHistory)
+		if n.inContact(string(s.ID)) && len(n.historyOnlyAt(ctx, string(s.ID))) > 0 {
+			return fmt.Errorf("cannot remove %s yet: %w; try again in a few minutes, or add --discard-history", id, ErrCopyingHistory)
 		}
 	}
 	from, to := history.SpanOf(lacking)

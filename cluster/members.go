@@ -196,7 +196,9 @@ func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing in
 // whyCannotJoin returns the reason why a discovered node cannot become a member, or "" if it can.
 func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	clusterID := n.fsm.Status().ClusterID
-	switch {
+	switch retired := n.retiredAs(m.ID); {
+	case len(retired) > 0:
+		return fmt.Sprintf("node %s cannot join because %s was retired; stop the node, or admit it (seatkeeper operator raft admit-peer %[2]s)", m.ID, retired[0])
 	case m.ClusterID != "" && m.ClusterID != clusterID:
 		return fmt.Sprintf("node %s cannot join because it belongs to another cluster (%s); to separate the clusters, correct join on all nodes, then run seatkeeper operator gossip rotate-key",
 			m.ID, m.ClusterID)
@@ -224,10 +226,11 @@ type waitingNode struct {
 }
 
 // waitingNodes returns the discovered nodes that cannot become members, in the order of the given
-// list.
+// list. A retired server is left out, because it is not meant to join.
 func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (list []waitingNode) {
+	retired := n.fsm.Status().Retired
 	for _, m := range members {
-		if _, known := servers[m.ID]; known || m.ID == n.id || m.ID == "" || m.RaftAddress == "" {
+		if _, known := servers[m.ID]; known || m.ID == n.id || m.ID == "" || m.RaftAddress == "" || retired.Has(m.ID) {
 			continue
 		}
 		if why := n.whyCannotJoin(m, servers); why != "" {

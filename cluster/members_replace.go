@@ -222,6 +222,11 @@ func (n *Node) RemovePeer(ctx context.Context, id string) error {
 	if err := n.electorate().checkRemoval(id); err != nil {
 		return err
 	}
+	return n.removeServer(ctx, id)
+}
+
+// removeServer removes a server from the Raft configuration without any checks.
+func (n *Node) removeServer(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	if err := n.awaitChange(ctx, n.raft.RemoveServer(raft.ServerID(id), 0, memberTimeout)); err != nil {

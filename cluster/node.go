@@ -207,6 +207,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	if n.gossip != nil {
 		n.tasks.Go(func() { n.publishSelf(ctx) })
 		n.tasks.Go(func() { n.followMoves(ctx) })
+		n.locator.SetLockedOut(n.LockedOut)
+		n.tasks.Go(func() { n.enforceRetirements(ctx, parts.StableStore) })
 	}
 	return n, nil
 }

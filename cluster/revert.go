@@ -155,7 +155,7 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, 
 			return
 		}
 		_, leader := n.raft.LeaderWithID()
-		if leader == "" {
+		if leader == "" && !n.knowsItIsRetired() { // a retired node does not wait for a leader
 			peers := n.onThisSide(askPeers(ctx, n.ancestry().Last()))
 			if err := n.require(commits.observe(peers)); err != nil {
 				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)

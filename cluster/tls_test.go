@@ -14,6 +14,7 @@ import (
 	"net"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -92,6 +93,37 @@ func TestNodesReplicateOverTLSAndStrangersStayOut(t *testing.T) {
 	if err := greetRaft(a, ours, 3*time.Second); !isTimeout(err) { // a greeting may take two
 		t.Errorf("a node's own connection: %v, want it to be kept open", err)
 	}
+}
+
+func TestConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		oldRoots, sign := raftCA(t)
+		newRoots, signNew := raftCA(t)
+		before, after := raftTLS(oldRoots, sign("node.test")), raftTLS(newRoots, signNew("node.test"))
+		var rotated sync.Map // by name
+		nodes := startThreeWith(t, func(c *Config) {
+			name := c.Name
+			c.RaftTLS = func() (dial, accept *tls.Config) {
+				if _, done := rotated.Load(name); done {
+					return after()
+				}
+				return before()
+			}
+		})
+		// The leader closes the connections that it has dialed.
+		leader := leaderOf(t, nodes...)
+		followers := others(nodes, leader)
+		commitTick(t, nodes...)
+		rotated.Store(leader.Name(), true)
+		eventually(t, "the followers elect a new leader", func() bool { return followers[0].Leading() || followers[1].Leading() })
+
+		// A follower closes the connections that it has accepted.
+		stale := leaderOf(t, followers...)
+		follower := others(followers, stale)[0]
+		rotated.Store(follower.Name(), true)
+		eventually(t, "the node with the old CA loses its quorum", func() bool { return !stale.Leading() })
+		commitTick(t, leader, follower)
+	})
 }
 
 func isTimeout(err error) bool {

@@ -86,7 +86,7 @@ type AuditCommand struct {
 	Prices []AuditPrice `json:"prices,omitempty"`
 	Mirror *AuditMirror `json:"mirror,omitempty"`
 	// Access is the ID of an access token that was created or revoked. For a new token, the role follows the ID.
-	// For a join, Access describes the new node.
+	// For a join, Access describes the new node. For retire_node and admit_node, it is the server ID.
 	Access string `json:"access,omitempty"`
 	// LogVersion is the new log version set by a raise_version command.
 	LogVersion uint32 `json:"log_version,omitempty"`
@@ -356,6 +356,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "dispute_date", DateMS: int64(c.Date)}
 	case lease.FenceLostGrants:
 		return AuditCommand{Kind: "fence_lost_grants"}
+	case RetireNode:
+		return auditRetirement(c)
 	case lease.ConfirmDate:
 		return AuditCommand{Kind: "confirm_date", DateMS: int64(c.Date), By: c.By}
 	case lease.LiftFence:

@@ -258,6 +258,8 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_DisputeDate{DisputeDate: &logv1.DisputeDate{Date: int64(c.Date)}}
 	case lease.FenceLostGrants:
 		pb.Kind = &logv1.Command_FenceLostGrants{FenceLostGrants: &logv1.FenceLostGrants{Since: int64(c.Since)}}
+	case RetireNode:
+		pb.Kind = &logv1.Command_RetireNode{RetireNode: &logv1.RetireNode{Id: c.ID, Admit: c.Admit, By: c.By}}
 	case lease.ConfirmDate:
 		pb.Kind = &logv1.Command_ConfirmDate{ConfirmDate: &logv1.ConfirmDate{Date: int64(c.Date), By: c.By}}
 	case RestorePart:
@@ -355,6 +357,8 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return lease.DisputeDate{Date: lease.Date(k.DisputeDate.GetDate())}
 	case *logv1.Command_FenceLostGrants:
 		return lease.FenceLostGrants{Since: lease.Time(k.FenceLostGrants.GetSince())}
+	case *logv1.Command_RetireNode:
+		return RetireNode{ID: k.RetireNode.GetId(), Admit: k.RetireNode.GetAdmit(), By: k.RetireNode.GetBy()}
 	case *logv1.Command_ConfirmDate:
 		return lease.ConfirmDate{Date: lease.Date(k.ConfirmDate.GetDate()), By: k.ConfirmDate.GetBy()}
 	case *logv1.Command_LiftFence:

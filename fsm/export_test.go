@@ -58,7 +58,7 @@ func EveryCommand() []lease.Command {
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &JoinNode{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
 		&lease.ClaimMirror{}, &lease.UpdateMirror{}, &lease.RemoveMirror{}, &lease.ReserveForMirror{}, &lease.TrustKey{},
-		&lease.DisputeDate{}, &lease.ConfirmDate{}, &lease.FenceLostGrants{},
+		&lease.DisputeDate{}, &lease.ConfirmDate{}, &lease.FenceLostGrants{}, &RetireNode{},
 	} {
 		v := reflect.ValueOf(c).Elem()
 		Fill(v, &n)

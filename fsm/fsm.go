@@ -58,6 +58,8 @@ type Status struct {
 	// belonging to a different cluster.
 	Recoveries uint64
 	Lineage    string
+	// Retired lists the servers that may not join the cluster.
+	Retired Retired
 }
 
 // Options configures an FSM. The zero value is valid.
@@ -195,8 +197,8 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	return o
 }
 
-// applyCommand handles the commands for restores, log versions and access tokens, and passes all other commands to the
-// ledger.
+// applyCommand handles the commands for restores, log versions, access tokens and retired nodes, and passes all other
+// commands to the ledger.
 func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	switch c := cmd.(type) {
 	case RestorePart:
@@ -210,6 +212,8 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 		return f.createToken(l.Index, c)
 	case JoinNode:
 		return lease.Reply{Refusal: f.tokens.Load().AllowsJoin(c.TokenID, f.ledger.Calendar())}
+	case RetireNode:
+		return lease.Reply{Refusal: f.retireNode(c)}
 	case RevokeToken:
 		return f.storeTokens(f.tokens.Load().Revoke(c.ID, f.ledger.Calendar()))
 	}

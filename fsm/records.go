@@ -25,7 +25,7 @@ func headerRecord(st Status, h lease.Header) *logv1.SnapshotRecord {
 		HeldSince: int64(h.HeldSince), FenceUntil: int64(h.FenceUntil), UnknownSince: int64(h.UnknownSince),
 		ServedPriority: int64(h.ServedTo.Priority), ServedTicket: h.ServedTo.Ticket,
 		Floor: uint64(h.Floor), High: uint64(h.High), Grants: h.Grants, Places: h.Places, Bookings: h.Bookings, Handles: h.Handles,
-		Recoveries: st.Recoveries, Lineage: st.Lineage,
+		Recoveries: st.Recoveries, Lineage: st.Lineage, Retired: st.Retired.IDs(),
 		Disputed: int64(h.Disputed), Jumps: jumps, Rewinds: h.Rewind.Count, RewindKept: int64(h.Rewind.Kept), RewindShift: int64(h.Rewind.Shift),
 		ForgottenUntil: int64(h.ForgottenUntil), LostSince: int64(h.LostSince),
 	}}}
@@ -37,7 +37,7 @@ func fromHeader(x *logv1.SnapshotHeader) (Status, lease.Header) {
 		Epoch:        Epoch{Index: x.EpochIndex, Term: x.EpochTerm, Node: x.EpochNode, APIAddress: x.EpochApiAddress},
 		AppliedIndex: x.AppliedIndex, AppliedTerm: x.AppliedTerm,
 		LogVersion: x.Version,
-		Recoveries: x.Recoveries, Lineage: x.Lineage,
+		Recoveries: x.Recoveries, Lineage: x.Lineage, Retired: retiredOf(x.Retired),
 	}
 	copy(st.StateHash[:], x.StateHash)
 	var jumps lease.Jumps

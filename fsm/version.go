@@ -76,6 +76,7 @@ var since = map[protowire.Number]uint32{
 	191: 6, // dispute_date
 	192: 6, // confirm_date
 	193: 6, // fence_lost_grants
+	200: 6, // retire_node
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

@@ -20,7 +20,8 @@ import (
 //	   the pools that an item accepts; final files, revocations, several signatures and leases that end at expiry;
 //	   access tokens that are bound to a vendor; trusted vendor keys
 //	6  corrected rules for features with several pools and for licenses that shrink; leases that are counted
-//	   under the owner of a job; disputing and confirming the date; sessions that are exempt from authentication
+//	   under the owner of a job; disputing and confirming the date; sessions that are exempt from authentication;
+//	   retired nodes
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

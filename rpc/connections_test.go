@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -234,6 +235,42 @@ func TestOnlyNodesGetTheTicketKeys(t *testing.T) {
 			t.Errorf("%s: %d, want %d", c.who, got.status, c.want)
 		}
 	}
+}
+
+func TestARetiredNodeGetsNoTicketKeys(t *testing.T) {
+	p := newPKI(t)
+	a := startAPI(t, newFakeNode(t), p.serve(tls.VerifyClientCertIfGiven))
+	for id, allowed := range map[string]bool{"n2-00000002": true, "retired-00000009": false} {
+		n := newFakeNode(t)
+		n.id = id
+		peer := &Server{cfg: Config{Node: n, PeerTLS: func() *tls.Config {
+			settings := p.client(p.sign("n2", true))
+			settings.NextProtos = nil
+			return settings
+		}}}
+		peer.tickets.start(func([][32]byte) {})
+		if err := peer.exchangeTicketKeys(a.addr); (err == nil) != allowed {
+			t.Errorf("the exchange with %s: %v", id, err)
+		}
+	}
+}
+
+func TestAPIConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
+	p := newPKI(t)
+	var roots atomic.Pointer[x509.CertPool]
+	roots.Store(p.client().RootCAs)
+	a := startAPI(t, newFakeNode(t), func(c *Config) {
+		p.serve(tls.VerifyClientCertIfGiven)(c)
+		c.PeerTLS = func() *tls.Config { return &tls.Config{RootCAs: roots.Load()} }
+	})
+	for _, settings := range []*tls.Config{p.client(), p.client(p.sign("n2", true))} {
+		callWith(t, over(t, settings), http.MethodGet, "https://"+a.addr+"/v1/status", "")
+	}
+	if open := openConns(a); open != 2 {
+		t.Fatalf("%v connections are open, want 2", open)
+	}
+	roots.Store(newPKI(t).client().RootCAs)
+	eventually(t, "only the connection with a certificate is closed", func() bool { return openConns(a) == 1 })
 }
 
 func TestTheSDKResumesItsTLSSession(t *testing.T) {

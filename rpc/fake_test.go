@@ -260,6 +260,12 @@ func (n *fakeNode) AddPeer(_ context.Context, ref, address string) (string, erro
 	return ref + "@" + address, nil
 }
 
+func (n *fakeNode) RetirePeer(_ context.Context, r cluster.Retirement) (string, error) {
+	return r.Node, n.fail
+}
+
+func (n *fakeNode) LockedOut(id string) bool { return id == "retired-00000009" }
+
 func (n *fakeNode) ChangeGossipKeys(ids []string, _ []byte) ([]string, error) { return ids, nil }
 
 func (n *fakeNode) ReplacePeer(_ context.Context, old, next string, begun bool) (cluster.Replacement, error) {

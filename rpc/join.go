@@ -64,6 +64,9 @@ func (h *membershipService) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Jo
 	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
 		return nil, err // a follower redirects to the leader
 	}
+	if retired := h.s.retired().Named(r.GetName()); len(retired) > 0 {
+		return nil, apierror.Invalid(fmt.Sprintf("the node %s with the same name was retired; choose another name with --name, or first run seatkeeper operator raft admit-peer %[1]s", retired[0]))
+	}
 	if h.s.cfg.Enrollment == nil {
 		return nil, h.s.cannotEnroll(errNoTLS)
 	}

@@ -21,6 +21,10 @@ type membership interface {
 	AddPeer(ctx context.Context, ref, address string) (id string, err error)
 	// ReplacePeer performs the next step of replacing a member.
 	ReplacePeer(ctx context.Context, old, next string, begun bool) (cluster.Replacement, error)
+	// RetirePeer removes a node, even if it is running, and keeps it out. It returns the node's server ID.
+	RetirePeer(ctx context.Context, r cluster.Retirement) (id string, err error)
+	// LockedOut reports whether a server is kept out because it was retired. LockedOut also works on a follower.
+	LockedOut(id string) bool
 	// CheckHistoryKept returns an error if removing a member would lose usage history. The error wraps
 	// cluster.ErrCopyingHistory if waiting will help.
 	CheckHistoryKept(ctx context.Context, id string) error
@@ -42,7 +46,8 @@ func (h *membershipService) AutopilotState(context.Context, *pb.AutopilotStateRe
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.AutopilotStateResponse{Healthy: a.Healthy, FailureTolerance: uint32(a.FailureTolerance), Leader: a.Leader, Voters: a.Voters}
+	answer := &pb.AutopilotStateResponse{Healthy: a.Healthy, FailureTolerance: uint32(a.FailureTolerance), Leader: a.Leader, Voters: a.Voters,
+		Retired: h.s.retired().IDs()}
 	for _, x := range a.Servers {
 		contact := int64(-1)
 		if x.Contact {

@@ -44,6 +44,8 @@ func TestMembershipRefusalsAreOneLineAndFinal(t *testing.T) {
 	s := startAPI(t, n, nil)
 	for path, body := range map[string]string{
 		"/v1/operator/add-peer":     `{}`,
+		"/v1/operator/retire-peer":  `{}`,
+		"/v1/operator/admit-peer":   `{}`,
 		"/v1/operator/replace-peer": `{"old":"n2"}`,
 	} {
 		if got := s.post(t, path, body); got.status != 400 || !strings.Contains(got.text, "missing") {
@@ -80,6 +82,7 @@ func TestWhatBecameOfAChangeOfMembersIsToldAsItIs(t *testing.T) {
 	for path, body := range map[string]string{
 		"/v1/operator/add-peer":        `{"id":"n2"}`,
 		"/v1/operator/replace-peer":    `{"old":"n2","new":"n4"}`,
+		"/v1/operator/retire-peer":     `{"id":"n2"}`,
 		"/v1/operator/remove-peer":     `{"id":"n2"}`,
 		"/v1/operator/transfer-leader": `{"to":"n2"}`,
 	} {

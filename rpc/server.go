@@ -260,6 +260,7 @@ func (s *Server) Serve(l net.Listener) error {
 	if s.cfg.TLS != nil {
 		s.tickets.start(capped.SetTicketKeys)
 		go s.shareTicketKeys()
+		go s.watchCAs(capped)
 	}
 	err := capped.Serve(s.cfg.Logger, s.grpc.Serve, s.http.Serve)
 	select {

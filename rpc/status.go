@@ -254,7 +254,7 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	case found.ID == h.s.cfg.Node.ID():
 		err = apierror.Invalid(found.ID + " is the leader; transfer leadership first")
 	case found.Health == "alive":
-		err = apierror.Invalid(found.ID + " is alive: stop it first")
+		err = apierror.Invalid(found.ID + " is alive: stop it first, or use seatkeeper operator raft retire-peer")
 	}
 	return found, err
 }

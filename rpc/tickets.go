@@ -24,6 +24,8 @@ import (
 // keys exist only in memory. Whoever has one can impersonate a node, so they are not derived from any stored secret.
 const (
 	ticketKeysPath = "/v1/sys/ticket-keys"
+	// ticketSenderHeader has the server ID of the node that asks for the keys. Earlier releases do not send it.
+	ticketSenderHeader = "Seatkeeper-Node"
 	// ticketKeyRotation is how long a node encrypts with one key, and ticketKeyLifetime is how long a key decrypts.
 	ticketKeyRotation = 12 * time.Hour
 	ticketKeyLifetime = 2 * ticketKeyRotation
@@ -55,14 +57,14 @@ func (t *ticketKeys) start(install func([][32]byte)) {
 	t.install = install
 	t.created = map[[32]byte]time.Time{}
 	t.mu.Unlock()
-	t.rotate()
+	t.rotate(false)
 }
 
-// rotate replaces this node's key if it is due, and returns the current key.
-func (t *ticketKeys) rotate() [32]byte {
+// rotate replaces this node's key if it is due or exposed, and returns the current key.
+func (t *ticketKeys) rotate(exposed bool) [32]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if time.Since(t.created[t.own]) >= ticketKeyRotation {
+	if exposed || time.Since(t.created[t.own]) >= ticketKeyRotation {
 		_, _ = rand.Read(t.own[:]) // never fails
 		t.created[t.own] = time.Now()
 		t.prune()
@@ -113,8 +115,11 @@ func (s *Server) shareTicketKeys() {
 	members := map[string]progress{}
 	tick := time.NewTicker(ticketKeyCheck)
 	defer tick.Stop()
+	retired := 0
 	for {
-		key := s.tickets.rotate()
+		retiredBefore := retired
+		retired = s.lockedOutCount()
+		key := s.tickets.rotate(retired > retiredBefore) // a retired node knows the old key
 		before := members
 		members = map[string]progress{}
 		for _, peer := range s.cfg.Node.Peers() {
@@ -141,6 +146,16 @@ func (s *Server) shareTicketKeys() {
 	}
 }
 
+// lockedOutCount returns how many retired nodes are no longer members.
+func (s *Server) lockedOutCount() (count int) {
+	for _, id := range s.retired().IDs() {
+		if s.cfg.Node.LockedOut(id) {
+			count++
+		}
+	}
+	return count
+}
+
 func (s *Server) exchangeTicketKeys(address string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), peerPingTimeout)
 	defer cancel()
@@ -149,6 +164,7 @@ func (s *Server) exchangeTicketKeys(address string) error {
 	if err != nil {
 		return err
 	}
+	request.Header.Set(ticketSenderHeader, s.cfg.Node.ID())
 	response, err := (&http.Transport{TLSClientConfig: s.cfg.PeerTLS(), DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return err
@@ -169,7 +185,8 @@ func (s *Server) exchangeTicketKeys(address string) error {
 // key could otherwise forge a ticket and obtain the newer keys.
 func (s *Server) serveTicketKeys(w http.ResponseWriter, r *http.Request) {
 	var theirs []sharedTicketKey
-	if conn := listener.PeerOf(r.Context()); conn == nil || !conn.Secure || conn.Resumed || !s.auth.IsMember(conn) {
+	if conn := listener.PeerOf(r.Context()); conn == nil || !conn.Secure || conn.Resumed || !s.auth.IsMember(conn) ||
+		s.cfg.Node.LockedOut(r.Header.Get(ticketSenderHeader)) {
 		gateway.WriteError(w, r, s.errorStatus(apierror.Forbidden("only the nodes of this cluster may exchange session ticket keys")).Err())
 	} else if err := json.NewDecoder(r.Body).Decode(&theirs); err != nil {
 		gateway.WriteError(w, r, s.errorStatus(apierror.Invalid("the request body is not a list of session ticket keys")).Err())

@@ -75,7 +75,7 @@ func ListenRaft(address string, cfg RaftConfig) (*Raft, error) {
 func NewRaft(l net.Listener, cfg RaftConfig) *Raft {
 	s := &stream{Listener: l, Dialer: cfg.Dialer, advertise: l.Addr(), id: cfg.ID, log: cfg.Logger.Named("raft-net"),
 		metrics: cfg.Metrics, rate: rateLimit{most: raftPerSecond}, peers: make(chan net.Conn), done: make(chan struct{}),
-		warned: map[string]bool{}, greeted: map[net.Conn]struct{}{}, dialed: map[net.Conn]struct{}{}}
+		warned: map[string]bool{}, greeted: map[net.Conn]*link{}, dialed: map[net.Conn]*link{}}
 	if cfg.Advertise != "" {
 		s.advertise = hostAddr(cfg.Advertise)
 	}
@@ -126,6 +126,7 @@ type stream struct {
 	Dialer
 	responder     atomic.Pointer[Responder] // nil until the node can respond to queries
 	historyServer atomic.Pointer[func(net.Conn)]
+	lockedOut     atomic.Pointer[func(id string) bool]
 	acks          atomic.Pointer[Acks] // see ReportTransfers
 	metrics       *Metrics
 	rate          rateLimit
@@ -134,10 +135,10 @@ type stream struct {
 	done          chan struct{} // closed when the accept loop exits
 
 	mu        sync.Mutex
-	warned    map[string]bool       // wrong server IDs that were already logged
-	ungreeted []net.Conn            // connections that have not sent a greeting, oldest first
-	greeted   map[net.Conn]struct{} // open connections that have sent a greeting
-	dialed    map[net.Conn]struct{} // open outgoing connections; nil after Close
+	warned    map[string]bool    // wrong server IDs that were already logged
+	ungreeted []net.Conn         // connections that have not sent a greeting, oldest first
+	greeted   map[net.Conn]*link // open connections that have sent a greeting
+	dialed    map[net.Conn]*link // open outgoing connections; nil after Close
 }
 
 // hostAddr is a net.Addr that keeps a host name unresolved.

@@ -51,7 +51,9 @@ func (s *stream) awaitGreeting(conn net.Conn) {
 		peer, err := s.readGreeting(conn)
 		if errors.Is(err, errAsked) {
 			s.dropUngreeted(conn)
-		} else if s.promote(conn, err == nil) {
+		} else if err != nil {
+			s.promote(conn, nil)
+		} else if s.promote(conn, linkOf(peer.Conn, "")) {
 			select {
 			case s.peers <- peer:
 				return
@@ -85,7 +87,7 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 		return nil, io.EOF
 	}
 	if first := string(line); strings.HasPrefix(first, questionGreeting) {
-		if s.serveQuestion(conn, first) && s.promote(raw, true) {
+		if s.serveQuestion(conn, first) && s.promote(raw, linkOf(conn, "")) {
 			s.serveMoreQuestions(conn, r, accept)
 			s.dropGreeted(raw)
 		}
@@ -118,9 +120,10 @@ func (s *stream) warnOfWrongID(id string) {
 	s.log.Warn(fmt.Sprintf("a peer expects a different server at this address: if that server lost its data directory, replace it with this node (seatkeeper operator raft replace-peer %s %s)", id, s.id))
 }
 
-// promote stops counting a connection as waiting for its greeting. If the greeting was valid, the connection is
-// registered as a peer. The result is true if the connection may stay open.
-func (s *stream) promote(conn net.Conn, greeted bool) bool {
+// promote stops counting a connection as waiting for its greeting. The connection is registered as a peer, unless
+// the link is nil because the greeting was invalid. The result is true if the connection may stay open.
+func (s *stream) promote(conn net.Conn, l *link) bool {
+	greeted := l != nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := slices.Index(s.ungreeted, conn)
@@ -130,7 +133,7 @@ func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	stay := at >= 0 && greeted && len(s.greeted) < maxRaftPeers
 	switch {
 	case stay:
-		s.greeted[conn] = struct{}{}
+		s.greeted[conn] = l
 	case at >= 0 && greeted:
 		s.metrics.refused.WithLabelValues("raft", "count").Inc()
 	case at >= 0:

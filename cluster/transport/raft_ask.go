@@ -78,6 +78,8 @@ type Answer struct {
 	Settings map[string]string `json:"settings,omitzero"`
 	// History is the revision of the responder's usage history. It is 0 if the responder does not share its history.
 	History uint32 `json:"usage,omitempty"`
+	// AskerRetired is true if the sender of the query is locked out because it was retired.
+	AskerRetired bool `json:"retired,omitempty"`
 	// Position is sent only in response to a query that is not addressed to the responder's ID. Older builds omit it.
 	Position *Position `json:"position,omitempty"`
 }

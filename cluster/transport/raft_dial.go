@@ -60,6 +60,9 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	if !ok {
 		return nil, fmt.Errorf("raft address %s does not include a server ID", addr)
 	}
+	if s.isLockedOut(id) {
+		return nil, fmt.Errorf("%s is retired", id)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	raw, err := s.connect(ctx, host)
@@ -76,7 +79,7 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 		conn.Close()
 		return nil, net.ErrClosed
 	}
-	s.dialed[conn] = struct{}{}
+	s.dialed[raw] = linkOf(conn, id)
 	watched := watchProgress(conn, raw, stallTimeout, func() {
 		if acks := s.acks.Load(); acks != nil {
 			acks.deliver(raft.ServerID(id))
@@ -85,7 +88,7 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	return &dialed{Conn: watched, gone: func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.dialed, conn)
+		delete(s.dialed, raw)
 	}}, nil
 }
 

@@ -39,7 +39,7 @@ func (r *Raft) DialHistory(ctx context.Context, to raft.Server) (net.Conn, error
 
 // serveHistory serves a connection whose greeting has asked for the usage history of the given server.
 func (s *stream) serveHistory(raw net.Conn, conn *greeted, id string) {
-	if serve := s.historyServer.Load(); serve != nil && id == s.id && s.promote(raw, true) {
+	if serve := s.historyServer.Load(); serve != nil && id == s.id && s.promote(raw, linkOf(conn.Conn, "")) {
 		watched := newHistoryConn(conn, raw)
 		(*serve)(watched)
 		_ = watched.Close()

@@ -128,6 +128,18 @@ func (p *queryPool) put(c *queryConn) bool {
 	return true
 }
 
+// drop closes the idle connections to the servers that match.
+func (p *queryPool) drop(matches func(id string) bool) {
+	p.mu.Lock()
+	idle := slices.Clone(p.idle)
+	p.mu.Unlock()
+	for _, c := range idle {
+		if matches(string(c.to.ID)) {
+			_ = c.raw.Close() // take removes it from the pool when it is too old
+		}
+	}
+}
+
 func (p *queryPool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -137,6 +137,8 @@ var Rules = map[string]Rule{
 	pb.Membership_AutopilotState_FullMethodName: {Roles: stateReaders, Wide: true},
 	pb.Membership_AddPeer_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Membership_ReplacePeer_FullMethodName:    {Roles: adminsOnly, Wide: true},
+	pb.Membership_RetirePeer_FullMethodName:     {Roles: adminsOnly, Wide: true},
+	pb.Membership_AdmitPeer_FullMethodName:      {Roles: adminsOnly, Wide: true},
 	pb.Membership_GossipKeys_FullMethodName:     {Roles: adminsOnly, Wide: true},
 	pb.Membership_Join_FullMethodName:           {Roles: []access.Role{access.Join}, Wide: true},
 

@@ -3,6 +3,7 @@ package listener
 import (
 	"container/list"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,8 @@ type trackedConn struct {
 	holds                  int           // long calls; see Peer.Hold
 	drained                time.Time     // when the client was asked to disconnect
 	quietSince             time.Time     // since when a draining connection has been seen without activity
+
+	ca atomic.Pointer[x509.Certificate] // the CA that the client certificate was verified with, or nil
 
 	leaving atomic.Bool // the client was asked to disconnect
 	wrote   atomic.Bool // data was written since the last sweep

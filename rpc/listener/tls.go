@@ -3,6 +3,7 @@ package listener
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -60,6 +61,32 @@ func (l *Listener) hasPriority(hello *tls.ClientHelloInfo) bool {
 // SetTicketKeys sets the keys of TLS session tickets. The first key encrypts new tickets, and all keys decrypt.
 func (l *Listener) SetTicketKeys(keys [][32]byte) { l.tls.SetSessionTicketKeys(keys) }
 
+// CloseUntrusted closes the connections whose client certificate was verified with a CA that is no longer trusted.
+func (l *Listener) CloseUntrusted(trusted func(ca *x509.Certificate) bool) {
+	byCA := map[*x509.Certificate][]*trackedConn{}
+	add := func(c *trackedConn) {
+		if ca := c.ca.Load(); ca != nil {
+			byCA[ca] = append(byCA[ca], c)
+		}
+	}
+	l.mu.Lock()
+	for e := l.open.Front(); e != nil; e = e.Next() {
+		add(e.Value.(*trackedConn))
+	}
+	for c := range l.nodes {
+		add(c)
+	}
+	l.mu.Unlock()
+	for ca, conns := range byCA {
+		if trusted(ca) {
+			continue
+		}
+		for _, c := range conns {
+			c.abort()
+		}
+	}
+}
+
 // handshake completes the TLS handshake within HandshakeTimeout, whether the client is slow to read or to write. It
 // runs before protocol detection, so the servers see only plain text and learn about TLS from the connection's Peer.
 func (c *trackedConn) handshake() error {
@@ -72,6 +99,10 @@ func (c *trackedConn) handshake() error {
 		c.addr.Resumed = state.DidResume
 		if len(state.PeerCertificates) > 0 {
 			c.addr.Cert = state.PeerCertificates[0]
+		}
+		if len(state.VerifiedChains) > 0 {
+			chain := state.VerifiedChains[0]
+			c.ca.Store(chain[len(chain)-1])
 		}
 		c.l.cfg.Metrics.Handshakes.WithLabelValues(strconv.FormatBool(state.DidResume)).Inc()
 		return nil

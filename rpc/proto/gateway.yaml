@@ -73,6 +73,8 @@ http:
     - {selector: seatkeeper.v1.Membership.AutopilotState, get: /v1/operator/autopilot/state}
     - {selector: seatkeeper.v1.Membership.AddPeer, post: /v1/operator/add-peer, body: "*"}
     - {selector: seatkeeper.v1.Membership.ReplacePeer, post: /v1/operator/replace-peer, body: "*"}
+    - {selector: seatkeeper.v1.Membership.RetirePeer, post: /v1/operator/retire-peer, body: "*"}
+    - {selector: seatkeeper.v1.Membership.AdmitPeer, post: /v1/operator/admit-peer, body: "*"}
     - {selector: seatkeeper.v1.Membership.GossipKeys, post: /v1/operator/gossip-keys, body: "*"}
     - {selector: seatkeeper.v1.Membership.Join, post: /v1/operator/join, body: "*"}
     - {selector: seatkeeper.v1.Tenants.TenantList, get: /v1/tenants}

@@ -220,7 +220,7 @@ func (h *historyCluster) destroyHistory(t *testing.T, nodes ...*dev.Node) {
 func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	for _, command := range []string{"remove-peer", "replace-peer"} {
+	for _, command := range []string{"remove-peer", "replace-peer", "retire-peer"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
 			h := startHistoryCluster(t, 3)

@@ -52,3 +52,8 @@ func (g *Generator) changeAccess() {
 	revoke := fsm.RevokeToken{ID: token.ID, By: "root"}
 	g.propose(proptest.Pick(g.r, [][]lease.Command{{create}, {create, join}, {create, revoke}, {join}, {revoke}}...)...)
 }
+
+// retireNode retires a node, or admits it again.
+func (g *Generator) retireNode() {
+	g.propose(fsm.RetireNode{ID: proptest.Pick(g.r, "n4-00000004", "n5-00000005"), Admit: g.r.OneIn(3), By: "root"})
+}

@@ -76,4 +76,5 @@ var stepKinds = []stepKind{
 	{weight: 1, request: (*Generator).setNote},
 	{weight: 4, run: (*Generator).changeKeys},
 	{weight: 5, run: (*Generator).changeAccess},
+	{weight: 1, run: (*Generator).retireNode},
 }

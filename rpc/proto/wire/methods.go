@@ -117,6 +117,8 @@ var Methods = map[string]Method{
 	pb.Membership_AutopilotState_FullMethodName: {Class: Keeping, safety: readOnly},
 	pb.Membership_AddPeer_FullMethodName:        {Class: Keeping, safety: idempotent},
 	pb.Membership_ReplacePeer_FullMethodName:    {Class: Keeping, safety: replacePeerSafety},
+	pb.Membership_RetirePeer_FullMethodName:     {Class: Keeping, safety: idempotent},
+	pb.Membership_AdmitPeer_FullMethodName:      {Class: Keeping, safety: once},
 	pb.Membership_GossipKeys_FullMethodName:     {Class: Keeping, safety: gossipKeysSafety},
 	pb.Membership_Join_FullMethodName:           {Class: Keeping, safety: idempotent},
 

@@ -28,6 +28,8 @@ UNREACHABLE = {
     "POST /v1/operator/join": "needs a cluster that has its CA key",
     "POST /v1/operator/replace-peer": "needs a dead node",
     "POST /v1/operator/remove-peer": "needs a dead node",
+    "POST /v1/operator/retire-peer": "needs a fourth node",
+    "POST /v1/operator/admit-peer": "needs a retired node",
     "POST /v1/operator/lift-fence": "needs a restore",
     "POST /v1/sys/ticket-keys": "only nodes can call it",
 }

@@ -89,7 +89,7 @@ func (r *keyring) call(ctx context.Context, a *cli.App, request *pb.GossipKeysRe
 }
 
 func memberUnreachable(id, why string) error {
-	return cli.Exitf(cli.ExitUnreachable, "%s is unreachable (%s): start or remove it, then run the command again", id, why)
+	return cli.Exitf(cli.ExitUnreachable, "%s is unreachable (%s): start or remove it, then run the command again; seatkeeper operator raft retire-peer removes it even if it is running", id, why)
 }
 
 // readKeyrings returns the gossip keys of every member. All members must be reachable, because a member that misses a

@@ -248,6 +248,9 @@ func drawAutopilot(t *cli.Table, s *pb.AutopilotStateResponse) {
 	for _, w := range s.Waiting {
 		t.Text("waiting: %s", w.Why)
 	}
+	for _, id := range s.Retired {
+		t.Text("retired: %s", id)
+	}
 }
 
 // completePeers returns a shell completion that offers member IDs until the command has its maximum number of

@@ -243,7 +243,8 @@ func OperatorCommand(a *cli.App) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	raft.AddCommand(listPeersCommand(a), addPeerCommand(a), replacePeerCommand(a), removePeerCommand(a), transferLeaderCommand(a))
+	raft.AddCommand(listPeersCommand(a), addPeerCommand(a), replacePeerCommand(a), removePeerCommand(a), retirePeerCommand(a), admitPeerCommand(a),
+		transferLeaderCommand(a))
 	cmd.AddCommand(raft, autopilotCommand(a), gossipCommand(a), upgradeStateCommand(a), recoverCommand(a), liftFenceCommand(a), confirmDateCommand(a))
 	return cmd
 }
@@ -295,7 +296,10 @@ func removePeerCommand(a *cli.App) *cobra.Command {
 		Long: `Removes a permanently failed member from the Raft cluster. Identify it by its
 ID, or by its name if that is unique. Dead voters are never removed
 automatically. The command refuses to remove a running member, so stop the
-member first.`,
+member first.
+
+A removed node joins again when it is started. To remove a running node, or to
+keep a node out, use retire-peer.`,
 		Example:           `  seatkeeper operator raft remove-peer node-3`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completePeers(a, 1),
@@ -315,6 +319,7 @@ member first.`,
 			if err != nil {
 				return memberError(err)
 			}
+			fmt.Fprintf(a.Stderr, "the node joins again if it is started; to keep it out, run `seatkeeper operator raft retire-peer %s`\n", answer.Id)
 			return a.Print(answer, func(t *cli.Table) { t.Text("%s is no longer a member", answer.Id) })
 		},
 	}

@@ -20,6 +20,9 @@ import (
 // maxTokenLife is the maximum of --expires-in. The API stores an access token's lifetime as a 32-bit number of seconds.
 const maxTokenLife = 100 * 365 * 24 * time.Hour
 
+// FirstAdminDescription is the description of the access token that enables authentication.
+const FirstAdminDescription = "first admin token"
+
 // NewToken is the output for a newly created access token. No other output includes the access token's secret.
 type NewToken struct {
 	ID     string `json:"id"`
@@ -92,7 +95,7 @@ writing a single-use file there, which the server checks and deletes.`,
 		},
 	}
 	f := bootstrap.Flags()
-	f.StringVar(&description, "description", "first admin token", "description of the access token")
+	f.StringVar(&description, "description", FirstAdminDescription, "description of the access token")
 	f.BoolVar(&reset, "reset", false, "create a new admin token because the existing ones are lost")
 	f.StringVar(&dataDir, "data-dir", "", "data directory of the leader, for --reset")
 	cli.FreeText.Mark(bootstrap, "description")

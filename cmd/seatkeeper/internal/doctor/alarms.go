@@ -24,6 +24,7 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultMTU:          {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
 	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
 	cluster.FaultUnreachable:  {Level: LevelFail, Check: "reach/raft", Do: "allow TCP connections from the other nodes to that address in the firewall; if the address is not the node's own, correct the advertise settings in its config and restart it (see docs/troubleshooting.md)"},
+	cluster.FaultRetired:      {Level: LevelFail, Check: "cluster/retired", Do: "stop the node and disable its service; if it should be a member again, run seatkeeper operator raft admit-peer on the cluster (see docs/membership.md)"},
 	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/history.md)"},
 	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/history.md)"},
 	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, stop the waiting nodes and run seatkeeper operator recover on one of them (see docs/disaster-recovery.md)"},

@@ -48,7 +48,7 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 	if err != nil {
 		return "", join, err
 	}
-	adminToken, first := mint(access.Token{Role: access.Admin, Description: "first admin token"})
+	adminToken, first := mint(access.Token{Role: access.Admin, Description: admin.FirstAdminDescription})
 	joinToken, second := mint(access.Token{Role: access.Join, Description: joinDescription, Expires: lease.DateOf(time.Now().Add(rpc.DefaultJoinTokenLife))})
 	err = createTokens(ctx, node, first, second)
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), bootstrapTimeout)

@@ -72,7 +72,9 @@ type AutopilotStateResponse struct {
 	// The health of each member.
 	Servers []*ServerHealth `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
 	// The non-voters, and the nodes that are trying to join but cannot.
-	Waiting       []*WaitingServer `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting []*WaitingServer `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// The server IDs of the retired nodes.
+	Retired       []string `protobuf:"bytes,7,rep,name=retired,proto3" json:"retired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,6 +147,13 @@ func (x *AutopilotStateResponse) GetServers() []*ServerHealth {
 func (x *AutopilotStateResponse) GetWaiting() []*WaitingServer {
 	if x != nil {
 		return x.Waiting
+	}
+	return nil
+}
+
+func (x *AutopilotStateResponse) GetRetired() []string {
+	if x != nil {
+		return x.Retired
 	}
 	return nil
 }
@@ -625,6 +634,199 @@ func (x *ReplacePeerResponse) GetStep() string {
 	return ""
 }
 
+// RetirePeerRequest is the request for `Membership.RetirePeer`.
+type RetirePeerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID or name of the node. Required.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// If true, the node is retired even if it has the last copy of a part of the usage history.
+	DiscardHistory bool `protobuf:"varint,2,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *RetirePeerRequest) Reset() {
+	*x = RetirePeerRequest{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetirePeerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetirePeerRequest) ProtoMessage() {}
+
+func (x *RetirePeerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetirePeerRequest.ProtoReflect.Descriptor instead.
+func (*RetirePeerRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RetirePeerRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RetirePeerRequest) GetDiscardHistory() bool {
+	if x != nil {
+		return x.DiscardHistory
+	}
+	return false
+}
+
+// RetirePeerResponse is the response from `Membership.RetirePeer`.
+type RetirePeerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID of the retired node.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetirePeerResponse) Reset() {
+	*x = RetirePeerResponse{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetirePeerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetirePeerResponse) ProtoMessage() {}
+
+func (x *RetirePeerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetirePeerResponse.ProtoReflect.Descriptor instead.
+func (*RetirePeerResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RetirePeerResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// AdmitPeerRequest is the request for `Membership.AdmitPeer`.
+type AdmitPeerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID or name of the retired node. Required.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdmitPeerRequest) Reset() {
+	*x = AdmitPeerRequest{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdmitPeerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdmitPeerRequest) ProtoMessage() {}
+
+func (x *AdmitPeerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdmitPeerRequest.ProtoReflect.Descriptor instead.
+func (*AdmitPeerRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *AdmitPeerRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// AdmitPeerResponse is the response from `Membership.AdmitPeer`.
+type AdmitPeerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID that is no longer retired.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdmitPeerResponse) Reset() {
+	*x = AdmitPeerResponse{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdmitPeerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdmitPeerResponse) ProtoMessage() {}
+
+func (x *AdmitPeerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdmitPeerResponse.ProtoReflect.Descriptor instead.
+func (*AdmitPeerResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *AdmitPeerResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 // GossipKeysRequest is the request for `Membership.GossipKeys`.
 type GossipKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -639,7 +841,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +853,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +866,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GossipKeysRequest) GetKeyIds() []string {
@@ -694,7 +896,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +908,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +921,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GossipKeysResponse) GetId() string {
@@ -749,7 +951,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +963,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +976,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -831,7 +1033,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -843,7 +1045,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -856,7 +1058,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JoinResponse) GetCaCertificates() string {
@@ -969,14 +1171,15 @@ var File_seatkeeper_v1_membership_proto protoreflect.FileDescriptor
 const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\n" +
 	"\x1eseatkeeper/v1/membership.proto\x12\rseatkeeper.v1\"\x17\n" +
-	"\x15AutopilotStateRequest\"\xfe\x01\n" +
+	"\x15AutopilotStateRequest\"\x98\x02\n" +
 	"\x16AutopilotStateResponse\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\bR\ahealthy\x12+\n" +
 	"\x11failure_tolerance\x18\x02 \x01(\rR\x10failureTolerance\x12\x16\n" +
 	"\x06leader\x18\x03 \x01(\tR\x06leader\x12\x16\n" +
 	"\x06voters\x18\x04 \x03(\tR\x06voters\x125\n" +
 	"\aservers\x18\x05 \x03(\v2\x1b.seatkeeper.v1.ServerHealthR\aservers\x126\n" +
-	"\awaiting\x18\x06 \x03(\v2\x1c.seatkeeper.v1.WaitingServerR\awaiting\"\xf5\x02\n" +
+	"\awaiting\x18\x06 \x03(\v2\x1c.seatkeeper.v1.WaitingServerR\awaiting\x12\x18\n" +
+	"\aretired\x18\a \x03(\tR\aretired\"\xf5\x02\n" +
 	"\fServerHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1014,7 +1217,16 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x03old\x18\x01 \x01(\tR\x03old\x12\x10\n" +
 	"\x03new\x18\x02 \x01(\tR\x03new\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\x12\x12\n" +
-	"\x04step\x18\x04 \x01(\tR\x04step\"E\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\"L\n" +
+	"\x11RetirePeerRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
+	"\x0fdiscard_history\x18\x02 \x01(\bR\x0ediscardHistory\"$\n" +
+	"\x12RetirePeerResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\"\n" +
+	"\x10AdmitPeerRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"#\n" +
+	"\x11AdmitPeerResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"E\n" +
 	"\x11GossipKeysRequest\x12\x17\n" +
 	"\akey_ids\x18\x01 \x03(\tR\x06keyIds\x12\x17\n" +
 	"\anew_key\x18\x02 \x01(\fR\x06newKey\"=\n" +
@@ -1047,12 +1259,15 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10SharedFilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\x9f\x03\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xc2\x04\n" +
 	"\n" +
 	"Membership\x12]\n" +
 	"\x0eAutopilotState\x12$.seatkeeper.v1.AutopilotStateRequest\x1a%.seatkeeper.v1.AutopilotStateResponse\x12H\n" +
 	"\aAddPeer\x12\x1d.seatkeeper.v1.AddPeerRequest\x1a\x1e.seatkeeper.v1.AddPeerResponse\x12T\n" +
 	"\vReplacePeer\x12!.seatkeeper.v1.ReplacePeerRequest\x1a\".seatkeeper.v1.ReplacePeerResponse\x12Q\n" +
+	"\n" +
+	"RetirePeer\x12 .seatkeeper.v1.RetirePeerRequest\x1a!.seatkeeper.v1.RetirePeerResponse\x12N\n" +
+	"\tAdmitPeer\x12\x1f.seatkeeper.v1.AdmitPeerRequest\x1a .seatkeeper.v1.AdmitPeerResponse\x12Q\n" +
 	"\n" +
 	"GossipKeys\x12 .seatkeeper.v1.GossipKeysRequest\x1a!.seatkeeper.v1.GossipKeysResponse\x12?\n" +
 	"\x04Join\x12\x1a.seatkeeper.v1.JoinRequest\x1a\x1b.seatkeeper.v1.JoinResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
@@ -1069,7 +1284,7 @@ func file_seatkeeper_v1_membership_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_membership_proto_rawDescData
 }
 
-var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*AutopilotStateRequest)(nil),  // 0: seatkeeper.v1.AutopilotStateRequest
 	(*AutopilotStateResponse)(nil), // 1: seatkeeper.v1.AutopilotStateResponse
@@ -1079,30 +1294,38 @@ var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*AddPeerResponse)(nil),        // 5: seatkeeper.v1.AddPeerResponse
 	(*ReplacePeerRequest)(nil),     // 6: seatkeeper.v1.ReplacePeerRequest
 	(*ReplacePeerResponse)(nil),    // 7: seatkeeper.v1.ReplacePeerResponse
-	(*GossipKeysRequest)(nil),      // 8: seatkeeper.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),     // 9: seatkeeper.v1.GossipKeysResponse
-	(*JoinRequest)(nil),            // 10: seatkeeper.v1.JoinRequest
-	(*JoinResponse)(nil),           // 11: seatkeeper.v1.JoinResponse
-	nil,                            // 12: seatkeeper.v1.JoinResponse.SharedSettingsEntry
-	nil,                            // 13: seatkeeper.v1.JoinResponse.SharedFilesEntry
+	(*RetirePeerRequest)(nil),      // 8: seatkeeper.v1.RetirePeerRequest
+	(*RetirePeerResponse)(nil),     // 9: seatkeeper.v1.RetirePeerResponse
+	(*AdmitPeerRequest)(nil),       // 10: seatkeeper.v1.AdmitPeerRequest
+	(*AdmitPeerResponse)(nil),      // 11: seatkeeper.v1.AdmitPeerResponse
+	(*GossipKeysRequest)(nil),      // 12: seatkeeper.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),     // 13: seatkeeper.v1.GossipKeysResponse
+	(*JoinRequest)(nil),            // 14: seatkeeper.v1.JoinRequest
+	(*JoinResponse)(nil),           // 15: seatkeeper.v1.JoinResponse
+	nil,                            // 16: seatkeeper.v1.JoinResponse.SharedSettingsEntry
+	nil,                            // 17: seatkeeper.v1.JoinResponse.SharedFilesEntry
 }
 var file_seatkeeper_v1_membership_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.AutopilotStateResponse.servers:type_name -> seatkeeper.v1.ServerHealth
 	3,  // 1: seatkeeper.v1.AutopilotStateResponse.waiting:type_name -> seatkeeper.v1.WaitingServer
-	12, // 2: seatkeeper.v1.JoinResponse.shared_settings:type_name -> seatkeeper.v1.JoinResponse.SharedSettingsEntry
-	13, // 3: seatkeeper.v1.JoinResponse.shared_files:type_name -> seatkeeper.v1.JoinResponse.SharedFilesEntry
+	16, // 2: seatkeeper.v1.JoinResponse.shared_settings:type_name -> seatkeeper.v1.JoinResponse.SharedSettingsEntry
+	17, // 3: seatkeeper.v1.JoinResponse.shared_files:type_name -> seatkeeper.v1.JoinResponse.SharedFilesEntry
 	0,  // 4: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
 	4,  // 5: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
 	6,  // 6: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
-	8,  // 7: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
-	10, // 8: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
-	1,  // 9: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
-	5,  // 10: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
-	7,  // 11: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
-	9,  // 12: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
-	11, // 13: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
+	8,  // 7: seatkeeper.v1.Membership.RetirePeer:input_type -> seatkeeper.v1.RetirePeerRequest
+	10, // 8: seatkeeper.v1.Membership.AdmitPeer:input_type -> seatkeeper.v1.AdmitPeerRequest
+	12, // 9: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
+	14, // 10: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
+	1,  // 11: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
+	5,  // 12: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
+	7,  // 13: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
+	9,  // 14: seatkeeper.v1.Membership.RetirePeer:output_type -> seatkeeper.v1.RetirePeerResponse
+	11, // 15: seatkeeper.v1.Membership.AdmitPeer:output_type -> seatkeeper.v1.AdmitPeerResponse
+	13, // 16: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
+	15, // 17: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
+	11, // [11:18] is the sub-list for method output_type
+	4,  // [4:11] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -1119,7 +1342,7 @@ func file_seatkeeper_v1_membership_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_membership_proto_rawDesc), len(file_seatkeeper_v1_membership_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,8 @@ const (
 	Membership_AutopilotState_FullMethodName = "/seatkeeper.v1.Membership/AutopilotState"
 	Membership_AddPeer_FullMethodName        = "/seatkeeper.v1.Membership/AddPeer"
 	Membership_ReplacePeer_FullMethodName    = "/seatkeeper.v1.Membership/ReplacePeer"
+	Membership_RetirePeer_FullMethodName     = "/seatkeeper.v1.Membership/RetirePeer"
+	Membership_AdmitPeer_FullMethodName      = "/seatkeeper.v1.Membership/AdmitPeer"
 	Membership_GossipKeys_FullMethodName     = "/seatkeeper.v1.Membership/GossipKeys"
 	Membership_Join_FullMethodName           = "/seatkeeper.v1.Membership/Join"
 )
@@ -41,6 +43,11 @@ type MembershipClient interface {
 	// ReplacePeer performs the next step of replacing a dead member with a new server. Call it repeatedly until `done` is
 	// true. The cluster keeps its quorum after every step.
 	ReplacePeer(ctx context.Context, in *ReplacePeerRequest, opts ...grpc.CallOption) (*ReplacePeerResponse, error)
+	// RetirePeer removes a member, even if it is running, and keeps it out of the cluster. No node with its name can join
+	// until `AdmitPeer` is called. A leader that is retired transfers leadership first. The call is recorded in the audit log.
+	RetirePeer(ctx context.Context, in *RetirePeerRequest, opts ...grpc.CallOption) (*RetirePeerResponse, error)
+	// AdmitPeer allows a retired node to join again. The call is recorded in the audit log.
+	AdmitPeer(ctx context.Context, in *AdmitPeerRequest, opts ...grpc.CallOption) (*AdmitPeerResponse, error)
 	// GossipKeys lists or changes the gossip encryption keys of the node that receives the call. The node stores a change
 	// in its data directory, and uses it until the keys in its configuration change.
 	GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error)
@@ -87,6 +94,26 @@ func (c *membershipClient) ReplacePeer(ctx context.Context, in *ReplacePeerReque
 	return out, nil
 }
 
+func (c *membershipClient) RetirePeer(ctx context.Context, in *RetirePeerRequest, opts ...grpc.CallOption) (*RetirePeerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetirePeerResponse)
+	err := c.cc.Invoke(ctx, Membership_RetirePeer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *membershipClient) AdmitPeer(ctx context.Context, in *AdmitPeerRequest, opts ...grpc.CallOption) (*AdmitPeerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AdmitPeerResponse)
+	err := c.cc.Invoke(ctx, Membership_AdmitPeer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *membershipClient) GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GossipKeysResponse)
@@ -122,6 +149,11 @@ type MembershipServer interface {
 	// ReplacePeer performs the next step of replacing a dead member with a new server. Call it repeatedly until `done` is
 	// true. The cluster keeps its quorum after every step.
 	ReplacePeer(context.Context, *ReplacePeerRequest) (*ReplacePeerResponse, error)
+	// RetirePeer removes a member, even if it is running, and keeps it out of the cluster. No node with its name can join
+	// until `AdmitPeer` is called. A leader that is retired transfers leadership first. The call is recorded in the audit log.
+	RetirePeer(context.Context, *RetirePeerRequest) (*RetirePeerResponse, error)
+	// AdmitPeer allows a retired node to join again. The call is recorded in the audit log.
+	AdmitPeer(context.Context, *AdmitPeerRequest) (*AdmitPeerResponse, error)
 	// GossipKeys lists or changes the gossip encryption keys of the node that receives the call. The node stores a change
 	// in its data directory, and uses it until the keys in its configuration change.
 	GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error)
@@ -146,6 +178,12 @@ func (UnimplementedMembershipServer) AddPeer(context.Context, *AddPeerRequest) (
 }
 func (UnimplementedMembershipServer) ReplacePeer(context.Context, *ReplacePeerRequest) (*ReplacePeerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReplacePeer not implemented")
+}
+func (UnimplementedMembershipServer) RetirePeer(context.Context, *RetirePeerRequest) (*RetirePeerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetirePeer not implemented")
+}
+func (UnimplementedMembershipServer) AdmitPeer(context.Context, *AdmitPeerRequest) (*AdmitPeerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AdmitPeer not implemented")
 }
 func (UnimplementedMembershipServer) GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GossipKeys not implemented")
@@ -228,6 +266,42 @@ func _Membership_ReplacePeer_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Membership_RetirePeer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetirePeerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MembershipServer).RetirePeer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Membership_RetirePeer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MembershipServer).RetirePeer(ctx, req.(*RetirePeerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Membership_AdmitPeer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AdmitPeerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MembershipServer).AdmitPeer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Membership_AdmitPeer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MembershipServer).AdmitPeer(ctx, req.(*AdmitPeerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Membership_GossipKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GossipKeysRequest)
 	if err := dec(in); err != nil {
@@ -282,6 +356,14 @@ var Membership_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReplacePeer",
 			Handler:    _Membership_ReplacePeer_Handler,
+		},
+		{
+			MethodName: "RetirePeer",
+			Handler:    _Membership_RetirePeer_Handler,
+		},
+		{
+			MethodName: "AdmitPeer",
+			Handler:    _Membership_AdmitPeer_Handler,
 		},
 		{
 			MethodName: "GossipKeys",

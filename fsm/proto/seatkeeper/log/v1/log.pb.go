@@ -234,6 +234,7 @@ type Command struct {
 	//	*Command_DisputeDate
 	//	*Command_ConfirmDate
 	//	*Command_FenceLostGrants
+	//	*Command_RetireNode
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -771,6 +772,15 @@ func (x *Command) GetFenceLostGrants() *FenceLostGrants {
 	return nil
 }
 
+func (x *Command) GetRetireNode() *RetireNode {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RetireNode); ok {
+			return x.RetireNode
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1003,6 +1013,10 @@ type Command_FenceLostGrants struct {
 	FenceLostGrants *FenceLostGrants `protobuf:"bytes,193,opt,name=fence_lost_grants,json=fenceLostGrants,proto3,oneof"`
 }
 
+type Command_RetireNode struct {
+	RetireNode *RetireNode `protobuf:"bytes,200,opt,name=retire_node,json=retireNode,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -1112,6 +1126,8 @@ func (*Command_DisputeDate) isCommand_Kind() {}
 func (*Command_ConfirmDate) isCommand_Kind() {}
 
 func (*Command_FenceLostGrants) isCommand_Kind() {}
+
+func (*Command_RetireNode) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4330,6 +4346,67 @@ func (x *RevokeToken) GetBy() string {
 	return ""
 }
 
+// RetireNode keeps a server out of the cluster, or admits it again.
+type RetireNode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Admit         bool                   `protobuf:"varint,2,opt,name=admit,proto3" json:"admit,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireNode) Reset() {
+	*x = RetireNode{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireNode) ProtoMessage() {}
+
+func (x *RetireNode) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireNode.ProtoReflect.Descriptor instead.
+func (*RetireNode) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *RetireNode) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RetireNode) GetAdmit() bool {
+	if x != nil {
+		return x.Admit
+	}
+	return false
+}
+
+func (x *RetireNode) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 // JoinNode records that a join token was used.
 type JoinNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4343,7 +4420,7 @@ type JoinNode struct {
 
 func (x *JoinNode) Reset() {
 	*x = JoinNode{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4432,7 @@ func (x *JoinNode) String() string {
 func (*JoinNode) ProtoMessage() {}
 
 func (x *JoinNode) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4445,7 @@ func (x *JoinNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNode.ProtoReflect.Descriptor instead.
 func (*JoinNode) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JoinNode) GetTokenId() string {
@@ -4417,7 +4494,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4506,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4519,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Token) GetId() string {
@@ -4521,7 +4598,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4610,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4623,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -4574,7 +4651,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4663,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4676,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -4635,7 +4712,7 @@ type CancelWaiter struct {
 
 func (x *CancelWaiter) Reset() {
 	*x = CancelWaiter{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4647,7 +4724,7 @@ func (x *CancelWaiter) String() string {
 func (*CancelWaiter) ProtoMessage() {}
 
 func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4660,7 +4737,7 @@ func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWaiter.ProtoReflect.Descriptor instead.
 func (*CancelWaiter) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CancelWaiter) GetTenant() string {
@@ -4696,7 +4773,7 @@ type LiftFence struct {
 
 func (x *LiftFence) Reset() {
 	*x = LiftFence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +4785,7 @@ func (x *LiftFence) String() string {
 func (*LiftFence) ProtoMessage() {}
 
 func (x *LiftFence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +4798,7 @@ func (x *LiftFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiftFence.ProtoReflect.Descriptor instead.
 func (*LiftFence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LiftFence) GetTenant() string {
@@ -4757,7 +4834,7 @@ type TrustKey struct {
 
 func (x *TrustKey) Reset() {
 	*x = TrustKey{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4846,7 @@ func (x *TrustKey) String() string {
 func (*TrustKey) ProtoMessage() {}
 
 func (x *TrustKey) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4782,7 +4859,7 @@ func (x *TrustKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustKey.ProtoReflect.Descriptor instead.
 func (*TrustKey) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TrustKey) GetKey() string {
@@ -4818,7 +4895,7 @@ type SetPrices struct {
 
 func (x *SetPrices) Reset() {
 	*x = SetPrices{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +4907,7 @@ func (x *SetPrices) String() string {
 func (*SetPrices) ProtoMessage() {}
 
 func (x *SetPrices) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4843,7 +4920,7 @@ func (x *SetPrices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrices.ProtoReflect.Descriptor instead.
 func (*SetPrices) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetPrices) GetTenant() string {
@@ -4880,7 +4957,7 @@ type PriceChange struct {
 
 func (x *PriceChange) Reset() {
 	*x = PriceChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4892,7 +4969,7 @@ func (x *PriceChange) String() string {
 func (*PriceChange) ProtoMessage() {}
 
 func (x *PriceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4905,7 +4982,7 @@ func (x *PriceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceChange.ProtoReflect.Descriptor instead.
 func (*PriceChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PriceChange) GetVendor() string {
@@ -4960,7 +5037,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xad\x1d\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xf0\x1d\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5022,7 +5099,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"checkoutV6\x12D\n" +
 	"\fdispute_date\x18\xbf\x01 \x01(\v2\x1e.seatkeeper.log.v1.DisputeDateH\x00R\vdisputeDate\x12D\n" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
-	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrantsB\x06\n" +
+	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
+	"\vretire_node\x18\xc8\x01 \x01(\v2\x1d.seatkeeper.log.v1.RetireNodeH\x00R\n" +
+	"retireNodeB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -5281,7 +5360,12 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"resetAdmin\"-\n" +
 	"\vRevokeToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"g\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"B\n" +
+	"\n" +
+	"RetireNode\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05admit\x18\x02 \x01(\bR\x05admit\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"g\n" +
 	"\bJoinNode\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5339,7 +5423,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -5390,19 +5474,20 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*ExpireBooking)(nil),    // 46: seatkeeper.log.v1.ExpireBooking
 	(*CreateToken)(nil),      // 47: seatkeeper.log.v1.CreateToken
 	(*RevokeToken)(nil),      // 48: seatkeeper.log.v1.RevokeToken
-	(*JoinNode)(nil),         // 49: seatkeeper.log.v1.JoinNode
-	(*Token)(nil),            // 50: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),     // 51: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),      // 52: seatkeeper.log.v1.ToldVersion
-	(*CancelWaiter)(nil),     // 53: seatkeeper.log.v1.CancelWaiter
-	(*LiftFence)(nil),        // 54: seatkeeper.log.v1.LiftFence
-	(*TrustKey)(nil),         // 55: seatkeeper.log.v1.TrustKey
-	(*SetPrices)(nil),        // 56: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),      // 57: seatkeeper.log.v1.PriceChange
-	(*ClaimMirror)(nil),      // 58: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 59: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 60: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 61: seatkeeper.log.v1.ReserveForMirror
+	(*RetireNode)(nil),       // 49: seatkeeper.log.v1.RetireNode
+	(*JoinNode)(nil),         // 50: seatkeeper.log.v1.JoinNode
+	(*Token)(nil),            // 51: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),     // 52: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),      // 53: seatkeeper.log.v1.ToldVersion
+	(*CancelWaiter)(nil),     // 54: seatkeeper.log.v1.CancelWaiter
+	(*LiftFence)(nil),        // 55: seatkeeper.log.v1.LiftFence
+	(*TrustKey)(nil),         // 56: seatkeeper.log.v1.TrustKey
+	(*SetPrices)(nil),        // 57: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 58: seatkeeper.log.v1.PriceChange
+	(*ClaimMirror)(nil),      // 59: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 60: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 61: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 62: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -5441,63 +5526,64 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	15, // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
 	16, // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
 	36, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
-	51, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	52, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
 	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
 	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
-	53, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
-	54, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	56, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	58, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	59, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	60, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	61, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	54, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	55, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	57, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	59, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	60, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	61, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	62, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	47, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
 	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
 	42, // 49: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
 	44, // 50: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	55, // 51: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	49, // 52: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	56, // 51: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	50, // 52: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
 	7,  // 53: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
 	26, // 54: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
 	28, // 55: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
 	27, // 56: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	3,  // 57: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 58: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 59: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 60: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 61: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 62: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 63: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 64: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 65: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 66: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 67: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 68: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 69: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 70: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 71: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 72: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 73: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 74: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 75: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 76: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 77: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 78: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 79: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 80: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 81: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 82: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 83: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 84: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	50, // 85: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	52, // 86: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	57, // 87: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	49, // 57: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	3,  // 58: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 59: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 60: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 61: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 62: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 63: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 64: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 65: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 66: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31, // 67: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 68: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 69: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 70: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 71: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 72: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32, // 73: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33, // 74: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 75: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34, // 76: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37, // 77: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38, // 78: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39, // 79: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 80: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 81: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 82: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 83: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 84: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42, // 85: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51, // 86: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53, // 87: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58, // 88: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5562,6 +5648,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_DisputeDate)(nil),
 		(*Command_ConfirmDate)(nil),
 		(*Command_FenceLostGrants)(nil),
+		(*Command_RetireNode)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5569,7 +5656,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -582,7 +582,9 @@ type SnapshotHeader struct {
 	ForgottenUntil int64           `protobuf:"varint,195,opt,name=forgotten_until,json=forgottenUntil,proto3" json:"forgotten_until,omitempty"`
 	LostSince      int64           `protobuf:"varint,196,opt,name=lost_since,json=lostSince,proto3" json:"lost_since,omitempty"`
 	// The ancestry of the log, oldest span first.
-	Spans         []*Span `protobuf:"bytes,197,rep,name=spans,proto3" json:"spans,omitempty"`
+	Spans []*Span `protobuf:"bytes,197,rep,name=spans,proto3" json:"spans,omitempty"`
+	// The server IDs of the retired nodes.
+	Retired       []string `protobuf:"bytes,200,rep,name=retired,proto3" json:"retired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -851,6 +853,13 @@ func (x *SnapshotHeader) GetLostSince() int64 {
 func (x *SnapshotHeader) GetSpans() []*Span {
 	if x != nil {
 		return x.Spans
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetRetired() []string {
+	if x != nil {
+		return x.Retired
 	}
 	return nil
 }
@@ -3504,7 +3513,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
 	"trustedKey\x12Y\n" +
 	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicenseB\x06\n" +
-	"\x04kind\"\xd2\b\n" +
+	"\x04kind\"\xed\b\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3552,7 +3561,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x0fforgotten_until\x18\xc3\x01 \x01(\x03R\x0eforgottenUntil\x12\x1e\n" +
 	"\n" +
 	"lost_since\x18\xc4\x01 \x01(\x03R\tlostSince\x12.\n" +
-	"\x05spans\x18\xc5\x01 \x03(\v2\x17.seatkeeper.log.v1.SpanR\x05spans\"\x82\x01\n" +
+	"\x05spans\x18\xc5\x01 \x03(\v2\x17.seatkeeper.log.v1.SpanR\x05spans\x12\x19\n" +
+	"\aretired\x18\xc8\x01 \x03(\tR\aretired\"\x82\x01\n" +
 	"\x04Span\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
