@@ -49,7 +49,7 @@ HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest -race -gcflags=github.com/mattn/go-runewidth=-race=false
 
 # Without cgo, these targets share the build cache of "make build".
-test test-e2e test-properties test-next-version test-crash-points test-runbook test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
+test test-e2e test-properties test-next-version test-crash-points test-runbook test-procedures test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 .PHONY: help
@@ -171,6 +171,11 @@ install-check: packages cleanroot ## install, upgrade, remove and purge the pack
 .PHONY: test-runbook
 test-runbook: packages cleanroot ## run the documented operating procedures on the Debian package under client load (needs root and debootstrap)
 	@deploy/drill.sh bin/packages/seatkeeper_*_$$(dpkg --print-architecture).deb
+
+.PHONY: test-procedures
+test-procedures: ## run every procedure of the troubleshooting, membership and recovery pages on clusters from init and join; RUN=name selects tests (needs root and jq)
+	@unshare --net true || { echo 'the procedure tests need root and network namespaces' >&2; exit 1; }
+	@go test -vet=off -count=1 -v -timeout 45m -parallel 4 -run '^TestProcedure.*$(RUN)' $(E2E) -procedures
 
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@

@@ -62,3 +62,13 @@ func (n *Node) Bend(c Clock) error {
 	n.clock.wall = row{base: wall, offset: int64(c.Jump), num: int64(c.Rate * (1 << 32))}
 	return n.clock.write(pid)
 }
+
+// JumpClock sets the wall clock of a process outside the harness to the true time plus jump.
+func JumpClock(pid int, jump time.Duration) error {
+	id, err := ProcessOf(pid)
+	if err != nil {
+		return err
+	}
+	n := &Node{Name: fmt.Sprint("process ", pid), proc: &process{id: id}}
+	return n.Bend(Clock{Jump: jump})
+}

@@ -156,10 +156,23 @@ func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
 	t.Helper()
 	until := h.nextSecond(t)
-	site := simulated.NewSite(h.status(t).ClusterId, until.Truncate(24*time.Hour).AddDate(0, 0, -days))
+	h.does(t, "snapshot", "restore", "--history-only", pastDaysBackup(t, h.status(t).ClusterId, until, days))
+	p := &closedPeriod{from: until.Truncate(24*time.Hour).AddDate(0, 0, -days), to: until}
+	var err error
+	if p.reports, err = h.reportsOf(t, h.leader(t), p.from, p.to); err != nil || len(p.reports.usage.Records) != days {
+		t.Fatalf("want %d records, got %v, %v", days, p.reports.usage, err)
+	}
+	h.periods = append(h.periods, p)
+	return p
+}
+
+// pastDaysBackup writes a backup with one usage record on each of the days before until, and returns its path.
+func pastDaysBackup(t *testing.T, clusterID string, until time.Time, days int) string {
+	t.Helper()
+	site := simulated.NewSite(clusterID, until.Truncate(24*time.Hour).AddDate(0, 0, -days))
 	store := site.Open(history.Config{Dir: t.TempDir()})
 	defer store.Close()
-	license, err := license.Parse(dev.SampleLicense("L-1", h.Vendor.Name, historyFeatures, site.Now().AddDate(0, 0, -1)))
+	license, err := license.Parse(dev.SampleLicense("L-1", dev.DevVendorName, historyFeatures, site.Now().AddDate(0, 0, -1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,13 +196,7 @@ func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.does(t, "snapshot", "restore", "--history-only", write(t, "past.backup", file.String()))
-	p := &closedPeriod{from: until.Truncate(24*time.Hour).AddDate(0, 0, -days), to: until}
-	if p.reports, err = h.reportsOf(t, h.leader(t), p.from, p.to); err != nil || len(p.reports.usage.Records) != days {
-		t.Fatalf("want %d records, got %v, %v", days, p.reports.usage, err)
-	}
-	h.periods = append(h.periods, p)
-	return p
+	return write(t, "past.backup", file.String())
 }
 
 func TestScheduledBackupsSharePastDays(t *testing.T) {

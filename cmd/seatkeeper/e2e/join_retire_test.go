@@ -38,10 +38,13 @@ func TestARunningLeaderIsRetiredWhileAProgramKeepsItsSeat(t *testing.T) {
 		out.admin("license", "apply", text+".lic", "--trust", vendor.Vendor.VerifierKey)
 	}
 	install("cad")
-	client := []string{"--addr", "https://" + loopback(out.port), "--cacert", out.file("ca.pem"), "--token-file", write(t, "token", out.admin("token", "create", "--role", "client"))}
-	holder := start(t, nil, append(client, "run", "cad", "--user", "holder", "--on-lost", "term", "--", "sleep", "1d")...)
+	token := strings.TrimSpace(out.admin("token", "create", "--role", "client"))
+	client := []string{"--addr", "https://" + loopback(out.port), "--cacert", out.file("ca.pem")}
+	holder := start(t, []string{"SEATKEEPER_TOKEN=" + token}, append(client, "run", "cad", "--user", "holder", "--on-lost", "term", "--", "sleep", "1d")...)
 	out.waitFor("holder", "leases", "--config", out.file("admin.yaml"))
-	out.refuses(cli.ExitNotAllowed, "role client", append(client, "operator", "raft", "retire-peer", out.name)...)
+	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_TOKEN": token}, append(client, "operator", "raft", "retire-peer", out.name)...); code != cli.ExitNotAllowed {
+		t.Fatalf("with a client's token, retire-peer exits with %d: %s", code, stderr)
+	}
 	out.refuses(cli.ExitUsage, "retire-peer", "operator", "raft", "remove-peer", member.name, "--config", out.file("admin.yaml"))
 
 	steps := out.admin("operator", "raft", "retire-peer", out.name, "--untrusted")

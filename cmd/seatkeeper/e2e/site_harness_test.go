@@ -26,7 +26,7 @@ const (
 
 // site is a network of machines in namespaces, node-N.example.com at 10.9.0.N, and an administrator's
 // shell in which the documents' commands run as they are written. testdata/site has the stand-ins for
-// ssh, scp and systemctl; /etc/hosts stands for DNS.
+// ssh, scp and systemd; /etc/hosts stands for DNS.
 type site struct {
 	t   *testing.T
 	dir string // /mnt inside
@@ -128,6 +128,40 @@ func (s *site) until(script, text string, times int) {
 	})
 }
 
+// says repeats commands, which may fail, until their output contains all the texts. It returns that output.
+func (s *site) says(script string, texts ...string) (out string) {
+	s.t.Helper()
+	eventually(s.t, fmt.Sprintf("%q", texts), func() error {
+		out, _ = s.try(script)
+		if containsAll(out, texts) {
+			return nil
+		}
+		elapse(s.t, 500*time.Millisecond)
+		return fmt.Errorf("%s:\n%s", script, out)
+	})
+	return out
+}
+
+// succeeds runs commands once. They must succeed and print all the texts.
+func (s *site) succeeds(script string, texts ...string) {
+	s.t.Helper()
+	if out := s.sh(script); !containsAll(out, texts) {
+		s.t.Fatalf("%s\nwant %q, got:\n%s", script, texts, out)
+	}
+}
+
+// fails runs commands once. They must fail and print all the texts.
+func (s *site) fails(script string, texts ...string) {
+	s.t.Helper()
+	if out, err := s.try(script); err == nil || !containsAll(out, texts) {
+		s.t.Fatalf("%s\nwant a failure with %q, got:\n%s", script, texts, out)
+	}
+}
+
+func containsAll(out string, texts []string) bool {
+	return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
+}
+
 // healthy waits for a cluster of so many voters in which ann still has her seat.
 func (s *site) healthy(voters int) {
 	s.t.Helper()
@@ -179,7 +213,7 @@ func (s *site) quote(title, prefix string) string {
 func (s *site) install(changes ...string) {
 	s.t.Helper()
 	// The longer timeout keeps a busy machine from electing in the middle of a command.
-	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(), "raft: {", "raft: {timeout: 1s, ")...).Replace
+	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})), "raft: {", "raft: {timeout: 1s, ")...).Replace
 	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
 	s.sh(adapt(blocks[0] + blocks[1]))
 	s.until(on("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
@@ -187,14 +221,13 @@ func (s *site) install(changes ...string) {
 }
 
 // signLicense writes floating.lic in the administrator's directory, and returns the vendor's public key.
-func (s *site) signLicense() string {
+func (s *site) signLicense(features ...dev.SampleFeature) string {
 	s.t.Helper()
 	vendor := &dev.Cluster{Dir: filepath.Join(s.dir, "admin")}
 	if err := vendor.MakeVendor(); err != nil {
 		s.t.Fatal(err)
 	}
-	cad := licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})
-	document := write(s.t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
+	document := write(s.t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))))
 	s.sh("seatkeeper license sign " + document + " --out floating.lic --key " + vendor.Vendor.SignerFile)
 	return vendor.Vendor.VerifierKey
 }

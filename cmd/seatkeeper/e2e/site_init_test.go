@@ -7,35 +7,61 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 const adminConfig = "/etc/seatkeeper/admin.yaml"
 
 var joinTokenText = regexp.MustCompile(`skj_\S+`)
 
-// initAndJoin follows "Create a cluster" in docs/install.md. The administrator's shell then uses the first admin token
-// and knows all nodes, and ann has a seat.
+// asClient makes a script that runs commands with a client's access token.
+func asClient(script string) string {
+	return "(unset SEATKEEPER_CONFIG; export SEATKEEPER_TOKEN_FILE=/mnt/admin/client.token; " + script + "\n)"
+}
+
+// siteProfile has frequent heartbeats, and a grace period that outlasts any procedure.
+var siteProfile = lease.Profile{Lifespan: 3 * time.Second, Grace: 10 * time.Minute}
+
+// initAndJoin follows "Create a cluster" in docs/install.md. The administrator's shell then uses a copy of admin.yaml
+// and knows all nodes, and ann runs a program that holds one of the five seats of cad.
 func (s *site) initAndJoin() {
 	s.t.Helper()
 	blocks := shellBlocks(sectionOf(s.t, "docs/install.md", "Create a cluster"))
-	key := s.signLicense()
+	key := s.signLicense(licensed("cad", 5, siteProfile))
 	token := joinTokenText.FindString(s.sh(on(blocks[0], 1)))
 	// The longer timeout keeps a busy machine from electing in the middle of a command. The other nodes inherit it.
 	s.sh(on(editConfig("s/timeout: .*/timeout: 1s/")+"; systemctl restart seatkeeper", 1))
 	s.until(on(strings.ReplaceAll(blocks[1], "skj_AbCd", token), 2, 3), "has joined the cluster", 2)
 	s.sh(on(strings.NewReplacer("acme+1b2c3d4e+AbCd", key, "floating.lic", "/mnt/admin/floating.lic").Replace(blocks[2]), 1))
 	s.until(on(blocks[3], 1), "skt_", 1)
-	s.sh(`export SEATKEEPER_CONFIG=/mnt/node-1/etc/admin.yaml SEATKEEPER_CACERT=/mnt/node-1/etc/ca.pem
+	s.sh(`cp /mnt/node-1/etc/admin.yaml /mnt/node-1/etc/ca*.pem .
+		export SEATKEEPER_CONFIG=/mnt/admin/admin.yaml SEATKEEPER_CACERT=/mnt/admin/ca.pem
 		export SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.3:7800
-		seatkeeper checkout cad --user ann --host ws1`)
+		seatkeeper token create --role client >client.token`)
+	s.startProgram("ann", "cad")
+}
+
+// startProgram starts a program that holds a seat, and terminates if it loses the seat.
+func (s *site) startProgram(user, feature string) {
+	s.t.Helper()
+	s.sh(asClient(fmt.Sprintf("seatkeeper run %s --user %s --host ws1 --timeout 1m --on-lost term -- sleep 1d >%[2]s.log 2>&1 & echo $! >%[2]s.pid", feature, user)))
+	s.until("seatkeeper leases", " "+user+" ", 1)
 }
 
 // join follows "Set up a new machine", and returns the output of the join command.
 func (s *site) join(machine int, flags string) string {
 	s.t.Helper()
-	const page = "Set up a new machine"
-	token := joinTokenText.FindString(s.sh(s.quote(page, "seatkeeper token")))
-	return s.sh(on(strings.ReplaceAll(s.quote(page, "seatkeeper join"), "TOKEN", token)+" "+flags, machine))
+	return s.sh(s.joinCommand(machine, flags))
+}
+
+func (s *site) joinCommand(machine int, flags string) string {
+	s.t.Helper()
+	p := s.procedure("Set up a new machine")
+	token := joinTokenText.FindString(s.sh(p.command("seatkeeper token create")))
+	s.sh(fmt.Sprintf("SEATKEEPER_ADDR=$SEATKEEPER_ADDR,https://10.9.0.%d:7800", machine))
+	return on(p.command("seatkeeper join", "TOKEN", token)+" "+flags, machine)
 }
 
 func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {

@@ -5,7 +5,6 @@ package e2e
 import (
 	"flag"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -66,7 +65,7 @@ func (s *site) redateCertificate(name string, by time.Duration) {
 	}
 	now := time.Now()
 	backdated := now.Sub(certs.CertTemplate(name, time.Hour, now).NotBefore)
-	kind := certs.Kind{Name: name, Hosts: []string{name + ".example.com"}, Peer: config.DefaultPeerName}
+	kind := certs.Kind{Name: name, Hosts: []string{name + ".example.com", "10.9.0." + strings.TrimPrefix(name, "node-")}, Peer: config.DefaultPeerName}
 	cert, key, err := certs.MintCert(ca, caKey, kind, time.Hour, now.Add(backdated+by))
 	if err == nil {
 		_, _, err = certs.WritePair(admin+"/redated", cert, key)
@@ -82,8 +81,7 @@ func copyPair(pair, machine string) string {
 		scp PAIR.pem MACHINE:/etc/seatkeeper/node.pem; ssh MACHINE 'chown seatkeeper: /etc/seatkeeper/*'`)
 }
 
-func TestSiteGetsNewAddresses(t *testing.T) {
-	const page = "Change the addresses of all nodes"
+func TestSiteFollowsItsHostNamesToNewAddresses(t *testing.T) {
 	s := newSite(t)
 	s.install()
 	s.healthy(3)
@@ -93,15 +91,6 @@ func TestSiteGetsNewAddresses(t *testing.T) {
 		s.resolveTo("10.9.1")
 		s.until(on(journal, 1, 2, 3), "advertised host name resolves to a new address", 3)
 		s.healthy(3)
-	})
-
-	s.sh(on("systemctl power-cut; ip address flush eth0; ip address add 10.9.2.$i/16 dev eth0", 1, 2, 3))
-	s.sh(`mv pki/node-* .; for i in 1 2 3; do seatkeeper tls cert create node-$i --dir pki --host 10.9.2.$i; ` + copyPair("pki/node-$i", "node-$i") + `; done
-		SEATKEEPER_ADDR=https://10.9.2.1:7800,https://10.9.2.2:7800,https://10.9.2.3:7800`)
-	s.sh(on(editConfig(`s/node-\(.\).example.com/10.9.2.\1/g`)+";"+s.quote(page, "systemctl"), 1, 2, 3))
-	s.step("from new IP addresses to a healthy cluster", func() {
-		s.healthy(3)
-		s.until(s.quote(page, "seatkeeper operator"), "10.9.2.", 3)
 	})
 }
 
@@ -134,40 +123,6 @@ func TestSiteServesFromALargeDiskThatIs95PercentFull(t *testing.T) {
 	s.until("seatkeeper checkout cad --user bob --host ws2; seatkeeper status", "alarm", 0)
 }
 
-func TestSiteReplacesMovesAndRecoversNodes(t *testing.T) {
-	s := newSite(t)
-	s.install()
-	s.healthy(3)
-	s.lead(1)
-	s.step("replace", func() {
-		s.sh(on("systemctl power-cut", 2))
-		s.setUp(4)
-		s.sh(s.blocks("Replace a node")[0])
-		s.healthy(3)
-	})
-	s.step("move", func() {
-		const page = "Move to new machines"
-		s.sh(s.quote(page, "seatkeeper snapshot"))
-		s.setUp(5)
-		s.sh(on(s.quote(page, "systemctl"), 3) + strings.NewReplacer("OLD-NAME", "node-3", "NEW-NAME", "node-5").Replace(s.blocks(page)[0]))
-		s.healthy(3)
-	})
-	s.step("rebuild", func() {
-		const page = "The state of a node has diverged"
-		s.sh(on("systemctl stop seatkeeper"+s.blocks(page)[0], 5))
-		s.sh(strings.ReplaceAll(s.quote(page, "seatkeeper operator"), "node-3", "node-5"))
-		s.healthy(3)
-	})
-	s.step("recover", func() {
-		const page = "Recover from a lost quorum"
-		s.sh(on(s.quote(page, "systemctl disable"), 4, 5))
-		s.sh(on(s.quote(page, "systemctl stop")+s.blocks(page)[0]+strings.Replace(s.blocks(page)[1], "recover", "recover --yes", 1), 1))
-		s.sh(on(s.quote(page, "mv")+";"+s.quote(page, "systemctl enable"), 4, 5))
-		s.healthy(3)
-	})
-	s.sh(on("test -e /var/enabled", 1, 4, 5))
-}
-
 func TestSiteOnQuietDays(t *testing.T) {
 	const auditLog = "/var/log/seatkeeper/audit"
 	s := newSite(t)
@@ -178,11 +133,6 @@ func TestSiteOnQuietDays(t *testing.T) {
 		s.lead(2)
 		s.sh(on(s.blocks("Recover from lost admin tokens")[0]+" >/root/admin.token", 2))
 	})
-	s.step("backup by cron", func() {
-		// Cron ends a command at the first % without a backslash.
-		line := regexp.MustCompile(`crontab\n(?:\S+ ){5}((?:\\%|[^%\n])*)`).FindStringSubmatch(s.section("Back up the cluster"))
-		s.sh(on(strings.ReplaceAll(line[1], `\%`, "%")+"; seatkeeper snapshot inspect /root/seatkeeper-2*.snap", 2))
-	})
 	s.step("certificate and audit log", func() {
 		const page = "Rotate certificates"
 		s.sh("(cd pki; " + s.quote(page, "seatkeeper tls") + ")\n" + copyPair("pki/node-1", "node-1"))
@@ -191,18 +141,8 @@ func TestSiteOnQuietDays(t *testing.T) {
 		s.until(on(journal, 1), "config reloaded", 1)
 		s.until(on(journal, 1), "failed to reload", 0)
 	})
-	s.step("pages that only look", func() {
-		for page, commands := range map[string][]string{
-			"All seats are in use":                    {"leases", "usage", "denials", "kill"},
-			"Clients intermittently lose their seats": {"monitor"},
-			"A user was denied a seat":                {"policy"},
-			"Upgrade a cluster":                       {"operator upgrade", "snapshot"},
-		} {
-			for _, command := range commands {
-				s.sh(s.quote(page, "seatkeeper "+command))
-			}
-		}
-	})
+	s.sh(s.quote("Upgrade a cluster", "seatkeeper operator upgrade"))
+	s.sh(s.quote("Upgrade a cluster", "seatkeeper snapshot"))
 	s.step("mixed gossip", func() {
 		setUp, rotate := s.blocks("Add a machine by hand"), s.quote("Two clusters share their gossip", "seatkeeper")
 		s.sh(setUp[0] + "\nsed -i 's/expect: 3/expect: 1/; s/^join/#join/' node-4.yaml" + setUp[1])

@@ -401,7 +401,7 @@ func (d *Doctor) namesByID() map[string]string {
 // checkLag reports how far a follower is behind the leader.
 func (d *Doctor) checkLag(w *pb.ExamineResponse) {
 	leader, s := d.leading(), w.RaftState
-	if leader == nil || leader.Id == w.Id || s == nil || leader.RaftState == nil {
+	if leader == nil || leader.Id == w.Id || s == nil || leader.RaftState == nil || w.Faults[cluster.FaultRetired] != "" {
 		return
 	}
 	behind := max(int64(leader.RaftState.CommitIndex)-int64(s.AppliedIndex), 0)

@@ -83,6 +83,9 @@ func (d *Doctor) checkMode(check, file, why string) {
 // checkCertificate also checks the host names and warns if the certificate expires soon.
 func (d *Doctor) checkCertificate() {
 	t := d.Server.TLS
+	for _, ca := range certs.ReadCertificates(t.CA) {
+		d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, rotateCAAdvice)
+	}
 	if t.Cert == "" {
 		return
 	}
@@ -93,9 +96,6 @@ func (d *Doctor) checkCertificate() {
 		return
 	}
 	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, renewCertAdvice("NAME"))
-	for _, ca := range certs.ReadCertificates(t.CA) {
-		d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, rotateCAAdvice)
-	}
 	roots, err := certs.ReadRoots(t.CA)
 	if err != nil {
 		d.Fail("tls/files", d.Server.Name, err.Error(), "set tls.ca to the cluster's CA certificate")
