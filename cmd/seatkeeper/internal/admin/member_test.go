@@ -60,7 +60,7 @@ func TestWhereNobodyKnowsWhatBecameOfAChangeTheCommandLooks(t *testing.T) {
 		code    int
 		says    string
 	}{
-		{"remove-peer n3", true, cli.ExitOK, "n3-1 is no longer a member"},
+		{"remove-peer n3", true, cli.ExitOK, "n3-1 is no longer a member\nthe node joins again if it is started"},
 		{"remove-peer n3-1", false, cli.ExitError1, "n3-1 is still a member: run the command again"},
 		{"transfer-leader", true, cli.ExitOK, "leader is now n2-1"},
 		{"transfer-leader", false, cli.ExitUnreachable, "nobody knows whether it was done (leadership lost); run `seatkeeper operator raft list-peers` to see"},
@@ -78,7 +78,7 @@ func TestWhereNobodyKnowsWhatBecameOfAChangeTheCommandLooks(t *testing.T) {
 			go func() { _ = s.Serve(l) }()
 			t.Cleanup(s.Stop)
 			code, out, said := clitest.Run(t, nil, append(strings.Fields("--addr "+l.Addr().String()+" operator raft"), strings.Fields(c.command)...)...)
-			if code != c.code || !strings.Contains(out+said, c.says) || strings.Count(out+said, "\n") != 1 {
+			if code != c.code || !strings.Contains(out+said, c.says) || strings.Count(out+said, "\n") != 1+strings.Count(c.says, "\n") {
 				t.Errorf("exit code %d: %s%s", code, out, said)
 			}
 		})
