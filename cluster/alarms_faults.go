@@ -43,7 +43,7 @@ var faultTexts = map[string]string{
 	FaultHistory:      "it cannot write its usage history, or found it damaged",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
 	FaultUnreachable:  "the leader cannot reach it at its advertised Raft address",
-	FaultRetired:      "an administrator has retired it, so it is not a member of the cluster and serves no requests",
+	FaultRetired:      "an administrator has retired it, so it is not a member of the cluster and grants no seats",
 	FaultHeldBack:     "it lacks committed log entries and is waiting for a node that has them to become the leader",
 	FaultOverwritten:  "it has committed log entries that other nodes lack, probably because those nodes were reverted to VM snapshots; it keeps its data and stays out of the cluster",
 }

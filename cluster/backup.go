@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 const (
@@ -184,14 +185,8 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
-	switch own := n.fsm.Status().ClusterID; {
-	case o.Rehearsal && b.Header.ClusterID == own:
-		return nil, fmt.Errorf("%w: this cluster made the backup; a rehearsal needs a separate test cluster", ErrBadBackup)
-	case o.Rehearsal && n.fsm.LogVersion() < fsm.RehearsalVersion:
-		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.versionError("a rehearsal", fsm.RehearsalVersion))
-	case b.Header.ClusterID != own && !o.TakeClusterID && !o.Rehearsal:
-		return nil, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md",
-			ErrBadBackup, b.Header.ClusterID, own)
+	if err := n.checkClusterOfBackup(b.Header.ClusterID, o); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	if b.LogVersion > n.fsm.LogVersion() {
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.versionError("the backup", b.LogVersion))
@@ -253,4 +248,29 @@ func (n *Node) awaitEpoch(ctx context.Context, restored uint64) {
 			return
 		}
 	}
+}
+
+// checkClusterOfBackup returns an error unless this cluster may restore a backup of the cluster with the given ID. A
+// restore never turns a cluster that is in use into a rehearsal, or a rehearsal into a real cluster.
+func (n *Node) checkClusterOfBackup(id string, o RestoreOptions) error {
+	own := n.fsm.Status().ClusterID
+	var licensed bool
+	n.ReadStale(func(ld *lease.Ledger) { licensed = len(ld.Licenses("")) > 0 })
+	switch {
+	case o.Rehearsal && n.Rehearsal():
+	case o.Rehearsal && id == own:
+		return errors.New("this cluster made the backup; a rehearsal needs a separate test cluster")
+	case o.Rehearsal && licensed:
+		return errors.New("this cluster has licenses of its own; a rehearsal needs a new, empty test cluster")
+	case o.Rehearsal && n.fsm.LogVersion() < fsm.RehearsalVersion:
+		return n.versionError("a rehearsal", fsm.RehearsalVersion)
+	case o.Rehearsal, id == own:
+	case n.Rehearsal():
+		return errors.New("this cluster is a rehearsal; add --rehearsal, or restore the backup into a new cluster")
+	case fsm.IsRehearsal(id):
+		return errors.New("a rehearsal made the backup; restore a backup of the real cluster")
+	case !o.TakeClusterID:
+		return fmt.Errorf("it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md", id, own)
+	}
+	return nil
 }

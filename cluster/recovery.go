@@ -4,7 +4,9 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -88,11 +90,11 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if _, err := checkAddr("Raft address", o.RaftAddress); err != nil {
 		return nil, err
 	}
-	r := &Recovery{opts: o, next: storage.Recovered{State: fsm.New(fsm.Options{}), Rehearsal: o.Rehearsal}}
+	r := &Recovery{opts: o, next: storage.Recovered{State: fsm.New(fsm.Options{})}}
 	if r.dir, err = storage.OpenForRecovery(o.DataDir, o.Name); err != nil {
 		return nil, err
 	}
-	if err = r.read(); err == nil && !o.Rehearsal {
+	if err = r.read(); err == nil && !r.next.Rehearsal {
 		err = r.checkMajorityLost()
 	}
 	if err != nil {
@@ -116,6 +118,7 @@ func (r *Recovery) read() error {
 	r.Plan = RecoveryPlan{DataDir: r.opts.DataDir, OldID: id, Address: r.opts.RaftAddress, LastIndex: log.index, LastTerm: log.term, LastAt: log.at}
 	r.next.Former = log.members
 	st := machine.Status()
+	r.next.Rehearsal = r.opts.Rehearsal || fsm.IsRehearsal(st.ClusterID) // a rehearsal never becomes the original cluster
 	if st.ClusterID == "" || len(r.next.Former) == 0 {
 		return fmt.Errorf("cannot recover %s: it was never a member of a cluster; run the recovery on a node that was", id)
 	}
@@ -140,8 +143,8 @@ func (r *Recovery) read() error {
 	r.Plan.Leases = b.Leases
 	r.Plan.Seats = b.SeatsInUse
 	r.Plan.Licenses = b.Licenses
-	machine.Recover(fsm.Recovery{Index: r.next.Index, Term: r.next.Term, Lineage: lineage, Fence: r.opts.Fence, Rehearsal: r.opts.Rehearsal})
-	if r.opts.Rehearsal {
+	machine.Recover(fsm.Recovery{Index: r.next.Index, Term: r.next.Term, Lineage: lineage, Fence: r.opts.Fence, Rehearsal: r.next.Rehearsal})
+	if r.next.Rehearsal {
 		r.Plan.RehearsalID = machine.Status().ClusterID
 	}
 	r.Plan.Recoveries = machine.Status().Recoveries
@@ -153,6 +156,9 @@ func (r *Recovery) read() error {
 // storage.Dir.Replace.
 func (r *Recovery) Commit() (kept string, err error) {
 	r.completeHistory()
+	if err := r.dir.KeepOwner(records.HistoryDir(r.opts.DataDir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("recovery failed: %w", err)
+	}
 	return r.dir.Replace(r.next)
 }
 

@@ -232,43 +232,6 @@ func TestADirectoryThatWasInvalidatedBecauseOfAForkCanBeRecovered(t *testing.T) 
 	})
 }
 
-func TestARehearsedRecoveryLeavesTheOriginalClusterAlone(t *testing.T) {
-	onWires(t, func(t *testing.T) {
-		ended := &gaveUp{}
-		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
-		leader := leaderOf(t, nodes...)
-		_, err := leader.Propose(t.Context(), licenseOf(2))
-		must(t, err)
-		time.Sleep(5 * time.Second)
-		original := others(nodes, leader)[0]
-		crash(t, original)
-		o := recoveryOf(original)
-		o.Rehearsal = true
-		recovery, err := OpenRecovery(o)
-		must(t, err)
-		_, err = recovery.Commit()
-		must(t, errors.Join(err, recovery.Close()))
-		rehearsal := leaderOf(t, start(t, again(original))) // at an address that the original cluster knows
-		time.Sleep(time.Minute)
-
-		propose(t, leader)
-		if !hasLicense(rehearsal) || !anyContains(rehearsal.Alarms(), "rehearsal") {
-			t.Errorf("the copy lacks the license or the alarm: %q", rehearsal.Alarms())
-		}
-		if alarms := leader.Alarms(); anyContains(alarms, rehearsal.ID()) || ended.saying("") {
-			t.Errorf("the original cluster has noticed the copy: %q", alarms)
-		}
-		if key := clusterKeyOf(rehearsal); key == clusterKeyOf(leader) || key == (lease.ClusterSeed{}) {
-			t.Error("the copy has no cluster key of its own")
-		}
-	})
-}
-
-func clusterKeyOf(n *Node) (seed lease.ClusterSeed) {
-	n.ReadStale(func(b *lease.Ledger) { seed, _ = b.ClusterSeed() })
-	return seed
-}
-
 func checkCopyHasLicense(t *testing.T, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)

@@ -340,6 +340,10 @@ func TestAFollowerLeavesATokenItDoesNotKnowToTheLeader(t *testing.T) {
 	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+fresh, "X-Seatkeeper-Forward", "0"); r.status != http.StatusTemporaryRedirect {
 		t.Errorf("%d %s", r.status, r.text)
 	}
+	node.set(func() { node.known = false })
+	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+fresh); r.status != http.StatusServiceUnavailable {
+		t.Errorf("without a leader: %d %s", r.status, r.text)
+	}
 }
 
 // The first token of a cluster is used a moment after it was made, at a node that has not heard

@@ -60,11 +60,14 @@ func OpenForRecovery(dir, name string) (_ *Dir, err error) {
 	if _, err := os.Stat(filepath.Join(dir, logFile)); err != nil {
 		return nil, fmt.Errorf("%s is not a node's data directory: it contains no %s", dir, logFile)
 	}
-	if err := d.openReadOnly(name); err != nil {
+	if err := cmp.Or(d.KeepOwner(filepath.Join(dir, lockFile)), d.openReadOnly(name)); err != nil {
 		return nil, err
 	}
 	return d, nil
 }
+
+// KeepOwner gives a file or directory that root has created in the data directory to the server's user.
+func (d *Dir) KeepOwner(path string) error { return keepOwner(path, filepath.Join(d.path, logFile)) }
 
 // Term returns the newest term that the node has seen, 0 if there was none.
 func (d *Dir) Term() (uint64, error) {
@@ -96,7 +99,7 @@ func (d *Dir) Replace(r Recovered) (kept string, err error) {
 		err = r.build(tmp, d.path)
 	}
 	if err == nil {
-		err = keepOwner(tmp, filepath.Join(d.path, logFile))
+		err = d.KeepOwner(tmp)
 	}
 	if err == nil {
 		err = os.Rename(tmp, filepath.Join(d.path, recoveryReady))

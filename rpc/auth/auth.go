@@ -300,12 +300,16 @@ func bindField(m proto.Message, name protoreflect.Name, to string) error {
 }
 
 // unknownToken returns the error for an access token that this node rejects. A follower redirects the caller to the
-// leader instead, because the token may be too new to have reached the follower.
+// leader instead, because the token may be too new to have reached the follower. That also holds without a leader.
 func (a *Authenticator) unknownToken(text, problem string) error {
 	if _, _, ok := access.Parse(text); !ok {
 		return apierror.BadToken(problem) // the leader would reject a malformed token too
 	}
-	if epoch, ok := a.Node.Leader(); ok && !a.Node.Leading() && epoch.Node != a.Node.ID() {
+	switch epoch, known := a.Node.Leader(); {
+	case a.Node.Leading():
+	case !known:
+		return &cluster.NotLeaderError{}
+	case epoch.Node != a.Node.ID():
 		return &cluster.NotLeaderError{Leader: epoch}
 	}
 	return apierror.BadToken(problem)

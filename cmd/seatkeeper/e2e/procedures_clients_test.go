@@ -115,7 +115,7 @@ func TestProcedureAgentHasNoSeat(t *testing.T) {
 	p.says(status, " 0 resuming", " active ")
 
 	p.sh("seatkeeper token revoke $(jq -r .id agent.json)")
-	p.says(on("cat /var/log/agent", 4), "unauthenticated")
+	p.says(on(checkout, 4), "unauthenticated")
 	configure("$SEATKEEPER_ADDR", "$("+p.command("seatkeeper token create")+")")
 	p.sh(restart)
 	p.says(status, "1 lease, 0 lost, 0 resuming", " active ")

@@ -78,7 +78,7 @@ func TestProcedureNodeHasLostChanges(t *testing.T) {
 
 			p.sh(on(boot, 2))
 			p.says(p.command("seatkeeper doctor"), "node-2", "/var/lib/seatkeeper/overwritten-")
-			p.says("seatkeeper status", fenceAlarm)
+			p.says("seatkeeper status", "has lost leases", fenceAlarm)
 			p.isFenced("cad")
 			p.keepsSeat()
 			p.succeeds(on("cd /var/lib/seatkeeper;"+p.command("jq"), 2), "L-2")

@@ -12,7 +12,8 @@ func confirmDateCommand(a *cli.App) *cobra.Command {
 		Use:   "confirm-date TODAY",
 		Short: "Set the cluster's date after its clocks were wrong",
 		Long: `Makes the date that decides whether licenses are valid follow the nodes' clocks.
-Correct the clocks first. The command fails unless they show the date TODAY.
+Correct the clocks first. The command fails unless, by those clocks, the date is
+TODAY in some time zone.
 
 If the cluster has refused to follow a jump of the clocks, it now follows it. If
 it has followed wrong clocks, its date goes back, and so do the dates of the

@@ -102,7 +102,7 @@ func recoverNode(a *cli.App, l *config.Loaded, o cluster.RecoverOptions, yes, dr
 	}{r.Plan, kept}
 	return a.Print(done, func(t *cli.Table) {
 		t.Text("recovered: %s is now %s and the only voter; the old files are in %s", r.Plan.OldID, r.Plan.NewID, kept)
-		if o.Rehearsal {
+		if r.Plan.RehearsalID != "" {
 			t.Text("start this node to test the copy, whose cluster ID is %s", r.Plan.RehearsalID)
 			return
 		}

@@ -86,6 +86,8 @@ func stepsForUntrustedHost(ctx context.Context, c *cli.Conn) ([]string, error) {
 		return nil, err
 	}
 	return []string{
+		`Remove the host's address from admin.yaml, from SEATKEEPER_ADDR and from join.
+Otherwise your commands send their access token to the host.`,
 		accessTokenStep(list.Tokens),
 		`Replace the gossip key, and set the new one as gossip.key on the remaining nodes:
     seatkeeper operator gossip rotate-key`,

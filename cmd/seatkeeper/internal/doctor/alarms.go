@@ -58,6 +58,9 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 	names := d.namesByID()
 	for _, v := range nodes {
 		for _, a := range alarmsOf(v.Who) {
+			if v.Who.Faults[cluster.FaultOverwritten] != "" && a.Subject != v.Who.Id {
+				continue // a node that stays out of the cluster does not know the cluster's state
+			}
 			m := alarmKey{a.Kind, a.Subject}
 			if reporter[m] = cmp.Or(reporter[m], v); reporter[m] != v {
 				continue
