@@ -18,6 +18,7 @@ type Property struct {
 	// Seeds is the number of fixed seeds. With -short, a tenth of them run, but at least two.
 	Seeds int
 	// Cases must each be noted by some program of a full run. Otherwise the generator misses what it is meant to test.
+	// Without MinCount, a full run continues with further seeds while a case is missing, up to a limit.
 	Cases []string
 	// MinCount, if set, is how often each case must be noted.
 	MinCount int
@@ -120,22 +121,31 @@ func (p Property) search(s settings, command string) (summary string, err error)
 	cases := map[string]int{}
 	end := time.Now().Add(s.duration)
 	n := 0
-	for ; n < count || time.Now().Before(end); n++ {
+	lacksCases := func() bool { return n >= p.Seeds && len(p.missing(cases)) > 0 }
+	for ; n < count || time.Now().Before(end) || p.MinCount == 0 && n < longestRun*p.Seeds && lacksCases(); n++ {
 		seed := s.firstSeed + uint64(n)
 		if f := p.generate(seed, cases); f != nil {
 			return "", p.report(f, seed, command)
 		}
 	}
-	var rare []string
+	if lacksCases() {
+		return "", fmt.Errorf("%d programs did not cover all cases: %s", n, strings.Join(p.missing(cases), ", "))
+	}
+	return fmt.Sprintf("%d programs; cases: %v", n, cases), nil
+}
+
+// longestRun is the factor by which a full run may exceed its fixed seeds in order to cover all cases. Any change of a
+// generator changes the program of every seed, so a rare case must not depend on the first seeds.
+const longestRun = 5
+
+// missing describes the cases that have not occurred often enough.
+func (p Property) missing(cases map[string]int) (rare []string) {
 	for _, name := range p.Cases {
-		if cases[name] < max(1, p.MinCount) && n >= p.Seeds {
+		if cases[name] < max(1, p.MinCount) {
 			rare = append(rare, fmt.Sprintf("%q occurred %d times", name, cases[name]))
 		}
 	}
-	if len(rare) > 0 {
-		return "", fmt.Errorf("%d programs did not cover all cases: %s", n, strings.Join(rare, ", "))
-	}
-	return fmt.Sprintf("%d programs; cases: %v", n, cases), nil
+	return rare
 }
 
 func (p Property) report(f *Failure, seed uint64, command string) error {
