@@ -125,14 +125,15 @@ func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 
 func TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap(t *testing.T) {
 	for _, fill := range []lease.Command{by(3, "ann", "mesh", 1), bookingFor("ann", "job", "mesh", 1)} {
-		w := newWorld(t, feature("cad", 1), feature("mesh", 2))
+		w := newWorld(t, feature("cad", 2), feature("mesh", 2))
 		w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
 		w.must(by(1, "bob", "cad", 1))
-		both := by(2, "ann", "cad", 1)
-		both.Items = append(both.Items, lease.Item{Feature: "mesh", Count: 1})
+		both := by(2, "ann", "mesh", 1)
+		both.Items = append(both.Items, lease.Item{Feature: "cad", Count: 2})
 		w.queued(1, waiting(both))
 		w.must(fill)
-		w.must(by(4, "cy", "mesh", 1))
+		w.must(by(4, "dee", "cad", 1))
+		w.must(by(5, "cy", "mesh", 1))
 	}
 }
 
@@ -148,19 +149,21 @@ func TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills(t *testing.T) {
 }
 
 func TestAReservationThatReopensServesItsOwnerFromAnotherVersion(t *testing.T) {
-	older, newer := feature("cad", 2), feature("cad", 1)
-	older.Version, newer.Version, newer.Serial = "1", "2", "newer"
-	w := newWorld(t, older, newer, feature("mesh", 1))
-	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 1))
-	w.must(by(1, "ann", "cad", 1))
-	w.must(by(2, "bob", "cad", 1))
-	w.must(by(2, "bob", "mesh", 1))
-	blocked := by(3, "cy", "cad", 1)
-	blocked.Items = append(blocked.Items, lease.Item{Feature: "mesh", Count: 1})
-	w.queued(1, waiting(blocked))
-	w.queued(2, waiting(by(4, "ann", "cad", 1)))
-	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2, 4)
+	for _, version := range queueVersions {
+		older, newer := feature("cad", 2), feature("cad", 1)
+		older.Version, newer.Version, newer.Serial = "1", "2", "newer"
+		w := newWorldAt(t, version, older, newer, feature("mesh", 1))
+		w.policy(rule(lease.RuleReserve, "cad", user("ann"), 1))
+		w.must(by(1, "ann", "cad", 1))
+		w.must(by(2, "bob", "cad", 1))
+		w.must(by(2, "bob", "mesh", 1))
+		blocked := by(3, "cy", "cad", 1)
+		blocked.Items = append(blocked.Items, lease.Item{Feature: "mesh", Count: 1})
+		w.queued(1, waiting(blocked))
+		w.queued(2, waiting(by(4, "ann", "cad", 1)))
+		w.must(lease.CheckIn{Session: session(1)})
+		w.hold("cad", 2, 4)
+	}
 }
 
 func TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach(t *testing.T) {
@@ -178,16 +181,33 @@ func TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach(t *testing.T) 
 }
 
 func TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap(t *testing.T) {
-	older, newer := feature("mesh", 1), feature("mesh", 1)
-	older.Version, newer.Version, newer.Serial = "1", "2", "newer"
-	w := newWorld(t, feature("cad", 1), older, newer)
-	w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
-	w.must(by(1, "bob", "cad", 1))
-	both := by(2, "ann", "cad", 1)
-	both.Items = append(both.Items, lease.Item{Feature: "mesh", Version: "2", Count: 1})
-	w.queued(1, waiting(both))
-	w.must(by(2, "ann", "mesh", 1))
-	w.must(by(3, "cy", "mesh", 1))
+	for _, version := range queueVersions {
+		older, newer := feature("mesh", 1), feature("mesh", 1)
+		older.Version, newer.Version, newer.Serial = "1", "2", "newer"
+		w := newWorldAt(t, version, feature("cad", 1), older, newer)
+		w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
+		w.must(by(1, "bob", "cad", 1))
+		both := by(2, "ann", "cad", 1)
+		both.Items = append(both.Items, lease.Item{Feature: "mesh", Version: "2", Count: 1})
+		w.queued(1, waiting(both))
+		w.must(by(2, "ann", "mesh", 1))
+		w.must(by(3, "cy", "mesh", 1))
+	}
+}
+
+func TestAWaiterThatGotOneItemWaitsForTheNext(t *testing.T) {
+	for _, version := range queueVersions {
+		w := newWorldAt(t, version, feature("cad", 1), feature("mesh", 1))
+		w.must(by(1, "bob", "cad", 1))
+		w.must(by(2, "cy", "mesh", 1))
+		w.queued(1, waiting(by(3, "ann", "cad", 1)))
+		both := by(3, "ann", "cad", 1)
+		both.Items = append(both.Items, lease.Item{Feature: "mesh", Count: 1})
+		w.queued(2, waiting(both))
+		w.must(lease.CheckIn{Session: session(1)})
+		w.must(lease.CheckIn{Session: session(2)})
+		w.hold("mesh", 3)
+	}
 }
 
 func TestAWaiterReusesItsLingeringSeatOnceTheBookingOfItsTokensEnds(t *testing.T) {

@@ -21,7 +21,18 @@ var launch = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 
 func newWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	t.Helper()
+	return newWorldAt(t, lease.LatestLogVersion, ents...)
+}
+
+// queueVersions has one log version with a waitlist for each pool, and one with a waitlist for each feature.
+var queueVersions = []uint32{5, lease.LatestLogVersion}
+
+func newWorldAt(t *testing.T, version uint32, ents ...lease.Entitlement) *world {
+	t.Helper()
 	w := &world{t: t, Ledger: lease.NewLedger()}
+	if err := w.SetLogVersion(version); err != nil {
+		t.Fatal(err)
+	}
 	w.Advance(0, launch)
 	if len(ents) > 0 {
 		w.must(lease.InstallLicense{Licence: license("L-1", ents...)})

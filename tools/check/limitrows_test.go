@@ -22,6 +22,7 @@ var limitRows = map[string]string{
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
 	"listener.MaxProxies":       "Entries in `trusted_proxies`",
+	"fsm.MaxRetired":            "Retired nodes",
 	"decode.MaxJobs":            "Jobs in one request to `/v1/bookings/free`",
 	"decode.MaxPage":            "Entries in one page of a list",
 	"rpc.MaxKill":               "Leases that one `kill` can revoke",
