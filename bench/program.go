@@ -18,15 +18,21 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // TLSFiles names the PEM files that clients use to connect. Any of the names may be empty.
-type TLSFiles struct{ CACert, ClientCert, ClientKey string }
+type TLSFiles struct {
+	CACert, ClientCert, ClientKey string
+	// Trust replaces CACert if the address was a connection string.
+	Trust connection.Trust
+}
 
 // Config returns a configuration without a session cache, so that every connection needs a full handshake.
-func (f *TLSFiles) Config() (*tls.Config, error) {
+func (f *TLSFiles) Config(protocol string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	f.Trust.Apply(c, protocol)
 	if f.CACert != "" {
 		pem, err := os.ReadFile(f.CACert)
 		if err != nil {
@@ -71,7 +77,7 @@ func OpenPrograms(s ProgramSettings) (load.System, error) {
 	}
 	var err error
 	p.scheme = "https://"
-	transport.TLSClientConfig, err = s.TLS.Config()
+	transport.TLSClientConfig, err = s.TLS.Config("http/1.1")
 	return p, err
 }
 
@@ -85,6 +91,7 @@ func (p *sdkPrograms) Start(ctx context.Context, i int) (load.Program, error) {
 	}
 	if p.TLS != nil {
 		cfg.CACert, cfg.ClientCert, cfg.ClientKey = p.TLS.CACert, p.TLS.ClientCert, p.TLS.ClientKey
+		cfg.Addresses = []string{connection.String{Addresses: cfg.Addresses, Trust: p.TLS.Trust}.Encode()}
 	}
 	if p.SpreadSources {
 		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {

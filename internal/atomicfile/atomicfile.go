@@ -23,6 +23,9 @@ const (
 	// SingleWriter declares that nothing else writes the file concurrently. With this option, the temporary file is
 	// always path+".tmp". If a crash leaves that file behind, the next write reuses it.
 	SingleWriter
+
+	// Public gives the file the mode 0644.
+	Public
 )
 
 // Write replaces the file at path with data, with mode 0600. Write creates a temporary file in the same directory,
@@ -36,6 +39,9 @@ func Write(path string, data []byte, opts ...Option) error {
 		return err
 	}
 	_, err = tmp.Write(data)
+	if err == nil && slices.Contains(opts, Public) {
+		err = tmp.Chmod(0o644)
+	}
 	if err == nil && durable {
 		err = tmp.Sync()
 	}

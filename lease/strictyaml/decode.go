@@ -152,6 +152,9 @@ func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name,
 	}
 	for i := range of.NumField() {
 		name, _, _ := strings.Cut(of.Field(i).Tag.Get("yaml"), ",")
+		if name == "-" {
+			continue
+		}
 		visit(of.Field(i), name, at)
 		eachKey(of.Field(i).Type, strings.TrimPrefix(at+"."+name, "."), visit)
 	}

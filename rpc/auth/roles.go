@@ -130,17 +130,18 @@ var Rules = map[string]Rule{
 	pb.Access_TokenRevoke_FullMethodName:  {Roles: adminsOnly, Wide: true},
 	pb.Access_WhoAmI_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
-	pb.Diagnosis_Examine_FullMethodName:         {Roles: operators, Wide: true},
-	pb.Diagnosis_Clock_FullMethodName:           {Roles: stateReaders, Wide: true},
-	pb.Diagnosis_Monitor_FullMethodName:         {Roles: operators, Wide: true}, // the log names users and hosts of all tenants
-	pb.Diagnosis_Collect_FullMethodName:         {Roles: operators, Wide: true}, // also covers GET /debug/pprof/
-	pb.Membership_AutopilotState_FullMethodName: {Roles: stateReaders, Wide: true},
-	pb.Membership_AddPeer_FullMethodName:        {Roles: adminsOnly, Wide: true},
-	pb.Membership_ReplacePeer_FullMethodName:    {Roles: adminsOnly, Wide: true},
-	pb.Membership_RetirePeer_FullMethodName:     {Roles: adminsOnly, Wide: true},
-	pb.Membership_AdmitPeer_FullMethodName:      {Roles: adminsOnly, Wide: true},
-	pb.Membership_GossipKeys_FullMethodName:     {Roles: adminsOnly, Wide: true},
-	pb.Membership_Join_FullMethodName:           {Roles: []access.Role{access.Join}, Wide: true},
+	pb.Diagnosis_Examine_FullMethodName:           {Roles: operators, Wide: true},
+	pb.Diagnosis_Clock_FullMethodName:             {Roles: stateReaders, Wide: true},
+	pb.Diagnosis_Monitor_FullMethodName:           {Roles: operators, Wide: true}, // the log names users and hosts of all tenants
+	pb.Diagnosis_Collect_FullMethodName:           {Roles: operators, Wide: true}, // also covers GET /debug/pprof/
+	pb.Membership_AutopilotState_FullMethodName:   {Roles: stateReaders, Wide: true},
+	pb.Membership_AddPeer_FullMethodName:          {Roles: adminsOnly, Wide: true},
+	pb.Membership_ReplacePeer_FullMethodName:      {Roles: adminsOnly, Wide: true},
+	pb.Membership_RetirePeer_FullMethodName:       {Roles: adminsOnly, Wide: true},
+	pb.Membership_AdmitPeer_FullMethodName:        {Roles: adminsOnly, Wide: true},
+	pb.Membership_GossipKeys_FullMethodName:       {Roles: adminsOnly, Wide: true},
+	pb.Membership_ConnectionTarget_FullMethodName: {Roles: stateReaders},
+	pb.Membership_Join_FullMethodName:             {Roles: []access.Role{access.Join}, Wide: true},
 
 	pb.Tenants_TenantList_FullMethodName: {Roles: reportReaders}, // a token scoped to a tenant sees only that tenant
 

@@ -90,6 +90,9 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	if p.urgent {
 		c.established.Store(true)
 	}
+	if err := c.tls.ready(); err != nil {
+		return answer{}, badConfig(err)
+	}
 	s := &search{c: c, plan: p, lap: route.Lap{Cluster: p.cluster, Passed: slices.Clip(p.passed)}}
 	for {
 		addr, forward, ok := s.next(ctx)
@@ -116,12 +119,18 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		case v.kind == refused && v.err.Reason == lease.InQueue: // the program will ask this node again
 			s.succeeded(addr)
 			return s.answer, v.err
+		case v.kind == refused && v.err.Reason == Unauthenticated:
+			v.err.Message = c.cfg.adviseUnauthenticated(v.err.Message)
+			return s.answer, v.err
 		case v.kind == refused, v.kind == busy && p.returnBusy:
 			return s.answer, v.err
 		}
-		s.note(addr, v)
+		s.note(ctx, addr, v)
 		if ctx.Err() != nil || v.kind == doubtful && p.once {
 			return s.giveUp(ctx.Err())
+		}
+		if v.kind != busy && (v.leader == "" || forward) {
+			c.resolve(ctx, addr)
 		}
 		if v.kind == notHere {
 			s.redirected(ctx, addr, forward, v)

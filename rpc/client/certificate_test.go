@@ -48,7 +48,7 @@ func TestCertificateTroubleIsToldAtOnce(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			_, err = c.Cluster().Status(ctx, &pb.StatusRequest{})
-			if err == nil || atOnce && !strings.Contains(err.Error(), PlainMessage(said)) {
+			if err == nil || atOnce && !strings.Contains(err.Error(), Config{}.settingNames().Replace(PlainMessage(said))) {
 				t.Fatalf("answered %v", err)
 			}
 			if gaveUp := ctx.Err() == nil; gaveUp != atOnce {
@@ -87,7 +87,7 @@ func TestTheCAIsReadAgainForEachConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	creds = creds.Clone() // as grpc may
+	creds = creds.Clone().(*tlsCredentials) // as grpc may
 	accepts := func(node tls.Certificate) bool {
 		here, there := net.Pipe()
 		defer here.Close()

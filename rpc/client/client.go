@@ -28,6 +28,8 @@ type Client struct {
 	jitter func() float64
 	links  *links
 	routes *route.Table
+	names  names
+	tls    *tlsCredentials // nil without TLS
 	// batcher is nil unless Config.BatchHeartbeats is set.
 	batcher *batcher
 	// examiner verifies proofs. It is nil unless Config.VendorKeys is set.
@@ -51,24 +53,28 @@ type Client struct {
 // New returns a client for cfg. The client does not connect until the first request. New does not read environment
 // variables, so use [FromEnv] or [Config.WithEnv] if you need them.
 //
-// New fails with the reason lease.Invalid if [Config.Validate] fails or a certificate file cannot be read.
+// New fails with the reason lease.Invalid if [Config.Validate] fails or a certificate file is invalid. If such a file
+// cannot be read, requests fail with that reason instead, so that borrowed seats remain usable.
 func New(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, badConfig(err)
 	}
-	cfg = cfg.withDefaults()
+	cfg, _ = cfg.withDefaults().withoutString() // Validate has checked the string
 	endpoints, err := cfg.endpoints()
 	if err != nil {
 		return nil, badConfig(err)
 	}
 	creds := insecure.NewCredentials()
 	established := new(atomic.Bool)
+	var secure *tlsCredentials
 	if endpoints[0].Secure {
-		if creds, err = newTLSCredentials(cfg, established.Load); err != nil {
+		if secure, err = newTLSCredentials(cfg, established.Load); err != nil {
 			return nil, badConfig(err)
 		}
+		creds = secure
 	}
 	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dialer()),
+		tls: secure, names: names{lookup: cfg.nameResolver(), last: map[string]nameLookup{}},
 		established: established, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
 	c.accept = cfg.accept()
 	if c.examiner, err = cfg.examiner(); err != nil {

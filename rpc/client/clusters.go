@@ -61,6 +61,9 @@ func (s *search) allPassed() bool {
 // refusalOfAll returns the most informative of the denials that the clusters sent. The message also lists the addresses
 // that never responded, because they may belong to another cluster.
 func (s *search) refusalOfAll() *Error {
+	if s.refusal.Reason == Unauthenticated {
+		s.refusal.Message = s.c.cfg.adviseUnauthenticated(s.refusal.Message)
+	}
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {
 		s.refusal.Message += " (no response from " + strings.Join(unheard, ", ") + ")"

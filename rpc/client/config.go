@@ -1,17 +1,18 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"os"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
@@ -20,6 +21,7 @@ import (
 const (
 	EnvAddr         = "SEATKEEPER_ADDR"
 	EnvToken        = "SEATKEEPER_TOKEN"
+	EnvTokenFile    = "SEATKEEPER_TOKEN_FILE" // a file that holds the access token
 	EnvTenant       = "SEATKEEPER_TENANT"
 	EnvCACert       = "SEATKEEPER_CACERT"
 	EnvClientCert   = "SEATKEEPER_CLIENT_CERT"
@@ -71,11 +73,18 @@ const (
 type Config struct {
 	// Addresses lists the nodes, each as https://host:port, http://host:port, host:port, host or port@host. The default
 	// is DefaultAddress. One address is enough, but with several addresses the client can start even while one node is
-	// down. Without https://, the access token is sent unencrypted.
+	// down. An address without a scheme uses TLS only if certificates are configured. Otherwise the access token is sent
+	// unencrypted. Every IP address of a host name counts as a node.
+	//
+	// Addresses may instead hold one connection string, which "seatkeeper connection-string" prints. It supplies the
+	// addresses, replaces CACert, and may supply Token and Tenant. Treat it as a secret.
 	//
 	// The addresses may belong to several clusters. A session then uses the first cluster that has a license
 	// for the feature that it requests, and stays with that cluster.
 	Addresses []string
+	// ConnectionFile is the path of your program's own file with a connection string, for example next to the program.
+	// If the file exists, WithEnv prefers it to the files that "seatkeeper connect" writes.
+	ConnectionFile string
 	// EnvPrefix lets your program use vendor-specific environment variables, which take precedence over the SEATKEEPER_
 	// variables. With the prefix "ACME", WithEnv reads ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN, ACME_LICENSE_CACERT
 	// and so on.
@@ -153,99 +162,41 @@ type Config struct {
 	// the connection to the proxy. Setting Dial disables the fallback to HTTPS_PROXY.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
 
-	// httpsProxy and noProxy are the values of HTTPS_PROXY and NO_PROXY that WithEnv found.
-	httpsProxy, noProxy string
+	found found
+	// trust comes from the connection string.
+	trust connection.Trust
+	// resolve replaces DNS in tests.
+	resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-// FromEnv returns a client that is configured entirely by environment variables, such as SEATKEEPER_ADDR.
-func FromEnv() (*Client, error) {
-	cfg, err := Config{}.WithEnv()
-	if err != nil {
-		return nil, err
+// withoutString returns a copy of c in which a connection string is replaced with the settings that it holds.
+func (c Config) withoutString() (Config, error) {
+	if !connection.In(c.Addresses...) {
+		return c, nil
 	}
-	return New(cfg)
-}
-
-// WithEnv returns a copy of c in which empty fields are filled in from the environment. The error has one
-// line for each variable with an invalid value.
-func (c Config) WithEnv() (Config, error) { return c.withEnv(os.LookupEnv) }
-
-func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
-	if c.EnvPrefix != "" {
-		lookup = vendorFirst(c.EnvPrefix, lookup)
+	s, err := connection.Parse(c.Addresses...)
+	if err != nil && c.found.addresses != "" {
+		err = fmt.Errorf("%s: %w", c.found.addresses, err)
 	}
-	var errs []error
-	text := func(field *string, name string) {
-		if v, _ := lookup(name); *field == "" {
-			*field = strings.TrimSpace(v)
-		}
+	if c.Token == "" && s.Token != "" {
+		c.Token = s.Token
+		c.found.token = c.originOfString()
 	}
-	number := func(name string) int {
-		v, _ := lookup(name)
-		n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 32)
-		if err != nil {
-			return 0 // unset, or set to a value meant for other software
-		}
-		// In FlexNet, zero and negative values disable the setting. Seatkeeper uses its minimum instead, so return 1
-		// and let withDefaults raise the value.
-		return max(int(n), 1)
+	c.Addresses = s.Addresses
+	c.Tenant = cmp.Or(c.Tenant, s.Tenant)
+	c.trust = s.Trust
+	if s.Pinned() {
+		c.CACert = "" // a leftover CA file must not widen what the string trusts
 	}
-	text(&c.Token, EnvToken)
-	text(&c.Tenant, EnvTenant)
-	text(&c.Proxy, EnvProxy)
-	c.httpsProxy = eitherCase(lookup, "HTTPS_PROXY")
-	c.noProxy = eitherCase(lookup, "NO_PROXY")
-	if v, _ := lookup(EnvForward); v != "" && !c.Forward {
-		on, err := strconv.ParseBool(strings.TrimSpace(v))
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s=%.40q is invalid: use 1 or 0", EnvForward, v))
-		}
-		c.Forward = on
-	}
-	if c.TLS == nil {
-		text(&c.CACert, EnvCACert)
-		text(&c.ClientCert, EnvClientCert)
-		text(&c.ClientKey, EnvClientKey)
-	}
-	if v, _ := lookup(EnvAddr); len(c.Addresses) == 0 {
-		for a := range strings.SplitSeq(v, ",") {
-			if a = strings.TrimSpace(a); a != "" {
-				c.Addresses = append(c.Addresses, a)
-			}
-		}
-	}
-	if n := number(EnvCheckInterval); c.CheckInterval == 0 {
-		c.CheckInterval = time.Duration(n) * time.Second
-	}
-	if n := number(EnvRetryInterval); c.RetryInterval == 0 {
-		c.RetryInterval = time.Duration(n) * time.Second
-	}
-	if n := number(EnvRetryCount); c.RetryCount == 0 {
-		c.RetryCount = n
-	}
-	return c, badConfig(errors.Join(errs...))
-}
-
-// vendorFirst returns a lookup function that prefers the vendor's variables to the SEATKEEPER_ variables. If the
-// vendor's variables include the server addresses, all SEATKEEPER_ variables are ignored. The access token and
-// certificates in those variables would belong to a different cluster.
-func vendorFirst(prefix string, lookup func(string) (string, bool)) func(string) (string, bool) {
-	prefix += "_LICENSE_"
-	servers, _ := lookup(prefix + "SERVERS")
-	return func(name string) (string, bool) {
-		rest, ours := strings.CutPrefix(name, "SEATKEEPER_")
-		if name == EnvAddr {
-			rest = "SERVERS"
-		}
-		if v, ok := lookup(prefix + rest); ours && strings.TrimSpace(v+servers) != "" {
-			return v, ok
-		}
-		return lookup(name)
-	}
+	return c, err
 }
 
 // Validate checks c and returns an error with one line for each invalid setting.
 func (c Config) Validate() error {
+	c, stringErr := c.withoutString()
+	if stringErr != nil {
+		return stringErr
+	}
 	_, err := c.endpoints()
 	_, proxyErr := c.chosenProxy()
 	errs := []error{err, proxyErr}
@@ -265,7 +216,7 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("the access token must not contain a line break"))
 	}
 	if (c.ClientCert == "") != (c.ClientKey == "") {
-		errs = append(errs, fmt.Errorf("the client certificate or its key is missing: set both %s and %s, or neither", EnvClientCert, EnvClientKey))
+		errs = append(errs, errors.New(c.settingNames().Replace("the client certificate or its key is missing: set both "+EnvClientCert+" and "+EnvClientKey+", or neither")))
 	}
 	if c.TLS != nil && (c.CACert != "" || c.ClientCert != "") {
 		errs = append(errs, errors.New("TLS is configured twice: set either Config.TLS or the certificate files"))
@@ -287,12 +238,14 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 	}
 	var list []route.Endpoint
 	var errs []error
+	hasCertificates := c.CACert != "" || c.ClientCert != "" || c.TLS != nil
 	for _, a := range addresses {
 		e, err := route.ParseAddress(a)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
+		e.Secure = e.Secure || hasCertificates && !strings.Contains(a, "://")
 		if len(list) > 0 && list[0].Secure != e.Secure {
 			errs = append(errs, fmt.Errorf("address %q: cannot mix https and plain-text addresses; use https:// for all of them or for none", a))
 			continue
@@ -301,9 +254,8 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 			list = append(list, e)
 		}
 	}
-	hasCertificates := c.CACert != "" || c.ClientCert != "" || c.TLS != nil
 	if len(list) > 0 && !list[0].Secure && hasCertificates {
-		errs = append(errs, fmt.Errorf("certificates are configured, but %s is a plain-text address: add https:// to it", list[0].HostPort))
+		errs = append(errs, fmt.Errorf("certificates are configured, but %s is a plain-text address: replace http:// with https://", list[0].HostPort))
 	}
 	return list, errors.Join(errs...)
 }
@@ -329,8 +281,15 @@ func (c Config) withDefaults() Config {
 }
 
 // HostPort parses an address in any format that Config.Addresses accepts. It returns the address as host:port
-// and reports whether it uses TLS.
+// and reports whether it uses TLS. For a connection string, it returns the first address.
 func HostPort(address string) (hostPort string, secure bool, err error) {
+	if connection.In(address) {
+		s, err := connection.Parse(address)
+		if err != nil {
+			return "", false, err
+		}
+		address = s.Addresses[0]
+	}
 	e, err := route.ParseAddress(address)
 	return e.HostPort, e.Secure, err
 }

@@ -31,7 +31,7 @@ func TestAddresses(t *testing.T) {
 		"ftp://n1":            "error",
 		"http://n1/v1":        "error",
 		"a b":                 "error",
-		"http://1@n1":         "error",
+		"https://1@n1":        "https n1:1",
 		"x@n1":                "error",
 		"a:b:c":               "error",
 		"https://n1:443?x=1":  "error",
@@ -113,7 +113,8 @@ func TestValidateSaysEachMistakeInOneLine(t *testing.T) {
 		{"good", Config{Addresses: []string{"https://a", "https://b:1"}, TLS: &tls.Config{}}, nil},
 		{"two bad addresses", Config{Addresses: []string{"a:x", "", "ok"}}, []string{"a:x", "host is missing"}},
 		{"mixed", Config{Addresses: []string{"https://a", "b"}}, []string{"cannot mix"}},
-		{"certificates in plain text", Config{Addresses: []string{"a"}, CACert: "ca"}, []string{"add https://"}},
+		{"certificates in plain text", Config{Addresses: []string{"http://a"}, CACert: "ca"}, []string{"with https://"}},
+		{"certificates imply TLS", Config{Addresses: []string{"7800@a", "https://b", "c"}, CACert: "ca"}, nil},
 		{"half a pair", Config{Addresses: []string{"https://a"}, ClientCert: "c"}, []string{"certificate or its key is missing"}},
 		{"negative", Config{RetryCount: -1, CallTimeout: -1}, []string{"call timeout", "retry count"}},
 		{"token with a line break", Config{Token: "a\nb"}, []string{"line break"}},
@@ -134,7 +135,7 @@ func TestValidateSaysEachMistakeInOneLine(t *testing.T) {
 			}
 		}
 	}
-	if _, err := New(Config{Addresses: []string{"https://a"}, CACert: "/nowhere/ca.pem"}); err == nil {
-		t.Error("a missing CA file was accepted")
+	if _, err := New(Config{Addresses: []string{"https://a"}, CACert: "config_test.go"}); err == nil {
+		t.Error("a CA file without a certificate was accepted")
 	}
 }

@@ -3,6 +3,8 @@ package client
 import (
 	"regexp"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 )
 
 // gRPC passes on only the text of a connection error, so this file classifies errors by their
@@ -10,7 +12,11 @@ import (
 
 // certificatePattern matches TLS handshake failures. After these failures, a retry cannot succeed until someone fixes a
 // certificate, a setting or a clock.
-var certificatePattern = regexp.MustCompile(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake`)
+var certificatePattern = regexp.MustCompile(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake|` +
+	connection.ErrForeign.Error() + "|" + requiresTLS)
+
+// requiresTLS is the message for a plain-text address at which a server has responded with TLS.
+const requiresTLS = "the server uses TLS: add https:// to its address, or ask your administrator for a connection string"
 
 // timeoutPattern matches a call that ended without a response.
 var timeoutPattern = regexp.MustCompile(`context (deadline exceeded|canceled)`)
@@ -36,6 +42,11 @@ func isCertificateError(message string) bool { return certificatePattern.MatchSt
 // isNoServerError reports whether an error message proves that no server is reachable at the address.
 func isNoServerError(message string) bool { return noServerPattern.MatchString(message) }
 
+// isClosedAtOnce reports whether the server closed a new connection without speaking HTTP/2.
+func isClosedAtOnce(message string) bool {
+	return strings.Contains(message, "error reading server preface: EOF") || strings.Contains(message, "error reading server preface: read tcp")
+}
+
 // isMessageTooLarge reports whether a message exceeded the receiver's size limit.
 func isMessageTooLarge(message string) bool { return strings.Contains(message, "larger than max") }
 
@@ -60,7 +71,9 @@ func simplifyConnError(message string) string {
 		message = inner[1]
 	}
 	switch {
-	case strings.Contains(message, "error reading server preface: EOF"), strings.Contains(message, "error reading server preface: read tcp"):
+	case strings.Contains(message, connection.ErrForeign.Error()):
+		return connection.ErrForeign.Error() + ": ask your administrator for a new connection string"
+	case isClosedAtOnce(message):
 		return "the server closed the connection: if it uses TLS, add https:// to its address"
 	case isNotGRPCError(message):
 		return "the address responds, but not with gRPC (" + notGRPCPattern.FindString(message) + "): check the port, and if a proxy or load balancer is in between, " +
@@ -83,7 +96,7 @@ func simplifyConnError(message string) string {
 	case strings.Contains(message, "x509: certificate is valid for"), strings.Contains(message, "x509: cannot validate certificate for"):
 		return "the server's certificate is not valid for this address: use an address that it lists, or create a new certificate with --host (" + x509Detail(message) + ")"
 	case strings.Contains(message, "signed by unknown authority"):
-		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the cluster's CA certificate"
+		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the cluster's CA certificate, or ask your administrator for a connection string"
 	}
 	return message
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -20,9 +19,10 @@ const ProxyNone = "none"
 // If a proxy was involved in a failure, the error has a method Proxy() string, which returns the proxy's URL without
 // its credentials.
 func (c Config) Dialer() func(ctx context.Context, hostPort string) (net.Conn, error) {
+	c, _ = c.withoutString() // Validate reports an invalid string
 	tcp := &net.Dialer{Timeout: connectTimeout}
 	return c.dialerOver(func(ctx context.Context, hostPort string) (net.Conn, error) {
-		return tcp.DialContext(ctx, "tcp", hostPort)
+		return tcp.DialContext(ctx, "tcp", dialTarget(ctx, hostPort))
 	})
 }
 
@@ -37,7 +37,7 @@ func (c Config) dialerOver(tcp proxy.DialFunc) proxy.DialFunc {
 		return func(context.Context, string) (net.Conn, error) { return nil, err }
 	case server != nil:
 		return proxy.Always(server, tcp, timeout).Dial
-	case c.Proxy != "" || c.Dial != nil || c.httpsProxy == "":
+	case c.Proxy != "" || c.Dial != nil || c.found.httpsProxy == "":
 		return tcp
 	}
 	// Fall back to HTTPS_PROXY only if TLS is used. Otherwise a proxy that the user never chose for Seatkeeper could
@@ -45,7 +45,7 @@ func (c Config) dialerOver(tcp proxy.DialFunc) proxy.DialFunc {
 	if list, err := c.endpoints(); err != nil || !list[0].Secure {
 		return tcp
 	}
-	return proxy.Fallback(c.httpsProxy, c.noProxy, tcp, timeout)
+	return proxy.Fallback(c.found.httpsProxy, c.found.noProxy, tcp, timeout)
 }
 
 // chosenProxy returns the proxy that c.Proxy names, or nil if it names none.
@@ -55,14 +55,7 @@ func (c Config) chosenProxy() (*proxy.Server, error) {
 	}
 	server, err := proxy.Parse(c.Proxy)
 	if err != nil {
-		return nil, fmt.Errorf("the proxy setting (%s) is neither a valid URL nor %q: %w", EnvProxy, ProxyNone, err)
+		return nil, fmt.Errorf("the proxy setting (%s) is neither a valid URL nor %q: %w", variableFor(c.EnvPrefix, EnvProxy), ProxyNone, err)
 	}
 	return server, nil
-}
-
-// eitherCase returns the value of an environment variable that is conventionally accepted in upper or lower case.
-func eitherCase(lookup func(string) (string, bool), name string) string {
-	upper, _ := lookup(name)
-	lower, _ := lookup(strings.ToLower(name))
-	return strings.TrimSpace(cmp.Or(upper, lower))
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -86,6 +88,7 @@ func (k *link) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 // links keeps one connection per address.
 type links struct {
 	options  []grpc.DialOption
+	dial     func(context.Context, string) (net.Conn, error)
 	mu       sync.Mutex
 	byAddr   map[string]*link
 	silences map[string]int // by address: the connections that were retired for silence since the last response
@@ -94,13 +97,8 @@ type links struct {
 }
 
 func newLinks(creds credentials.TransportCredentials, dial func(context.Context, string) (net.Conn, error)) *links {
-	return &links{silences: map[string]int{}, byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
+	return &links{dial: dial, silences: map[string]int{}, byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
-		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-			defer cancel()
-			return dial(ctx, addr)
-		}),
 		// Ignore service configs from DNS, which could change the retry policy.
 		grpc.WithDisableServiceConfig(),
 		grpc.WithUserAgent("seatkeeper-go"),
@@ -122,6 +120,18 @@ func refuseOversized(ctx context.Context, method string, req, reply any, cc *grp
 	return send(ctx, method, req, reply, cc, opts...)
 }
 
+// open returns a connection to an endpoint. The certificate is verified against the endpoint's name, even if an IP address
+// was chosen for it.
+func (l *links) open(endpoint string) (*grpc.ClientConn, error) {
+	addr, _ := route.SplitEndpoint(endpoint)
+	dialer := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(context.WithValue(ctx, chosenIP{}, endpoint), connectTimeout)
+		defer cancel()
+		return l.dial(ctx, addr)
+	})
+	return grpc.NewClient(passthrough+addr, append(slices.Clip(l.options), dialer)...)
+}
+
 // take returns the connection to addr for one request. The caller must release it with put.
 func (l *links) take(addr string) (*link, error) {
 	l.mu.Lock()
@@ -131,7 +141,7 @@ func (l *links) take(addr string) (*link, error) {
 	}
 	k := l.byAddr[addr]
 	if k == nil {
-		cc, err := grpc.NewClient(passthrough+addr, l.options...)
+		cc, err := l.open(addr)
 		if err != nil {
 			return nil, err
 		}

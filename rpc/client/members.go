@@ -44,6 +44,9 @@ func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]st
 // discovered earlier, because all configured nodes may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	c.planMembers(cluster, membersRetry)
+	for _, addr := range c.routes.Configured {
+		c.startLookup(addr)
+	}
 	var near, slow []string
 	learnt := c.routes.Learnt(cluster)
 	for _, addr := range c.routes.Configured {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -50,7 +51,10 @@ func WithSession(cfg SessionConfig) Option {
 // WithConfig applies the non-zero fields of cfg to the client. Fields that no option sets are filled in from
 // the environment.
 func WithConfig(cfg Config) Option {
-	return func(o *checkoutOptions) { overlay(&o.config, cfg) }
+	return func(o *checkoutOptions) {
+		overlay(&o.config, cfg)
+		o.config.found = cmp.Or(cfg.found, o.config.found)
+	}
 }
 
 // Options combines several options into one.
@@ -62,12 +66,12 @@ func Options(options ...Option) Option {
 	}
 }
 
-// overlay copies the non-zero fields of one struct into another.
+// overlay copies the non-zero exported fields of one struct into another.
 func overlay[T any](onto *T, from T) {
 	to := reflect.ValueOf(onto).Elem()
 	set := reflect.ValueOf(from)
 	for i := range set.NumField() {
-		if !set.Field(i).IsZero() {
+		if to.Field(i).CanSet() && !set.Field(i).IsZero() {
 			to.Field(i).Set(set.Field(i))
 		}
 	}

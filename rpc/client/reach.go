@@ -22,7 +22,10 @@ const connectStagger = 250 * time.Millisecond
 // If moreLaps is true, reach does not wait long for discovered members. They are unreachable from behind a load
 // balancer, and otherwise the next round finds them connected.
 func (c *Client) reach(ctx context.Context, l *route.Lap, stagger, timeout time.Duration, moreLaps bool) (addr string, ok bool) {
-	optional := func(addr string) bool { return moreLaps && !slices.Contains(c.routes.Configured, addr) }
+	optional := func(endpoint string) bool {
+		addr, _ := route.SplitEndpoint(endpoint)
+		return moreLaps && !slices.Contains(c.routes.Configured, addr)
+	}
 	for {
 		if addr, ok = c.routes.Next(l, c.now()); !ok {
 			if i := slices.IndexFunc(l.Slow, c.links.dialEnded); i < 0 {
@@ -48,6 +51,9 @@ func (c *Client) reach(ctx context.Context, l *route.Lap, stagger, timeout time.
 			wait = timeout
 		}
 		i := c.links.await(ctx, l.Slow, wait)
+		if i < 0 && ok {
+			c.resolve(ctx, addr)
+		}
 		switch {
 		case i >= 0:
 		case ok && ctx.Err() == nil:

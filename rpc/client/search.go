@@ -46,7 +46,11 @@ type search struct {
 }
 
 // note records a failed attempt that may be retried.
-func (s *search) note(addr string, v verdict) {
+func (s *search) note(ctx context.Context, addr string, v verdict) {
+	name, _ := route.SplitEndpoint(addr)
+	if s.c.tls == nil && !s.plan.retryTLS && isClosedAtOnce(v.err.Message) && s.c.speaksTLS(ctx, name) {
+		v.err.Message = requiresTLS
+	}
 	// "No leader" explains the failure better than "this node is down", so keep that error.
 	leaderless := s.last != nil && s.last.Reason == NotLeader && !s.led && v.err.Reason == Unreachable
 	informative := v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled)
@@ -54,8 +58,8 @@ func (s *search) note(addr string, v verdict) {
 		s.last = v.err
 		s.led = v.leader != ""
 	}
-	if !slices.Contains(s.tried, addr) {
-		s.tried = append(s.tried, addr)
+	if !slices.Contains(s.tried, name) {
+		s.tried = append(s.tried, name)
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
 	s.tries++
@@ -123,6 +127,9 @@ func (s *search) giveUp(cause error) (answer, error) {
 	}
 	e := giveUp(s.last, s.answer.doubted, cause)
 	e.Message = describeConnError(s.tried, e.Message)
+	if s.last != nil && s.last.Reason == Unreachable {
+		e.Message = s.c.cfg.adviseUnreachable(e.Message)
+	}
 	if s.c.ctx.Err() != nil {
 		e.Reason = Closed
 		e.Message = "client is closed"

@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 
 	"google.golang.org/grpc/credentials"
 
@@ -28,25 +30,43 @@ type tlsCredentials struct {
 	mu       sync.Mutex
 	settings *tls.Config
 	pair     tls.Certificate
+	// unread is the reason why the files could not be read, until they have been read once.
+	unread error
 }
 
-// newTLSCredentials uses Config.TLS or the certificate files. Without a CA file it uses the system's roots.
-func newTLSCredentials(cfg Config, priority func() bool) (credentials.TransportCredentials, error) {
+// newTLSCredentials uses Config.TLS or the certificate files. Without a CA file it uses the system's roots. A file
+// that cannot be read is reported only by ready, because a borrowed seat needs no connection.
+func newTLSCredentials(cfg Config, priority func() bool) (*tlsCredentials, error) {
 	t := &tlsCredentials{caFile: cfg.CACert, certFile: cfg.ClientCert, keyFile: cfg.ClientKey, priority: priority,
 		settings: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if cfg.TLS != nil {
 		t.settings = cfg.TLS.Clone()
 	}
+	cfg.trust.Apply(t.settings, "h2")
 	// A resumed TLS session keeps the client certificate of its first handshake. An application that chooses
 	// certificates dynamically therefore gets no session cache by default.
 	if t.settings.ClientSessionCache == nil && t.settings.GetClientCertificate == nil {
 		t.settings.ClientSessionCache = tls.NewLRUClientSessionCache(cachedSessions)
 	}
-	if err := cmp.Or(t.loadPair(), t.loadRoots()); err != nil {
-		return nil, err
+	t.unread = cmp.Or(t.loadPair(), t.loadRoots())
+	if _, unreadable := errors.AsType[syscall.Errno](t.unread); t.unread != nil && !unreadable {
+		return nil, t.unread
 	}
 	t.TransportCredentials = credentials.NewTLS(t.settings)
 	return t, nil
+}
+
+// ready returns an error if the files have never been read. It succeeds for a client without TLS, whose t is nil.
+func (t *tlsCredentials) ready() error {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.unread != nil {
+		t.unread = cmp.Or(t.loadPair(), t.loadRoots())
+	}
+	return t.unread
 }
 
 func (t *tlsCredentials) loadPair() error {
@@ -82,10 +102,15 @@ func (t *tlsCredentials) loadRoots() error {
 // not yet.
 func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t.mu.Lock()
-	_ = t.loadPair()
-	_ = t.loadRoots()
+	if err := cmp.Or(t.loadPair(), t.loadRoots()); err == nil || t.unread != nil {
+		t.unread = err
+	}
 	settings := t.settings.Clone()
+	unread := t.unread
 	t.mu.Unlock()
+	if unread != nil {
+		return nil, nil, unread // never fall back to the system's roots
+	}
 	if host, _, err := net.SplitHostPort(authority); err == nil && mayResume(settings, cmp.Or(settings.ServerName, host)) {
 		// A resumed session derives its keys from the earlier post-quantum key exchange as well, so the cheapest
 		// curve is enough. That halves the cost of a reconnect on both sides.
@@ -108,3 +133,21 @@ func mayResume(settings *tls.Config, serverName string) bool {
 
 // Clone implements credentials.TransportCredentials.
 func (t *tlsCredentials) Clone() credentials.TransportCredentials { return t }
+
+// speaksTLS reports whether the server at addr responds to a TLS handshake. A load balancer without a healthy node closes
+// a plain-text connection in the same way as a TLS port does, but then a retry may succeed.
+func (c *Client) speaksTLS(ctx context.Context, addr string) (responds bool) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.AttemptTimeout)
+	defer cancel()
+	conn, err := c.links.dial(ctx, addr)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	probe := &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { // no data is sent
+		responds = true
+		return nil
+	}}
+	_ = tls.Client(conn, probe).HandshakeContext(ctx)
+	return responds
+}

@@ -76,6 +76,7 @@ http:
     - {selector: seatkeeper.v1.Membership.RetirePeer, post: /v1/operator/retire-peer, body: "*"}
     - {selector: seatkeeper.v1.Membership.AdmitPeer, post: /v1/operator/admit-peer, body: "*"}
     - {selector: seatkeeper.v1.Membership.GossipKeys, post: /v1/operator/gossip-keys, body: "*"}
+    - {selector: seatkeeper.v1.Membership.ConnectionTarget, get: /v1/operator/connection-target}
     - {selector: seatkeeper.v1.Membership.Join, post: /v1/operator/join, body: "*"}
     - {selector: seatkeeper.v1.Tenants.TenantList, get: /v1/tenants}
     - {selector: seatkeeper.v1.Notes.NoteList, get: /v1/notes}

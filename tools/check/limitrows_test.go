@@ -19,6 +19,7 @@ var limitRows = map[string]string{
 	"rpc.DefaultRequestTimeout": "Processing time of a request, excluding any wait for seats",
 	"gateway.MaxBody":           "Size of a request body",
 	"rpc.MaxJoinTokenLife":      "Lifetime of a join token",
+	"connection.MaxBytes":       "Length of a connection string",
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
 	"listener.MaxProxies":       "Entries in `trusted_proxies`",

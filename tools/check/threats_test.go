@@ -26,6 +26,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestARetiredNodeGetsNoTicketKeys", "A host that was taken out of service keeps running or comes back"},
 	{"TestConnectionsAreClosedWhenTheirCAIsRemoved", "A stolen or compromised node keeps its connections after the CA was rotated"},
 	{"TestAPIConnectionsAreClosedWhenTheirCAIsRemoved", "A stolen or compromised node keeps its connections after the CA was rotated"},
+	{"TestConnectionErrorsNameTheSettingsOfTheProgram", "A workstation is lured to another server, which collects its access token"},
 	{"TestJoinRefusesBadTokens", "A join token is stolen, or a new node is lured into another cluster"},
 	{"TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader", "A certificate expires or is leaked"},
 	{"TestRedirectToAnUnknownAddressIsNotFollowed", "A malicious redirect steals an access token"},

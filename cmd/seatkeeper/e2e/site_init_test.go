@@ -35,7 +35,7 @@ func (s *site) initAndJoin() {
 	s.sh(on(editConfig("s/timeout: .*/timeout: 1s/")+"; systemctl restart seatkeeper", 1))
 	s.until(on(strings.ReplaceAll(blocks[1], "skj_AbCd", token), 2, 3), "has joined the cluster", 2)
 	s.sh(on(strings.NewReplacer("acme+1b2c3d4e+AbCd", key, "floating.lic", "/mnt/admin/floating.lic").Replace(blocks[2]), 1))
-	s.until(on(blocks[3], 1), "skt_", 1)
+	s.until(on(blocks[3], 1), "skc_", 1)
 	s.sh(`cp /mnt/node-1/etc/admin.yaml /mnt/node-1/etc/ca*.pem .
 		export SEATKEEPER_CONFIG=/mnt/admin/admin.yaml SEATKEEPER_CACERT=/mnt/admin/ca.pem
 		export SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.3:7800

@@ -114,13 +114,14 @@ var Methods = map[string]Method{
 	pb.SignIn_SignInFinish_FullMethodName:  {Class: Reading, safety: once}, // an authorization code is valid only once
 	pb.SignIn_SignOut_FullMethodName:       {Class: Keeping, safety: refusedIfRepeated},
 
-	pb.Membership_AutopilotState_FullMethodName: {Class: Keeping, safety: readOnly},
-	pb.Membership_AddPeer_FullMethodName:        {Class: Keeping, safety: idempotent},
-	pb.Membership_ReplacePeer_FullMethodName:    {Class: Keeping, safety: replacePeerSafety},
-	pb.Membership_RetirePeer_FullMethodName:     {Class: Keeping, safety: idempotent},
-	pb.Membership_AdmitPeer_FullMethodName:      {Class: Keeping, safety: once},
-	pb.Membership_GossipKeys_FullMethodName:     {Class: Keeping, safety: gossipKeysSafety},
-	pb.Membership_Join_FullMethodName:           {Class: Keeping, safety: idempotent},
+	pb.Membership_AutopilotState_FullMethodName:   {Class: Keeping, safety: readOnly},
+	pb.Membership_AddPeer_FullMethodName:          {Class: Keeping, safety: idempotent},
+	pb.Membership_ReplacePeer_FullMethodName:      {Class: Keeping, safety: replacePeerSafety},
+	pb.Membership_RetirePeer_FullMethodName:       {Class: Keeping, safety: idempotent},
+	pb.Membership_AdmitPeer_FullMethodName:        {Class: Keeping, safety: once},
+	pb.Membership_GossipKeys_FullMethodName:       {Class: Keeping, safety: gossipKeysSafety},
+	pb.Membership_ConnectionTarget_FullMethodName: {Class: Keeping, safety: readOnly},
+	pb.Membership_Join_FullMethodName:             {Class: Keeping, safety: idempotent},
 
 	pb.Operator_SnapshotSave_FullMethodName:    {Class: Keeping, safety: readOnly},
 	pb.Operator_SnapshotRestore_FullMethodName: {Class: Keeping, safety: once},

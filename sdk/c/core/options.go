@@ -25,7 +25,7 @@ func parseOptions(options []string) (set settings, err error) {
 	var servers string
 	c, s := &set.client, &set.session
 	fields := map[string]any{
-		"servers": &servers, "env_prefix": &c.EnvPrefix, "token": &c.Token, "tenant": &c.Tenant,
+		"servers": &servers, "connection_file": &c.ConnectionFile, "env_prefix": &c.EnvPrefix, "token": &c.Token, "tenant": &c.Tenant,
 		"ca_cert": &c.CACert, "client_cert": &c.ClientCert, "client_key": &c.ClientKey,
 		"proxy": &c.Proxy, "forward": &c.Forward, "timeout_ms": &c.CallTimeout,
 		"vendor_key": &c.VendorKeys, "require_bound": &c.RequireBound, "refuse_forked": &c.RefuseForked,

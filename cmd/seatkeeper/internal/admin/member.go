@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -271,14 +270,11 @@ func completePeers(a *cli.App, most int) cobra.CompletionFunc {
 // peerIDs returns the member IDs for shell completion, with each member's state as the description. Any node can list
 // the members, so no leader is needed.
 func peerIDs(ctx context.Context, a *cli.App) (ids []cobra.Completion, err error) {
-	if a.ConfigFile == "" {
-		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
-	}
-	cfg, err := config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
+	a.FindConfigFile(true)
+	cfg, err := a.LoadClientSettings(a.ConfigFile)
 	if err != nil {
 		return nil, err
 	}
-	cfg.UseNodeTLS()
 	c, err := cli.DialCluster(cfg.Client, cli.CompletionTimeout)
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ The host still has the cluster's keys. If it was stolen or compromised, add
 }
 
 func (r retirement) draw(t *cli.Table) {
-	t.Text("%s is retired. Remove its address from join on the nodes, from admin.yaml, and from SEATKEEPER_ADDR on the clients.", r.ID)
+	t.Text("%s is retired. Remove its address from join on the nodes, from admin.yaml, and from SEATKEEPER_ADDR or the connection string on the clients.", r.ID)
 	if len(r.Steps) == 0 {
 		t.Text("The host still has the cluster's keys. If you no longer trust it, run this command again with --untrusted.")
 		return
@@ -93,7 +93,9 @@ Otherwise your commands send their access token to the host.`,
     seatkeeper operator gossip rotate-key`,
 		`Replace the CA, as "Rotate the CA" in docs/tls.md describes. Start with:
     seatkeeper tls ca create --dir next
-You must hand out the new CA to all clients, or they can no longer connect.
+You must hand out the new CA, or new connection strings, to all clients. Print
+the strings after the old CA is gone, because older ones still trust the host:
+    seatkeeper connection-string --new-token
 The host is locked out once the old CA is gone from the CA file of every node.`,
 		`Replace the key that signs borrow tokens:
     seatkeeper borrow rotate`,

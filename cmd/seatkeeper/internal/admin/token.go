@@ -154,8 +154,8 @@ the token can see the usage of all vendors and remove their licenses.`,
 				return cli.Usagef("--tenant %s conflicts with --only-tenant %s: give only one of them", flag, r.Tenant)
 			}
 			r.Tenant = cmp.Or(r.Tenant, a.TenantFlag())
-			if cmd.Flags().Changed("expires-in") && (life < time.Second || life > maxTokenLife) {
-				return cli.Usagef("--expires-in %v is out of range: use 1s to %dd, or omit the flag", life, maxTokenLife/oneDay)
+			if err := checkTokenLife(cmd, life); err != nil {
+				return err
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -194,6 +194,13 @@ the token can see the usage of all vendors and remove their licenses.`,
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
 		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror", "scheduler", "join"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
+}
+
+func checkTokenLife(cmd *cobra.Command, life time.Duration) error {
+	if cmd.Flags().Changed("expires-in") && (life < time.Second || life > maxTokenLife) {
+		return cli.Usagef("--expires-in %v is out of range: use 1s to %dd, or omit the flag", life, maxTokenLife/oneDay)
+	}
+	return nil
 }
 
 // discardUnbound revokes an access token that a server of an earlier release created without its vendor, and returns the

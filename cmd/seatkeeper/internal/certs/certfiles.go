@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -114,8 +115,21 @@ func (f *Files) readNodeCert() (err error) {
 	if err := verifyNodeCert(f.cfg, &next.node, next.roots, !unchanged); err != nil {
 		return err
 	}
+	next.node = withCA(next.node, next.roots)
 	f.inUse = next
 	return nil
+}
+
+// withCA ends a verified certificate's chain with its CA, because a connection string has only the CA's fingerprint.
+func withCA(pair tls.Certificate, roots *x509.CertPool) tls.Certificate {
+	chains, _ := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: Rest(&pair)})
+	for _, chain := range chains {
+		ca := chain[len(chain)-1].Raw
+		if !slices.ContainsFunc(pair.Certificate[1:], func(der []byte) bool { return bytes.Equal(der, ca) }) {
+			pair.Certificate = append(slices.Clip(pair.Certificate), ca)
+		}
+	}
+	return pair
 }
 
 // Shown returns the certificates in use by their purpose ("node", "api" or "ca"), for diagnostics. It leaves out a

@@ -5,8 +5,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"slices"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 )
 
 // API returns the TLS configuration of the API listener. The listener prefers HTTP/2, so that all tabs of a browser
@@ -20,7 +22,8 @@ func (f *Files) API() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c := f.current()
 		pair := c.node
-		if c.api != nil && hello.ServerName != f.peerName && c.api.Leaf.VerifyHostname(requestedHost(hello)) == nil {
+		wantsNode := hello.ServerName == f.peerName || slices.Contains(hello.SupportedProtos, connection.NodeCertificateALPN)
+		if c.api != nil && !wantsNode && c.api.Leaf.VerifyHostname(requestedHost(hello)) == nil {
 			pair = *c.api
 		}
 		return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: c.roots, ClientAuth: clientAuth,

@@ -69,7 +69,7 @@ func NewClient(c config.Client, timeout time.Duration) (*client.Client, error) {
 func SDKConfig(c config.Client) (client.Config, error) {
 	// FlexNet's LM_A_* settings and HTTPS_PROXY have no config keys, so they are read from the environment.
 	cfg, err := client.Config{
-		Addresses: config.SplitList(c.Addr), Token: c.Token, Tenant: c.Tenant,
+		Addresses: c.Addresses(), Token: c.Token, Tenant: c.Tenant,
 		CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, Proxy: c.Proxy,
 	}.WithEnv()
 	if err != nil {
@@ -116,6 +116,13 @@ func ReasonOf(err error) string {
 
 // Refusal returns the error for a rejected request. The reason for the rejection determines the exit code.
 func Refusal(reason lease.Reason, message string, final bool) error {
+	return refusal(reason, message+remedy(reason, message), final)
+}
+
+// RefusalWithoutAdvice is like APIError, for a request that did not use the usual settings.
+func RefusalWithoutAdvice(e *client.Error) error { return refusal(e.Reason, e.Message, e.Final) }
+
+func refusal(reason lease.Reason, message string, final bool) error {
 	code := ExitError1
 	switch reason {
 	case client.Unauthenticated, lease.Forbidden, lease.Fenced, "excluded", "not_included", "borrow_off":
@@ -130,7 +137,7 @@ func Refusal(reason lease.Reason, message string, final bool) error {
 			code = ExitNoSeat
 		}
 	}
-	return &ExitError{Code: code, Err: &Refused{string(reason), message + remedy(reason, message)}}
+	return &ExitError{Code: code, Err: &Refused{string(reason), message}}
 }
 
 // remedy returns advice for command-line users to append to the server's error message. The advice is empty for most
@@ -138,6 +145,9 @@ func Refusal(reason lease.Reason, message string, final bool) error {
 func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
 		return "; run `seatkeeper status` to see which nodes are down"
+	}
+	if reason == client.Unauthenticated && strings.Contains(message, client.EnvToken) {
+		return ""
 	}
 	if reason == lease.NoSeats && strings.Contains(message, "has no current report") {
 		return "; run `seatkeeper status` to see the mirror's alarm"

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 )
 
 // BuiltAs is the release version of this binary. BuiltAs is empty if the build did not set a version.
@@ -70,6 +71,7 @@ func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) i
 		err = AsUsage(cmd, err)
 	}
 	OfferWait(cmd, err)
+	a.nameSettings(err)
 	a.suggestNames(ctx, cmd, err)
 	return a.Report(err)
 }
@@ -80,15 +82,15 @@ func (a *App) Report(err error) int {
 	var cfg *config.Error
 	if errors.As(err, &cfg) {
 		for _, p := range cfg.Problems {
-			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", p.Line(a.Named(cfg.File)))
+			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", connection.Redact(p.Line(a.Named(cfg.File))))
 			if p.Excerpt != "" {
-				fmt.Fprintln(a.Stderr, strings.TrimRight(p.Excerpt, "\n"))
+				fmt.Fprintln(a.Stderr, connection.Redact(strings.TrimRight(p.Excerpt, "\n")))
 			}
 		}
 		return ExitConfig
 	}
 	if text := Message(err); text != "" {
-		fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(text)))
+		fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", connection.Redact(a.Named(OneLine(text))))
 	}
 	if exit, ok := errors.AsType[*ExitError](err); ok {
 		return exit.Code
@@ -119,14 +121,10 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 	if OwnSettings.Of(cmd) {
 		return nil
 	}
-	if a.ConfigFile == "" {
-		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
-	}
-	cfg, err := config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
+	cfg, err := a.settingsOf(cmd)
 	if err != nil {
 		return err
 	}
-	cfg.UseNodeTLS()
 	if cfg.Client.Format == "csv" && CSV.Of(cmd) {
 		a.Cfg = cfg
 		return nil

@@ -18,7 +18,7 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringVar(&a.ConfigFile, "config", "", "config file (env SEATKEEPER_CONFIG)")
 	for _, g := range []struct{ name, short, key, help string }{
-		{"addr", "", "client.addr", "API addresses: host:port, http(s)://host:port or port@host, comma separated (env SEATKEEPER_ADDR)"},
+		{"addr", "", "client.addr", "a connection string, or API addresses: host:port, http(s)://host:port or port@host, comma separated (env SEATKEEPER_ADDR)"},
 		{"tenant", "", "client.tenant", "tenant to act on (env SEATKEEPER_TENANT)"},
 		{"cacert", "", "client.cacert", "CA certificate file for verifying the servers (env SEATKEEPER_CACERT)"},
 		{"client-cert", "", "client.client_cert", "client certificate file (env SEATKEEPER_CLIENT_CERT)"},

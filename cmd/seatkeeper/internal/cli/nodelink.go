@@ -75,6 +75,7 @@ func (l *nodeLink) With(ctx context.Context) context.Context {
 // ClientTLS builds a TLS configuration from the client settings.
 func ClientTLS(c config.Client) (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
+	c.Trust().Apply(t, "h2")
 	if c.CACert != "" {
 		roots, err := pemfile.File{Setting: "CA certificate", Path: c.CACert}.Pool()
 		if err != nil {

@@ -9,6 +9,8 @@ type Trait string
 const (
 	// PerTenant commands use --tenant.
 	PerTenant Trait = "per-tenant"
+	// TakesSeats commands never fall back to a node's admin.yaml, so that no program runs with an admin token by accident.
+	TakesSeats Trait = "takes-seats"
 	// Query commands change nothing. They fail quickly if every address refuses the connection.
 	Query Trait = "query"
 	// Offline commands do not contact the cluster. They only warn about connection flags such as --addr, because

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
@@ -177,6 +178,9 @@ type Client struct {
 	ClientKey   string `yaml:"client_key" env:"SEATKEEPER_CLIENT_KEY"`
 	Proxy       string `yaml:"proxy" env:"SEATKEEPER_PROXY" secret:"true"` // the URL may contain a password
 	Format      string `yaml:"format" env:"SEATKEEPER_FORMAT"`
+
+	// From is the connection string that the settings came from, or nil.
+	From *connection.String `yaml:"-"`
 }
 
 // These are the default ports of a node. Clients need only APIPort.

@@ -28,6 +28,8 @@ type Loaded struct {
 	File string
 	// Origin maps each key that was set explicitly to the source of its value.
 	Origin map[string]string
+	// SavedConnection is the file that the address came from, if "seatkeeper connect" has saved it.
+	SavedConnection string
 	// The places map holds the position of each key's value in the config file, for error messages.
 	places map[string]*token.Token
 }
@@ -69,6 +71,9 @@ func Load(file string, lookupEnv func(string) (string, bool), flags map[string]s
 		}
 		l.Origin[f.Key] = source
 	}
+	if err := l.expandString(); err != nil {
+		return nil, err
+	}
 	if l.Client.MembersFrom != "" && !l.overridden("client.addr") {
 		l.Client.addSavedMembers()
 	}
@@ -91,13 +96,15 @@ func (c *Client) addSavedMembers() {
 }
 
 // OnlyForClients reports whether the config file has a client section, and no settings of a server.
-func (l *Loaded) OnlyForClients() bool {
+func (l *Loaded) OnlyForClients() bool { return l.places["client"] != nil && !l.hasServerSettings() }
+
+func (l *Loaded) hasServerSettings() bool {
 	for key := range l.places {
 		if section, _, _ := strings.Cut(key, "."); !slices.Contains([]string{"client", "agent", "mirror", "log"}, section) {
-			return false
+			return true
 		}
 	}
-	return l.places["client"] != nil
+	return false
 }
 
 // Check runs Validate and adds the line and column to each problem.
@@ -206,6 +213,9 @@ func fieldsOf(prefix string, v reflect.Value) []field {
 	for i := range v.NumField() {
 		sf := v.Type().Field(i)
 		name, _, _ := strings.Cut(sf.Tag.Get("yaml"), ",")
+		if name == "-" {
+			continue
+		}
 		key := prefix + name
 		if sf.Type.Kind() == reflect.Struct {
 			list = append(list, fieldsOf(key+".", v.Field(i))...)

@@ -22,20 +22,15 @@ func (l *Loaded) UseNodeTLS() {
 			*setting, l.Origin[key] = value, "tls"
 		}
 	}
-	addresses := SplitList(c.Addr)
-	if c.Addr == Default().Client.Addr && !l.overridden("client.addr") { // "config init" writes this default into the file
-		addresses = []string{Advertised(l.API.Bind, l.API.Advertise)}
+	addr := c.Addr
+	if addr == Default().Client.Addr && !l.overridden("client.addr") { // "config init" writes this default into the file
+		addr = Advertised(l.API.Bind, l.API.Advertise)
 	}
-	for i, address := range addresses {
-		if hostPort, _, err := client.HostPort(address); err == nil && !strings.Contains(address, "://") {
-			addresses[i] = "https://" + hostPort
-		}
-	}
-	derive("client.addr", &c.Addr, strings.Join(addresses, ","))
+	derive("client.addr", &c.Addr, SecureAddresses(addr))
 	if !strings.Contains(strings.ToLower(c.Addr), "https://") {
 		return
 	}
-	if !l.TLS.apiCertServes(addresses[0]) {
+	if !c.Trust().Pinned() && !l.TLS.apiCertServes(SplitList(c.Addr)[0]) {
 		derive("client.cacert", &c.CACert, cmp.Or(c.CACert, l.TLS.CA))
 	}
 	if c.ClientCert == "" && l.TLS.Cert != "" && l.TLS.ClientCerts == ClientCertsRequired {

@@ -75,7 +75,7 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 				return nil, cli.Usagef("this benchmark does not support TLS (%s); only bench fleet does", address)
 			}
 			c := a.Cfg.Client
-			address, t.TLS = rest, &bench.TLSFiles{CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey}
+			address, t.TLS = rest, &bench.TLSFiles{CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, Trust: c.Trust()}
 		}
 		t.Addresses = append(t.Addresses, strings.TrimPrefix(address, "http://"))
 	}

@@ -54,7 +54,7 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 		Example: `  seatkeeper bench fleet --programs 15000 --phases hold,reconnect
   seatkeeper bench fleet --programs 5000 --connections 1000 --phases reconnect
   seatkeeper bench fleet --phases storm --server-binary /usr/bin/seatkeeper`,
-		Annotations: cli.Traits(cli.PerTenant, cli.OwnTimeouts),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats, cli.OwnTimeouts),
 		Args:        cobra.NoArgs,
 	}
 	p := cmd.Flags()

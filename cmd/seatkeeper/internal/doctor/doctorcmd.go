@@ -63,22 +63,19 @@ reachable.`,
 // newDoctor creates a Doctor from the settings. An invalid config file is reported as a finding, and the other checks
 // run without the file.
 func newDoctor(a *cli.App, files []string) (*Doctor, error) {
-	if a.ConfigFile == "" {
-		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
-	}
+	a.FindConfigFile(true)
 	d := &Doctor{files: files, readFile: a.ReadFile, TryDir: tryDir, apart: cmp.Or(a.ClockApart, clockApart)}
-	cfg, err := config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
+	cfg, err := a.LoadClientSettings(a.ConfigFile)
 	var bad *config.Error
 	if a.ConfigFile != "" && errors.As(err, &bad) {
 		d.badConfig(bad)
-		cfg, err = config.Load("", a.LookupEnv, a.Flags)
+		cfg, err = a.LoadClientSettings("")
 	} else if a.ConfigFile != "" && err == nil && !cfg.OnlyForClients() {
 		d.Server = cfg
 	}
 	if err != nil {
 		return nil, err
 	}
-	cfg.UseNodeTLS()
 	if err := a.Use(cfg); err != nil {
 		return nil, err
 	}

@@ -141,7 +141,10 @@ func (v *Visit) connect(ctx context.Context) {
 		return
 	}
 	settings.InsecureSkipVerify = true
-	settings.NextProtos = []string{"h2"}
+	settings.VerifyConnection = nil
+	if settings.NextProtos == nil {
+		settings.NextProtos = []string{"h2"}
+	}
 	settings.ServerName, _, _ = net.SplitHostPort(v.address) // the name selects the certificate
 	secure := tls.Client(conn, settings)
 	if v.tlsErr = secure.HandshakeContext(ctx); v.tlsErr == nil {
@@ -149,6 +152,9 @@ func (v *Visit) connect(ctx context.Context) {
 		v.tls = &state
 		leaf := state.PeerCertificates[0]
 		_, err := leaf.Verify(x509.VerifyOptions{Roots: settings.RootCAs, Intermediates: intermediates(v.tls), CurrentTime: timeWithinValidity(leaf, time.Now())})
+		if trust := v.client.Trust(); trust.Pinned() {
+			err = trust.Verify(state.PeerCertificates, settings.ServerName, timeWithinValidity(leaf, time.Now()))
+		}
 		v.untrusted = err != nil
 	}
 }
@@ -167,6 +173,8 @@ func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error)
 			return nil, err
 		}
 		settings.InsecureSkipVerify = true // this request carries no access token
+		settings.VerifyConnection = nil
+		settings.NextProtos = nil
 		direct.TLSClientConfig = settings
 	}
 	req, err := http.NewRequestWithContext(ctx, "GET", scheme+"://"+v.address+"/v1/sys/health?standbyok", nil)

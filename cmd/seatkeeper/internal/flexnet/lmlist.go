@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -29,9 +30,9 @@ type pathEntry struct {
 }
 
 // searchPath returns the license server systems to query. The -c option takes precedence, followed by Seatkeeper's
-// address setting and then FlexNet's environment variables.
+// address setting, FlexNet's environment variables and a saved connection.
 func (u *lmutil) searchPath(list string) []pathEntry {
-	if list == "" && u.Cfg.Origin["client.addr"] == "" {
+	if list == "" && u.Cfg.Origin["client.addr"] == u.Cfg.SavedConnection {
 		list = u.pathVariables()
 	}
 	if list == "" {
@@ -73,6 +74,9 @@ func (u *lmutil) pathVariables() string {
 // systemsOf resolves one entry of a search path. If the entry is a directory, each *.lic file with SERVER lines in that
 // directory describes a separate license server system.
 func systemsOf(text string) (found []pathEntry) {
+	if connection.In(text) {
+		return []pathEntry{{text: connection.Redact(text), addresses: text}}
+	}
 	entries, err := os.ReadDir(text)
 	if err != nil {
 		return []pathEntry{serversOf(text)}
@@ -161,13 +165,7 @@ func lmSecured(servers string, settings config.Client) string {
 	if settings.CACert == "" && settings.ClientCert == "" && !strings.Contains(strings.ToLower(settings.Addr), "https://") {
 		return servers
 	}
-	list := config.SplitList(servers)
-	for i, s := range list {
-		if hostPort, _, err := client.HostPort(s); err == nil && !strings.Contains(s, "://") {
-			list[i] = "https://" + hostPort
-		}
-	}
-	return strings.Join(list, ",")
+	return config.SecureAddresses(servers)
 }
 
 // lmError is an error with FlexNet's text and code. As in FlexNet, the exit status for an error is 256 minus the

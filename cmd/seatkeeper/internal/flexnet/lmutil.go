@@ -154,14 +154,11 @@ func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, erro
 	if err := a.CheckFlags(cmd); err != nil {
 		return nil, err
 	}
-	if a.ConfigFile == "" {
-		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
-	}
-	cfg, err := config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
+	a.FindConfigFile(false)
+	cfg, err := a.LoadClientSettings(a.ConfigFile)
 	if err != nil {
 		return nil, err
 	}
-	cfg.UseNodeTLS()
 	a.Cfg = cfg
 	return rest, nil
 }
@@ -184,17 +181,19 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 	return cli.Usagef("unknown lmutil tool %q; run seatkeeper lmutil -help to list the tools", args[0])
 }
 
-func (u *lmutil) tenant() string { return u.Cfg.Client.Tenant }
+func (u *lmutil) tenant() string { return cmp.Or(u.settings.Tenant, u.Cfg.Client.Tenant) }
 
 // The connect method copies the tool's state and connects the copy to one license server system. The caller must close
 // the copy's connection.
 func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 	one := *u
-	one.settings = u.Cfg.Client
-	if one.settings.Addr = e.addresses; e.missing != nil {
+	var err error
+	if one.settings, err = u.Cfg.Client.At(e.addresses); err != nil {
+		return &one, cli.Usagef("%w", err)
+	}
+	if e.missing != nil {
 		return &one, e.missing
 	}
-	var err error
 	one.conn, err = cli.DialCluster(one.settings, cmp.Or(u.timeout, u.RequestTimeout()))
 	return &one, err
 }

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
@@ -62,11 +61,10 @@ func (*clusterConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc
 func (c *clusterConn) reloadToken() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	cfg, err := config.Load(c.app.ConfigFile, c.app.LookupEnv, c.app.Flags)
+	cfg, err := c.app.LoadClientSettings(c.app.ConfigFile)
 	if err != nil || cfg.Client.Token == c.token {
 		return
 	}
-	cfg.UseNodeTLS()
 	conn, err := cli.DialCluster(cfg.Client, c.app.RequestTimeout())
 	if err != nil {
 		return

@@ -3,7 +3,6 @@
 package jointoken
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -37,20 +37,18 @@ type Token struct {
 
 // Target returns the target of a join token that leads to one node. The gossip keys are those that the node uses.
 func Target(ca *x509.Certificate, node *config.Config, gossipKeys [][]byte) *pb.JoinTarget {
-	t := &pb.JoinTarget{CaSha256: pin(ca), PeerName: node.TLS.NodeName(), Addresses: []string{config.Advertised(node.API.Bind, node.API.Advertise)}}
+	fingerprint := connection.FingerprintOf(ca)
+	t := &pb.JoinTarget{CaSha256: fingerprint[:], PeerName: node.TLS.NodeName(), Addresses: []string{config.Advertised(node.API.Bind, node.API.Advertise)}}
 	if len(gossipKeys) > 0 {
 		t.GossipKeyId = transport.GossipKeyID(gossipKeys[0])
 	}
 	return t
 }
 
-func pin(ca *x509.Certificate) []byte {
-	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
-	return sum[:]
-}
-
 // Pins reports whether a certificate has the key of the token's CA.
-func (t Token) Pins(ca *x509.Certificate) bool { return bytes.Equal(pin(ca), t.CaSha256) }
+func (t Token) Pins(ca *x509.Certificate) bool {
+	return connection.FingerprintOf(ca) == connection.Fingerprint(t.CaSha256)
+}
 
 // Text encodes the token.
 func (t Token) Text() string {

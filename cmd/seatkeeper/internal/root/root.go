@@ -83,12 +83,12 @@ file. Run "seatkeeper config show" to see where each setting comes from.
 		}
 	}
 	grouped("cluster", dev.DevCommand(a), setup.InitCommand(a), setup.JoinCommand(a), server.ServerCommand(a), server.ConfigCommand(a), admin.TLSCommand(a), server.HealthCommand(a))
-	grouped("seats", seats.RunCommand(a), seats.CheckoutCommand(a), seats.CheckinCommand(a), seats.RenewCommand(a),
+	grouped("seats", admin.ConnectCommand(a), seats.RunCommand(a), seats.CheckoutCommand(a), seats.CheckinCommand(a), seats.RenewCommand(a),
 		seats.PreviewCommand(a), seats.FreeCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
 	grouped("look", admin.StatusCommand(a), top.TopCommand(a), admin.LeasesCommand(a), admin.KillCommand(a), admin.UsageCommand(a), admin.DenialsCommand(a), admin.PlanCommand(a), admin.PriceCommand(a),
 		admin.LicenseCommand(a), admin.MembersCommand(a), admin.OperatorCommand(a), admin.SnapshotCommand(a), dev.BenchCommand(a))
 	grouped("seats", mirror.Command(a), scheduler.Command(a), gate.Command(a))
-	grouped("look", admin.PolicyCommand(a), admin.ACLCommand(a), admin.TokenCommand(a), admin.TenantCommand(a), doctor.DoctorCommand(a), top.MonitorCommand(a))
+	grouped("look", admin.PolicyCommand(a), admin.ACLCommand(a), admin.TokenCommand(a), admin.ConnectionStringCommand(a), admin.TenantCommand(a), doctor.DoctorCommand(a), top.MonitorCommand(a))
 	root.AddCommand(admin.AuditCommand(a), flexnet.LmutilCommand(a), a.VersionCommand(), dev.DemoCommand(a), manCommand(a), doctor.DebugCommand(a))
 	root.AddCommand(shortcuts(a)...)
 	addHelp(root)

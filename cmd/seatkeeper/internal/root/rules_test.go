@@ -137,7 +137,7 @@ const someSession = "00112233445566778899aabbccddeeff"
 // terminal before they send it.
 var tenantUsedOtherwise = []string{
 	"agent", "bench aggressors", "bench cycle", "bench fleet", "bench heartbeat", "borrow list", "borrow renew", "borrow verify",
-	"config show", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",
+	"config show", "connection-string", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",
 	"usage import", "scheduler sync",
 }
 

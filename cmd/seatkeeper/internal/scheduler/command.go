@@ -133,7 +133,7 @@ Also requeue the job after any other exit code, which indicates wrong settings.`
 		Example: `  seatkeeper scheduler prolog slurm --features solver,mesh
   seatkeeper scheduler prolog slurm --features cadpro=cad:VARIANT=pro:VERSION=2027.0
   seatkeeper scheduler prolog custom job-4711 ann solver=4,mesh --features solver,mesh`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.MinimumNArgs(1),
 		PreRunE:     schedulerArgs(func(k kind) string { return k.prologArgs }),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -167,7 +167,7 @@ environment. The other schedulers need these arguments:
     gridengine  JOB TASK
     custom      BOOKING`,
 		Example:     `  seatkeeper scheduler epilog pbs 4711.head`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.MinimumNArgs(1),
 		PreRunE:     schedulerArgs(func(k kind) string { return k.epilogArgs }),
 		RunE: s.connected(func(cmd *cobra.Command, sch scheduler, c *cli.Conn, args []string) error {
@@ -188,7 +188,7 @@ func extendCommand(a *cli.App) *cobra.Command {
 the names of the bookings from standard input, one per line. Jobs that have no
 booking are ignored.`,
 		Example:     `  seatkeeper scheduler extend slurm --for 15m`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.MinimumNArgs(1),
 		PreRunE:     schedulerArgs(func(kind) string { return "" }),
 		RunE: s.connected(func(cmd *cobra.Command, sch scheduler, c *cli.Conn, _ []string) error {

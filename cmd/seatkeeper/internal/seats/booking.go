@@ -60,7 +60,7 @@ not. The booked seats are counted under --job-user and --job-project, whoever
 checks them out.`,
 		Example: `  seatkeeper booking create job-4711 solver=4 mesh --for 15m --wait 2h --user ann
   SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
 				return cli.Usagef("missing job or feature: use `seatkeeper booking create JOB FEATURE --for 10m`")
@@ -138,7 +138,7 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 		Use:         "extend JOB --for 10m",
 		Short:       "Set a booking to expire after the given duration, counted from now",
 		Example:     `  seatkeeper booking extend job-4711 --for 15m`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := CheckBookingTimes(span, 0); err != nil {

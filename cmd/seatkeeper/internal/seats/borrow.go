@@ -96,7 +96,7 @@ in between.`,
   seatkeeper borrow list
   seatkeeper run cad -- /opt/cad/bin/cad        # online or offline
   seatkeeper return cad`,
-		Annotations:       cli.Traits(cli.PerTenant),
+		Annotations:       cli.Traits(cli.PerTenant, cli.TakesSeats),
 		ValidArgsFunction: a.CompleteFeatures,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 && args[0] == "return" {
@@ -255,7 +255,7 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 		Short: "Check whether a borrowed seat is valid now",
 		Example: `  seatkeeper borrow verify cad
   seatkeeper borrow verify cad --offline`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			seat, err := findBorrowed(a, f, args[0])
@@ -322,7 +322,7 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 		Use:         "renew FEATURE[:VERSION]",
 		Short:       "Extend the borrow period of a seat",
 		Example:     `  seatkeeper borrow renew cad --for 7d`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if term < 0 || term == 0 && cmd.Flags().Changed("for") {
@@ -357,7 +357,7 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 		Short: "Return borrowed seats early",
 		Example: `  seatkeeper return cad
   seatkeeper return --all`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args: func(_ *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
 				return cli.Usagef("specify either the features to return or --all")

@@ -118,7 +118,7 @@ while CMD is running and the cluster is reachable.`,
 
   # Do not hold the seat for a daemon that the build leaves running
   seatkeeper run cad --release-on-exit -- make drawings`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Wrapper),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats, cli.Wrapper),
 		Args: func(cmd *cobra.Command, args []string) error {
 			dash := cmd.ArgsLenAtDash()
 			if dash < 0 || dash == len(args) {

@@ -132,7 +132,7 @@ SEATKEEPER_SESSION_SECRET.`,
 		Example: `  seatkeeper checkout cad:2026.0 mesh --state job.seat
   seatkeeper renew --state job.seat
   seatkeeper checkin --state job.seat`,
-		Annotations:       cli.Traits(cli.PerTenant),
+		Annotations:       cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -255,7 +255,7 @@ Use --idle to report how long the program has been idle. If that time reaches
 both the policy's idle timeout and the minimum that the vendor set, the leases
 are revoked with the reason "timeout" instead of being renewed.`,
 		Example:     `  seatkeeper renew --state job.seat`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if idle < 0 {
@@ -313,7 +313,7 @@ func CheckinCommand(a *cli.App) *cobra.Command {
 		Short:       "Release the given leases, or release all leases and close the session",
 		Example:     `  seatkeeper checkin --state job.seat`,
 		Aliases:     []string{"release"},
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {

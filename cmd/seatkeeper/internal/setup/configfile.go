@@ -73,7 +73,7 @@ acl:
 {{.SharedYAML}}`))
 
 var adminTemplate = template.Must(template.New("admin").Funcs(quoting).Parse(`# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this
-# file secret. To use it, set SEATKEEPER_CONFIG to its path.
+# file secret. Administrative commands find it in /etc/seatkeeper. Elsewhere, set SEATKEEPER_CONFIG to its path.
 client:
   addr: {{q .Addr}}
   # On a node, commands also use the addresses of the members that it has saved in this directory.

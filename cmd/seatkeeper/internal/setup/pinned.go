@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -64,13 +65,8 @@ func callCluster(ctx context.Context, a *cli.App, token jointoken.Token, request
 }
 
 func verifyPinned(chain []*x509.Certificate, token jointoken.Token) error {
-	roots := x509.NewCertPool()
-	for _, c := range chain[1:] {
-		if token.Pins(c) {
-			roots.AddCert(c)
-		}
-	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, DNSName: token.PeerName})
+	trust := connection.Trust{Fingerprints: []connection.Fingerprint{connection.Fingerprint(token.CaSha256)}, NodeName: token.PeerName}
+	err := trust.Verify(chain, "", time.Now())
 	if invalid, _ := errors.AsType[x509.CertificateInvalidError](err); invalid.Reason == x509.Expired {
 		return fmt.Errorf("%w; correct the clock of this host or of that node", err)
 	} else if err != nil {

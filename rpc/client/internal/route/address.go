@@ -3,6 +3,7 @@ package route
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 	"strings"
 	"unicode"
@@ -27,7 +28,6 @@ func ParseAddress(s string) (Endpoint, error) {
 	}
 	var e Endpoint
 	rest := s
-	hasScheme := false
 	if scheme, after, ok := strings.Cut(s, "://"); ok {
 		switch strings.ToLower(scheme) {
 		case "https":
@@ -37,7 +37,6 @@ func ParseAddress(s string) (Endpoint, error) {
 			return fail("the scheme must be http or https")
 		}
 		rest = strings.TrimSuffix(after, "/")
-		hasScheme = true
 	}
 	if strings.ContainsAny(rest, "/?# \t") {
 		return fail("it must not contain a path, a query or spaces")
@@ -45,9 +44,6 @@ func ParseAddress(s string) (Endpoint, error) {
 	host := rest
 	port := ""
 	if before, after, ok := strings.Cut(rest, "@"); ok {
-		if hasScheme {
-			return fail("the port@host format cannot have a scheme")
-		}
 		port = before
 		host = after
 		if port == "" {
@@ -78,4 +74,13 @@ func ParseAddress(s string) (Endpoint, error) {
 	}
 	e.HostPort = strings.ToLower(net.JoinHostPort(host, port))
 	return e, nil
+}
+
+// endpointAt returns the endpoint that reaches a name with a port at one of its IP addresses.
+func endpointAt(addr string, ip netip.Addr) string { return addr + "/" + ip.Unmap().String() }
+
+// SplitEndpoint returns the host:port of an endpoint, and the IP address that was chosen for it, if any.
+func SplitEndpoint(endpoint string) (addr, ip string) {
+	addr, ip, _ = strings.Cut(endpoint, "/")
+	return addr, ip
 }

@@ -3,6 +3,7 @@ package route
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -40,6 +41,8 @@ type Table struct {
 	// leader, until an attempt on that node fails.
 	members map[string][]string
 	leader  map[string]string
+	// resolved lists the further endpoints of each configured name that has several IP addresses.
+	resolved map[string][]string
 	// cluster maps each address to its cluster ID.
 	cluster map[string]string
 	// silent lists the addresses whose last attempt timed out, with the time when each may be tried again.
@@ -50,7 +53,7 @@ type Table struct {
 
 // New returns a table for the configured addresses.
 func New(configured []string) *Table {
-	return &Table{Configured: configured, members: map[string][]string{}, leader: map[string]string{},
+	return &Table{Configured: configured, members: map[string][]string{}, leader: map[string]string{}, resolved: map[string][]string{},
 		cluster: map[string]string{}, silent: map[string]lease.Instant{}, fallbacks: map[string]fallback{}}
 }
 
@@ -151,9 +154,12 @@ func (t *Table) Forwards(addr string, now lease.Instant) bool {
 	return f.sticks && now < f.until
 }
 
-// all returns the configured addresses followed by the discovered members. The caller must hold mu.
+// all returns the configured addresses, their further endpoints and the discovered members. The caller must hold mu.
 func (t *Table) all() []string {
 	all := slices.Clone(t.Configured)
+	for _, addr := range t.Configured {
+		all = append(all, t.resolved[addr]...)
+	}
 	for _, cluster := range slices.Sorted(maps.Keys(t.members)) {
 		all = append(all, t.members[cluster]...)
 	}
@@ -249,15 +255,37 @@ func (t *Table) Learn(cluster string, members []string) {
 	defer t.mu.Unlock()
 	delete(t.members, "") // drop the list from before the nodes were upgraded to report a cluster ID
 	t.members[cluster] = members
+	t.forgetUnknown()
+}
+
+// Resolved replaces the IP addresses of a configured name.
+func (t *Table) Resolved(addr string, ips []netip.Addr) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old := t.resolved[addr]
+	t.resolved[addr] = nil
+	for _, ip := range ips {
+		t.resolved[addr] = append(t.resolved[addr], endpointAt(addr, ip))
+	}
+	maps.DeleteFunc(t.leader, func(_, a string) bool { return slices.Contains(old, a) && !slices.Contains(t.resolved[addr], a) })
+	t.forgetUnknown()
+}
+
+// forgetUnknown removes the records of addresses that are no longer in the table. The caller must hold mu.
+func (t *Table) forgetUnknown() {
 	all := t.all()
 	maps.DeleteFunc(t.silent, func(a string, _ lease.Instant) bool { return !slices.Contains(all, a) })
 	maps.DeleteFunc(t.fallbacks, func(a string, _ fallback) bool { return !slices.Contains(all, a) })
 	maps.DeleteFunc(t.cluster, func(a, _ string) bool { return !slices.Contains(all, a) })
 }
 
-// Learnt returns the members of a cluster that are not among the configured addresses.
+// Learnt returns the further endpoints of the configured names, and the members of a cluster that are not configured.
 func (t *Table) Learnt(cluster string) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(t.members[cluster]), func(a string) bool { return slices.Contains(t.Configured, a) })
+	var learnt []string
+	for _, addr := range t.Configured {
+		learnt = append(learnt, t.resolved[addr]...)
+	}
+	return slices.DeleteFunc(append(learnt, t.members[cluster]...), func(a string) bool { return slices.Contains(t.Configured, a) })
 }

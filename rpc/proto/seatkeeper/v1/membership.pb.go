@@ -827,6 +827,107 @@ func (x *AdmitPeerResponse) GetId() string {
 	return ""
 }
 
+// ConnectionTargetRequest is the request for `Membership.ConnectionTarget`.
+type ConnectionTargetRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectionTargetRequest) Reset() {
+	*x = ConnectionTargetRequest{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectionTargetRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectionTargetRequest) ProtoMessage() {}
+
+func (x *ConnectionTargetRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectionTargetRequest.ProtoReflect.Descriptor instead.
+func (*ConnectionTargetRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{12}
+}
+
+// ConnectionTargetResponse is the response from `Membership.ConnectionTarget`.
+type ConnectionTargetResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The API addresses of the members, as host:port.
+	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The SHA-256 hash of the public key of each CA in the leader's `tls.ca`. Empty without TLS.
+	CaSha256 [][]byte `protobuf:"bytes,2,rep,name=ca_sha256,json=caSha256,proto3" json:"ca_sha256,omitempty"`
+	// The name that is in the certificates of all nodes (`tls.peer_name`). Empty without TLS.
+	PeerName      string `protobuf:"bytes,3,opt,name=peer_name,json=peerName,proto3" json:"peer_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectionTargetResponse) Reset() {
+	*x = ConnectionTargetResponse{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectionTargetResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectionTargetResponse) ProtoMessage() {}
+
+func (x *ConnectionTargetResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectionTargetResponse.ProtoReflect.Descriptor instead.
+func (*ConnectionTargetResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ConnectionTargetResponse) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *ConnectionTargetResponse) GetCaSha256() [][]byte {
+	if x != nil {
+		return x.CaSha256
+	}
+	return nil
+}
+
+func (x *ConnectionTargetResponse) GetPeerName() string {
+	if x != nil {
+		return x.PeerName
+	}
+	return ""
+}
+
 // GossipKeysRequest is the request for `Membership.GossipKeys`.
 type GossipKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -841,7 +942,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +954,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +967,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GossipKeysRequest) GetKeyIds() []string {
@@ -896,7 +997,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +1009,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1022,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GossipKeysResponse) GetId() string {
@@ -951,7 +1052,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1064,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1077,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -1033,7 +1134,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1146,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_membership_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1159,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinResponse) GetCaCertificates() string {
@@ -1226,7 +1327,12 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x10AdmitPeerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"#\n" +
 	"\x11AdmitPeerResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"E\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x19\n" +
+	"\x17ConnectionTargetRequest\"r\n" +
+	"\x18ConnectionTargetResponse\x12\x1c\n" +
+	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1b\n" +
+	"\tca_sha256\x18\x02 \x03(\fR\bcaSha256\x12\x1b\n" +
+	"\tpeer_name\x18\x03 \x01(\tR\bpeerName\"E\n" +
 	"\x11GossipKeysRequest\x12\x17\n" +
 	"\akey_ids\x18\x01 \x03(\tR\x06keyIds\x12\x17\n" +
 	"\anew_key\x18\x02 \x01(\fR\x06newKey\"=\n" +
@@ -1259,7 +1365,7 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10SharedFilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xc2\x04\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xa7\x05\n" +
 	"\n" +
 	"Membership\x12]\n" +
 	"\x0eAutopilotState\x12$.seatkeeper.v1.AutopilotStateRequest\x1a%.seatkeeper.v1.AutopilotStateResponse\x12H\n" +
@@ -1270,7 +1376,8 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\tAdmitPeer\x12\x1f.seatkeeper.v1.AdmitPeerRequest\x1a .seatkeeper.v1.AdmitPeerResponse\x12Q\n" +
 	"\n" +
 	"GossipKeys\x12 .seatkeeper.v1.GossipKeysRequest\x1a!.seatkeeper.v1.GossipKeysResponse\x12?\n" +
-	"\x04Join\x12\x1a.seatkeeper.v1.JoinRequest\x1a\x1b.seatkeeper.v1.JoinResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\x04Join\x12\x1a.seatkeeper.v1.JoinRequest\x1a\x1b.seatkeeper.v1.JoinResponse\x12c\n" +
+	"\x10ConnectionTarget\x12&.seatkeeper.v1.ConnectionTargetRequest\x1a'.seatkeeper.v1.ConnectionTargetResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_membership_proto_rawDescOnce sync.Once
@@ -1284,48 +1391,52 @@ func file_seatkeeper_v1_membership_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_membership_proto_rawDescData
 }
 
-var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_seatkeeper_v1_membership_proto_goTypes = []any{
-	(*AutopilotStateRequest)(nil),  // 0: seatkeeper.v1.AutopilotStateRequest
-	(*AutopilotStateResponse)(nil), // 1: seatkeeper.v1.AutopilotStateResponse
-	(*ServerHealth)(nil),           // 2: seatkeeper.v1.ServerHealth
-	(*WaitingServer)(nil),          // 3: seatkeeper.v1.WaitingServer
-	(*AddPeerRequest)(nil),         // 4: seatkeeper.v1.AddPeerRequest
-	(*AddPeerResponse)(nil),        // 5: seatkeeper.v1.AddPeerResponse
-	(*ReplacePeerRequest)(nil),     // 6: seatkeeper.v1.ReplacePeerRequest
-	(*ReplacePeerResponse)(nil),    // 7: seatkeeper.v1.ReplacePeerResponse
-	(*RetirePeerRequest)(nil),      // 8: seatkeeper.v1.RetirePeerRequest
-	(*RetirePeerResponse)(nil),     // 9: seatkeeper.v1.RetirePeerResponse
-	(*AdmitPeerRequest)(nil),       // 10: seatkeeper.v1.AdmitPeerRequest
-	(*AdmitPeerResponse)(nil),      // 11: seatkeeper.v1.AdmitPeerResponse
-	(*GossipKeysRequest)(nil),      // 12: seatkeeper.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),     // 13: seatkeeper.v1.GossipKeysResponse
-	(*JoinRequest)(nil),            // 14: seatkeeper.v1.JoinRequest
-	(*JoinResponse)(nil),           // 15: seatkeeper.v1.JoinResponse
-	nil,                            // 16: seatkeeper.v1.JoinResponse.SharedSettingsEntry
-	nil,                            // 17: seatkeeper.v1.JoinResponse.SharedFilesEntry
+	(*AutopilotStateRequest)(nil),    // 0: seatkeeper.v1.AutopilotStateRequest
+	(*AutopilotStateResponse)(nil),   // 1: seatkeeper.v1.AutopilotStateResponse
+	(*ServerHealth)(nil),             // 2: seatkeeper.v1.ServerHealth
+	(*WaitingServer)(nil),            // 3: seatkeeper.v1.WaitingServer
+	(*AddPeerRequest)(nil),           // 4: seatkeeper.v1.AddPeerRequest
+	(*AddPeerResponse)(nil),          // 5: seatkeeper.v1.AddPeerResponse
+	(*ReplacePeerRequest)(nil),       // 6: seatkeeper.v1.ReplacePeerRequest
+	(*ReplacePeerResponse)(nil),      // 7: seatkeeper.v1.ReplacePeerResponse
+	(*RetirePeerRequest)(nil),        // 8: seatkeeper.v1.RetirePeerRequest
+	(*RetirePeerResponse)(nil),       // 9: seatkeeper.v1.RetirePeerResponse
+	(*AdmitPeerRequest)(nil),         // 10: seatkeeper.v1.AdmitPeerRequest
+	(*AdmitPeerResponse)(nil),        // 11: seatkeeper.v1.AdmitPeerResponse
+	(*ConnectionTargetRequest)(nil),  // 12: seatkeeper.v1.ConnectionTargetRequest
+	(*ConnectionTargetResponse)(nil), // 13: seatkeeper.v1.ConnectionTargetResponse
+	(*GossipKeysRequest)(nil),        // 14: seatkeeper.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),       // 15: seatkeeper.v1.GossipKeysResponse
+	(*JoinRequest)(nil),              // 16: seatkeeper.v1.JoinRequest
+	(*JoinResponse)(nil),             // 17: seatkeeper.v1.JoinResponse
+	nil,                              // 18: seatkeeper.v1.JoinResponse.SharedSettingsEntry
+	nil,                              // 19: seatkeeper.v1.JoinResponse.SharedFilesEntry
 }
 var file_seatkeeper_v1_membership_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.AutopilotStateResponse.servers:type_name -> seatkeeper.v1.ServerHealth
 	3,  // 1: seatkeeper.v1.AutopilotStateResponse.waiting:type_name -> seatkeeper.v1.WaitingServer
-	16, // 2: seatkeeper.v1.JoinResponse.shared_settings:type_name -> seatkeeper.v1.JoinResponse.SharedSettingsEntry
-	17, // 3: seatkeeper.v1.JoinResponse.shared_files:type_name -> seatkeeper.v1.JoinResponse.SharedFilesEntry
+	18, // 2: seatkeeper.v1.JoinResponse.shared_settings:type_name -> seatkeeper.v1.JoinResponse.SharedSettingsEntry
+	19, // 3: seatkeeper.v1.JoinResponse.shared_files:type_name -> seatkeeper.v1.JoinResponse.SharedFilesEntry
 	0,  // 4: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
 	4,  // 5: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
 	6,  // 6: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
 	8,  // 7: seatkeeper.v1.Membership.RetirePeer:input_type -> seatkeeper.v1.RetirePeerRequest
 	10, // 8: seatkeeper.v1.Membership.AdmitPeer:input_type -> seatkeeper.v1.AdmitPeerRequest
-	12, // 9: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
-	14, // 10: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
-	1,  // 11: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
-	5,  // 12: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
-	7,  // 13: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
-	9,  // 14: seatkeeper.v1.Membership.RetirePeer:output_type -> seatkeeper.v1.RetirePeerResponse
-	11, // 15: seatkeeper.v1.Membership.AdmitPeer:output_type -> seatkeeper.v1.AdmitPeerResponse
-	13, // 16: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
-	15, // 17: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
-	11, // [11:18] is the sub-list for method output_type
-	4,  // [4:11] is the sub-list for method input_type
+	14, // 9: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
+	16, // 10: seatkeeper.v1.Membership.Join:input_type -> seatkeeper.v1.JoinRequest
+	12, // 11: seatkeeper.v1.Membership.ConnectionTarget:input_type -> seatkeeper.v1.ConnectionTargetRequest
+	1,  // 12: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
+	5,  // 13: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
+	7,  // 14: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
+	9,  // 15: seatkeeper.v1.Membership.RetirePeer:output_type -> seatkeeper.v1.RetirePeerResponse
+	11, // 16: seatkeeper.v1.Membership.AdmitPeer:output_type -> seatkeeper.v1.AdmitPeerResponse
+	15, // 17: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
+	17, // 18: seatkeeper.v1.Membership.Join:output_type -> seatkeeper.v1.JoinResponse
+	13, // 19: seatkeeper.v1.Membership.ConnectionTarget:output_type -> seatkeeper.v1.ConnectionTargetResponse
+	12, // [12:20] is the sub-list for method output_type
+	4,  // [4:12] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -1342,7 +1453,7 @@ func file_seatkeeper_v1_membership_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_membership_proto_rawDesc), len(file_seatkeeper_v1_membership_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

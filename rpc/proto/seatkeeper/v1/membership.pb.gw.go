@@ -218,6 +218,27 @@ func local_request_Membership_Join_0(ctx context.Context, marshaler runtime.Mars
 	return msg, metadata, err
 }
 
+func request_Membership_ConnectionTarget_0(ctx context.Context, marshaler runtime.Marshaler, client MembershipClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ConnectionTargetRequest
+		metadata runtime.ServerMetadata
+	)
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.ConnectionTarget(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_Membership_ConnectionTarget_0(ctx context.Context, marshaler runtime.Marshaler, server MembershipServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ConnectionTargetRequest
+		metadata runtime.ServerMetadata
+	)
+	msg, err := server.ConnectionTarget(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 // RegisterMembershipHandlerServer registers the http handlers for service Membership to "mux".
 // UnaryRPC     :call MembershipServer directly.
 // StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
@@ -363,6 +384,26 @@ func RegisterMembershipHandlerServer(ctx context.Context, mux *runtime.ServeMux,
 			return
 		}
 		forward_Membership_Join_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	mux.Handle(http.MethodGet, pattern_Membership_ConnectionTarget_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/seatkeeper.v1.Membership/ConnectionTarget", runtime.WithHTTPPathPattern("/v1/operator/connection-target"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_Membership_ConnectionTarget_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Membership_ConnectionTarget_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -523,25 +564,44 @@ func RegisterMembershipHandlerClient(ctx context.Context, mux *runtime.ServeMux,
 		}
 		forward_Membership_Join_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodGet, pattern_Membership_ConnectionTarget_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/seatkeeper.v1.Membership/ConnectionTarget", runtime.WithHTTPPathPattern("/v1/operator/connection-target"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_Membership_ConnectionTarget_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Membership_ConnectionTarget_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	return nil
 }
 
 var (
-	pattern_Membership_AutopilotState_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"v1", "operator", "autopilot", "state"}, ""))
-	pattern_Membership_AddPeer_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "add-peer"}, ""))
-	pattern_Membership_ReplacePeer_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "replace-peer"}, ""))
-	pattern_Membership_RetirePeer_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "retire-peer"}, ""))
-	pattern_Membership_AdmitPeer_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "admit-peer"}, ""))
-	pattern_Membership_GossipKeys_0     = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "gossip-keys"}, ""))
-	pattern_Membership_Join_0           = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "join"}, ""))
+	pattern_Membership_AutopilotState_0   = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"v1", "operator", "autopilot", "state"}, ""))
+	pattern_Membership_AddPeer_0          = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "add-peer"}, ""))
+	pattern_Membership_ReplacePeer_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "replace-peer"}, ""))
+	pattern_Membership_RetirePeer_0       = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "retire-peer"}, ""))
+	pattern_Membership_AdmitPeer_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "admit-peer"}, ""))
+	pattern_Membership_GossipKeys_0       = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "gossip-keys"}, ""))
+	pattern_Membership_Join_0             = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "join"}, ""))
+	pattern_Membership_ConnectionTarget_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "operator", "connection-target"}, ""))
 )
 
 var (
-	forward_Membership_AutopilotState_0 = runtime.ForwardResponseMessage
-	forward_Membership_AddPeer_0        = runtime.ForwardResponseMessage
-	forward_Membership_ReplacePeer_0    = runtime.ForwardResponseMessage
-	forward_Membership_RetirePeer_0     = runtime.ForwardResponseMessage
-	forward_Membership_AdmitPeer_0      = runtime.ForwardResponseMessage
-	forward_Membership_GossipKeys_0     = runtime.ForwardResponseMessage
-	forward_Membership_Join_0           = runtime.ForwardResponseMessage
+	forward_Membership_AutopilotState_0   = runtime.ForwardResponseMessage
+	forward_Membership_AddPeer_0          = runtime.ForwardResponseMessage
+	forward_Membership_ReplacePeer_0      = runtime.ForwardResponseMessage
+	forward_Membership_RetirePeer_0       = runtime.ForwardResponseMessage
+	forward_Membership_AdmitPeer_0        = runtime.ForwardResponseMessage
+	forward_Membership_GossipKeys_0       = runtime.ForwardResponseMessage
+	forward_Membership_Join_0             = runtime.ForwardResponseMessage
+	forward_Membership_ConnectionTarget_0 = runtime.ForwardResponseMessage
 )

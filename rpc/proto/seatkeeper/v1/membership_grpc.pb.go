@@ -19,13 +19,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Membership_AutopilotState_FullMethodName = "/seatkeeper.v1.Membership/AutopilotState"
-	Membership_AddPeer_FullMethodName        = "/seatkeeper.v1.Membership/AddPeer"
-	Membership_ReplacePeer_FullMethodName    = "/seatkeeper.v1.Membership/ReplacePeer"
-	Membership_RetirePeer_FullMethodName     = "/seatkeeper.v1.Membership/RetirePeer"
-	Membership_AdmitPeer_FullMethodName      = "/seatkeeper.v1.Membership/AdmitPeer"
-	Membership_GossipKeys_FullMethodName     = "/seatkeeper.v1.Membership/GossipKeys"
-	Membership_Join_FullMethodName           = "/seatkeeper.v1.Membership/Join"
+	Membership_AutopilotState_FullMethodName   = "/seatkeeper.v1.Membership/AutopilotState"
+	Membership_AddPeer_FullMethodName          = "/seatkeeper.v1.Membership/AddPeer"
+	Membership_ReplacePeer_FullMethodName      = "/seatkeeper.v1.Membership/ReplacePeer"
+	Membership_RetirePeer_FullMethodName       = "/seatkeeper.v1.Membership/RetirePeer"
+	Membership_AdmitPeer_FullMethodName        = "/seatkeeper.v1.Membership/AdmitPeer"
+	Membership_GossipKeys_FullMethodName       = "/seatkeeper.v1.Membership/GossipKeys"
+	Membership_Join_FullMethodName             = "/seatkeeper.v1.Membership/Join"
+	Membership_ConnectionTarget_FullMethodName = "/seatkeeper.v1.Membership/ConnectionTarget"
 )
 
 // MembershipClient is the client API for Membership service.
@@ -54,6 +55,8 @@ type MembershipClient interface {
 	// Join gives a new node the keys and settings that it needs to become a member. The caller must present a join token.
 	// The call is recorded in the audit log.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
+	// ConnectionTarget returns what a connection string says about the cluster.
+	ConnectionTarget(ctx context.Context, in *ConnectionTargetRequest, opts ...grpc.CallOption) (*ConnectionTargetResponse, error)
 }
 
 type membershipClient struct {
@@ -134,6 +137,16 @@ func (c *membershipClient) Join(ctx context.Context, in *JoinRequest, opts ...gr
 	return out, nil
 }
 
+func (c *membershipClient) ConnectionTarget(ctx context.Context, in *ConnectionTargetRequest, opts ...grpc.CallOption) (*ConnectionTargetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConnectionTargetResponse)
+	err := c.cc.Invoke(ctx, Membership_ConnectionTarget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MembershipServer is the server API for Membership service.
 // All implementations must embed UnimplementedMembershipServer
 // for forward compatibility.
@@ -160,6 +173,8 @@ type MembershipServer interface {
 	// Join gives a new node the keys and settings that it needs to become a member. The caller must present a join token.
 	// The call is recorded in the audit log.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
+	// ConnectionTarget returns what a connection string says about the cluster.
+	ConnectionTarget(context.Context, *ConnectionTargetRequest) (*ConnectionTargetResponse, error)
 	mustEmbedUnimplementedMembershipServer()
 }
 
@@ -190,6 +205,9 @@ func (UnimplementedMembershipServer) GossipKeys(context.Context, *GossipKeysRequ
 }
 func (UnimplementedMembershipServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
+}
+func (UnimplementedMembershipServer) ConnectionTarget(context.Context, *ConnectionTargetRequest) (*ConnectionTargetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConnectionTarget not implemented")
 }
 func (UnimplementedMembershipServer) mustEmbedUnimplementedMembershipServer() {}
 func (UnimplementedMembershipServer) testEmbeddedByValue()                    {}
@@ -338,6 +356,24 @@ func _Membership_Join_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Membership_ConnectionTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConnectionTargetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MembershipServer).ConnectionTarget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Membership_ConnectionTarget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MembershipServer).ConnectionTarget(ctx, req.(*ConnectionTargetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Membership_ServiceDesc is the grpc.ServiceDesc for Membership service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -372,6 +408,10 @@ var Membership_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Join",
 			Handler:    _Membership_Join_Handler,
+		},
+		{
+			MethodName: "ConnectionTarget",
+			Handler:    _Membership_ConnectionTarget_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

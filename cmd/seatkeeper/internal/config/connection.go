@@ -1,0 +1,118 @@
+package config
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// This file replaces a connection string with the client settings that it holds, so that no other code sees the string.
+
+// Trust returns the CAs that the connection string names, if the settings came from one.
+func (c Client) Trust() connection.Trust {
+	if c.From == nil {
+		return connection.Trust{}
+	}
+	return c.From.Trust
+}
+
+// Addresses returns the addresses for the SDK. They include the CA's fingerprints, but no access token.
+func (c Client) Addresses() []string {
+	list := SplitList(c.Addr)
+	if trust := c.Trust(); trust.Pinned() {
+		return []string{connection.String{Addresses: list, Trust: trust}.Encode()}
+	}
+	return list
+}
+
+// With returns the settings with those of a connection string.
+func (c Client) With(s connection.String) Client {
+	c.From = &s
+	c.Addr = strings.Join(s.Addresses, ",")
+	c.Token = cmp.Or(s.Token, c.Token)
+	c.Tenant = cmp.Or(s.Tenant, c.Tenant)
+	if s.Pinned() {
+		c.CACert = ""
+	}
+	return c
+}
+
+// At returns the settings for other addresses, or for a connection string. The token of the current connection string goes
+// to other addresses only if their certificates must prove that they belong to the same cluster.
+func (c Client) At(addr string) (Client, error) {
+	given := connection.In(addr)
+	if c.From != nil && c.Token == c.From.Token && addr != c.Addr && (given || !c.From.Pinned()) {
+		c.Token = ""
+	}
+	if given {
+		s, err := connection.Parse(addr)
+		return c.With(s), err
+	}
+	c.Addr = addr
+	return c, nil
+}
+
+// expandString applies the connection string in client.addr, if there is one. Its token and tenant give way to settings
+// from a source of the same or a higher precedence.
+func (l *Loaded) expandString() error {
+	if !connection.In(l.Client.Addr) {
+		return nil
+	}
+	s, err := connection.Parse(l.Client.Addr)
+	if err != nil {
+		return &Error{Problems: []Problem{{Key: "client.addr", Message: "client.addr (" + l.Origin["client.addr"] + "): " + err.Error()}}}
+	}
+	yield := func(key, setting string, fromString *string) {
+		if setting != "" && l.Origin[key] != "" && l.precedence(key) >= l.precedence("client.addr") {
+			*fromString = ""
+		} else if *fromString != "" {
+			l.Origin[key] = l.Origin["client.addr"]
+		}
+	}
+	yield("client.token", l.Client.Token, &s.Token)
+	yield("client.tenant", l.Client.Tenant, &s.Tenant)
+	l.Client = l.Client.With(s)
+	return nil
+}
+
+// precedence ranks the source of a key's value.
+func (l *Loaded) precedence(key string) int {
+	switch {
+	case l.Origin[key] == "flag":
+		return 2
+	case l.overridden(key):
+		return 1
+	}
+	return 0
+}
+
+// UseSavedConnection applies the first of the given files that exists, unless an address is set or the config file is a node's.
+func (l *Loaded) UseSavedConnection(paths ...string) error {
+	if l.Origin["client.addr"] != "" || l.hasServerSettings() {
+		return nil
+	}
+	text, path, err := connection.Find(paths...)
+	if err != nil {
+		return &Error{Problems: []Problem{{Key: "client.addr", Message: err.Error() + "; replace it with `seatkeeper connect`, or delete it"}}}
+	}
+	if path == "" {
+		return nil
+	}
+	l.Client.Addr = text
+	l.Origin["client.addr"] = path
+	l.SavedConnection = path
+	return l.expandString()
+}
+
+// SecureAddresses adds https:// to each address in a list that has no scheme.
+func SecureAddresses(list string) string {
+	addresses := SplitList(list)
+	for i, address := range addresses {
+		if hostPort, _, err := client.HostPort(address); err == nil && !strings.Contains(address, "://") && !connection.In(address) {
+			addresses[i] = "https://" + hostPort
+		}
+	}
+	return strings.Join(addresses, ",")
+}

@@ -1,0 +1,131 @@
+// Package connection defines the connection string, which holds everything that a client needs to reach one cluster, and
+// the files in which such a string is saved.
+package connection
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+)
+
+const (
+	prefix = "skc_" // lets secret scanners detect leaked strings
+	// MaxBytes limits a connection string, which is usually about 300 bytes long.
+	MaxBytes = 16 << 10
+)
+
+// After its prefix, a string is a protobuf message and its CRC-32, in base64url. It therefore needs no quoting, and has none of
+// the characters that separate addresses. Unknown fields are ignored.
+const (
+	addressField protowire.Number = iota + 1
+	fingerprintField
+	nodeNameField
+	tokenField
+	tenantField
+)
+
+// pattern matches the start of a connection string, even one that is damaged.
+var pattern = regexp.MustCompile(`(?i)` + prefix + `[\w-]{20,}`)
+
+var errDamaged = errors.New("the connection string is incomplete or has been altered: copy it again, and do not combine it with other addresses")
+
+// String is a decoded connection string.
+type String struct {
+	Addresses []string
+	Trust
+	// Token and Tenant are optional.
+	Token, Tenant string
+}
+
+// Encode returns the text of the string.
+func (s String) Encode() string {
+	var data []byte
+	add := func(field protowire.Number, value string) {
+		if value != "" {
+			data = protowire.AppendTag(data, field, protowire.BytesType)
+			data = protowire.AppendString(data, value)
+		}
+	}
+	for _, address := range s.Addresses {
+		add(addressField, address)
+	}
+	for _, f := range s.Fingerprints {
+		add(fingerprintField, string(f[:]))
+	}
+	add(nodeNameField, s.NodeName)
+	add(tokenField, s.Token)
+	add(tenantField, s.Tenant)
+	data = binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
+	return prefix + base64.RawURLEncoding.EncodeToString(data)
+}
+
+// In reports whether a list of addresses contains a connection string, which need not be valid. Such a list may be secret.
+func In(addresses ...string) bool { return slices.ContainsFunc(addresses, pattern.MatchString) }
+
+// Redact hides the connection strings in a message.
+func Redact(message string) string { return pattern.ReplaceAllString(message, prefix+"(hidden)") }
+
+// Parse decodes a string that may have been split into several parts. It ignores surrounding quotes, and the white space
+// that terminals and mail programs add when they wrap a line. Errors do not quote the text.
+func Parse(parts ...string) (s String, err error) {
+	text := strings.Join(parts, "")
+	if len(text) > MaxBytes {
+		return s, fmt.Errorf("the connection string is longer than %d KiB: copy it again", MaxBytes>>10)
+	}
+	text = strings.Join(strings.Fields(plaintext.Spaces(text)), "")
+	encoded, ok := strings.CutPrefix(strings.Trim(text, `"'“”‘’`), prefix)
+	if !ok && !In(text) {
+		return s, errors.New("this is not a connection string, which begins with " + prefix + ": ask your administrator for one")
+	}
+	data, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
+	end := len(data) - crc32.Size
+	if !ok || err != nil || end < 0 || binary.BigEndian.Uint32(data[end:]) != crc32.ChecksumIEEE(data[:end]) {
+		return s, errDamaged
+	}
+	if !s.decode(data[:end]) || len(s.Addresses) == 0 {
+		return String{}, errDamaged
+	}
+	plain := func(address string) bool { return !strings.HasPrefix(address, "https://") }
+	if s.Pinned() && slices.ContainsFunc(s.Addresses, plain) {
+		return String{}, errDamaged
+	}
+	return s, nil
+}
+
+func (s *String) decode(data []byte) (ok bool) {
+	for len(data) > 0 {
+		field, kind, size := protowire.ConsumeField(data)
+		if size < 0 {
+			return false
+		}
+		value, _ := protowire.ConsumeString(data[protowire.SizeTag(field):size])
+		data = data[size:]
+		switch {
+		case field > tenantField:
+		case kind != protowire.BytesType:
+			return false
+		case field == addressField:
+			s.Addresses = append(s.Addresses, value)
+		case field == fingerprintField && len(value) == len(Fingerprint{}):
+			s.Fingerprints = append(s.Fingerprints, Fingerprint([]byte(value)))
+		case field == nodeNameField:
+			s.NodeName = value
+		case field == tokenField:
+			s.Token = value
+		case field == tenantField:
+			s.Tenant = value
+		default:
+			return false
+		}
+	}
+	return true
+}

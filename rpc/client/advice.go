@@ -1,0 +1,55 @@
+package client
+
+import (
+	"cmp"
+	"strings"
+)
+
+// This file adapts messages about the connection to the settings that this program reads.
+
+// settingNames returns a replacer for the SEATKEEPER_ variables in a message.
+func (c Config) settingNames() *strings.Replacer {
+	var pairs []string
+	for variable, field := range map[string]string{EnvAddr: "Addresses", EnvToken: "Token", EnvCACert: "CACert",
+		EnvClientCert: "ClientCert", EnvClientKey: "ClientKey", EnvProxy: "Proxy"} {
+		if c.found.read {
+			pairs = append(pairs, variable, variableFor(c.EnvPrefix, variable))
+		} else {
+			pairs = append(pairs, variable, "Config."+field)
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// adviseUnreachable completes the message of a call that no node has served.
+func (c Config) adviseUnreachable(message string) string {
+	if len(c.Addresses) == 0 && isNoServerError(message) {
+		advice := "no license server is configured, and none is running on this machine: set " + EnvAddr + " to the connection string from your administrator"
+		advice = c.settingNames().Replace(advice)
+		if c.found.read && c.ConnectionFile != "" {
+			return advice + ", or save that string in " + c.ConnectionFile
+		}
+		return advice
+	}
+	message = c.settingNames().Replace(message)
+	if c.found.addresses != "" {
+		return message + "; the address is from " + c.found.addresses
+	}
+	return message
+}
+
+// adviseUnauthenticated completes the message of a node that has refused the access token, or requires one.
+func (c Config) adviseUnauthenticated(message string) string {
+	if c.Token == "" && strings.Contains(message, "Authorization: Bearer") {
+		return c.settingNames().Replace("this cluster requires an access token: ask your administrator for one, and set " + EnvToken + " to it")
+	}
+	if c.found.token != "" {
+		return message + "; the access token is from " + c.found.token
+	}
+	return message
+}
+
+// originOfString describes where the connection string came from.
+func (c Config) originOfString() string {
+	return "the connection string in " + cmp.Or(c.found.addresses, "this program's settings")
+}
