@@ -83,16 +83,17 @@ func TestEveryMethodHasARowAndRoles(t *testing.T) {
 
 // tenantless methods give away nothing of a tenant, or find it by themselves.
 var tenantless = map[string]bool{
-	pb.SignIn_SignOut_FullMethodName:         true, // about the caller's own token
-	pb.Seats_Pipeline_FullMethodName:         true, // each call in it is judged by itself
-	pb.Cluster_StatusLeader_FullMethodName:   true, // addresses of nodes
-	pb.Cluster_StatusPeers_FullMethodName:    true, // the same
-	pb.Cluster_LicenseApply_FullMethodName:   true, // the tenant is in the file, and checked
-	pb.Cluster_LicenseCheck_FullMethodName:   true, // the tenant is in the file, and checked
-	pb.Borrowing_BorrowKeys_FullMethodName:   true, // public keys
-	pb.Borrowing_RenewBorrow_FullMethodName:  true, // shows a signed token
-	pb.Borrowing_ReturnBorrow_FullMethodName: true, // the same
-	pb.Access_WhoAmI_FullMethodName:          true, // the caller itself
+	pb.SignIn_SignOut_FullMethodName:              true, // about the caller's own token
+	pb.Seats_Pipeline_FullMethodName:              true, // each call in it is judged by itself
+	pb.Cluster_StatusLeader_FullMethodName:        true, // addresses of nodes
+	pb.Cluster_StatusPeers_FullMethodName:         true, // the same
+	pb.Membership_ConnectionTarget_FullMethodName: true, // the same, and fingerprints of CAs
+	pb.Cluster_LicenseApply_FullMethodName:        true, // the tenant is in the file, and checked
+	pb.Cluster_LicenseCheck_FullMethodName:        true, // the tenant is in the file, and checked
+	pb.Borrowing_BorrowKeys_FullMethodName:        true, // public keys
+	pb.Borrowing_RenewBorrow_FullMethodName:       true, // shows a signed token
+	pb.Borrowing_ReturnBorrow_FullMethodName:      true, // the same
+	pb.Access_WhoAmI_FullMethodName:               true, // the caller itself
 }
 
 // give makes a token straight in the node's table and returns its text.

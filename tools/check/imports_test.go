@@ -77,7 +77,7 @@ var importRules = []importRule{
 		why: "the Go SDK is linked into other vendors' programs"},
 	{from: "sdk/...", only: "rpc/client lease lease/offline",
 		why: "the other SDKs wrap the Go SDK and make no calls of their own"},
-	{from: "jepsen/... bench/...", only: "jepsen/... bench/... rpc/client rpc/proto/...",
+	{from: "jepsen/... bench/...", only: "jepsen/... bench/... rpc/client rpc/proto/... internal/connection",
 		why: "the chaos harness and the benchmark must be independent of the rules that they test"},
 	{from: "bench/load jepsen/peers", only: "bench/load",
 		why: "the load generator must treat Seatkeeper and the systems it is compared with alike"},
