@@ -211,7 +211,6 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	if _, stderr := s.cli(1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
 		t.Errorf("it says %q", stderr)
 	}
-	s.cli(cli.ExitUsage, operator, "debug", "bundle", "-o", "json")
 	other := filepath.Join(t.TempDir(), "c.tar.gz")
 	if _, stderr := s.cli(cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
 		t.Errorf("a node that there is not: %q", stderr)

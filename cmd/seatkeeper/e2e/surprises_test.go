@@ -29,7 +29,9 @@ var surprises = []struct {
 	{"tenant cannot limit a restore", `seatkeeper snapshot restore none.backup --tenant beta --yes`, 2, []string{"does not accept --tenant"}},
 	{"tenant conflicts with a policy", `echo 'tenant: default' | seatkeeper policy apply - --tenant beta`, 2, []string{"is for tenant default"}},
 	{"tenant conflicts with a license", `seatkeeper license apply "$LICENSE" --replace --tenant beta`, 2, []string{"is for tenant default"}},
-	{"tenant conflicts with a session", `seatkeeper renew --state ann --tenant beta`, 2, []string{"is for tenant default"}},
+	{"tenant conflicts with a session", `seatkeeper renew --state ann --tenant beta`, 0, []string{"err: .*is for tenant default", "^LEASE"}},
+	{"same flags for every command", `for command in version members "license keygen other" "snapshot save flags.backup" "tenant show beta" "health --live"; do
+		seatkeeper --tenant default --addr "$SEATKEEPER_ADDR" --config "" -o json $command >/dev/null || exit; done`, 0, []string{"err: .*--tenant has no effect"}},
 
 	{"empty selector", `seatkeeper kill --feature cad --user "" --dry-run`, 2, []string{"--user is empty"}},
 	{"empty tenant", `seatkeeper kill --feature cad --tenant "" --dry-run`, 2, []string{"--tenant is empty"}},
@@ -51,9 +53,15 @@ var surprises = []struct {
 	{"certificate on stdin", `SEATKEEPER_CACERT= seatkeeper members --cacert - <"$SEATKEEPER_CACERT"`, 0, []string{"node-3"}},
 	{"two inputs on stdin", `seatkeeper license sign - --key - <"$KEY"`, 2, []string{"only once"}},
 	{"config on stdin as JSON", `seatkeeper config validate - -o json <"$CONFIG"`, 0, []string{`"valid": true`}},
+	{"every table as CSV", `for command in leases "license list" members "token list" status; do seatkeeper $command -o csv || exit; done`,
+		0, []string{"^HANDLE,FEATURE,", "^L-1,", "^node-3,", `^\w+,admin,beta,,`, "^cad,", "err: .*leader"}},
+	{"format of a bundle's summary", `seatkeeper -o json debug bundle b.tar.gz --duration 1s && test -s b.tar.gz`, 0, []string{`"file": "b.tar.gz"`}},
+	{"health with a connection string", `s=$(seatkeeper connection-string); SEATKEEPER_CACERT= seatkeeper health --addr "$s"`, 0, []string{"^ok$"}},
 	{"json alias", `seatkeeper token ls --json`, 0, []string{`"tokens": \[`}},
 
 	{"days", `seatkeeper token create --role viewer --expires-in 90d -o json`, 0, []string{`"expires": "2`}},
+	{"heatmap in local time", `TZ=Asia/Tokyo script -qec 'seatkeeper usage --heatmap' /dev/null`, 0, []string{"hours are in Asia/Tokyo"}},
+	{"piped heatmap in UTC", `TZ=Asia/Tokyo seatkeeper usage --heatmap`, 0, []string{"hours are in UTC"}},
 	{"time as printed", `seatkeeper usage --since "$(date '+%F %T')"`, 0, []string{"^FEATURE"}},
 
 	{"feature in capitals", `seatkeeper leases --feature CAD`, 1, []string{`did you mean cad\?`}},

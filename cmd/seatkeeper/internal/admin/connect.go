@@ -50,6 +50,7 @@ See docs/workstations.md.`,
 		Annotations: cli.Traits(cli.OwnSettings),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			a.IgnoreFlags(cmd, "the string has its own addresses", "addr")
 			s, err := readConnectionString(a, args[0])
 			if err != nil {
 				return cli.Usagef("%w", err)

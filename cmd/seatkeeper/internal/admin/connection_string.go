@@ -54,7 +54,7 @@ See docs/workstations.md.`,
 		Example: `  seatkeeper connection-string --new-token --description workstations
   seatkeeper connection-string --new-token --tenant lab --user ann
   seatkeeper connection-string --address licenses.example.com`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, name := range []string{"user", "description", "expires-in"} {

@@ -36,7 +36,7 @@ once, however often the client retried.`,
 		Example: `  seatkeeper denials --since 24h --feature cad
   seatkeeper denials --period last-month --totals
   seatkeeper denials --since 30d --true -o csv`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := f.open(a, false)

@@ -30,7 +30,7 @@ The command lifts the fences of one tenant, unless you add --all-tenants.
 feature draws on. The command needs the admin role, is recorded in the audit
 log, and raises the alarm fence_lifted.`,
 		Example:     `  seatkeeper operator lift-fence --tenant lab --feature cad`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.Needs(cmd, !all, "without --all-tenants, which lifts every fence", "tenant", "feature"); err != nil {

@@ -42,7 +42,8 @@ the state "lingering") until that time has passed. To remove a request that is
 waiting for seats, use "seatkeeper queue cancel".`,
 		Example: `  seatkeeper kill 101
   seatkeeper kill --user ann --host ws1 --dry-run`,
-		Annotations: cli.Traits(cli.PerTenant),
+		SuggestFor:  []string{"revoke"},
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := readKill(&req, args, handles, ids); err != nil {

@@ -27,7 +27,9 @@ signs it ("sign"). The customer makes the cluster trust the vendor's public key
 
 "inspect" shows the contents of a license file, and "verify" checks its
 signature. To get a license that is bound to one cluster, the customer first
-sends the output of "request" to the vendor.`,
+sends the output of "request" to the vendor.
+
+` + exampleDocument,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -36,6 +38,22 @@ sends the output of "request" to the vendor.`,
 		licenseTrustCommand(a), licenseUntrustCommand(a), licenseKeysCommand(a))
 	return cmd
 }
+
+const exampleDocument = `A license document has a header and one entry for each feature. See
+docs/licenses.md for all fields.
+
+    seatkeeper-license/1
+    license: acme-2026-001
+    vendor: acme
+    tenant: default
+    cluster: any
+    issued: 2026-02-10
+
+    feature: cad
+    version: 2026.0
+    count: 10
+    expiry: never
+    serial: acme-0001`
 
 func licenseKeygenCommand(a *cli.App) *cobra.Command {
 	var out string
@@ -89,7 +107,9 @@ license whichever of the keys they have.
 For a renewal or an additional order, name the customer's earlier files with
 --previous. The command then warns if the new file replaces a license but drops
 one of its keys, its variants or its cluster binding, or if it gives one pool
-different attributes.`,
+different attributes.
+
+` + exampleDocument,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
   seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic
   seatkeeper license sign renewal.txt --key acme.signer.key --previous acme.lic`,

@@ -91,7 +91,7 @@ func importLicenses(a *cli.App, args []string, f importFlags) error {
 	}
 	m, failure := license.ImportFlexNet(sources, options)
 	m.Keep(f.vendor)
-	text := a.Cfg.Client.Format == "table"
+	text := a.Tabular()
 	if !text {
 		if err := a.Print(importAnswerOf(&m), nil); err != nil {
 			return err

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -230,7 +229,7 @@ func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
 	row("VARIANT", "FEATURE", "VERSION", "VENDOR", "IN USE", "SEATS NOW", "SEATS AFTER", "EXPIRY NOW", "EXPIRY AFTER")
 	for _, k := range keys {
 		now, next := sums[k][0], sums[k][1]
-		row(cmp.Or(k.variant, "-"), k.feature, k.version, k.vendor, now.inUse, seatsOf(now.uncounted, now.seats), seatsOf(next.uncounted, next.seats), now.expiry, next.expiry)
+		row(k.variant, k.feature, k.version, k.vendor, now.inUse, seatsOf(now.uncounted, now.seats), seatsOf(next.uncounted, next.seats), now.expiry, next.expiry)
 	}
 }
 
@@ -242,7 +241,7 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 		Short:       "Remove a license; seats that are in use remain valid until they are released",
 		Example:     `  seatkeeper license remove acme-1`,
 		Aliases:     []string{"rm", "delete"},
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Dial(0)

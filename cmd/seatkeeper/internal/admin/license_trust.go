@@ -21,7 +21,7 @@ func licenseTrustCommand(a *cli.App) *cobra.Command {
 file that contains it (- for stdin). The key applies to all nodes and tenants at
 once, so the command needs an admin token that is not scoped to a tenant.`,
 		Example:     `  seatkeeper license trust acme.verifier.key`,
-		Annotations: cli.Traits(),
+		Annotations: cli.Traits(cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := readPublicKey(a, "cannot trust", args[0])
@@ -103,7 +103,7 @@ Installed licenses and their leases remain in effect; use "license remove" to
 remove a license. A key in trusted_keys stays trusted until you remove it from
 the configuration of every node.`,
 		Example:     `  seatkeeper license untrust acme+1b2c3d4e`,
-		Annotations: cli.Traits(),
+		Annotations: cli.Traits(cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ref := args[0]

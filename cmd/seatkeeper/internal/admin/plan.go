@@ -42,7 +42,7 @@ plan gives a range if it cannot tell retries from separate jobs.`,
 		Example: `  seatkeeper plan cad --since 180d --seats 6..14 --price 4000
   seatkeeper plan cad --since 180d --seats 10 --policy new.yaml
   seatkeeper plan sim --since 30d --target 5%`,
-		Annotations:       cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Annotations:       cli.Traits(cli.PerTenant, cli.Query),
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -61,6 +61,7 @@ plan gives a range if it cannot tell retries from separate jobs.`,
 				if err != nil {
 					return err
 				}
+				a.WarnOfOtherTenant(policy, src.Policy.Tenant)
 				if fromOptions {
 					if _, err := mergeOptions(cmd.Context(), a, policy, vendor, src); err != nil {
 						return err

@@ -74,7 +74,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 		Short: "Replace the tenant's policy atomically (- for stdin)",
 		Example: `  seatkeeper policy apply policy.yaml
   seatkeeper policy apply acme.opt --from-options --vendor acme`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if expected < 0 {
@@ -82,6 +82,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 			}
 			src, account, err := readValidPolicy(a, args[0], fromOptions)
 			if err != nil {
+				return err
+			}
+			if err := a.CheckTenantOf(args[0], src.Policy.Tenant); err != nil {
 				return err
 			}
 			req := &pb.PolicyApplyRequest{Tenant: tenantOfPolicy(a, src)}
@@ -182,8 +185,7 @@ func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, 
 	return src, o.Lines, nil
 }
 
-// parsePolicy reads a policy file, or the JSON or YAML output of "policy show". The policy's tenant must agree with
-// --tenant.
+// parsePolicy reads a policy file, or the JSON or YAML output of "policy show".
 func parsePolicy(a *cli.App, name string, data []byte) (*policyfile.Source, error) {
 	src, err := policyfile.Read(name, data)
 	if err != nil {
@@ -198,7 +200,7 @@ func parsePolicy(a *cli.App, name string, data []byte) (*policyfile.Source, erro
 	if configured := a.Cfg.Client.Tenant; a.TenantFlag() == "" && tenant != "" && configured != tenant && configured != lease.DefaultTenant {
 		a.Warnf("%s is for tenant %s, although the settings select tenant %s", name, tenant, configured)
 	}
-	return src, a.CheckTenantOf(name, tenant)
+	return src, nil
 }
 
 // shownPolicy converts the JSON or YAML output of "policy show" to a policy file. It reports false for other input.
@@ -327,6 +329,7 @@ warnings.`,
 			if err != nil {
 				return err
 			}
+			a.WarnOfOtherTenant(args[0], src.Policy.Tenant)
 			if fromOptions && !offline {
 				merged, err := mergeOptions(cmd.Context(), a, args[0], vendor, src)
 				if err != nil {

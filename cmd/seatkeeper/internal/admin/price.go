@@ -156,7 +156,7 @@ func priceListCommand(a *cli.App) *cobra.Command {
 		Aliases:     []string{"ls"},
 		Short:       "List the prices",
 		Example:     `  seatkeeper price list`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)

@@ -40,7 +40,7 @@ divides each month's cost in proportion to the seat time that was used.`,
 		Example: `  seatkeeper usage renewal
   seatkeeper usage renewal --period last-year --vendor acme -o csv
   seatkeeper usage renewal --period last-quarter --cost-by project`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if costBy != "" && !slices.Contains([]string{"group", "host_group", "project", "user"}, costBy) {

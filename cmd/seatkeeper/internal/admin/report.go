@@ -103,24 +103,15 @@ func (r *report) print(response covered, rows [][]any, notes ...string) error {
 // printRows prints a report in the selected output format. For table and CSV output, printRows prints the rows,
 // starting with the header row. For JSON and YAML output, printRows encodes v instead.
 func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
-	if a.Cfg.Client.Format != "csv" {
-		return a.Print(v, func(t *cli.Table) {
-			t.Secondary("LEASE", "FLEXNET", "FINAL", "VERSION", "PROJECT", "END", "SERVED", "HOST")
-			for _, r := range rows {
-				t.Row(r...)
-			}
-			for _, n := range notes {
-				t.Text("%s", n)
-			}
-		})
-	}
-	w := cli.NewCSVWriter(a.Stdout)
-	for _, r := range rows {
-		w.Row(r...)
-	}
-	err := w.Flush()
-	printNotes(a, notes)
-	return err
+	return a.Print(v, func(t *cli.Table) {
+		t.Secondary("SEAT_SECONDS", "LEASE", "FLEXNET", "FINAL", "VERSION", "PROJECT", "END", "SERVED", "HOST")
+		for _, r := range rows {
+			t.Row(r...)
+		}
+		for _, n := range notes {
+			t.Text("%s", n)
+		}
+	})
 }
 
 // printNotes prints notes on stderr, where they do not disturb a program that reads the report.

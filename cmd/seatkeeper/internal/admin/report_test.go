@@ -305,3 +305,21 @@ func TestReportsOnMirroredPoolsSayWhatIsUnknown(t *testing.T) {
 		}
 	}
 }
+
+func (h *historyServer) UsageSums(context.Context, *pb.UsageSumsRequest) (*pb.UsageSumsResponse, error) {
+	shared := &pb.UsageSum{Feature: "cad", Key: "ann", Checkouts: 2, SeatSeconds: 4, ChargedSeconds: 2, Peak: 1}
+	return &pb.UsageSumsResponse{Sums: []*pb.UsageSum{shared}, Coverage: h.coverage}, nil
+}
+
+func TestTheChargedTimeHasOneNameInEveryFormat(t *testing.T) {
+	h := &historyServer{coverage: &pb.Coverage{}}
+	for format, want := range map[string]string{
+		"table": `^FEATURE +KEY +CHECKOUTS +SEAT_SECONDS +PEAK +DENIALS +CHARGED_SECONDS\ncad +ann +2 +2.000 +1 +0 +2.000\n`,
+		"csv":   `,DENIED_ATTEMPTS,CHARGED_SECONDS\ncad,ann,2,2.000,.*,2.000\n`,
+		"json":  `"charged_seconds": 2,`,
+	} {
+		if _, stdout, stderr := h.run(t, "usage --by user -o "+format); !regexp.MustCompile(want).MatchString(stdout) {
+			t.Errorf("-o %s: %s%s", format, stdout, stderr)
+		}
+	}
+}

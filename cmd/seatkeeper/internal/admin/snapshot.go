@@ -268,7 +268,8 @@ bound. To test a backup on another cluster, use --rehearsal instead.
 See docs/disaster-recovery.md.`,
 		Example: `  seatkeeper snapshot restore cluster.backup
   gunzip < cluster.backup.gz | seatkeeper snapshot restore - --yes`,
-		Args: cobra.ExactArgs(1),
+		Annotations: cli.Traits(cli.HighImpact),
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := a.InputPath(args[0], maxBackupFile)
 			if err != nil {

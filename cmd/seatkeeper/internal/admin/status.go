@@ -38,11 +38,19 @@ func StatusCommand(a *cli.App) *cobra.Command {
 is no leader, it shows one node's own state, which may be out of date.
 
 Exits with 0 if the cluster has a leader, 2 if it has none, 69 if no node
-responds, and 1 on any other error.`,
+responds, and 1 on any other error.
+
+"seatkeeper help cluster-health" compares this command with similar ones.`,
 		Example: `  seatkeeper status
   seatkeeper status --watch`,
 		Annotations: cli.Traits(cli.PerTenant),
-		Args:        cobra.NoArgs,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return cli.Usagef("`seatkeeper status` takes no arguments: select a tenant with --tenant, " +
+					"or look at one feature with `seatkeeper free FEATURE` or `seatkeeper leases --feature FEATURE`")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.Needs(cmd, watch, "with --watch", "interval"); err != nil {
 				return err
@@ -151,7 +159,7 @@ func status(ctx context.Context, a *cli.App) error {
 	if err := a.Print(answer, func(t *cli.Table) { drawStatus(t, answer) }); err != nil {
 		return err
 	}
-	if a.Cfg.Client.Format == "table" {
+	if a.Tabular() {
 		for _, warning := range statusWarnings(answer) {
 			a.Warnf("%s", warning)
 		}
@@ -223,7 +231,7 @@ func MembersCommand(a *cli.App) *cobra.Command {
 				t.Secondary("LOG", "ID")
 				t.Row("NODE", "ADDRESS", "STATUS", "ROLE", "VOTER", "ID", "VERSION", "LOG", "TIE-BREAKER")
 				for _, p := range answer.Peers {
-					t.Row(p.Name, p.ApiAddress, p.Health, p.State, cli.YesNo(p.Voter), p.Id, cmp.Or(p.Version, "-"), logVersion(p.LogVersion), cli.YesNo(p.TieBreaker))
+					t.Row(p.Name, p.ApiAddress, p.Health, p.State, cli.YesNo(p.Voter), p.Id, p.Version, logVersion(p.LogVersion), cli.YesNo(p.TieBreaker))
 				}
 			})
 		},
@@ -275,13 +283,13 @@ func drawPeers(t *cli.Table, peers []*pb.Peer) {
 	t.Secondary("RaftProtocol", "Commit Index")
 	t.Row("Node", "ID", "Address", "State", "Voter", "RaftProtocol", "Commit Index", "Trails Leader By")
 	for _, p := range peers {
-		trails, commit := "-", "-"
+		trails, commit := "", ""
 		if p.AppliedIndex > 0 {
 			commit = fmt.Sprint(p.AppliedIndex)
 			trails = fmt.Sprintf("%d commits", last-p.AppliedIndex)
 		}
 		if p.State == "leader" {
-			trails = "-"
+			trails = ""
 		}
 		t.Row(p.Name, p.Id, p.Address, p.State, p.Voter, 3, commit, trails)
 	}

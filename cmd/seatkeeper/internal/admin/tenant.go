@@ -159,9 +159,7 @@ func tenantShowCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cli.ArgOrFlag(args, 0, "tenant", new(a.TenantFlag())); err != nil {
-				return err
-			}
+			a.WarnOfOtherTenant("the output", args[0])
 			c, err := a.Dial(0)
 			if err != nil {
 				return err

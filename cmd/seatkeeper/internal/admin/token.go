@@ -140,7 +140,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 		Example: `  seatkeeper token create --role client --tenant lab --expires-in 90d
   seatkeeper token create --role viewer --description monitoring
   seatkeeper token create --role vendor --vendor acme`,
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			role, err := access.ParseRole(r.Role)
@@ -150,9 +150,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 			if r.Vendor != "" && role != access.Vendor {
 				return cli.Usagef("an access token with the role %s cannot be bound to a vendor: use --role vendor, or omit --vendor", role)
 			}
-			if flag := a.TenantFlag(); flag != "" && r.Tenant != "" && flag != r.Tenant {
-				return cli.Usagef("--tenant %s conflicts with --only-tenant %s: give only one of them", flag, r.Tenant)
-			}
+			a.WarnOfOtherTenant("the access token", r.Tenant)
 			r.Tenant = cmp.Or(r.Tenant, a.TenantFlag())
 			if err := checkTokenLife(cmd, life); err != nil {
 				return err
@@ -269,11 +267,11 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 				t.Secondary("CREATED")
 				t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION", "VENDOR")
 				for _, x := range r.GetTokens() {
-					expires := orDash(x.GetExpires())
+					expires := x.GetExpires()
 					if x.GetExpired() {
 						expires += " (expired)"
 					}
-					t.Row(x.GetId(), x.GetRole(), orDash(x.GetTenant()), orDash(x.GetUser()), x.GetCreated(), expires, x.GetDescription(), orDash(x.GetVendor()))
+					t.Row(x.GetId(), x.GetRole(), x.GetTenant(), x.GetUser(), x.GetCreated(), expires, x.GetDescription(), x.GetVendor())
 				}
 			})
 		},
@@ -329,15 +327,8 @@ func whoAmICommand(a *cli.App) *cobra.Command {
 				if !r.GetEnforced() {
 					role = "(authentication is disabled: no access token exists yet)"
 				}
-				t.Row(r.GetName(), role, orDash(r.GetTenant()), orDash(r.GetUser()), orDash(r.GetExpires()), orDash(r.GetVendor()))
+				t.Row(r.GetName(), role, r.GetTenant(), r.GetUser(), r.GetExpires(), r.GetVendor())
 			})
 		},
 	}
-}
-
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
 }

@@ -11,11 +11,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// logVersion formats the newest Raft log format that a node supports. An unreachable node has the version 0, which is
-// printed as "-".
+// logVersion formats the newest Raft log format that a node supports. An unreachable node has the version 0, which
+// leaves the cell empty.
 func logVersion(v uint32) string {
 	if v == 0 {
-		return "-"
+		return ""
 	}
 	return fmt.Sprint(v)
 }
@@ -114,6 +114,6 @@ func drawUpgrade(t *cli.Table, s UpgradeState) {
 	t.Text("")
 	t.Row("NODE", "ROLE", "VERSION", "LOG", "TO DO")
 	for _, n := range s.Nodes {
-		t.Row(n.ID, n.Role, cmp.Or(n.Version, "-"), logVersion(n.LogVersion), cmp.Or(n.ToDo, "-"))
+		t.Row(n.ID, n.Role, n.Version, logVersion(n.LogVersion), n.ToDo)
 	}
 }

@@ -27,6 +27,7 @@ each one ended. With -o csv, the list has more columns.
 --by totals seat time, peaks and true denials, including leases that are still
 active. The time of a shared seat is divided among its leases, and the time of a
 member of several groups is divided among the groups, so the rows add up.
+That time is CHARGED_SECONDS. The column SEAT_SECONDS is its deprecated name.
 
 --concurrency shows how many seats were in use in each time interval.
 
@@ -36,7 +37,7 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
   seatkeeper usage --period last-month --by project -o csv
   seatkeeper usage --since 8h --concurrency 15m --feature cad
   seatkeeper usage --since 90d --concurrency week --zone Europe/Berlin`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.CSV),
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if by != "" && !slices.Contains([]string{"user", "host", "feature", "version", "project", "group", "host_group"}, by) {
@@ -52,14 +53,18 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 			if _, named := a.LocalZone(); !named && f.zone == "" && step.length != 0 {
 				step.unit = "" // calendar units need the name of the time zone
 			}
-			r, err := f.open(a, step.unit != "")
+			// Exports of a heatmap have always been in UTC by default, and scripts rely on that.
+			localHours := heatmap && a.Cfg.Client.Format == "table" && cli.IsTerminal(a.Stdout)
+			r, err := f.open(a, step.unit != "" || localHours)
 			if err != nil {
 				return err
 			}
 			defer r.conn.Close()
 			switch {
+			case localHours:
+				return usageHeatmap(cmd.Context(), r, r.loc.String())
 			case heatmap:
-				return usageHeatmap(cmd.Context(), r)
+				return usageHeatmap(cmd.Context(), r, cmp.Or(f.zone, "UTC"))
 			case interval != "":
 				return concurrency(cmd.Context(), r, step, by == "version")
 			case by != "" || peaks:
@@ -72,7 +77,7 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 	cmd.Flags().StringVar(&by, "by", "", "show totals by user, host, feature, version, project, group or host_group")
 	cmd.Flags().BoolVar(&peaks, "peaks", false, "show the peak number of seats in use (by feature, unless --by is set)")
 	cmd.Flags().StringVar(&interval, "concurrency", "", "show the seats in use over time, by day, week or month, or in intervals of a length such as 15m")
-	cmd.Flags().BoolVar(&heatmap, "heatmap", false, "show the seats in use and true denials for each hour of the week, in UTC unless --zone is set")
+	cmd.Flags().BoolVar(&heatmap, "heatmap", false, "show the seats in use and true denials for each hour of the week; in a pipe or a file, the default zone is UTC")
 	for _, other := range []string{"by", "peaks", "concurrency"} {
 		cmd.MarkFlagsMutuallyExclusive("heatmap", other)
 	}
@@ -139,24 +144,27 @@ func usageSums(ctx context.Context, r *report, by string) error {
 	if len(response.Sums) == 0 {
 		r.a.WarnOfUnknownName(ctx, r.conn, r.feature)
 	}
+	charged := func(s *pb.UsageSum) string {
+		if response.Coverage == nil { // the oldest servers do not compute the charged time
+			return seconds(cmp.Or(s.ChargedSeconds, s.SeatSeconds))
+		}
+		return seconds(s.ChargedSeconds)
+	}
+	// SEAT_SECONDS is deprecated, because the JSON field of that name has another meaning.
 	rows := [][]any{{"FEATURE", "KEY", "CHECKOUTS", "SEAT_SECONDS", "PEAK", "DENIALS"}}
 	for _, s := range response.Sums {
-		charged := s.ChargedSeconds
-		if response.Coverage == nil { // the oldest servers do not compute the charged time
-			charged = cmp.Or(charged, s.SeatSeconds)
-		}
-		rows = append(rows, []any{s.Feature, s.Key, s.Checkouts, seconds(charged), s.Peak, s.Denials})
+		rows = append(rows, []any{s.Feature, s.Key, s.Checkouts, charged(s), s.Peak, s.Denials})
 	}
 	addOwners(r, rows, response.Sums)
 	if !r.isTable() && response.Coverage != nil {
 		addColumn(rows, "DRAWN_SECONDS", response.Sums, func(s *pb.UsageSum) string { return seconds(s.DrawnSeconds) })
 		addColumn(rows, "DENIED_ATTEMPTS", response.Sums, (*pb.UsageSum).GetDeniedAttempts)
 	}
+	addColumn(rows, "CHARGED_SECONDS", response.Sums, charged)
 	return r.print(response, rows)
 }
 
-func usageHeatmap(ctx context.Context, r *report) error {
-	zone := cmp.Or(r.zone, "UTC")
+func usageHeatmap(ctx context.Context, r *report, zone string) error {
 	response, err := fetch(ctx, r, r.conn.History.Heatmap, &pb.HeatmapRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature,
 		User: r.user, Host: r.host, Project: r.project, From: apiTime(r.from), To: apiTime(r.to), Zone: zone})
 	if err != nil {

@@ -125,10 +125,6 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if cfg.Client.Format == "csv" && CSV.Of(cmd) {
-		a.Cfg = cfg
-		return nil
-	}
 	return a.Use(cfg)
 }
 
@@ -137,7 +133,7 @@ func (a *App) Use(cfg *config.Loaded) error {
 	a.Cfg = cfg
 	if cfg.Client.Format == "wide" {
 		cfg.Client.Format = "table"
-	} else if f, ok := a.Stdout.(*os.File); ok && IsTerminal(f) {
+	} else if f, ok := a.Stdout.(*os.File); ok && IsTerminal(f) && cfg.Client.Format != "csv" {
 		a.Width, _, _ = term.GetSize(f.Fd())
 	}
 	return checkFormat(cfg.Client.Format)

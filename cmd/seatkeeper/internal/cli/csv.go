@@ -9,13 +9,54 @@ import (
 	"unicode"
 )
 
-// CSVWriter writes CSV that is safe to open in a spreadsheet. All CSV output of the commands goes through it.
-type CSVWriter struct{ w *bufio.Writer }
+// printCSV prints the rows of a command's tables as CSV, and the text around them on stderr. If the command draws no
+// table, the text is its result, and goes to stdout.
+func (a *App) printCSV(draw func(*Table)) error {
+	var text strings.Builder
+	t := NewTable(&text)
+	t.csv = &csvTables{w: newCSVWriter(a.Stdout)}
+	draw(t)
+	_ = t.Flush() // a strings.Builder cannot fail
+	if !t.csv.started && text.Len() > 0 {
+		if a.Flags["client.format"] == "csv" {
+			a.Warnf("the output has no table, so it is not converted to csv")
+		}
+		_, err := io.WriteString(a.Stdout, text.String())
+		return err
+	}
+	err := t.csv.w.Flush()
+	for line := range strings.Lines(text.String()) {
+		if line != "\n" {
+			fmt.Fprint(a.Stderr, "seatkeeper: "+line)
+		}
+	}
+	return err
+}
 
-func NewCSVWriter(w io.Writer) *CSVWriter { return &CSVWriter{bufio.NewWriter(w)} }
+// csvTables writes tables as CSV, with an empty line between them.
+type csvTables struct {
+	w       *csvWriter
+	started bool // a row has been written
+	ended   bool // the next row begins another table
+}
+
+func (c *csvTables) endTable() { c.ended = c.started }
+
+func (c *csvTables) row(cells []any) {
+	if c.ended {
+		c.w.Row()
+	}
+	c.w.Row(cells...)
+	c.started, c.ended = true, false
+}
+
+// csvWriter writes CSV that is safe to open in a spreadsheet. All CSV output of the commands goes through it.
+type csvWriter struct{ w *bufio.Writer }
+
+func newCSVWriter(w io.Writer) *csvWriter { return &csvWriter{bufio.NewWriter(w)} }
 
 // Row writes one row. Cells of type string are escaped as text. Cells of other types, such as negative numbers, are not.
-func (c *CSVWriter) Row(cells ...any) {
+func (c *csvWriter) Row(cells ...any) {
 	fields := make([]string, len(cells))
 	for i, cell := range cells {
 		text, isText := cell.(string)
@@ -33,7 +74,7 @@ func (c *CSVWriter) Row(cells ...any) {
 }
 
 // Flush writes the buffered rows, and returns the first error of any write.
-func (c *CSVWriter) Flush() error { return c.w.Flush() }
+func (c *csvWriter) Flush() error { return c.w.Flush() }
 
 // formulaStart matches a formula sign wherever a spreadsheet may begin a cell. Quotes are not enough protection, because
 // a spreadsheet that splits at semicolons ignores a quote that follows a comma.

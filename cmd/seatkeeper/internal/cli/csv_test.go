@@ -40,10 +40,36 @@ func TestCSVQuotesOnlyWhereNeeded(t *testing.T) {
 
 func csvLine(t *testing.T, cells ...any) string {
 	var out strings.Builder
-	w := NewCSVWriter(&out)
+	w := newCSVWriter(&out)
 	w.Row(cells...)
 	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()
+}
+
+func TestCSVHasTheRowsOfEveryTableAndNoText(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		draw           func(*Table)
+		stdout, stderr string
+	}{
+		{"two tables", func(t *Table) {
+			t.Text("leader n1")
+			t.Row("USER", "HOST", "COUNT")
+			t.Row("=ann", "", -1)
+			t.Text("")
+			t.Row("FEATURE")
+			t.Text("alarm: disk")
+		}, "USER,HOST,COUNT\n'=ann,,-1\n\nFEATURE\n", "seatkeeper: leader n1\nseatkeeper: alarm: disk\n"},
+		{"only text", func(t *Table) { t.Text("the token") },
+			"the token\n", "seatkeeper: warning: the output has no table, so it is not converted to csv\n"},
+		{"nothing", func(*Table) {}, "", ""},
+	} {
+		var stdout, stderr strings.Builder
+		a := &App{Stdout: &stdout, Stderr: &stderr, Flags: map[string]string{"client.format": "csv"}}
+		if err := a.Print(nil, c.draw); err != nil || stdout.String() != c.stdout || stderr.String() != c.stderr {
+			t.Errorf("%s: error %v, stdout %q, stderr %q", c.name, err, stdout.String(), stderr.String())
+		}
+	}
 }

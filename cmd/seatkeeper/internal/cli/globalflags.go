@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"strconv"
 	"time"
 
@@ -24,7 +23,7 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 		{"client-cert", "", "client.client_cert", "client certificate file (env SEATKEEPER_CLIENT_CERT)"},
 		{"client-key", "", "client.client_key", "key file of the client certificate (env SEATKEEPER_CLIENT_KEY)"},
 		{"proxy", "", "client.proxy", "URL of an HTTP proxy to connect through, or none to ignore HTTPS_PROXY (env SEATKEEPER_PROXY)"},
-		{"output", "o", "client.format", "output format: table, wide, json or yaml (env SEATKEEPER_FORMAT)"},
+		{"output", "o", "client.format", "output format: table, wide, json, yaml or csv (env SEATKEEPER_FORMAT)"},
 	} {
 		f.VarP(&SettingFlag{Into: a.Flags, Key: g.key}, g.name, g.short, g.help)
 	}
@@ -32,13 +31,12 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 		if on, err := strconv.ParseBool(value); err != nil || !on {
 			return err
 		}
-		if f.Set("output", "json") != nil {
-			return flagError{errors.New("--json conflicts with --output: give only one of them")}
-		}
-		return nil
+		return f.Set("output", "json")
 	})
 	f.DurationVar(&a.Timeout, "timeout", 0, "how long to keep trying each request to the cluster, not counting --wait (default 10s)")
-	Clearable.Mark(root, "cacert", "client-cert", "client-key", "proxy", "tenant") // CheckFlags restricts an empty --tenant
+	global.Mark(root, "config", "tenant", "output", "timeout") // --json follows the rules of --output
+	global.Mark(root, ConnectionFlags...)
+	Clearable.Mark(root, "cacert", "client-cert", "client-key", "proxy")
 	InputPath.Mark(root, "config", "cacert", "client-cert", "client-key")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(Formats, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -58,27 +56,34 @@ func (a *App) RequestTimeout() time.Duration { return cmp.Or(a.Timeout, CallTime
 
 // CheckFlags validates the global flags once the command line has been parsed.
 func (a *App) CheckFlags(cmd *cobra.Command) error {
-	if err := a.checkGlobalFlags(cmd); err != nil {
+	if err := a.dropUnusedFlags(cmd); err != nil {
 		return err
 	}
 	if cmd.Root().PersistentFlags().Changed("timeout") && (a.Timeout <= 0 || a.Timeout > maxTimeout) {
 		return Usagef("--timeout %s is out of range: use more than 0s and at most %s", a.Timeout, maxTimeout)
 	}
-	// An empty tenant lets a scoped access token select its own tenant, which the Helm chart relies on for the gate.
-	if tenant, given := a.Flags["client.tenant"]; given && isBlank(tenant) && !Service.Of(cmd) {
-		return Usagef("--tenant" + isEmpty)
+	if err := a.checkFormatFlag(cmd); err != nil {
+		return err
 	}
+	return a.replaceStdinPaths(cmd)
+}
+
+// checkFormatFlag applies -o to a Service, and discards a format that the command cannot print.
+func (a *App) checkFormatFlag(cmd *cobra.Command) error {
 	format := a.Flags["client.format"]
+	invalid := checkFormat(format)
 	switch {
-	case format == "", format == "table", format == "wide", format == "csv" && CSV.Of(cmd):
+	case format == "", format == "table", format == "wide":
 	case TextOnly.Of(cmd):
-		return Usagef("`%s` does not accept -o %s, because it prints only text: omit the flag", cmd.CommandPath(), format)
-	case Service.Of(cmd) && format != "json":
-		return Usagef("`%s` prints only a log: use -o json for JSON lines, or omit the flag", cmd.CommandPath())
-	case Service.Of(cmd):
+		a.IgnoreFlags(cmd, "it prints only text", "output")
+	case Service.Of(cmd) && format == "json":
 		a.Flags["log.format"] = format
+	case Service.Of(cmd):
+		a.IgnoreFlags(cmd, "it prints only a log: use -o json for JSON lines", "output")
+	case OwnSettings.Of(cmd) && invalid != nil: // the first releases accepted any value for these commands
+		a.IgnoreFlags(cmd, "of the "+invalid.Error(), "output")
 	default:
-		return checkFormat(format)
+		return invalid
 	}
 	return nil
 }

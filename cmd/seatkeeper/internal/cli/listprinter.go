@@ -19,7 +19,7 @@ type ListPrinter struct {
 
 // NewListPrinter returns a printer for the list with the given field name, or nil if the format is not JSON or YAML.
 func (a *App) NewListPrinter(field string) *ListPrinter {
-	if format := a.Cfg.Client.Format; format != "json" && format != "yaml" {
+	if a.Tabular() {
 		return nil
 	}
 	return &ListPrinter{a: a, field: field}

@@ -15,7 +15,7 @@ import (
 )
 
 // Formats are the values of -o.
-var Formats = []string{"table", "wide", "json", "yaml"}
+var Formats = []string{"table", "wide", "json", "yaml", "csv"}
 
 func checkFormat(format string) error {
 	if slices.Contains(Formats, format) {
@@ -27,14 +27,14 @@ func checkFormat(format string) error {
 // APIJSON marshals responses exactly as the JSON API does.
 var APIJSON = protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}
 
-// Print writes an API message, or a struct with JSON tags, in the selected output format. For the table format, Print
+// Print writes an API message, or a struct with JSON tags, in the selected output format. For a table or CSV, Print
 // calls the draw callback instead.
 func (a *App) Print(v any, draw func(*Table)) error {
-	format := a.Flags["client.format"]
-	if a.Cfg != nil {
-		format = a.Cfg.Client.Format
+	format := a.format()
+	if format == "csv" {
+		return a.printCSV(draw)
 	}
-	if format != "json" && format != "yaml" {
+	if a.Tabular() {
 		t := NewTable(a.Stdout)
 		t.width = a.Width
 		draw(t)
@@ -59,6 +59,16 @@ func (a *App) Print(v any, draw func(*Table)) error {
 	_, err = a.Stdout.Write(out.Bytes())
 	return err
 }
+
+func (a *App) format() string {
+	if a.Cfg != nil {
+		return a.Cfg.Client.Format
+	}
+	return a.Flags["client.format"]
+}
+
+// Tabular reports whether Print draws tables and text, and not JSON or YAML.
+func (a *App) Tabular() bool { return a.format() != "json" && a.format() != "yaml" }
 
 // Structured reports whether -o json or -o yaml was given as a flag.
 func (a *App) Structured() bool {

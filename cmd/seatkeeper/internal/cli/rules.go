@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,8 +32,12 @@ func ApplyRules(cmd *cobra.Command) {
 			return Usagef("an argument is empty, perhaps because a shell variable is not set: give a value, or omit the argument")
 		}
 		err := check(cmd, args)
-		if err != nil && strings.Contains(err.Error(), " arg(s)") { // cobra's message does not say what is expected
+		switch { // cobra's messages do not say what is expected
+		case err == nil:
+		case strings.Contains(err.Error(), " arg(s)"):
 			return Usagef("wrong number of arguments: the usage is `%s`", cmd.Use)
+		case strings.HasPrefix(err.Error(), "unknown command") && !meantAsCommand(cmd, args[0]):
+			return strayArgument(cmd)
 		}
 		return err
 	}
@@ -51,27 +54,30 @@ func isBlank(s string) bool { return strings.Trim(s, ", \t\r\n") == "" }
 // checkedValue applies the rules for all flags before it passes a value on.
 type checkedValue struct {
 	pflag.Value
-	flag  *pflag.Flag
-	given *string // the value from an earlier occurrence of the flag
+	flag       *pflag.Flag
+	given      *string // the value from an earlier occurrence of the flag
+	overridden bool    // a global flag was given again with another value
 }
 
 // flagError is a complete message about a flag's value.
 type flagError struct{ error }
-
-func (v *checkedValue) has(t FlagTrait) bool { return v.flag.Annotations[string(t)] != nil }
 
 func (v *checkedValue) Set(s string) error {
 	refuse := func(format string, args ...any) error {
 		return flagError{fmt.Errorf("--"+v.flag.Name+format, args...)}
 	}
 	_, isList := v.Value.(pflag.SliceValue)
+	if v.given != nil && *v.given != s && !isList {
+		if !global.of(v.flag) {
+			return refuse(" was given twice with different values: give it only once")
+		}
+		v.overridden = true
+	}
 	switch {
-	case v.given != nil && *v.given != s && !isList:
-		return refuse(" was given twice with different values: give it only once")
-	case v.has(FreeText):
-	case isBlank(s) && !v.has(Clearable):
+	case FreeText.of(v.flag), global.of(v.flag):
+	case isBlank(s) && !Clearable.of(v.flag):
 		return refuse(isEmpty)
-	case s == "-" && !v.has(Stdio) && !v.has(InputPath):
+	case s == "-" && !Stdio.of(v.flag) && !InputPath.of(v.flag):
 		return refuse(` cannot be "-", because this flag does not use standard input or output`)
 	}
 	v.given = new(s)
@@ -85,55 +91,19 @@ func (v *checkedValue) Set(s string) error {
 	return v.Value.Set(s)
 }
 
-// connectionFlags are the global flags that say how to reach the cluster.
-var connectionFlags = []string{"addr", "cacert", "client-cert", "client-key", "proxy"}
-
-// errOffline marks a flag that only causes a warning. See Offline.
-var errOffline = errors.New("it does not contact the cluster")
-
-// WhyUnused returns the reason why a command has no use for a global flag, or nil if the command uses the flag.
-func WhyUnused(cmd *cobra.Command, name string) error {
-	local := Offline.Of(cmd) || LocalNode.Of(cmd)
-	switch connection := slices.Contains(connectionFlags, name); {
-	case name == "tenant" && !PerTenant.Of(cmd):
-		return errors.New("it cannot be limited to one tenant")
-	case name == "config" && NoConfig.Of(cmd):
-		return errors.New("it does not read a config file")
-	case name == "timeout" && (local && !LocalRequest.Of(cmd) || OwnTimeouts.Of(cmd)):
-		return errors.New("it has no adjustable timeout")
-	case name == "json" && TextOnly.Of(cmd):
-		return errors.New("it prints only text")
-	case connection && LocalNode.Of(cmd):
-		return errors.New("it acts only on this host")
-	case connection && Offline.Of(cmd):
-		return errOffline
-	}
-	return nil
-}
-
-// checkGlobalFlags refuses the global flags that the command would ignore. It also replaces "-" in InputPath flags.
-func (a *App) checkGlobalFlags(cmd *cobra.Command) (err error) {
+// replaceStdinPaths replaces "-" in InputPath flags with the path of a copy of standard input.
+func (a *App) replaceStdinPaths(cmd *cobra.Command) (err error) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Changed || err != nil {
+		if err != nil || !f.Changed || !InputPath.of(f) || f.Value.String() != "-" {
 			return
 		}
-		if f == cmd.Root().PersistentFlags().Lookup(f.Name) {
-			if why := WhyUnused(cmd, f.Name); why == errOffline {
-				a.Warnf("--%s has no effect on `%s`, because %v", f.Name, cmd.CommandPath(), why)
-			} else if why != nil {
-				err = Usagef("`%s` does not accept --%s, because %v: omit the flag", cmd.CommandPath(), f.Name, why)
-				return
-			}
+		if Wrapper.Of(cmd) {
+			err = Usagef(`--%s cannot be "-", because standard input belongs to the command that is run`, f.Name)
+			return
 		}
-		if v, ok := f.Value.(*checkedValue); ok && v.has(InputPath) && v.String() == "-" {
-			if Wrapper.Of(cmd) {
-				err = Usagef(`--%s cannot be "-", because standard input belongs to the command that is run`, f.Name)
-				return
-			}
-			var path string
-			if path, err = a.InputPath("-", MaxSettingsInput); err == nil {
-				err = v.Value.Set(path)
-			}
+		var path string
+		if path, err = a.InputPath("-", MaxSettingsInput); err == nil {
+			err = f.Value.(*checkedValue).Value.Set(path)
 		}
 	})
 	return err
@@ -176,10 +146,22 @@ func ArgOrFlag(args []string, i int, flag string, value *string) error {
 // TenantFlag returns the value of --tenant, or "" if the flag was not given.
 func (a *App) TenantFlag() string { return a.Flags["client.tenant"] }
 
-// CheckTenantOf returns a usage error if --tenant contradicts the tenant that a file names.
+// CheckTenantOf returns a usage error if --tenant contradicts the tenant that a file names. It is for commands that
+// would change that tenant's licenses or policy.
 func (a *App) CheckTenantOf(file, tenant string) error {
-	if flag := a.TenantFlag(); flag != "" && tenant != "" && flag != tenant {
-		return Usagef("%s is for tenant %s, but --tenant is %s: omit the flag, or use a file for that tenant; nothing changed", file, tenant, flag)
+	if a.contradictsTenantFlag(tenant) {
+		return Usagef("%s is for tenant %s, but --tenant is %s: omit the flag, or use a file for that tenant; nothing changed", file, tenant, a.TenantFlag())
 	}
 	return nil
+}
+
+// WarnOfOtherTenant prints a warning if --tenant contradicts the tenant that another input names.
+func (a *App) WarnOfOtherTenant(input, tenant string) {
+	if a.contradictsTenantFlag(tenant) {
+		a.Warnf("%s is for tenant %s, although --tenant is %s", input, tenant, a.TenantFlag())
+	}
+}
+
+func (a *App) contradictsTenantFlag(tenant string) bool {
+	return a.TenantFlag() != "" && tenant != "" && a.TenantFlag() != tenant
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -46,8 +47,8 @@ func DidYouMean(names []string) string {
 	return ": did you mean " + strings.Join(names[:min(len(names), maxSuggestions)], " or ") + "?"
 }
 
-// SimilarCommands returns the subcommands that the user may have meant by typed. If there are none, it looks for a
-// command of that name further down the tree.
+// SimilarCommands returns the subcommands that the user may have meant by typed. It prefers synonyms, and commands of
+// that name further down the tree, to similar spellings.
 func SimilarCommands(parent *cobra.Command, typed string) (found []string) {
 	var names []string
 	for _, sub := range parent.Commands() {
@@ -58,9 +59,7 @@ func SimilarCommands(parent *cobra.Command, typed string) (found []string) {
 			names = append(names, sub.Name())
 		}
 	}
-	if len(found) == 0 {
-		found = commandsNamed(parent, typed)
-	}
+	found = append(found, commandsNamed(parent, typed)...)
 	if len(found) == 0 {
 		found = Similar(typed, names)
 	}
@@ -83,6 +82,52 @@ func commandsNamed(parent *cobra.Command, name string) (paths []string) {
 	return paths
 }
 
+// subjectFlags name what a command acts on, so users often type their values as arguments. The most likely come first.
+var subjectFlags = []string{"feature", "user", "host", "node", "name", "state", "session", "vendor", "id"}
+
+// flagInUsage matches a flag with a value in the usage line of a command.
+var flagInUsage = regexp.MustCompile(`(--[a-z-]+) [A-Z]`)
+
+// flagsForArgument returns the flags whose value the user may have given as an argument.
+func flagsForArgument(cmd *cobra.Command) (flags []string) {
+	add := func(flag string) {
+		if !slices.Contains(flags, flag) && !cmd.Flags().Changed(strings.TrimPrefix(flag, "--")) {
+			flags = append(flags, flag)
+		}
+	}
+	for _, match := range flagInUsage.FindAllStringSubmatch(cmd.Use, -1) {
+		add(match[1])
+	}
+	for _, name := range subjectFlags {
+		if cmd.LocalNonPersistentFlags().Lookup(name) != nil {
+			add("--" + name)
+		}
+	}
+	if len(flags) == 0 && PerTenant.Of(cmd) && !cmd.HasSubCommands() {
+		add("--tenant")
+	}
+	return flags[:min(len(flags), maxSuggestions)]
+}
+
+// meantAsCommand reports whether an argument that cmd does not take is more likely a subcommand than a flag's value.
+func meantAsCommand(cmd *cobra.Command, arg string) bool {
+	return cmd.HasAvailableSubCommands() && (len(SimilarCommands(cmd, arg)) > 0 || len(flagsForArgument(cmd)) == 0)
+}
+
+// strayArgument returns the error for a command that takes no arguments. It does not repeat the argument, which may be
+// a secret.
+func strayArgument(cmd *cobra.Command) error {
+	advice := ""
+	if flags := flagsForArgument(cmd); len(flags) > 0 {
+		advice = ": give the value with " + strings.Join(flags, " or ")
+	}
+	return Usagef("`%s` takes no arguments%s%s", cmd.CommandPath(), advice, seeHelp(cmd))
+}
+
+func seeHelp(cmd *cobra.Command) string {
+	return " (see seatkeeper help" + strings.TrimPrefix(cmd.CommandPath(), "seatkeeper") + ")"
+}
+
 // AsUsage converts a command-line parsing error into a usage error. The message suggests subcommands or flags with a
 // similar name and points to the help.
 func AsUsage(cmd *cobra.Command, err error) error {
@@ -103,7 +148,7 @@ func AsUsage(cmd *cobra.Command, err error) error {
 	} else if isUnknownFlag {
 		suggestion = DidYouMean(SimilarFlags(cmd, unknown))
 	}
-	return Usagef("%w%s (see seatkeeper help%s)", err, suggestion, strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
+	return Usagef("%w%s%s", err, suggestion, seeHelp(cmd))
 }
 
 // SimilarFlags returns the flags that the user may have meant by an unknown flag.

@@ -23,6 +23,7 @@ type Table struct {
 	rows      [][]string // rows that have not been fitted yet
 	secondary []string
 	hidden    []string
+	csv       *csvTables // if set, it receives the rows, and W receives only the text
 }
 
 // NewTable returns a table that prints all columns, however wide they are.
@@ -32,6 +33,9 @@ func NewTable(w io.Writer) *Table {
 
 // Text writes a line of plain text. Table rows above and below the text are aligned separately.
 func (t *Table) Text(format string, args ...any) {
+	if t.csv != nil {
+		t.csv.endTable()
+	}
 	t.fit()
 	t.W.Flush()
 	fmt.Fprintf(t.W, format+"\n", args...)
@@ -43,6 +47,10 @@ func (t *Table) Secondary(headers ...string) { t.secondary = headers }
 
 // Row writes one row. An empty cell is printed as a dash, so that tools such as awk can still split the columns.
 func (t *Table) Row(cells ...any) {
+	if t.csv != nil {
+		t.csv.row(cells)
+		return
+	}
 	row := make([]string, len(cells))
 	for i, c := range cells {
 		if row[i] = fmt.Sprint(c); row[i] == "" {

@@ -1,9 +1,12 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
 
 // Trait describes how a command treats the global flags. A command without traits connects to the cluster, acts on all
-// tenants, and therefore refuses --tenant.
+// tenants, and therefore ignores --tenant. An ignored flag causes a warning.
 type Trait string
 
 const (
@@ -13,25 +16,24 @@ const (
 	TakesSeats Trait = "takes-seats"
 	// Query commands change nothing. They fail quickly if every address refuses the connection.
 	Query Trait = "query"
-	// Offline commands do not contact the cluster. They only warn about connection flags such as --addr, because
-	// wrapper scripts pass those flags to every command.
+	// HighImpact commands revoke seats, grant access or replace state. They refuse an unused or empty flag that selects
+	// the tenant or the cluster, because ignoring it would change something that the user did not ask for.
+	HighImpact Trait = "high-impact"
+	// Offline commands do not contact the cluster, and ignore connection flags such as --addr.
 	Offline Trait = "offline"
-	// LocalNode commands run or inspect nodes on this host. They refuse connection flags, which would suggest that
-	// the command acts on another node.
+	// LocalNode commands run or inspect nodes on this host, and ignore connection flags.
 	LocalNode Trait = "local-node"
 	// LocalRequest commands are Offline or LocalNode commands that send a request to this host, and accept --timeout.
 	LocalRequest Trait = "local-request"
-	// OwnTimeouts commands refuse --timeout.
+	// OwnTimeouts commands ignore --timeout.
 	OwnTimeouts Trait = "own-timeouts"
 	// OwnSettings commands load the config file themselves, or not at all.
 	OwnSettings Trait = "own-settings"
-	// NoConfig commands refuse --config.
+	// NoConfig commands ignore --config.
 	NoConfig Trait = "no-config"
-	// CSV commands also accept -o csv.
-	CSV Trait = "csv"
 	// Service commands print only a log. For them, -o json selects the JSON log format.
 	Service Trait = "service"
-	// TextOnly commands refuse -o json and -o yaml.
+	// TextOnly commands ignore -o and --json.
 	TextOnly Trait = "text-only"
 	// Wrapper commands pass their arguments and standard input on to another program.
 	Wrapper Trait = "wrapper"
@@ -61,7 +63,11 @@ const (
 	Stdio FlagTrait = "stdio"
 	// InputPath flags name a file that is opened by its path. The value "-" is replaced with a copy of standard input.
 	InputPath FlagTrait = "input-path"
+	// global flags follow the rules in unusedflags.go.
+	global FlagTrait = "global"
 )
+
+func (t FlagTrait) of(f *pflag.Flag) bool { return f.Annotations[string(t)] != nil }
 
 // Mark gives the trait to flags of the command.
 func (t FlagTrait) Mark(cmd *cobra.Command, names ...string) {

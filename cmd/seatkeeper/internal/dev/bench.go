@@ -283,10 +283,14 @@ func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b b
 	ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 	defer stop()
 	running := a.Flags["client.addr"] != ""
-	if err := cmp.Or(cli.Needs(cmd, running, "with --addr", "tenant", "tenants", "cacert", "client-cert", "client-key"),
-		cli.Needs(cmd, !running, "without --addr, when the benchmark starts its own servers", "nodes", "port", "data-dir", "server-cpus"),
-		cli.Needs(cmd, false, "by commands other than bench, which always connects directly", "proxy"),
-		cli.Needs(cmd, len(f.tenants) == 0, "without --tenants", "tenant")); err != nil {
+	a.IgnoreFlags(cmd, "it always connects directly", "proxy")
+	if !running {
+		a.IgnoreFlags(cmd, "it starts its own servers without --addr", "tenant", "cacert", "client-cert", "client-key")
+	} else if len(f.tenants) > 0 {
+		a.IgnoreFlags(cmd, "--tenants takes precedence", "tenant")
+	}
+	if err := cmp.Or(cli.Needs(cmd, running, "with --addr", "tenants"),
+		cli.Needs(cmd, !running, "without --addr, when the benchmark starts its own servers", "nodes", "port", "data-dir", "server-cpus")); err != nil {
 		return err
 	}
 	t, end, err := benchTarget(ctx, a, f, needs)

@@ -40,7 +40,6 @@ func DemoCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "demo",
 		Short:       "Demonstrate leader failover and recovery from a client crash",
-		Hidden:      true, // users run it with "make demo"
 		Example:     `  seatkeeper demo`,
 		Annotations: cli.Traits(cli.LocalNode, cli.TextOnly),
 		Args:        cobra.NoArgs,

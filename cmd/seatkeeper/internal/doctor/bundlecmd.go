@@ -34,11 +34,10 @@ const (
 )
 
 func debugBundleCommand(a *cli.App) *cobra.Command {
-	var output string
-	var only []string
+	var outputs, only []string
 	var duration time.Duration
 	cmd := &cobra.Command{
-		Use:   "bundle",
+		Use:   "bundle [FILE]",
 		Short: "Create a support bundle with diagnostics from every node",
 		Long: `Write a .tar.gz support bundle with a manifest and checksums. The bundle contains
 the findings of seatkeeper doctor, the cluster's status and members, and information
@@ -46,17 +45,28 @@ about this host. For each node, it also contains the settings, two samples of th
 metrics, the recent log, Raft statistics, and goroutine, heap and CPU profiles.
 The manifest lists anything that could not be collected.
 
+Only the owner can read the file. Its default name is seatkeeper-debug-TIME.tar.gz,
+and - means stdout.
+
 The bundle contains no access tokens, keys, session secrets or license signing keys.
 The logs may contain user and host names.
 
 If authentication is enabled, this command needs an access token with the operator role.`,
 		Example: `  seatkeeper debug bundle
-  seatkeeper debug bundle --node node-2 --duration 30s -o node-2.tar.gz`,
+  seatkeeper debug bundle --node node-2 --duration 30s node-2.tar.gz`,
 		Annotations: cli.Traits(cli.PerTenant, cli.OwnSettings, cli.OwnTimeouts),
-		Args:        cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if slices.Contains(cli.Formats, output) {
-				return cli.Usagef("for this command, --output is a file name, not a format; for example, -o seatkeeper-debug.tar.gz (--json prints the summary as JSON)")
+		Args:        cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var output string
+			for _, value := range outputs {
+				if slices.Contains(cli.Formats, value) {
+					a.Flags["client.format"] = value
+				} else {
+					output = value // earlier releases had no argument
+				}
+			}
+			if err := cli.ArgOrFlag(args, 0, "output", &output); err != nil {
+				return err
 			}
 			if duration < time.Second || duration > maxProfileTime {
 				return cli.Usagef("--duration %s: must be between 1s and %s", duration, maxProfileTime)
@@ -70,10 +80,10 @@ If authentication is enabled, this command needs an access token with the operat
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&output, "output", "o", "", "file to create, readable only by its owner (default seatkeeper-debug-TIME.tar.gz)")
+	f.StringArrayVarP(&outputs, "output", "o", nil, "output format of the summary, as for other commands; any other value is a deprecated way to give FILE")
 	f.StringSliceVar(&only, "node", nil, "names or IDs of the nodes to collect from (default: all reachable nodes)")
 	f.DurationVar(&duration, "duration", 5*time.Second, "duration of the CPU profiles, at most 1m")
-	cli.Stdio.Mark(cmd, "output")
+	cli.FreeText.Mark(cmd, "output")
 	return cmd
 }
 
@@ -87,7 +97,7 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	if output != "-" {
 		f, err := os.OpenFile(output, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
-			return cli.Exitf(cli.ExitError1, "%s: %s; choose another file name with --output", output, files.Message(err))
+			return cli.Exitf(cli.ExitError1, "%s: %s; choose another file name", output, files.Message(err))
 		}
 		out, summary, folder = f, a, strings.TrimSuffix(filepath.Base(output), ".tar.gz")
 		finish = func(err error) error {

@@ -132,9 +132,13 @@ func lmToolList() string {
 func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, error) {
 	var rest []string
 	for i := 0; i < len(args); i++ {
-		name, value, given := strings.Cut(strings.TrimPrefix(args[i], "--"), "=")
+		arg := args[i]
+		if arg == "-o" && len(rest) == 0 { // FlexNet's flags follow the name of the tool
+			arg = "--output"
+		}
+		name, value, given := strings.Cut(strings.TrimPrefix(arg, "--"), "=")
 		f := cmd.Root().PersistentFlags().Lookup(name)
-		if !strings.HasPrefix(args[i], "--") || f == nil {
+		if !strings.HasPrefix(arg, "--") || f == nil {
 			rest = append(rest, args[i])
 			continue
 		}

@@ -45,7 +45,7 @@ the mirrored seats. See docs/mirror.md.`,
 		Short:       "Remove the pools, checkouts and alarms of a stopped mirror",
 		Example:     `  seatkeeper mirror remove old`,
 		Aliases:     []string{"rm", "delete"},
-		Annotations: cli.Traits(cli.PerTenant),
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE:        func(cmd *cobra.Command, args []string) error { return remove(cmd.Context(), a, args[0]) },
 	})

@@ -22,9 +22,21 @@ const exitCodes = `Exit codes:
 "seatkeeper run" exits with the exit code of its command, with 127 if the
 command was not found, or with 128+n if signal n terminated it.`
 
+const clusterHealth = `Start with "seatkeeper status". If something is wrong, run "seatkeeper doctor".
+
+    status                    Is there a leader, and how many seats are free?
+    doctor                    What is wrong, and how do I fix it?
+    top                       Who is using seats right now?
+    health                    Is this one node ready? For supervisors.
+    members                   Which nodes are alive? Works without a leader.
+    operator autopilot state  How many more nodes can fail? Check it before
+                              you stop a node.
+    operator raft list-peers  Which nodes vote, and how far does each one lag?`
+
 // addHelp adds the help and completion commands, and completes the help of the other commands.
 func addHelp(root *cobra.Command) {
 	root.AddCommand(&cobra.Command{Use: "exit-codes", Short: "The exit codes of all commands", Long: exitCodes})
+	root.AddCommand(&cobra.Command{Use: "cluster-health", Short: "Which command to use to check a cluster", Long: clusterHealth})
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {
@@ -45,7 +57,7 @@ func addHelp(root *cobra.Command) {
 	show := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		root.PersistentFlags().VisitAll(func(f *pflag.Flag) {
-			f.Hidden = !cmd.HasSubCommands() && cli.WhyUnused(cmd, f.Name) != nil
+			f.Hidden = !cmd.HasSubCommands() && cli.WhyUnused(cmd, f.Name) != ""
 		})
 		show(cmd, args)
 	})

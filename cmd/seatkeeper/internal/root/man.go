@@ -33,7 +33,8 @@ func manCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			root := cmd.Root()
-			root.DisableAutoGenTag = true // the tag contains the build date, which would make builds irreproducible
+			root.Long += "\n\n" + exitCodes // help topics get no page of their own
+			root.DisableAutoGenTag = true   // the tag contains the build date, which would make builds irreproducible
 			return doc.GenManTree(root, &doc.GenManHeader{Title: "SEATKEEPER", Section: "1", Date: &date,
 				Source: "Seatkeeper " + cli.BuildVersion(), Manual: "Seatkeeper"}, args[0])
 		},

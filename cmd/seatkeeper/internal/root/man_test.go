@@ -39,8 +39,8 @@ func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
 			t.Errorf("%s says nothing of %q", name, want)
 		}
 	}
-	if !strings.Contains(page(first, "seatkeeper.1"), ".EX\nTry it:") {
-		t.Error("the examples of seatkeeper(1) run into one paragraph")
+	if !strings.Contains(page(first, "seatkeeper.1"), ".EX\n0    success") {
+		t.Error("the exit codes in seatkeeper(1) are missing, or run into one paragraph")
 	}
 	if code, _, stderr := clitest.Run(t, map[string]string{"SOURCE_DATE_EPOCH": "today"}, "man", first); code != cli.ExitUsage || !strings.Contains(stderr, "SOURCE_DATE_EPOCH") {
 		t.Errorf("a date that is none: %d %s", code, stderr)

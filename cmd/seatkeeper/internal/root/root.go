@@ -39,17 +39,7 @@ func Command(a *cli.App) *cobra.Command {
 		Use:   "seatkeeper",
 		Short: "A highly available floating license server",
 		Long: `Seatkeeper is a highly available floating license server. It replicates its
-state with Raft, usually across three or five nodes.
-
-    Try it:           seatkeeper dev
-    Make a cluster:   seatkeeper init
-    Use a seat:       seatkeeper run cad -- CMD…
-    Show the status:  seatkeeper status
-
-Flags override SEATKEEPER_* environment variables, which override the config
-file. Run "seatkeeper config show" to see where each setting comes from.
-
-` + exitCodes,
+state with Raft, usually across three or five nodes.`,
 		Example: `  seatkeeper dev
   seatkeeper run cad -- /opt/cad/bin/cad
   seatkeeper help license apply`,
@@ -71,25 +61,30 @@ file. Run "seatkeeper config show" to see where each setting comes from.
 	root.SetVersionTemplate("seatkeeper {{.Version}}\n")
 	root.SetFlagErrorFunc(cli.AsUsage)
 	a.AddGlobalFlags(root)
-	root.AddGroup(
-		&cobra.Group{ID: "cluster", Title: "Run a cluster:"},
-		&cobra.Group{ID: "seats", Title: "Check out and release seats:"},
-		&cobra.Group{ID: "look", Title: "Monitor and administer:"},
-	)
-	grouped := func(id string, cmds ...*cobra.Command) {
+	group := func(title string, cmds ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title})
 		for _, c := range cmds {
-			c.GroupID = id
+			c.GroupID = title
 			root.AddCommand(c)
 		}
 	}
-	grouped("cluster", dev.DevCommand(a), setup.InitCommand(a), setup.JoinCommand(a), server.ServerCommand(a), server.ConfigCommand(a), admin.TLSCommand(a), server.HealthCommand(a))
-	grouped("seats", admin.ConnectCommand(a), seats.RunCommand(a), seats.CheckoutCommand(a), seats.CheckinCommand(a), seats.RenewCommand(a),
-		seats.PreviewCommand(a), seats.FreeCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
-	grouped("look", admin.StatusCommand(a), top.TopCommand(a), admin.LeasesCommand(a), admin.KillCommand(a), admin.UsageCommand(a), admin.DenialsCommand(a), admin.PlanCommand(a), admin.PriceCommand(a),
-		admin.LicenseCommand(a), admin.MembersCommand(a), admin.OperatorCommand(a), admin.SnapshotCommand(a), dev.BenchCommand(a))
-	grouped("seats", mirror.Command(a), scheduler.Command(a), gate.Command(a))
-	grouped("look", admin.PolicyCommand(a), admin.ACLCommand(a), admin.TokenCommand(a), admin.ConnectionStringCommand(a), admin.TenantCommand(a), doctor.DoctorCommand(a), top.MonitorCommand(a))
-	root.AddCommand(admin.AuditCommand(a), flexnet.LmutilCommand(a), a.VersionCommand(), dev.DemoCommand(a), manCommand(a), doctor.DebugCommand(a))
+	group("Common commands:",
+		admin.ConnectCommand(a), dev.DemoCommand(a), dev.DevCommand(a), doctor.DoctorCommand(a), setup.InitCommand(a),
+		admin.LeasesCommand(a), admin.LicenseCommand(a), seats.RunCommand(a), admin.StatusCommand(a))
+	group("For users:",
+		seats.BorrowCommand(a), seats.CheckinCommand(a), seats.CheckoutCommand(a), seats.FreeCommand(a), seats.PreviewCommand(a),
+		seats.QueueCommand(a), seats.RenewCommand(a), seats.ReturnCommand(a))
+	group("For license administrators:",
+		admin.ConnectionStringCommand(a), admin.DenialsCommand(a), admin.KillCommand(a), admin.PlanCommand(a), admin.PolicyCommand(a),
+		admin.PriceCommand(a), admin.TenantCommand(a), admin.TokenCommand(a), top.TopCommand(a), admin.UsageCommand(a))
+	group("For cluster operators:",
+		admin.ACLCommand(a), admin.AuditCommand(a), dev.BenchCommand(a), server.ConfigCommand(a), doctor.DebugCommand(a),
+		server.HealthCommand(a), setup.JoinCommand(a), admin.MembersCommand(a), top.MonitorCommand(a), admin.OperatorCommand(a),
+		server.ServerCommand(a), admin.SnapshotCommand(a), admin.TLSCommand(a))
+	group("For vendors and integrations:",
+		seats.AgentCommand(a), seats.BookingCommand(a), gate.Command(a), flexnet.LmutilCommand(a), mirror.Command(a),
+		scheduler.Command(a), seats.VerifyCommand(a))
+	root.AddCommand(a.VersionCommand(), manCommand(a))
 	root.AddCommand(shortcuts(a)...)
 	addHelp(root)
 	cli.ApplyRules(root)

@@ -49,8 +49,8 @@ func parse(path []string, args ...string) (code int, stderr string) {
 
 // mayBeEmpty lists the flags for which an empty value is harmless, with the commands that have them.
 var mayBeEmpty = map[string]string{
-	"cacert": "*", "client-cert": "*", "client-key": "*", "proxy": "*", "description": "*", "search": "*", "instance-id": "*",
-	"audit-log": "server", "display": "*", "vendor-defined": "*", "booking": "*",
+	"description": "*", "search": "*", "instance-id": "*",
+	"audit-log": "server", "output": "debug", "display": "*", "vendor-defined": "*", "booking": "*",
 	"user": "run checkout preview", "project": "run checkout preview", "host": "run checkout preview agent",
 	"socket": "agent", "socket-mode": "agent", "socket-group": "agent", "listen": "agent", "token-file": "agent", "state-dir": "agent", "on-exit": "agent",
 }
@@ -59,16 +59,16 @@ func TestEveryFlagOfEveryCommandFollowsTheRules(t *testing.T) {
 	twoValues := map[string][2]string{"bool": {"true", "false"}, "boolfunc": {"true", "false"}, "duration": {"1s", "2s"}}
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			path, flag := path, "--"+f.Name+"="
+			if !cmd.HasParent() {
+				return // the global flags have their own rules
+			}
+			flag := "--" + f.Name + "="
 			refused := func(why string, args ...string) {
 				if code, stderr := parse(path, args...); code != cli.ExitUsage || !strings.Contains(stderr, why) {
 					t.Errorf("%s %q: exit code %d, stderr %q; want a usage error with %q", cmd.CommandPath(), args, code, stderr, why)
 				}
 			}
-			if f.Name == "tenant" || f.Name == "timeout" {
-				path = []string{"leases"} // the root command has no use for these flags
-			}
-			if allowed := mayBeEmpty[f.Name]; allowed != "*" && (len(path) == 0 || !slices.Contains(strings.Fields(allowed), path[0])) {
+			if allowed := mayBeEmpty[f.Name]; allowed != "*" && !slices.Contains(strings.Fields(allowed), path[0]) {
 				refused("is empty", flag)
 			} else if code, stderr := parse(path, flag); code != 0 {
 				t.Errorf("%s %s: %s", cmd.CommandPath(), flag, stderr)
@@ -105,15 +105,15 @@ func TestEveryCommandRefusesEmptyArgumentsAndHasExamples(t *testing.T) {
 	})
 }
 
-func TestEveryCommandHasJSONOutputOrRefusesIt(t *testing.T) {
-	var refusing []string
+func TestEveryCommandHasJSONOutputOrWarns(t *testing.T) {
+	var ignoring []string
 	eachCommand(func(cmd *cobra.Command, path []string) {
-		if code, _ := parse(path, "--json"); code != 0 && !cmd.Hidden && path[0] != "completion" {
-			refusing = append(refusing, strings.Join(path, " "))
+		if _, stderr := parse(path, "--json"); stderr != "" && !cmd.Hidden && path[0] != "completion" {
+			ignoring = append(ignoring, strings.Join(path, " "))
 		}
 	})
-	if want := []string{"lmutil", "top"}; !slices.Equal(refusing, want) {
-		t.Errorf("%q refuse --json, want %q", refusing, want)
+	if want := []string{"demo", "lmutil", "top"}; !slices.Equal(ignoring, want) {
+		t.Errorf("%q ignore --json, want %q", ignoring, want)
 	}
 }
 
@@ -141,7 +141,7 @@ var tenantUsedOtherwise = []string{
 	"usage import", "scheduler sync",
 }
 
-func TestEveryCommandUsesOrRefusesTheTenant(t *testing.T) {
+func TestEveryCommandUsesTheTenantOrSaysThatItDoesNot(t *testing.T) {
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		name := strings.Join(path, " ")
 		args, sent := tenantArgs[name]
@@ -152,18 +152,25 @@ func TestEveryCommandUsesOrRefusesTheTenant(t *testing.T) {
 				t.Errorf("%s does not send the tenant to the cluster", name)
 			}
 		case slices.Contains(tenantUsedOtherwise, name), name == "help":
-			if code != 0 {
+			if code != 0 || stderr != "" {
 				t.Errorf("%s: %s", name, stderr)
 			}
-		case code != cli.ExitUsage || !strings.Contains(stderr, "does not accept --tenant"):
+		case !strings.Contains(stderr, "cannot be limited to one tenant"):
 			t.Errorf("%s accepts --tenant, but nothing shows that it uses the flag", cmd.CommandPath())
 		}
 	})
 }
 
-// sendsTenant runs a command with --tenant beta against a server that refuses every request, and reports whether a
-// request contained the tenant.
+// sendsTenant runs a command with --tenant beta, and reports whether a request contained the tenant.
 func sendsTenant(t *testing.T, path []string, args string) bool {
+	args = strings.NewReplacer("FILE", clitest.WriteFile(t, "policy.yaml", "{}"), "DIR", t.TempDir()).Replace(args)
+	_, _, sent := runRefused(t, slices.Concat(path, []string{"--tenant", "beta"}, strings.Fields(args)))
+	return sent
+}
+
+// runRefused runs a command line against a server that refuses every request. It reports whether a request contained
+// the tenant beta.
+func runRefused(t *testing.T, args []string) (code int, stderr string, sent bool) {
 	ctx, seen := context.WithCancel(t.Context())
 	defer seen()
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
@@ -181,8 +188,7 @@ func sendsTenant(t *testing.T, path []string, args string) bool {
 	}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
-	args = strings.NewReplacer("FILE", clitest.WriteFile(t, "policy.yaml", "{}"), "DIR", t.TempDir()).Replace(args)
 	env := map[string]string{"SEATKEEPER_ADDR": listener.Addr().String(), "SEATKEEPER_SESSION_SECRET": someSession}
-	clitest.Run(t, env, slices.Concat(path, []string{"--tenant", "beta"}, strings.Fields(args))...)
-	return ctx.Err() != nil
+	code, _, stderr = clitest.Run(t, env, args...)
+	return code, stderr, ctx.Err() != nil
 }

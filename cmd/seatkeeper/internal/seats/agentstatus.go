@@ -114,7 +114,7 @@ func drawAgent(t *cli.Table, st *agentStatus) {
 	}
 	t.Row("SESSION", "KIND", "PID", "USER", "FEATURE", "COUNT", "LEASE", "TOKEN", "STATE", "LEFT")
 	for _, s := range st.Sessions {
-		pid := "-"
+		pid := ""
 		if s.Session.PID != 0 {
 			pid = fmt.Sprint(s.Session.PID)
 		}
@@ -132,10 +132,10 @@ func drawAgent(t *cli.Table, st *agentStatus) {
 			if s.Session.State != "ready" {
 				state = s.Session.State
 			}
-			row(l, state, "-")
+			row(l, state, "")
 		}
 		if len(s.Leases)+len(s.Lost) == 0 {
-			t.Row(s.Session.ID, s.Session.Kind, pid, s.Session.User, "-", "-", "-", "-", s.Session.State, "-")
+			t.Row(s.Session.ID, s.Session.Kind, pid, s.Session.User, "", "", "", "", s.Session.State, "")
 		}
 	}
 }

@@ -292,7 +292,8 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	seat, err := client.LookForBorrowed(dir, items[0], f.holder())
 	switch {
 	case err == nil:
-		return seat, a.CheckTenantOf("the borrowed seat of "+items[0].Feature, seat.Claims.Tenant)
+		a.WarnOfOtherTenant("the borrowed seat of "+items[0].Feature, seat.Claims.Tenant)
+		return seat, nil
 	case offline.CodeOf(err) != "":
 		return nil, cli.Exitf(cli.ExitNotAllowed, "%w", err)
 	case errors.Is(err, fs.ErrNotExist):

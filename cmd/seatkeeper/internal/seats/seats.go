@@ -3,6 +3,7 @@ package seats
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -338,6 +339,9 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 	}
 	defer lock.Close()
 	s, err := resumeSession(a, id)
+	if errors.Is(err, errNoSession) {
+		return fmt.Errorf("%w; for another user's lease, an operator can run `seatkeeper kill HANDLE`", err)
+	}
 	if err != nil {
 		return err
 	}

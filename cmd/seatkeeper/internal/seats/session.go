@@ -75,6 +75,8 @@ func OpenSession(a *cli.App, f SessionFlags) (*Session, error) {
 	}, nil
 }
 
+var errNoSession = cli.Usagef("no session given: add --state FILE, or --session ID with the secret in SEATKEEPER_SESSION_SECRET")
+
 // resumeSession returns the existing session that the flags identify, and never creates a new session.
 func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
@@ -85,7 +87,7 @@ func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 		return s, err
 	}
 	if f.id == "" {
-		return nil, cli.Usagef("no session given: add --state FILE, or --session ID with the secret in SEATKEEPER_SESSION_SECRET")
+		return nil, errNoSession
 	}
 	if _, err := lease.ParseSessionID(f.id); err != nil {
 		return nil, cli.Usagef("%w", err)
@@ -152,10 +154,10 @@ func loadState(a *cli.App, f SessionFlags) (*Session, error) {
 	if err != nil || s.ID == "" || s.Secret == "" {
 		return nil, cli.Exitf(cli.ExitError1, notAStateFile, f.state)
 	}
-	if err := a.CheckTenantOf(f.state, s.Tenant); err != nil || s.Tenant == "" {
-		return s, err
+	a.WarnOfOtherTenant(f.state, s.Tenant)
+	if s.Tenant != "" {
+		a.Cfg.Client.Tenant = s.Tenant
 	}
-	a.Cfg.Client.Tenant = s.Tenant
 	return s, nil
 }
 

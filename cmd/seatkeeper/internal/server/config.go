@@ -128,8 +128,11 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 // --config or SEATKEEPER_CONFIG.
 func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
 	file := a.ConfigFile
-	if err := cli.ArgOrFlag(args, 0, "config", &file); err != nil {
-		return nil, err
+	if len(args) > 0 {
+		if file != "" && file != args[0] {
+			a.Warnf("--config has no effect, because the argument names another file")
+		}
+		file = args[0]
 	}
 	if file == "" {
 		file, _ = a.LookupEnv("SEATKEEPER_CONFIG")

@@ -86,7 +86,7 @@ func monitor(ctx context.Context, a *cli.App, address string, r *pb.MonitorReque
 }
 
 func PrintLogLine(a *cli.App, m *pb.MonitorResponse) error {
-	if a.Cfg.Client.Format == "table" {
+	if a.Tabular() {
 		// A log entry can span several lines, for example if it has a stack trace.
 		lines := strings.Split(strings.ReplaceAll(m.Line, "\t", "    "), "\n")
 		for i := range lines {
