@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -187,12 +188,17 @@ func (c *Claims) For(h Holder) error {
 	return nil
 }
 
-// sameHost compares host names, ignoring case. A name without a domain matches the same name in any domain, because a
-// laptop may have a domain on one network and none on another. Names in different domains do not match.
+// sameHost compares host names, ignoring case and the domain, because a laptop can take its domain from the network that
+// it joins. An IP address has no domain.
 func sameHost(a, b string) bool {
-	x, domain, _ := strings.Cut(a, ".")
-	y, other, _ := strings.Cut(b, ".")
-	sameShortName := x != "" && strings.EqualFold(x, y)
-	unqualified := domain == "" || other == ""
-	return strings.EqualFold(a, b) || sameShortName && unqualified
+	x := withoutDomain(a)
+	return strings.EqualFold(a, b) || x != "" && strings.EqualFold(x, withoutDomain(b))
+}
+
+func withoutDomain(host string) string {
+	if _, err := netip.ParseAddr(host); err == nil {
+		return host
+	}
+	name, _, _ := strings.Cut(host, ".")
+	return name
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"time"
@@ -95,17 +96,18 @@ func (s *Session) hasBorrowed() bool {
 	return slices.ContainsFunc(seats, func(seat *BorrowedSeat) bool { return seat.Verify(s.holder()) == nil })
 }
 
-// fromBorrowed returns a lease for a borrowed seat that satisfies the item. If a matching seat exists but is unusable,
-// the error explains why. If no seat matches, both results are nil.
+// fromBorrowed returns a lease for a borrowed seat that satisfies the item. If a seat of the feature is borrowed but
+// cannot be used, the error explains why. If none is borrowed, both results are nil.
 func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	s.borrowing.Lock()
 	defer s.borrowing.Unlock()
 	if l, held := s.heldAlready(it); held || it.Count < 0 {
 		return l, nil
 	}
-	seat, err := findBorrowed(s.cfg.BorrowFolder, s.c.examiner, it, func(seat *BorrowedSeat) error {
-		otherTenant := s.c.cfg.Tenant != "" && seat.Claims.Tenant != s.c.cfg.Tenant
-		if otherTenant || seat.Claims.For(s.holder()) != nil || !s.c.accept.Matches(seat.Claims.Vendor, "") {
+	var unsuitable error // reported only if no seat suits the item
+	seat, err := findBorrowed(s.cfg.BorrowFolder, s.c.examiner, Item{Feature: it.Feature}, func(seat *BorrowedSeat) error {
+		if err := s.checkSuits(seat, it); err != nil {
+			unsuitable = cmp.Or(unsuitable, err)
 			return fs.ErrNotExist
 		}
 		seat.clock = s.c.now
@@ -114,12 +116,13 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		}
 		if !seat.License().acceptedBy(it) { // now according to the signed license
 			seat.Release()
+			unsuitable = cmp.Or(unsuitable, otherLicense(it))
 			return fs.ErrNotExist
 		}
 		return s.c.checkIfDue(ctx, seat)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return nil, unsuitable
 	}
 	if err != nil {
 		return nil, err
@@ -140,6 +143,28 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	s.borrowed = append(s.borrowed, h)
 	go s.keepBorrowed(keeping, h)
 	return &Lease{s: s, h: h, claimed: true}, nil
+}
+
+// checkSuits returns an error that says why a borrowed seat of the item's feature is not meant for this checkout.
+func (s *Session) checkSuits(seat *BorrowedSeat, it Item) error {
+	c := &seat.Claims
+	switch {
+	case c.InstanceID == "" && c.User != "" && c.User != s.cfg.Principal.User: // an agent serves several users
+		return fmt.Errorf("the borrowed seat of %s belongs to another user than %s", c.Feature, s.cfg.Principal.User)
+	case s.c.cfg.Tenant != "" && c.Tenant != s.c.cfg.Tenant:
+		return fmt.Errorf("the borrowed seat of %s belongs to tenant %s, not to %s", c.Feature, c.Tenant, s.c.cfg.Tenant)
+	case lease.CompareVersions(c.Version, it.Version) < 0:
+		return fmt.Errorf("the borrowed seat of %s covers only versions up to %s", c.Feature, c.Version)
+	case c.Count < it.Count:
+		return fmt.Errorf("%d seats of %s are needed, but the borrow token covers only %d", it.Count, c.Feature, c.Count)
+	case !seat.Covers(it), !s.c.accept.Matches(c.Vendor, ""):
+		return otherLicense(it)
+	}
+	return c.For(s.holder())
+}
+
+func otherLicense(it Item) error {
+	return fmt.Errorf("the borrowed seat of %s comes from another vendor or variant than the requested one", it.Feature)
 }
 
 // heldAlready reports whether the session already holds the item, in which case a checkout must reuse that
