@@ -58,7 +58,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	if len(unaccepted) > 0 {
 		return nil, ld.refuseUnaccepted(it, unaccepted)
 	}
-	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
+	return nil, refuse(NoFeature, "%s", missingLicenseText(tenant, it.Feature))
 }
 
 // poolFit says whether the licenses of a pool cover an item.

@@ -134,7 +134,7 @@ func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	a.Number = x.number
 	err := x.err
 	if err == nil && x.applied.Reply.Refusal != nil {
-		err = x.applied.Reply.Refusal
+		err = s.explain(x.cmd, x.applied.Reply.Refusal)
 	}
 	method := pipedMethods[x.what]
 	s.metrics.Of(method).Seconds.Observe(time.Since(x.began).Seconds())

@@ -109,9 +109,25 @@ func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Appl
 		return nothingApplied, err
 	}
 	if applied.Reply.Refusal != nil {
-		return applied, applied.Reply.Refusal
+		return applied, s.explain(cmd, applied.Reply.Refusal)
 	}
 	return applied, nil
+}
+
+// explain adds what this node knows about a missing license to the refusal of a request for seats.
+func (s *Server) explain(cmd lease.Command, r *lease.Refusal) *lease.Refusal {
+	if r.Reason != lease.NoFeature && r.Reason != lease.NotGenuine {
+		return r
+	}
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		switch c := cmd.(type) {
+		case lease.Checkout:
+			r = ld.ExplainMissingLicense(c.Tenant, c.Items, r)
+		case lease.Borrow:
+			r = ld.ExplainMissingLicense(c.Tenant, []lease.Item{c.Item}, r)
+		}
+	})
+	return r
 }
 
 func (h *seats) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
