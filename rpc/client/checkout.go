@@ -43,6 +43,7 @@ func (s *Session) Checkout(ctx context.Context, items ...Item) ([]*Lease, error)
 // [ErrNoSeats].
 func (s *Session) CheckoutWait(ctx context.Context, wait time.Duration, items ...Item) ([]*Lease, error) {
 	leases, _, err := s.checkout(ctx, wait, false, items)
+	s.keep(leases...)
 	return leases, err
 }
 
@@ -55,7 +56,9 @@ type Refused struct {
 // CheckoutPartial checks out the items that are available now, and returns the others as Refused. It fails if
 // none of the items is available.
 func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease, []Refused, error) {
-	return s.checkout(ctx, 0, true, items)
+	leases, refused, err := s.checkout(ctx, 0, true, items)
+	s.keep(leases...)
+	return leases, refused, err
 }
 
 // fromCluster repeats a checkout request until the seats are granted, the cluster denies it permanently, or the wait

@@ -5,12 +5,12 @@
 //
 // [Checkout] connects to the cluster that SEATKEEPER_ADDR names and renews the seat in the background:
 //
-//	lic, err := client.Checkout(ctx, "cad")
+//	lic, err := client.Checkout(ctx, "cad", client.WithReacquire())
 //	if err != nil {
 //		log.Fatal("no license: ", err)
 //	}
 //	defer lic.Close()
-//	for lic.Valid() {
+//	for lic.WaitValid(ctx) == nil {
 //		work()
 //	}
 //
@@ -36,8 +36,9 @@
 //
 // A lease that was lost only because the cluster was unreachable can become active again. The lease recovers when a
 // later heartbeat shows that the cluster still holds it for this session. A recovered lease keeps its seats and its
-// fencing token. A lease that the cluster has revoked or expired never recovers, so call [Lease.Retake] to check out a
-// new one.
+// fencing token. A lease that the cluster has revoked or expired never recovers. With [WithReacquire], the session checks
+// out an expired lease again in the background, and [Lease.WaitValid] blocks until it has. To do that yourself, call
+// [Lease.Retake].
 //
 // # Deadlines and clocks
 //

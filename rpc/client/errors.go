@@ -28,6 +28,8 @@ const (
 	Unauthenticated lease.Reason = "unauthenticated"
 	// Closed means that this program has already closed the lease, session or client.
 	Closed lease.Reason = "closed"
+	// Reacquiring means that a wait for a lost seat ended while the session was still trying to get the seat again.
+	Reacquiring lease.Reason = "reacquiring"
 	// NotGenuine means that the cluster did not prove that the seat comes from a license signed with one of
 	// Config.VendorKeys.
 	NotGenuine = lease.NotGenuine
@@ -69,6 +71,7 @@ var (
 	ErrClosed            error = reasonError(Closed)
 	ErrNotGenuine        error = reasonError(NotGenuine)
 	ErrForked            error = reasonError(Forked)
+	ErrReacquiring       error = reasonError(Reacquiring)
 )
 
 type reasonError lease.Reason

@@ -14,12 +14,12 @@ import (
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	lic, err := client.Checkout(ctx, "cad")
+	lic, err := client.Checkout(ctx, "cad", client.WithReacquire())
 	if err != nil {
 		log.Fatal("no license: ", err)
 	}
 	defer lic.Close()
-	for ctx.Err() == nil && lic.Valid() {
+	for ctx.Err() == nil && lic.WaitValid(ctx) == nil {
 		work(ctx)
 	}
 }

@@ -221,6 +221,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	}
 	s.bindToCluster(a.cluster)
 	s.failures = 0
+	s.beatRefusal = nil
 	s.resuming = false
 	s.fullBeat = false
 	s.doubtUntil = 0
@@ -262,6 +263,11 @@ func (s *Session) beatFailed(gen uint64, overtakes bool, err error) error {
 		limit := s.plan(0).pauseLimit
 		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minSleep))
 		s.failures++
+		if e.Final {
+			s.beatRefusal = e
+			s.fullBeat = true // only an individual heartbeat clears the refusal
+			s.signalChange()
+		}
 	}
 	return err
 }

@@ -37,6 +37,14 @@ type leaseRecord struct {
 	published State
 	lost      chan struct{}
 	reason    lease.Reason
+	// lapsed is true if the lease had already passed its local deadline when the cluster reported it as lost.
+	lapsed bool
+	// reacquiring is true while the reported state is Lost and the session tries to get the seats again. denial is the
+	// error that made the session give up.
+	reacquiring bool
+	denial      *Error
+	// replacement is true once the application has been told that this lease replaces a lost one.
+	replacement bool
 	// claims counts the Lease objects that refer to this lease and have not been closed. A session that checks out the
 	// same item again gets the same lease.
 	claims int
@@ -53,10 +61,12 @@ type leaseRecord struct {
 // background until the lease is closed. A Lease is safe for concurrent use.
 type Lease struct {
 	s *Session
-	// h, claimed, closed and onDeadline are guarded by s.mu.
+	// h, claimed, closed and the functions are guarded by s.mu. The functions are pointers, so that Lease remains
+	// comparable.
 	h               *leaseRecord
 	claimed, closed bool
-	onDeadline      *func(Instant, lease.Reason) // a pointer, so that Lease remains comparable
+	onDeadline      *func(Instant, lease.Reason)
+	cancelAttempt   *context.CancelFunc
 	// owned is true if the package-level Checkout function created a client just for this lease. Closing the lease then
 	// also closes that client.
 	owned bool
@@ -117,6 +127,7 @@ func (h *leaseRecord) end(reason string) {
 		close(h.lost)
 	}
 	h.published = Lost
+	h.reacquiring = false
 }
 
 // publishState brings the lease's reported state up to date. If the state has changed, it updates the Lost channel and
@@ -124,11 +135,9 @@ func (h *leaseRecord) end(reason string) {
 func (s *Session) publishState(h *leaseRecord, now Instant) {
 	h.reportDeadline(now)
 	from, to := h.published, h.state(now)
-	if from == to {
-		return
-	}
 	h.published = to
 	switch {
+	case from == to:
 	case to == Lost:
 		switch {
 		case h.belief.Ended():
@@ -137,23 +146,57 @@ func (s *Session) publishState(h *leaseRecord, now Instant) {
 		case h.proven != nil && h.proven.missing:
 			h.reason = NotGenuine
 		default:
-			h.reason = lease.Reason(lease.ReleasedMissedHeartbeat.String())
+			h.reason = missedHeartbeat
 		}
 		close(h.lost)
 	case from == Lost:
 		h.reason = ""
+		h.denial = nil
 		h.lost = make(chan struct{})
 	}
-	fresh := h.fresh
-	h.fresh = false
-	if fresh || s.cfg.OnStateChange == nil {
+	wasReacquiring := h.reacquiring
+	h.reacquiring = to == Lost && s.mayReacquire(h)
+	if from == to && h.reacquiring == wasReacquiring {
+		return
+	}
+	s.signalChange()
+	if h.fresh {
+		h.fresh = false
 		return // a new lease is the checkout's result, not a state change
+	}
+	givenUp := h.claims == 0 || s.over != nil && s.over.Reason == Closed
+	if from == to && givenUp {
+		return
+	}
+	s.report(Change{Lease: &Lease{s: s, h: h}, From: from, To: to, Reason: h.reason, Reacquiring: h.reacquiring})
+}
+
+// nextChange returns a channel that is closed when any lease of the session may have changed. The caller must hold mu.
+func (s *Session) nextChange() <-chan struct{} {
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+	}
+	return s.changed
+}
+
+// signalChange closes the channel that nextChange has returned. The caller must hold mu.
+func (s *Session) signalChange() {
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
+}
+
+// report queues a call to OnStateChange. The caller must hold mu.
+func (s *Session) report(c Change) {
+	if s.cfg.OnStateChange == nil {
+		return
 	}
 	// Drop the oldest change, so that a blocked callback cannot make the queue grow without limit.
 	if len(s.changes) >= maxChanges {
 		s.changes = s.changes[1:]
 	}
-	s.changes = append(s.changes, Change{Lease: &Lease{s: s, h: h}, From: from, To: to, Reason: h.reason})
+	s.changes = append(s.changes, c)
 	if !s.delivering {
 		s.delivering = true
 		go s.deliver()
@@ -182,9 +225,12 @@ func (s *Session) deliver() {
 
 // end permanently marks a lease as lost and notifies the application. The caller must hold mu.
 func (s *Session) end(h *leaseRecord, reason lease.Reason) {
+	now := s.c.now()
+	h.lapsed = h.state(now) == Lost
 	h.belief.End()
 	h.reason = reason
-	s.publishState(h, s.c.now())
+	s.publishState(h, now)
+	s.signalChange() // a lease that was already lost can now be checked out again
 }
 
 // State returns the current state of the lease. It reads the local clock and does not use the network.
@@ -208,12 +254,12 @@ func (l *Lease) state(now Instant) State {
 }
 
 // Valid reports whether the application may use the seat now, which is the case if the lease is Active or
-// Expiring. It reads the local clock and does not use the network. If it returns false, [Lease.Reason] tells
+// Expiring. It reads the local clock and does not use the network. If it returns false, [Lease.Err] tells
 // you why.
 func (l *Lease) Valid() bool { return l.State() != Lost }
 
-// Lost returns a channel that is closed when the lease is lost or closed. If the lease becomes active again
-// after the cluster was unreachable, later calls return a new channel.
+// Lost returns a channel that is closed when the lease is lost or closed. If the lease becomes valid again,
+// later calls return a new channel.
 func (l *Lease) Lost() <-chan struct{} {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
@@ -336,6 +382,8 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 	l.stopWatching()
 	l.closed = true
 	l.startWatching() // reports that the lease has ended
+	l.abandonAttempt()
+	s.signalChange()
 	if l.claimed {
 		l.h.claims--
 	}
@@ -349,51 +397,6 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 		return nil
 	}
 	return s.checkInLease(ctx, l.h.ref.ID)
-}
-
-// Retake checks out the seats of a lost lease again, for example after a laptop has slept for longer than the lease's
-// TTL and grace period. After Retake, the lease has a new ID and fencing token. If the lease is still valid, Retake
-// does nothing.
-//
-// Retake does not wait for a free seat. Retake fails if an operator or the idle timeout revoked the lease.
-//
-//	for lic.Valid() || lic.Retake(ctx) == nil { … }
-func (l *Lease) Retake(ctx context.Context) error {
-	s := l.s
-	s.mu.Lock()
-	old := l.h
-	state := l.state(s.c.now())
-	closed := l.closed
-	item := Item{Feature: old.feature, Version: old.asked, Count: old.count, Accept: old.accept}
-	reason := old.reason
-	s.mu.Unlock()
-	switch {
-	case closed:
-		return closedError("lease")
-	case state != Lost:
-		return nil
-	case string(reason) == lease.ReleasedByAdmin.String(), string(reason) == lease.ReleasedTimeout.String():
-		return &Error{Reason: reason, Message: "the lease for " + item.Feature + " was revoked by an operator or the idle timeout: start a new checkout", Final: true}
-	}
-	leases, err := s.Checkout(ctx, item)
-	if err != nil {
-		return err
-	}
-	spare := leases[0]
-	s.mu.Lock()
-	if !l.closed && l.h == old {
-		l.stopWatching()
-		l.h, spare.h = spare.h, l.h
-		l.startWatching()
-		spare.claimed = l.claimed
-		l.claimed = true
-	}
-	s.mu.Unlock()
-	_ = spare.Close() // if the check-in fails, the session retries it
-	if !l.Valid() {
-		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the lease for " + item.Feature + " was lost again immediately after the checkout"}
-	}
-	return nil
 }
 
 // markForRelease invalidates a lease locally and queues it for check-in. The caller must hold mu.

@@ -43,6 +43,10 @@ func WithVariant(variant string) Option { return WithSession(SessionConfig{Varia
 // WithWait makes the checkout wait in the queue for up to d if no seat is free.
 func WithWait(d time.Duration) Option { return func(o *checkoutOptions) { o.wait = d } }
 
+// WithReacquire checks out the seat again in the background if it is lost, for example after the machine has slept. It
+// sets SessionConfig.Reacquire.
+func WithReacquire() Option { return WithSession(SessionConfig{Reacquire: true}) }
+
 // WithSession applies the non-zero fields of cfg to the session.
 func WithSession(cfg SessionConfig) Option {
 	return func(o *checkoutOptions) { overlay(&o.session, cfg) }
@@ -83,7 +87,7 @@ func overlay[T any](onto *T, from T) {
 // in the options or the environment.
 //
 // Checkout creates a client and a session for the lease. Closing the lease closes the client and the session, and
-// releases any other leases of that session. To recover from a lost lease, call [Lease.Retake] instead of closing it.
+// releases any other leases of that session. To recover from a lost lease, pass [WithReacquire].
 func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, error) {
 	var o checkoutOptions
 	Options(options...)(&o)

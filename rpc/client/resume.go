@@ -156,6 +156,7 @@ func (s *Session) mint() {
 	s.resuming = false
 	s.nextBeat = 0
 	s.failures = 0
+	s.beatRefusal = nil
 	s.doubtUntil = 0
 	s.cluster = ""
 	clear(s.returning) // these leases belonged to the old session ID

@@ -72,6 +72,13 @@ type SessionConfig struct {
 	// OnStateChange, if set, is called whenever a lease changes state. Calls are made in order, one at a
 	// time, and do not delay heartbeats.
 	OnStateChange func(Change)
+
+	// Reacquire makes the session check out lost seats again in the background, for example after the machine has slept
+	// or was offline. If no seat is free, the session waits in the queue. The lease is Lost until the seats are granted,
+	// and then has a new ID and fencing token. Use [Lease.WaitValid] to pause the program's work meanwhile.
+	//
+	// A seat stays lost if an operator or the idle timeout revoked it, or if the cluster denies it with a final error.
+	Reacquire bool
 }
 
 // Change describes a state transition of a lease. See SessionConfig.OnStateChange.
@@ -80,6 +87,11 @@ type Change struct {
 	From, To State
 	// Reason is why the lease was lost. Reason is empty unless the new state is Lost.
 	Reason lease.Reason
+	// Reacquiring is true if the new state is Lost and the session tries to get the seats again. If the session gives up
+	// later, it reports another change, from Lost to Lost.
+	Reacquiring bool
+	// Replaces is the ID of the lost lease whose seats the session has checked out again, or 0 for any other change.
+	Replaces lease.ID
 }
 
 // Session holds the leases of one run of an application, and renews all of them with one heartbeat. Create
@@ -118,8 +130,10 @@ type Session struct {
 	nextBeat         Instant
 	// listed is when the last request was sent whose response listed leases.
 	listed       Instant
-	wakesAt      Instant // when the heartbeat goroutine's timer fires next
-	failures     int     // number of consecutive failed heartbeats
+	wakesAt      Instant       // when the heartbeat goroutine's timer fires next
+	failures     int           // number of consecutive failed heartbeats
+	beatRefusal  *Error        // the cluster's final refusal of a heartbeat, until a heartbeat succeeds
+	changed      chan struct{} // see nextChange
 	held         map[lease.ID]*leaseRecord
 	borrowed     []*leaseRecord         // leases for borrowed seats, which heartbeats omit
 	returning    map[lease.ID]lease.Ref // leases that the application no longer uses and that await check-in
@@ -267,6 +281,7 @@ func (s *Session) stop() bool {
 		s.leaveBorrowed(h)
 	}
 	clear(s.held)
+	s.signalChange()
 	s.mu.Unlock()
 	s.cancel() // also cancels checkouts that are waiting for seats
 	<-s.exited
@@ -400,6 +415,7 @@ func (s *Session) fence(e *Error) *Error {
 		s.leaveBorrowed(h)
 	}
 	s.over = e
+	s.signalChange()
 	s.cancel()
 	return e
 }

@@ -80,7 +80,7 @@ func startCluster(t *testing.T) *cluster {
 		name  string
 		count int
 		grace string
-	}{{"draw", 5, "30m"}, {"plot", 5, "30m"}, {"single", 1, "30m"}, {"brief", 1, "3s"}, {"many", 100, "30m"}} {
+	}{{"draw", 5, "30m"}, {"plot", 5, "30m"}, {"single", 1, "30m"}, {"brief", 1, "3s"}, {"away", 5, "3s"}, {"nap", 1, "3s"}, {"many", 100, "30m"}} {
 		text += fmt.Sprintf("feature: %s\nversion: 1.0\ncount: %d\nexpiry: 2099-06-30\nserial: %[1]s\nshare: none\nborrow: 24h\nprofile: lifespan 6s grace %[3]s\n", f.name, f.count, f.grace)
 	}
 	file := filepath.Join(t.TempDir(), "licence")

@@ -2,13 +2,11 @@ package conformance_test
 
 import (
 	"flag"
-	"math"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,16 +23,17 @@ type language struct {
 	emulator       string   // runs the C driver of another platform
 	holdsNUL       bool     // in its strings
 	strained       bool     // its driver knows "strain"
+	interrupts     bool     // its driver knows "interrupt"
 	bundlesLibrary bool     // its package contains and loads libseatkeeper
 	ownTests       []string // programs that install.sh makes
 }
 
 var languages = []language{
 	{name: "wine", platform: "windows-amd64", emulator: "wine"},
-	{name: "dotnet", platform: native, holdsNUL: true, strained: true, bundlesLibrary: true},
-	{name: "java", platform: native, holdsNUL: true, strained: true, bundlesLibrary: true},
-	{name: "node", platform: native, holdsNUL: true, strained: true, bundlesLibrary: true},
-	{name: "python", platform: native, holdsNUL: true, bundlesLibrary: true, ownTests: []string{"test_package"}},
+	{name: "dotnet", platform: native, holdsNUL: true, strained: true, interrupts: true, bundlesLibrary: true},
+	{name: "java", platform: native, holdsNUL: true, strained: true, interrupts: true, bundlesLibrary: true},
+	{name: "node", platform: native, holdsNUL: true, strained: true, interrupts: true, bundlesLibrary: true},
+	{name: "python", platform: native, holdsNUL: true, interrupts: true, bundlesLibrary: true, ownTests: []string{"test_package"}},
 	{name: "c", platform: native, ownTests: []string{"library_test", "footprint"}},
 	{name: "cpp", platform: native, holdsNUL: true},
 	{name: "qemu", platform: "linux-arm64", emulator: "qemu-aarch64"},
@@ -65,20 +64,7 @@ var scenarios = []struct {
 		d.expect("show draw", before)
 		d.exit()
 	}},
-	{"a cut network ends the seat before the cluster frees it", func(m *machine) {
-		cable := layCable(m.t, m.Addresses[0])
-		d := m.start("SEATKEEPER_ADDR="+cable.address, "SEATKEEPER_FORWARD=1")
-		d.do("take brief")
-		cable.cut.Store(true)
-		m.awaitLeases(0)
-		d.expect("valid brief", "false")
-		d.expect("remaining brief", "0")
-		d.expect("show brief", "missed_heartbeat")
-		cable.cut.Store(false)
-		d.do("renew brief")
-		d.expect("show brief", m.shown("brief", false))
-		d.exit()
-	}},
+	{"a seat ends before the cluster frees it, and comes back", seatsOutlastOutages},
 	{"the proxy option reaches a server that has no direct route", func(m *machine) {
 		away := serverAway(m.t)
 		routes := map[string]string{strings.TrimPrefix(away, "SEATKEEPER_ADDR="): m.Addresses[0]}
@@ -112,6 +98,7 @@ var scenarios = []struct {
 		d.exit()
 	}},
 	{"two vendors share a cluster", twoVendors},
+	{"one string connects a workstation to a secured cluster", oneStringConnects},
 	{"refusals have reasons, and waiting can be cancelled", func(m *machine) {
 		other := filepath.Join(m.t.TempDir(), "other")
 		m.command("checkout", "single", "--state", other)
@@ -182,14 +169,7 @@ var scenarios = []struct {
 		draw, plot := m.shown("draw", false), m.shown("plot", false)
 		m.killLeader()
 		m.awaitLeases(2)
-		before := math.MaxInt
-		eventually(m.t, "the new leader answers a heartbeat", func() bool {
-			d.send("remaining draw")
-			now, err := strconv.Atoi(d.read())
-			must(m.t, err)
-			before = min(before, now)
-			return now > before
-		})
+		d.awaitHeartbeat("draw")
 		d.do("renew plot")
 		d.expect("show draw", draw)
 		d.expect("show plot", plot)

@@ -3,8 +3,8 @@
 
 int main() {
     try {
-        auto seat = seatkeeper::checkout("cad");
-        for (int step = 0; step < 3 && seat.valid(); step++)
+        auto seat = seatkeeper::checkout("cad", {{"reacquire", "true"}});
+        for (int step = 0; step < 3 && seat.wait_valid(); step++)
             std::cout << "working\n";
     } catch (const seatkeeper::error &error) {
         std::cerr << "no license: " << error.what() << '\n';

@@ -1,11 +1,12 @@
+import io.github.seatkeeper.Options;
 import io.github.seatkeeper.Seat;
 import io.github.seatkeeper.Seatkeeper;
 import io.github.seatkeeper.SeatkeeperException;
 
 class Example {
   public static void main(String[] args) throws InterruptedException {
-    try (Seat seat = Seatkeeper.checkout("cad")) {
-      for (int step = 0; step < 3 && seat.isValid(); step++) {
+    try (Seat seat = Seatkeeper.checkout("cad", new Options().reacquire(true))) {
+      for (int step = 0; step < 3 && seat.waitValid(); step++) {
         System.out.println("working");
       }
     } catch (SeatkeeperException e) {

@@ -1,8 +1,8 @@
 import { checkout } from "seatkeeper";
 
 try {
-  const seat = await checkout("cad");
-  for (let step = 0; step < 3 && seat.valid; step++) console.log("working");
+  const seat = await checkout("cad", { reacquire: true });
+  for (let step = 0; step < 3 && (await seat.waitValid()); step++) console.log("working");
   await seat.close();
 } catch (error) {
   console.error(`no license: ${error.message}`);

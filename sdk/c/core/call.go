@@ -131,6 +131,8 @@ func executeForSeat(c *C.call, s *seat) error {
 		now, why := s.wait(state(c.number), duration(int64(c.millis)))
 		c.result = C.uint64_t(now)
 		return why
+	case C.OP_WAIT_VALID:
+		return s.waitValid(duration(int64(c.millis)))
 	case C.OP_ON_CHANGE:
 		if c.listener.callback == nil {
 			return invalid("the callback is NULL")

@@ -13,6 +13,7 @@ typedef enum {
     OP_CHECKIN,
     OP_REMAINING,
     OP_WAIT,
+    OP_WAIT_VALID,
     OP_ON_CHANGE,
     OP_RENEW,
     OP_BORROW,

@@ -31,21 +31,3 @@ func describe(err error) (reason, message string) {
 	}
 	return reason, strings.ReplaceAll(message, "\n", "; ")
 }
-
-var lossMessages = map[string]string{
-	lease.ReleasedMissedHeartbeat.String(): "the license server could not be reached in time to renew it",
-	lease.ReleasedByAdmin.String():         "an operator revoked it",
-	string(lease.SessionUnknown):           "this program's session no longer exists on the license server",
-	string(lease.Fenced):                   "another instance of the program took it over",
-	string(offline.Expired):                "its borrow period has expired",
-	string(offline.ClockBack):              "this machine's clock was set back",
-}
-
-// The loss function returns an error that explains why a lease is no longer valid.
-func loss(l *client.Lease) error {
-	// The lease may have become valid again since the caller checked, and then its reason is empty. Only a lease that
-	// was lost to missed heartbeats can become valid again, so missed heartbeats are the default reason.
-	reason := cmp.Or(string(l.Reason()), lease.ReleasedMissedHeartbeat.String())
-	why := cmp.Or(lossMessages[reason], strings.ReplaceAll(reason, "_", " "))
-	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " was lost: " + why}
-}

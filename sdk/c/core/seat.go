@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -69,15 +71,35 @@ func (s *seat) state() (state, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch now := l.State(); {
-	case now == client.Expiring:
+	loss := l.Err()
+	switch {
+	case loss == nil && l.State() == client.Expiring:
 		return expiring, nil
-	case now == client.Active, s.bridged() > 0:
+	case loss == nil, s.bridged() > 0:
 		return active, nil
 	case s.ctx.Err() != nil:
 		return lost, errSeatClosed
 	}
-	return lost, loss(l)
+	return lost, loss
+}
+
+// A status is everything whose change the program is notified of. It includes the lease, so that a seat that was lost and
+// granted again between two checks counts as changed.
+type status struct {
+	state       state
+	reacquiring bool
+	lease       lease.ID
+}
+
+func (s *seat) status() (status, error) {
+	now, why := s.state()
+	l, err := s.granted()
+	if err != nil {
+		return status{state: now}, why
+	}
+	e, _ := errors.AsType[*client.Error](why)
+	reacquiring := now == lost && e != nil && !e.Final && e.Reason != client.Closed
+	return status{state: now, reacquiring: reacquiring, lease: l.ID()}, why
 }
 
 func (s *seat) remaining() time.Duration {
@@ -90,24 +112,40 @@ func (s *seat) remaining() time.Duration {
 	return max(l.Remaining(), s.bridged())
 }
 
-func (s *seat) wait(known state, timeout time.Duration) (state, error) {
+// The await method returns the seat's status as soon as done accepts it, the seat is closed or the timeout has passed. A
+// negative timeout never passes.
+func (s *seat) await(timeout time.Duration, done func(status) bool) (status, error) {
 	var over <-chan time.Time
 	if timeout > 0 {
 		over = time.After(timeout)
 	}
 	for {
-		changed := s.session.nextChange() // get the channel before reading the state, so that no change is missed
-		if now, why := s.state(); now != known || timeout == 0 {
+		changed := s.session.nextChange() // get the channel before reading the status, so that no change is missed
+		if now, why := s.status(); done(now) || timeout == 0 {
 			return now, why
 		}
 		select {
 		case <-changed:
 		case <-s.ctx.Done():
-			return lost, errSeatClosed
+			return status{state: lost}, errSeatClosed
 		case <-over:
-			return s.state()
+			return s.status()
 		}
 	}
+}
+
+func (s *seat) wait(known state, timeout time.Duration) (state, error) {
+	now, why := s.await(timeout, func(now status) bool { return now.state != known })
+	return now.state, why
+}
+
+func (s *seat) waitValid(timeout time.Duration) error {
+	now, why := s.await(timeout, func(now status) bool { return now.state != pending && !now.reacquiring })
+	if now.reacquiring {
+		_, message := describe(why)
+		return &client.Error{Reason: client.Reacquiring, Message: message}
+	}
+	return why
 }
 
 // callbackTurn is a lock that allows only one callback to run at a time in the whole process. A callback can therefore
@@ -118,12 +156,14 @@ var callbackTurn = make(chan struct{}, 1)
 // closed.
 func (s *seat) watch(callback func(state)) {
 	s.watched.Store(true)
-	for now, _ := s.state(); s.ctx.Err() == nil; now, _ = s.wait(now, -1) {
+	last, _ := s.status()
+	for s.ctx.Err() == nil {
 		callbackTurn <- struct{}{}
 		if s.ctx.Err() == nil {
-			callback(now)
+			callback(last.state)
 		}
 		<-callbackTurn
+		last, _ = s.await(-1, func(now status) bool { return now != last })
 	}
 }
 
@@ -166,6 +206,10 @@ func (s *seat) detail(name string) (string, error) {
 	l, err := s.granted()
 	if err != nil {
 		return "", err
+	}
+	if name == "revision" {
+		now, _ := s.status()
+		return fmt.Sprintf("%d-%d-%t", now.lease, now.state, now.reacquiring), nil
 	}
 	license, expires := l.License(), ""
 	if key, ok := strings.CutPrefix(name, "attribute."); ok {

@@ -3,9 +3,10 @@
  *     libseatkeeper - client library for the Seatkeeper floating license server
  *
  * SYNOPSIS
- *     seatkeeper_session session = seatkeeper_open(NULL, NULL);
+ *     const char *options[] = {"reacquire=true", NULL};
+ *     seatkeeper_session session = seatkeeper_open(options, NULL);
  *     seatkeeper_seat seat = seatkeeper_checkout(session, "cad", 1, 0, NULL);
- *     while (seatkeeper_valid(seat))
+ *     while (seatkeeper_wait_valid(seat, -1, NULL))
  *         work();
  *     seatkeeper_close(session, NULL);
  *
@@ -14,7 +15,8 @@
  * DESCRIPTION
  *     A program opens a session and checks out seats of the features that it needs. Background
  *     threads renew the seats with a heartbeat, follow the cluster's leader and retry failed
- *     requests. The program calls seatkeeper_valid regularly to see whether it may continue.
+ *     requests. The program calls seatkeeper_wait_valid or seatkeeper_valid regularly to see
+ *     whether it may continue.
  *
  *     Sessions and seats are identified by numeric handles. Handles are never reused, and 0 is
  *     never a valid handle. It is safe to pass a closed handle; the call fails with the reason
@@ -26,7 +28,8 @@
  * THREAD SAFETY
  *     You can call any function from any thread, including from a callback. Do not call the
  *     library from a signal handler, or from DllMain while a DLL is loading. No function is a
- *     pthread cancellation point.
+ *     pthread cancellation point. To interrupt a call that waits, close its seat or its session
+ *     from another thread.
  *
  * ERRORS
  *     A function that fails returns 0 or false. It stores the error in *error unless error is
@@ -39,6 +42,7 @@
  *     license_expired  The license has expired.
  *     unreachable      The license server could not be reached.
  *     not_genuine      The license was not signed with any of the vendor_key options.
+ *     reacquiring      The seat is lost, and the library is still trying to get it again.
  *     invalid          An argument or option is invalid.
  *     closed           The session or seat has been closed.
  *     after_fork       The call was made in a forked child process. See FORK.
@@ -75,7 +79,8 @@
  * ENVIRONMENT
  *     SEATKEEPER_ADDR, SEATKEEPER_TOKEN and the other SEATKEEPER_ variables provide defaults
  *     for options that you do not pass to seatkeeper_open. Each call to seatkeeper_open reads the
- *     environment again.
+ *     environment again. If no option or variable gives an address, the library uses the
+ *     connection that "seatkeeper connect" has saved for the user or the machine.
  */
 #ifndef SEATKEEPER_H
 #define SEATKEEPER_H
@@ -128,7 +133,11 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  * vendor_key and application.
  *
  * Connection:
- *     servers        Comma-separated node addresses, such as "https://a:7800,https://b:7800".
+ *     servers        Comma-separated node addresses, such as "https://a:7800,https://b:7800",
+ *                    or a connection string. Do not log it, because it can hold an access token.
+ *     connection_file
+ *                    Your program's own file with a connection string. If it exists, it takes
+ *                    precedence over the connection that "seatkeeper connect" has saved.
  *     token          The access token.
  *     tenant         The tenant whose licenses are used.
  *     ca_cert        PEM file of the CA that signed the servers' certificates.
@@ -163,7 +172,11 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *     mark_file      The file in which each cluster's log position is recorded, in order to
  *                    detect a copied or rolled-back cluster.
  *
- * Crash recovery:
+ * Recovery:
+ *     reacquire      Boolean. Check out a lost seat again in the background, for example after
+ *                    the machine has slept, and wait in the queue if no seat is free. The seat
+ *                    is SEATKEEPER_LOST until then, and gets a new fencing token. It stays lost
+ *                    if it was revoked, or if the cluster denies it permanently.
  *     application    A name under which the session is saved, so that the program gets the
  *                    same seats back if it restarts after a crash.
  *     state_file     The file in which the session is saved. It overrides application.
@@ -250,6 +263,17 @@ SEATKEEPER_API bool seatkeeper_checkin(seatkeeper_seat seat, seatkeeper_error *e
 SEATKEEPER_API bool seatkeeper_valid(seatkeeper_seat seat);
 
 /*
+ * Like seatkeeper_valid, but waits for up to timeout_ms while the seat is pending or the library
+ * is trying to get it again (see the option reacquire). A negative timeout waits indefinitely.
+ * For a valid seat, the call is as fast as seatkeeper_valid. In a forked child, it never waits.
+ *
+ * If the library is still trying to get a lost seat when the time is over, the reason is
+ * "reacquiring". For a seat that stays lost, the call fails at once with the reason for the loss.
+ */
+SEATKEEPER_API bool seatkeeper_wait_valid(seatkeeper_seat seat, int64_t timeout_ms,
+                                          seatkeeper_error *error);
+
+/*
  * Returns how long the seat stays valid without further contact with the cluster, or 0 if the seat
  * is not valid.
  */
@@ -261,7 +285,7 @@ SEATKEEPER_API int64_t seatkeeper_remaining_ms(seatkeeper_seat seat);
  * indefinitely. If the result is SEATKEEPER_LOST, *error explains why.
  *
  * A seat that was lost because the cluster was unreachable becomes active again if the connection
- * recovers while the cluster still holds its lease.
+ * recovers while the cluster still holds its lease, or if the option reacquire is set.
  */
 SEATKEEPER_API seatkeeper_state seatkeeper_wait(seatkeeper_seat seat, seatkeeper_state known,
                                                 int64_t timeout_ms, seatkeeper_error *error);
@@ -274,6 +298,9 @@ typedef void (*seatkeeper_callback)(seatkeeper_seat seat, seatkeeper_state state
  * state. Callbacks run one at a time on the library's threads, and do not delay heartbeats. On
  * Linux, those threads have 2 MiB of stack.
  *
+ * The callback can get the same state twice in a row: when the seat has a new fencing token, and
+ * when the library stops trying to get a lost seat again.
+ *
  * seatkeeper_checkin and seatkeeper_close wait for a running callback to finish, so you can free
  * context after they return.
  */
@@ -281,10 +308,9 @@ SEATKEEPER_API bool seatkeeper_on_change(seatkeeper_seat seat, seatkeeper_callba
                                          void *context, seatkeeper_error *error);
 
 /*
- * Renews a seat immediately. The library renews seats automatically, so you mainly need this
- * function to recover a lost seat, for example after a long sleep. A lost seat is checked out again
- * and gets a new fencing token, unless an operator revoked it. A borrowed seat is extended by a
- * full borrow period from now.
+ * Renews a seat immediately. The library renews seats automatically, so few programs need this
+ * function. A lost seat is checked out again without waiting and gets a new fencing token, unless
+ * an operator revoked it. A borrowed seat is extended by a full borrow period from now.
  */
 SEATKEEPER_API bool seatkeeper_renew(seatkeeper_seat seat, seatkeeper_error *error);
 
@@ -322,6 +348,8 @@ SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *er
  *     variant        Free text from the vendor, such as an edition.
  *     expires        When the license expires, such as "2031-01-01T00:00:00Z". It is empty
  *                    if the license never expires.
+ *     revision       An opaque text that changes whenever seatkeeper_on_change would report a
+ *                    change. Poll it if your program cannot take callbacks from other threads.
  *     attribute.KEY  The value of the license's attribute KEY, such as "attribute.cores". The case
  *                    of KEY is ignored. The result is empty if there is no such attribute.
  *     attributes     All attributes in the form KEY=value, separated by line feeds. The keys are in

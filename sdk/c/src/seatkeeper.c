@@ -239,6 +239,15 @@ bool seatkeeper_valid(seatkeeper_seat seat) {
     return state == SEATKEEPER_ACTIVE || state == SEATKEEPER_EXPIRING;
 }
 
+bool seatkeeper_wait_valid(seatkeeper_seat seat, int64_t timeout_ms, seatkeeper_error *error) {
+    const deadline *table = deadlines;
+    if (table && before_deadline(table, seat))
+        return true;
+    if (seatkeeper_platform_forked())
+        return fail(&ended_in_parent, error);
+    return perform(&(call){.op = OP_WAIT_VALID, .handle = seat, .millis = timeout_ms}, error);
+}
+
 int64_t seatkeeper_remaining_ms(seatkeeper_seat seat) {
     return (int64_t)result_of(&(call){.op = OP_REMAINING, .handle = seat}, NULL);
 }

@@ -1,6 +1,7 @@
 /* Conformance test driver. ../../conformance/doc_test.go describes its commands. */
 #include <inttypes.h>
 #include <seatkeeper.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,9 +43,31 @@ static bool tuned(const char *feature) {
     return other && seatkeeper_checkout(other, feature, 1, 0, NULL);
 }
 
+static atomic_bool heard_loss;
+
+static void hear(seatkeeper_seat seat, seatkeeper_state state, void *context) {
+    (void)seat;
+    (void)context;
+    heard_loss = state == SEATKEEPER_LOST;
+}
+
+static bool keep(const char *feature, seatkeeper_seat *seat) {
+    const char *options[] = {settings[0], "user=Zoë 李", "reacquire=true",
+                             "connection_file=connection.txt", NULL};
+    *seat = seatkeeper_checkout(seatkeeper_open(options, NULL), feature, 1, 0, NULL);
+    return *seat && seatkeeper_on_change(*seat, hear, NULL, NULL);
+}
+
+static bool reacquiring(seatkeeper_seat seat) {
+    seatkeeper_error why;
+    return !seatkeeper_wait_valid(seat, 0, &why) && !strcmp(why.reason, "reacquiring");
+}
+
 static bool act(const char *command, const char *feature, seatkeeper_seat *seat) {
     if (!strcmp(command, "tuned"))
         return tuned(feature);
+    if (!strcmp(command, "keep"))
+        return keep(feature, seat);
     if (!strcmp(command, "take"))
         return (*seat = seatkeeper_checkout(session, feature, 1, 0, NULL)) != 0;
     if (!strcmp(command, "queue"))
@@ -76,6 +99,12 @@ static bool run(const char *command, const char *feature) {
         return terms(*seat);
     if (!strcmp(command, "valid"))
         return puts(seatkeeper_valid(*seat) ? "true" : "false") >= 0;
+    if (!strcmp(command, "await"))
+        return puts(seatkeeper_wait_valid(*seat, -1, NULL) ? "true" : "false") >= 0;
+    if (!strcmp(command, "reacquiring"))
+        return puts(reacquiring(*seat) ? "true" : "false") >= 0;
+    if (!strcmp(command, "heard"))
+        return puts(heard_loss ? "lost" : "valid") >= 0;
     if (!strcmp(command, "remaining"))
         return printf("%" PRId64 "\n", seatkeeper_remaining_ms(*seat)) > 0;
     return act(command, feature, seat) && puts("ok") >= 0;

@@ -1,8 +1,8 @@
 // Header-only C++17 interface to libseatkeeper, the client library for the Seatkeeper floating
 // license server.
 //
-//     auto seat = seatkeeper::checkout("cad");
-//     while (seat.valid())
+//     auto seat = seatkeeper::checkout("cad", {{"reacquire", "true"}});
+//     while (seat.wait_valid())
 //         work();
 //
 // seatkeeper.h describes the options, the error reasons, and the handling of signals and fork.
@@ -19,6 +19,7 @@
 #include <sstream>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -84,6 +85,7 @@ struct library {
     decltype(&seatkeeper_renew) renew = seatkeeper_renew;
     decltype(&seatkeeper_borrow) borrow = seatkeeper_borrow;
     decltype(&seatkeeper_return) return_borrowed = seatkeeper_return;
+    decltype(&seatkeeper_wait_valid) wait_valid = seatkeeper_wait_valid;
 
     template <class T> T checked(T result) const {
         if (!result)
@@ -147,6 +149,20 @@ public:
     /// Returns whether the program may use the seat now. It reads the local clock and does not use
     /// the network.
     [[nodiscard]] bool valid() const noexcept { return api().valid(number_); }
+
+    /// Like valid, but waits while the library is trying to get a lost seat again, which requires
+    /// the option reacquire. A negative timeout waits indefinitely. To interrupt the wait, close
+    /// the seat from another thread.
+    [[nodiscard]] bool
+    wait_valid(std::chrono::milliseconds timeout = std::chrono::milliseconds(-1)) const noexcept {
+        return api().wait_valid(number_, timeout.count(), nullptr);
+    }
+
+    /// Returns whether the seat is lost and the library is trying to get it again.
+    [[nodiscard]] bool reacquiring() const noexcept {
+        seatkeeper_error why{};
+        return !api().wait_valid(number_, 0, &why) && std::string_view(why.reason) == "reacquiring";
+    }
 
     /// Throws an error that explains why the seat is not valid. Does nothing if it is valid.
     void ensure_valid() const { api().checked(valid()); }

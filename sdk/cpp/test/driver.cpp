@@ -1,4 +1,5 @@
 // Conformance test driver. ../../conformance/doc_test.go describes its commands.
+#include <atomic>
 #include <future>
 #include <iostream>
 #include <map>
@@ -8,6 +9,16 @@ using namespace std::chrono_literals;
 
 static std::map<std::string, seatkeeper::seat> seats;
 static std::string key;
+static std::atomic<bool> heard_loss;
+
+static seatkeeper::seat keep(const std::string &feature) {
+    auto seat = seatkeeper::checkout(feature, {{"vendor_key", key},
+                                               {"user", "Zoë 李"},
+                                               {"reacquire", "true"},
+                                               {"connection_file", "connection.txt"}});
+    seat.on_change([](auto state) { heard_loss = state == seatkeeper::seat_state::lost; });
+    return seat;
+}
 
 static void await_loss(seatkeeper::seat &seat) {
     auto lost = std::make_shared<std::promise<void>>();
@@ -61,6 +72,14 @@ static std::string run(const seatkeeper::session &session, const std::string &co
         seats.insert_or_assign(feature, session.checkout(feature, 1, command == "take" ? 0h : 1h));
     else if (command == "tuned")
         seats.insert_or_assign(feature, tuned().checkout(feature));
+    else if (command == "keep")
+        seats.insert_or_assign(feature, keep(feature));
+    else if (command == "await")
+        return seats.at(feature).wait_valid() ? "true" : "false";
+    else if (command == "reacquiring")
+        return seats.at(feature).reacquiring() ? "true" : "false";
+    else if (command == "heard")
+        return heard_loss ? "lost" : "valid";
     else if (command == "terms")
         return terms(seats.at(feature));
     else if (command == "renew")

@@ -2,8 +2,8 @@ using Seatkeeper;
 
 try
 {
-    await using var seat = await Seat.CheckoutAsync("cad");
-    for (var step = 0; step < 3 && seat.IsValid; step++) Console.WriteLine("working");
+    await using var seat = await Seat.CheckoutAsync("cad", new() { Reacquire = true });
+    for (var step = 0; step < 3 && await seat.WaitValidAsync(); step++) Console.WriteLine("working");
 }
 catch (SeatkeeperException error)
 {

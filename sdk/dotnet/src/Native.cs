@@ -60,6 +60,9 @@ internal static partial class Native
     internal static partial byte seatkeeper_valid(ulong seat);
 
     [LibraryImport(Library)]
+    internal static partial byte seatkeeper_wait_valid(ulong seat, long timeoutMs, nint error = 0);
+
+    [LibraryImport(Library)]
     internal static partial long seatkeeper_remaining_ms(ulong seat);
 
     [LibraryImport(Library)]

@@ -11,14 +11,43 @@ namespace Seatkeeper;
 public sealed class Seat : IDisposable, IAsyncDisposable
 {
     private readonly ulong _handle;
+    private readonly object _handlersLock = new();
     private Session? _ownSession;
+    private EventHandler<SeatChangedEventArgs>? _handlers;
+    private bool _watching;
 
     internal Seat(ulong handle) => _handle = handle;
+
+    /// <summary>
+    /// Occurs after each change of the seat until the seat is disposed. It can report the same state twice in a row: when
+    /// the seat has a new fencing token, and when the library stops trying to get a lost seat again. Handlers run in the
+    /// synchronization context in which the first one was added, such as that of a UI thread.
+    /// </summary>
+    public event EventHandler<SeatChangedEventArgs>? Changed
+    {
+        add
+        {
+            lock (_handlersLock)
+            {
+                _handlers += value;
+                if (_watching) return;
+                _watching = true;
+            }
+            Watch();
+        }
+        remove
+        {
+            lock (_handlersLock) _handlers -= value;
+        }
+    }
 
     /// <summary>
     /// Gets whether the program may use the seat now. The check reads the local clock and does not use the network.
     /// </summary>
     public bool IsValid => seatkeeper_valid(_handle) != 0;
+
+    /// <summary>Gets whether the seat is lost and the library is trying to get it again.</summary>
+    public bool IsReacquiring => Settled() is null;
 
     /// <summary>Gets the current state of the seat.</summary>
     public SeatState State => seatkeeper_wait(_handle, SeatState.Lost, 0);
@@ -60,6 +89,20 @@ public sealed class Seat : IDisposable, IAsyncDisposable
     /// <exception cref="SeatkeeperException">The seat is not valid. The exception explains why.</exception>
     public void EnsureValid() => Checked(IsValid);
 
+    /// <summary>
+    /// Returns whether the seat is valid, but first waits while it <see cref="IsReacquiring"/>. If the seat stays lost,
+    /// <see cref="EnsureValid"/> explains why.
+    /// </summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    public async Task<bool> WaitValidAsync(CancellationToken cancellationToken = default)
+    {
+        while (true)
+        {
+            if (Settled() is { } valid) return valid;
+            await Task.Delay(LongestPauseMs, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Waits until the state differs from <paramref name="known"/> or the seat is disposed.</summary>
     /// <param name="known">The state that the caller last saw.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
@@ -96,24 +139,39 @@ public sealed class Seat : IDisposable, IAsyncDisposable
     public string? GetAttribute(string key) => Detail($"attribute.{CString(key)}") is { Length: > 0 } value ? value : null;
 
     /// <summary>
-    /// Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed automatically, so
-    /// you mainly need this method after the machine has been asleep or offline.
+    /// Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed automatically, and
+    /// <see cref="SessionOptions.Reacquire"/> recovers lost ones, so few programs need this method.
     /// </summary>
     /// <exception cref="SeatkeeperException">The renewal failed, or an operator revoked the seat.</exception>
-    public Task RenewAsync() => Task.Run(() => Checked(seatkeeper_renew(_handle)));
+    public Task RenewAsync() => RenewAsync(CancellationToken.None);
+
+    /// <inheritdoc cref="RenewAsync()"/>
+    /// <param name="cancellationToken">Cancels the wait. A request that was already sent may still take effect.</param>
+    public Task RenewAsync(CancellationToken cancellationToken) =>
+        RunAsync(() => Checked(seatkeeper_renew(_handle)), cancellationToken);
 
     /// <summary>Borrows the seat, so that this and later runs of the program can use it offline.</summary>
     /// <param name="term">How long to borrow the seat for.</param>
     /// <exception cref="SeatkeeperException">Borrowing was denied, or the cluster is unreachable.</exception>
-    public Task BorrowAsync(TimeSpan term) => Task.Run(() => Checked(seatkeeper_borrow(_handle, Milliseconds(term))));
+    public Task BorrowAsync(TimeSpan term) => BorrowAsync(term, CancellationToken.None);
+
+    /// <inheritdoc cref="BorrowAsync(TimeSpan)"/>
+    /// <param name="term">How long to borrow the seat for.</param>
+    /// <param name="cancellationToken">Cancels the wait. A request that was already sent may still take effect.</param>
+    public Task BorrowAsync(TimeSpan term, CancellationToken cancellationToken) =>
+        RunAsync(() => Checked(seatkeeper_borrow(_handle, Milliseconds(term))), cancellationToken);
 
     /// <summary>Returns a borrowed seat to the cluster early, and disposes it.</summary>
     /// <exception cref="SeatkeeperException">The seat is not borrowed, or the cluster is unreachable.</exception>
-    public Task ReturnBorrowedAsync() => Task.Run(() =>
+    public Task ReturnBorrowedAsync() => ReturnBorrowedAsync(CancellationToken.None);
+
+    /// <inheritdoc cref="ReturnBorrowedAsync()"/>
+    /// <param name="cancellationToken">Cancels the wait. A request that was already sent may still take effect.</param>
+    public Task ReturnBorrowedAsync(CancellationToken cancellationToken) => RunAsync(() =>
     {
         Checked(seatkeeper_return(_handle));
         Dispose();
-    });
+    }, cancellationToken);
 
     /// <summary>
     /// Releases the seat. If the cluster is unreachable, the seat becomes free when its lease expires. A borrowed seat
@@ -130,6 +188,42 @@ public sealed class Seat : IDisposable, IAsyncDisposable
 
     internal bool IsGrantedWithin(long milliseconds) =>
         Checked(seatkeeper_wait(_handle, Pending, milliseconds)) != Pending;
+
+    private static Task RunAsync(Action call, CancellationToken cancellationToken) =>
+        Task.Run(call, cancellationToken).WaitAsync(cancellationToken);
+
+    /// <summary>Returns whether the seat is valid, or null if the library is still trying to get it.</summary>
+    private bool? Settled()
+    {
+        if (seatkeeper_wait_valid(_handle, 0) != 0) return true;
+        return LastError().Reason == "reacquiring" ? null : false;
+    }
+
+    // The method is async void, so that a handler's exception is raised like that of any other event.
+    private async void Watch()
+    {
+        var seen = Revision();
+        while (seen is not null)
+        {
+            await Task.Delay(LongestPauseMs).ConfigureAwait(true);
+            var revision = Revision();
+            if (revision is not null && revision != seen) _handlers?.Invoke(this, new(State));
+            seen = revision;
+        }
+    }
+
+    /// <summary>Returns a text that differs after each change of the seat, or null once it is disposed.</summary>
+    private string? Revision()
+    {
+        try
+        {
+            return Detail("revision");
+        }
+        catch (SeatkeeperException)
+        {
+            return null;
+        }
+    }
 
     private string Detail(string name)
     {

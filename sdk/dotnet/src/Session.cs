@@ -81,6 +81,16 @@ public sealed class Session : IDisposable, IAsyncDisposable
         }
     }
 
+    /// <inheritdoc cref="Checkout(string, int, TimeSpan)"/>
+    /// <param name="feature">
+    /// A feature name such as "cad", optionally with a minimum version, as in "cad:2026.1".
+    /// </param>
+    /// <param name="count">The number of seats.</param>
+    /// <param name="wait">How long to wait in the queue if no seat is free.</param>
+    /// <param name="cancellationToken">Cancels the checkout and removes it from the queue.</param>
+    public Seat Checkout(string feature, int count, TimeSpan wait, CancellationToken cancellationToken) =>
+        CheckoutAsync(feature, count, wait, cancellationToken).GetAwaiter().GetResult();
+
     /// <summary>Releases all seats of the session, and cancels its pending checkouts.</summary>
     public void Dispose() => seatkeeper_close(_handle);
 

@@ -12,10 +12,16 @@ public sealed class SessionOptions
     public TimeSpan? Timeout { get; init; }
 
     /// <summary>
-    /// The addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800". Defaults to
-    /// SEATKEEPER_ADDR.
+    /// The addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800", or a connection
+    /// string. Defaults to SEATKEEPER_ADDR, or else to the connection that "seatkeeper connect" has saved.
     /// </summary>
     public string? Servers { get; init; }
+
+    /// <summary>
+    /// Your program's own file with a connection string. If it exists, it takes precedence over the connection that
+    /// "seatkeeper connect" has saved.
+    /// </summary>
+    public string? ConnectionFile { get; init; }
 
     /// <summary>Whether to reject licenses that are not bound to their cluster. Requires vendor keys.</summary>
     public bool RequireBound { get; init; }
@@ -132,11 +138,18 @@ public sealed class SessionOptions
     /// </summary>
     public TimeSpan? RetryInterval { get; init; }
 
+    /// <summary>
+    /// Whether to check out a lost seat again in the background, for example after the machine has slept, and to wait in
+    /// the queue if no seat is free. The seat is not valid until then. A seat that was revoked stays lost.
+    /// </summary>
+    public bool Reacquire { get; init; }
+
     internal string[] Spell() =>
     [
         .. VendorKeys.Select(key => $"vendor_key={key}"),
         .. Optional("timeout_ms", Timeout),
         $"servers={Servers}",
+        $"connection_file={ConnectionFile}",
         $"require_bound={RequireBound}",
         $"refuse_forked={RefuseForked}",
         $"application={Application}",
@@ -165,6 +178,7 @@ public sealed class SessionOptions
         .. Optional("attempt_timeout_ms", AttemptTimeout),
         .. Optional("retry_count", RetryCount),
         .. Optional("retry_interval_ms", RetryInterval),
+        $"reacquire={Reacquire}",
     ];
 
     private static string[] Optional(string name, long? value) =>

@@ -14,6 +14,7 @@ var session = new Session(new()
 });
 var seats = new Dictionary<string, Seat>();
 var hour = TimeSpan.FromHours(1);
+var heard = SeatState.Active;
 
 while (Console.ReadLine()?.Split(' ') is [var command, var feature])
 {
@@ -33,6 +34,15 @@ async Task<string> Run(string command, string feature)
     {
         case "take": seats[feature] = await session.CheckoutAsync(feature); break;
         case "queue": seats[feature] = session.Checkout(feature, wait: hour); break;
+        case "keep":
+            seats[feature] = await Seat.CheckoutAsync(feature, Keeping());
+            seats[feature].Changed += (_, change) => heard = change.State;
+            break;
+        case "heard": return heard == SeatState.Lost ? "lost" : "valid";
+        case "await": return await seats[feature].WaitValidAsync() ? "true" : "false";
+        case "reacquiring": return seats[feature].IsReacquiring ? "true" : "false";
+        case "interrupt":
+            return await IsCanceled(seats[feature].WaitValidAsync) && await IsCanceled(seats[feature].RenewAsync) ? "ok" : "not canceled";
         case "renew": await seats[feature].RenewAsync(); break;
         case "borrow": await seats[feature].BorrowAsync(hour); break;
         case "return": await seats[feature].ReturnBorrowedAsync(); break;
@@ -57,6 +67,15 @@ async Task<string> Run(string command, string feature)
     return "ok";
 }
 
+SessionOptions Keeping() => new()
+{
+    VendorKeys = [args[0]],
+    User = "Zoë 李",
+    Reacquire = true,
+    Timeout = hour,
+    ConnectionFile = "connection.txt",
+};
+
 SessionOptions Tuned() => new()
 {
     VendorKeys = [args[0]],
@@ -76,6 +95,12 @@ async Task<string> Cancel(string feature)
     source.Cancel();
     await Task.WhenAny(waiting);
     return waiting.IsCanceled ? "ok" : "not cancelled";
+}
+
+static async Task<bool> IsCanceled(Func<CancellationToken, Task> call)
+{
+    using var source = new CancellationTokenSource(200);
+    return (await Task.WhenAny(call(source.Token))).IsCanceled;
 }
 
 // The runtime uses signals to detect null references and to pause threads for garbage collection.

@@ -2,6 +2,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.github.seatkeeper.Options;
 import io.github.seatkeeper.Seat;
+import io.github.seatkeeper.Seatkeeper;
 import io.github.seatkeeper.SeatkeeperException;
 import io.github.seatkeeper.Session;
 import java.io.PrintStream;
@@ -11,7 +12,9 @@ import java.time.ZoneOffset;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Scanner;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 
 /** Conformance test driver. ../../conformance/doc_test.go describes its commands. */
 class Driver {
@@ -19,6 +22,7 @@ class Driver {
   static final Scanner input = new Scanner(System.in, UTF_8);
   static final Map<String, Seat> seats = new HashMap<>();
   static String key;
+  static volatile Seat.State heard;
 
   public static void main(String[] args) throws Exception {
     var output = new PrintStream(System.out, true, UTF_8);
@@ -40,6 +44,8 @@ class Driver {
     switch (command) {
       case "take" -> seats.put(feature, session.checkout(feature));
       case "queue" -> seats.put(feature, session.checkout(feature, 1, HOUR));
+      case "keep" -> seats.put(feature, keep(feature));
+      case "interrupt" -> interrupt(seat);
       case "renew" -> seat.renew();
       case "borrow" -> seat.borrow(HOUR);
       case "return" -> seat.returnBorrowed();
@@ -59,9 +65,12 @@ class Driver {
     return "ok";
   }
 
-  static Object ask(Seat seat, String command) throws SeatkeeperException {
+  static Object ask(Seat seat, String command) throws Exception {
     return switch (command) {
       case "valid" -> seat.isValid();
+      case "await" -> seat.waitValid();
+      case "reacquiring" -> seat.isReacquiring();
+      case "heard" -> heard == Seat.State.LOST ? "lost" : "valid";
       case "remaining" -> seat.remaining().toMillis();
       case "show" -> {
         seat.ensureValid();
@@ -78,6 +87,31 @@ class Driver {
       }
       default -> "unknown command";
     };
+  }
+
+  static Seat keep(String feature) throws Exception {
+    var options = new Options().vendorKey(key).user("Zoë 李").reacquire(true).timeout(HOUR);
+    Seat seat = Seatkeeper.checkout(feature, options.connectionFile(Path.of("connection.txt")));
+    seat.onChange(state -> heard = state);
+    return seat;
+  }
+
+  static void interrupt(Seat seat) throws Exception {
+    var soon = CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
+    soon.execute(Thread.currentThread()::interrupt);
+    try {
+      throw new AssertionError("the wait returned " + seat.waitValid());
+    } catch (InterruptedException expected) {
+      soon.execute(Thread.currentThread()::interrupt);
+    }
+    try {
+      seat.renew();
+      throw new AssertionError("the renewal succeeded");
+    } catch (SeatkeeperException e) {
+      if (!Thread.interrupted() || !e.reason().equals("interrupted")) {
+        throw e;
+      }
+    }
   }
 
   static Options tuned() {

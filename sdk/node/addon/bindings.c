@@ -175,6 +175,12 @@ static napi_value js_valid(napi_env env, napi_callback_info info) {
     return value;
 }
 
+static napi_value js_check_valid(napi_env env, napi_callback_info info) {
+    arguments in = read_arguments(env, info);
+    seatkeeper_error error;
+    return seatkeeper_wait_valid(handle_of(&in), 0, &error) ? NULL : error_value(env, &error);
+}
+
 static napi_value js_remaining_ms(napi_env env, napi_callback_info info) {
     arguments in = read_arguments(env, info);
     return number_value(env, seatkeeper_remaining_ms(handle_of(&in)));
@@ -252,6 +258,7 @@ NAPI_MODULE_INIT() {
         {"checkin", js_checkin},
         {"checkinSync", js_checkin_sync},
         {"valid", js_valid},
+        {"checkValid", js_check_valid},
         {"remainingMs", js_remaining_ms},
         {"state", js_state},
         {"detail", js_detail},

@@ -2,7 +2,7 @@
 import { native } from "./native.js";
 
 export { SeatkeeperError } from "./error.js";
-export type { CheckoutOptions, SessionOptions } from "./options.js";
+export type { CheckoutOptions, SessionOptions, WaitOptions } from "./options.js";
 export { type Details, Seat, type State } from "./seat.js";
 export { checkout, Session } from "./session.js";
 

@@ -24,6 +24,8 @@ interface Addon {
   checkin(seat: bigint): Outcome;
   checkinSync(seat: bigint): void;
   valid(seat: bigint): boolean;
+  /** Calls seatkeeper_wait_valid without waiting. The result is `undefined` for a valid seat. */
+  checkValid(seat: bigint): Failure | undefined;
   remainingMs(seat: bigint): number;
   state(seat: bigint): number;
   detail(seat: bigint, name: string): string | undefined;
@@ -66,6 +68,18 @@ export async function callAsync(start: () => Outcome): Promise<void> {
     calls--;
     waiting.shift()?.();
   }
+}
+
+/** Like {@link callAsync}, but rejects when `signal` is aborted. The call then finishes unseen. */
+export async function callAbortably(start: () => Outcome, signal?: AbortSignal): Promise<void> {
+  signal?.throwIfAborted();
+  await new Promise<void>((resolve, reject) => {
+    const abort = () => reject(signal?.reason);
+    signal?.addEventListener("abort", abort);
+    callAsync(start)
+      .then(resolve, reject)
+      .finally(() => signal?.removeEventListener("abort", abort));
+  });
 }
 
 /**

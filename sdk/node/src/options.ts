@@ -5,10 +5,16 @@ import { SeatkeeperError } from "./error.js";
  */
 export interface SessionOptions {
   /**
-   * The addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800".
-   * Defaults to SEATKEEPER_ADDR.
+   * The addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800", or
+   * a connection string. Defaults to SEATKEEPER_ADDR, or else to the connection that "seatkeeper
+   * connect" has saved.
    */
   servers?: string;
+  /**
+   * Your program's own file with a connection string. If it exists, it takes precedence over the
+   * connection that "seatkeeper connect" has saved.
+   */
+  connectionFile?: string;
   /**
    * Your public keys. If set, a seat is accepted only if its license was signed with one of them.
    */
@@ -111,6 +117,12 @@ export interface SessionOptions {
    * minimum is 1000.
    */
   retryIntervalMs?: number;
+  /**
+   * Whether to check out a lost seat again in the background, for example after the machine has
+   * slept, and to wait in the queue if no seat is free. The seat is not valid until then. A seat
+   * that was revoked stays lost.
+   */
+  reacquire?: boolean;
 }
 
 /** Options for one checkout. */
@@ -120,6 +132,12 @@ export interface CheckoutOptions {
   /** How many milliseconds to wait in the queue if no seat is free. Defaults to 0. */
   waitMs?: number;
   /** Cancels the checkout and removes it from the queue. */
+  signal?: AbortSignal;
+}
+
+/** Options for a call that can wait. */
+export interface WaitOptions {
+  /** Makes the call reject. A request that was already sent may still take effect. */
   signal?: AbortSignal;
 }
 

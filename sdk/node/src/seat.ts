@@ -1,6 +1,8 @@
+import { EventEmitter } from "node:events";
 import { setTimeout } from "node:timers/promises";
 import { SeatkeeperError } from "./error.js";
-import { callAsync, checked, cString, milliseconds, native } from "./native.js";
+import { callAbortably, checked, cString, milliseconds, native } from "./native.js";
+import type { WaitOptions } from "./options.js";
 
 const STATES = ["lost", "active", "expiring"] as const;
 
@@ -53,6 +55,9 @@ export interface Details {
 export class Seat implements Disposable, AsyncDisposable {
   readonly #handle: bigint;
   readonly #owned: Disposable & AsyncDisposable;
+  // Seat does not extend EventEmitter, so that its declarations need no type definitions for Node.
+  readonly #events = new EventEmitter();
+  #watching = false;
 
   /** @internal */
   constructor(handle: bigint, owned: Disposable & AsyncDisposable) {
@@ -66,6 +71,55 @@ export class Seat implements Disposable, AsyncDisposable {
    */
   get valid(): boolean {
     return native.valid(this.#handle);
+  }
+
+  /** Whether the seat is lost and the library is trying to get it again. */
+  get reacquiring(): boolean {
+    return native.checkValid(this.#handle)?.[0] === "reacquiring";
+  }
+
+  /**
+   * Resolves to whether the seat is valid, but first waits while it is {@link reacquiring}. If the
+   * seat stays lost, {@link ensureValid} explains why.
+   */
+  async waitValid({ signal }: WaitOptions = {}): Promise<boolean> {
+    for (;;) {
+      const failure = native.checkValid(this.#handle);
+      if (failure?.[0] !== "reacquiring") return !failure;
+      await setTimeout(LONGEST_PAUSE_MS, undefined, { signal });
+    }
+  }
+
+  /**
+   * Adds a listener that is called after each change of the seat until the seat is closed. It can
+   * get the same state twice in a row: when the seat has a new fencing token, and when the library
+   * stops trying to get a lost seat again. A listener does not keep the process alive.
+   */
+  on(event: "change", listener: (state: State) => void): this {
+    this.#events.on(event, listener);
+    if (!this.#watching) this.#watch();
+    return this;
+  }
+
+  /** Removes a listener that {@link on} has added. */
+  off(event: "change", listener: (state: State) => void): this {
+    this.#events.off(event, listener);
+    return this;
+  }
+
+  #watch(): void {
+    let seen = native.detail(this.#handle, "revision");
+    const timer = setInterval(() => {
+      const revision = native.detail(this.#handle, "revision");
+      if (revision === undefined || this.#events.listenerCount("change") === 0) {
+        clearInterval(timer);
+        this.#watching = false;
+      } else if (revision !== seen) {
+        seen = revision;
+        this.#events.emit("change", this.state);
+      }
+    }, LONGEST_PAUSE_MS).unref();
+    this.#watching = true;
   }
 
   /**
@@ -91,7 +145,7 @@ export class Seat implements Disposable, AsyncDisposable {
    * Waits until the state differs from `known` or the seat is closed, and resolves to the current
    * state. Rejects with an `AbortError` if `signal` is aborted.
    */
-  async waitForChange(known: State, { signal }: { signal?: AbortSignal } = {}): Promise<State> {
+  async waitForChange(known: State, { signal }: WaitOptions = {}): Promise<State> {
     for (;;) {
       try {
         const state = STATES[checked(native.state(this.#handle))];
@@ -139,12 +193,12 @@ export class Seat implements Disposable, AsyncDisposable {
 
   /**
    * Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed
-   * automatically, so you mainly need this after the machine has been asleep or offline.
+   * automatically, and the option `reacquire` recovers lost ones, so few programs need this.
    *
    * @throws {@link SeatkeeperError} if the renewal fails, or if an operator revoked the seat.
    */
-  async renew(): Promise<void> {
-    await callAsync(() => native.renew(this.#handle));
+  async renew({ signal }: WaitOptions = {}): Promise<void> {
+    await callAbortably(() => native.renew(this.#handle), signal);
   }
 
   /**
@@ -153,9 +207,9 @@ export class Seat implements Disposable, AsyncDisposable {
    *
    * @throws {@link SeatkeeperError} if borrowing is denied or the cluster is unreachable.
    */
-  async borrow(termMs: number): Promise<void> {
+  async borrow(termMs: number, { signal }: WaitOptions = {}): Promise<void> {
     const term = milliseconds(termMs);
-    await callAsync(() => native.borrow(this.#handle, term));
+    await callAbortably(() => native.borrow(this.#handle, term), signal);
   }
 
   /**
@@ -163,8 +217,8 @@ export class Seat implements Disposable, AsyncDisposable {
    *
    * @throws {@link SeatkeeperError} if the seat is not borrowed or the cluster is unreachable.
    */
-  async returnBorrowed(): Promise<void> {
-    await callAsync(() => native.return(this.#handle));
+  async returnBorrowed({ signal }: WaitOptions = {}): Promise<void> {
+    await callAbortably(() => native.return(this.#handle), signal);
     await this.close();
   }
 

@@ -106,8 +106,8 @@ export class Session implements Disposable, AsyncDisposable {
  * in use.
  * @example
  * ```ts
- * await using seat = await checkout("cad");
- * while (seat.valid) await work();
+ * await using seat = await checkout("cad", { reacquire: true });
+ * while (await seat.waitValid()) await work();
  * ```
  */
 export async function checkout(

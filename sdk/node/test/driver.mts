@@ -1,7 +1,7 @@
 // Conformance test driver. ../../conformance/doc_test.go describes its commands.
 import { rejects } from "node:assert/strict";
 import { createInterface } from "node:readline";
-import { type Seat, SeatkeeperError, Session } from "seatkeeper";
+import { checkout, type Seat, SeatkeeperError, Session } from "seatkeeper";
 
 const HOUR = 3_600_000;
 const [key, proxy, variant, vendorDefined, display] = process.argv.slice(2);
@@ -15,6 +15,7 @@ const session = new Session({
   display,
 });
 const seats: Record<string, Seat> = {};
+let heard = "active";
 const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
 
 const commands: Record<string, (feature: string) => unknown> = {
@@ -23,6 +24,24 @@ const commands: Record<string, (feature: string) => unknown> = {
   return: (feature) => seats[feature].returnBorrowed(),
   valid: (feature) => seats[feature].valid,
   remaining: (feature) => seats[feature].remainingMs,
+  await: (feature) => seats[feature].waitValid(),
+  reacquiring: (feature) => seats[feature].reacquiring,
+  heard: () => (heard === "lost" ? "lost" : "valid"),
+  async keep(feature) {
+    const options = { vendorKeys: [key], user: "Zoë 李", reacquire: true, timeoutMs: HOUR };
+    seats[feature] = await checkout(feature, { ...options, connectionFile: "connection.txt" });
+    seats[feature].on("change", (state) => {
+      heard = state;
+    });
+  },
+  async interrupt(feature) {
+    await rejects(seats[feature].waitValid({ signal: AbortSignal.timeout(200) }), {
+      name: "AbortError",
+    });
+    await rejects(seats[feature].renew({ signal: AbortSignal.timeout(200) }), {
+      name: "TimeoutError",
+    });
+  },
   async take(feature) {
     seats[feature] = await session.checkout(feature);
   },

@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
-from seatkeeper import Seat, SeatkeeperError, Session, State
+from seatkeeper import Seat, SeatkeeperError, Session, State, checkout
 
 HOUR = timedelta(hours=1)
 key, proxy, variant, job, display = sys.argv[1:]
@@ -22,11 +22,21 @@ session = Session(
     display=display,
 )
 seats: dict[str, Seat] = {}
+heard: list[State] = [State.ACTIVE]
 
 
 def press_ctrl_c() -> None:
     sys.stdin.readline()
     os.kill(os.getpid(), signal.SIGINT)
+
+
+def interrupt(seat: Seat) -> str:
+    for call in (seat.wait_valid, seat.renew):
+        threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGINT)).start()
+        with suppress(KeyboardInterrupt):
+            call()
+            return "not interrupted"
+    return "ok"
 
 
 def run(command: str, feature: str) -> object:
@@ -35,6 +45,24 @@ def run(command: str, feature: str) -> object:
             seats[feature] = session.checkout(feature)
         case "queue":
             seats[feature] = session.checkout(feature, wait=HOUR)
+        case "keep":
+            seats[feature] = checkout(
+                feature,
+                vendor_keys=[key],
+                user="Zoë 李",
+                reacquire=True,
+                timeout=HOUR,
+                connection_file=Path("connection.txt"),
+            )
+            seats[feature].on_change(heard.append)
+        case "heard":
+            return "lost" if heard[-1] is State.LOST else "valid"
+        case "await":
+            return str(seats[feature].wait_valid()).lower()
+        case "reacquiring":
+            return str(seats[feature].reacquiring).lower()
+        case "interrupt":
+            return interrupt(seats[feature])
         case "renew":
             seats[feature].renew()
         case "borrow":

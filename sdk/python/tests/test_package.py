@@ -79,6 +79,14 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
             self.assertIs(await seat.wait_for_change(State.LOST), State.LOST)
             self.assertTrue(await waiting)
 
+    async def test_changes_and_waiting_end_with_the_seat(self) -> None:
+        async with aio.checkout("many", reacquire=True) as seat:
+            changes = seat.changes()
+            self.assertIsNot(await anext(changes), State.LOST)
+            self.assertTrue(await seat.wait_valid())
+        self.assertEqual([state async for state in changes], [])
+        self.assertFalse(await seat.wait_valid())
+
     async def test_borrow_and_return(self) -> None:
         async with aio.checkout("many") as seat:
             await seat.borrow(3600)

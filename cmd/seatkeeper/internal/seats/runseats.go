@@ -9,13 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -48,12 +46,10 @@ type heldSeats struct {
 	gaveUp atomic.Bool
 	// suspensions is nil unless a lost seat terminates the command.
 	suspensions *suspensionWatch
-	// stopReacquiring stops the goroutines that check out lost seats again, and waits for them.
-	stopReacquiring func()
 }
 
 func newHeldSeats(a *cli.App, spec *runSpec) *heldSeats {
-	h := &heldSeats{app: a, spec: spec, lost: make(chan struct{}, 1), stopReacquiring: func() {}}
+	h := &heldSeats{app: a, spec: spec, lost: make(chan struct{}, 1)}
 	if spec.TermOnLoss {
 		h.suspensions = watchSuspensions(context.Background(), client.SystemClock)
 	}
@@ -89,14 +85,6 @@ func (h *heldSeats) checkOut(ctx context.Context) (err error) {
 		fmt.Fprintf(h.app.Stderr, "seatkeeper: using seats that are borrowed until %s\n", until.Local().Format(time.DateTime))
 		h.env = append(h.env, "SEATKEEPER_BORROWED_UNTIL="+until.UTC().Format(time.RFC3339))
 	}
-	if !h.spec.TermOnLoss {
-		var keepers sync.WaitGroup
-		running, stop := context.WithCancel(context.Background())
-		h.stopReacquiring = func() { stop(); keepers.Wait() }
-		for i, l := range leases {
-			keepers.Go(func() { reacquire(running, h.app, h.session, l, h.spec.Items[i]) })
-		}
-	}
 	return nil
 }
 
@@ -111,6 +99,7 @@ func (h *heldSeats) openSession(ctx context.Context) (*client.Session, error) {
 		OnQueued:        queuePrinter(h.app),
 		Idle:            idleSince(h.spec.IdleFile),
 		OnStateChange:   h.leaseChanged,
+		Reacquire:       !h.spec.TermOnLoss,
 	}
 	for until := time.Now().Add(max(stateLockWait, h.spec.Wait)); ; pause(ctx, 20*time.Millisecond) {
 		session, err := h.client.OpenSession(ctx, cfg)
@@ -128,7 +117,6 @@ func (h *heldSeats) release() {
 	if h.client == nil {
 		return
 	}
-	h.stopReacquiring()
 	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
 	defer cancel()
 	if err := h.client.Close(ctx); err != nil {
@@ -138,7 +126,6 @@ func (h *heldSeats) release() {
 
 // leaveForNextRun stops renewing the seats. The next run with the same state file can take them over until they expire.
 func (h *heldSeats) leaveForNextRun() {
-	h.stopReacquiring()
 	h.session.Suspend()
 }
 
@@ -176,35 +163,6 @@ func (h *heldSeats) waitInsideBooking(ctx context.Context, refusal error) ([]*cl
 	wait := min(cli.Millis(preview.GetBookingWaitMs())+expiryMargin, lease.MaxWait)
 	fmt.Fprintf(a.Stderr, "seatkeeper: another step holds the seats of booking %s; waiting up to %s for its lease to be released or to expire\n", booking, wait)
 	return s.CheckoutWait(ctx, wait, items...)
-}
-
-// The reacquire function checks out a lost seat again, so that the child process does not keep running without a seat.
-// The function gives up if an operator or the idle timeout revoked the lease. The new checkout joins the wait queue,
-// because a busy pool serves queued requests first.
-func reacquire(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease, item client.Item) {
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-l.Lost():
-		}
-		if why := string(l.Reason()); why == lease.ReleasedByAdmin.String() || why == lease.ReleasedTimeout.String() {
-			return
-		}
-		got, err := s.CheckoutWait(ctx, lease.MaxWait, item)
-		if err == nil {
-			if got[0].ID() != l.ID() && l.Borrowed() == nil { // leaseChanged reports a restored lease, so report only a new one here
-				fmt.Fprintf(a.Stderr, "seatkeeper: checked out a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
-			}
-			l = got[0]
-			continue
-		}
-		if e := (*client.Error)(nil); errors.As(err, &e) && e.Final && ctx.Err() == nil {
-			fmt.Fprintf(a.Stderr, "seatkeeper: cannot check out a seat of %s again: %s\n", item.Feature, cli.OneLine(e.Message))
-			return
-		}
-		pause(ctx, retryPause)
-	}
 }
 
 // borrowedUntil returns the earliest expiry of the borrowed seats among leases, or the zero time if none is borrowed.
@@ -254,6 +212,12 @@ func (h *heldSeats) leaseChanged(c client.Change) {
 	l, stderr := c.Lease, h.app.Stderr
 	id, borrowed := l.ID(), l.Borrowed() != nil
 	switch {
+	case c.Replaces != 0:
+		fmt.Fprintf(stderr, "seatkeeper: checked out a seat of %s again (lease %d)\n", l.Feature(), id)
+	case c.From == client.Lost && c.To == client.Lost:
+		if loss, ok := errors.AsType[*client.Error](l.Err()); ok && loss.Final && loss.Reason != client.Closed {
+			fmt.Fprintf(stderr, "seatkeeper: %s\n", cli.OneLine(loss.Message))
+		}
 	case c.To == client.Lost && (borrowed || h.spec.TermOnLoss && h.suspensions.justResumed()) && retake(l):
 		if !borrowed && l.ID() != id {
 			fmt.Fprintf(stderr, "seatkeeper: lease %d had expired; checked out a seat of %s again (lease %d)\n", id, l.Feature(), l.ID())
@@ -263,7 +227,7 @@ func (h *heldSeats) leaseChanged(c client.Change) {
 			defer h.giveUp()
 			defer time.AfterFunc(blockedOutput, h.giveUp).Stop()
 		}
-		fmt.Fprintf(stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), id, lostText(cmp.Or(l.Reason(), c.Reason), h.spec.TermOnLoss))
+		fmt.Fprintf(stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), id, lostText(c, h.spec.TermOnLoss))
 	case c.From == client.Lost:
 		fmt.Fprintf(stderr, "seatkeeper: the seat of %s (lease %d) is valid again, because the cluster had not revoked it\n", l.Feature(), id)
 	}
@@ -290,15 +254,10 @@ func retake(l *client.Lease) bool {
 	return l.Retake(ctx) == nil
 }
 
-func lostText(reason lease.Reason, terminates bool) string {
-	why := string(reason)
-	switch why {
-	case "":
-		why = "the cluster was unreachable for too long"
-	case string(offline.Expired):
-		why = "the borrow period expired or the seat was returned"
-	case lease.ReleasedTimeout.String():
-		why += " (the seat was idle for longer than the policy allows)"
+func lostText(c client.Change, terminates bool) string {
+	why := string(cmp.Or(c.Lease.Reason(), c.Reason))
+	if cause := c.Lease.Cause(); cause != "" {
+		why += " (" + cause + ")"
 	}
 	if terminates {
 		return why + "; sending SIGTERM to the command"

@@ -2,8 +2,8 @@
 
 Call `checkout` to get a seat from the cluster that SEATKEEPER_ADDR names:
 
-    with seatkeeper.checkout("cad") as seat:
-        while seat.valid:
+    with seatkeeper.checkout("cad", reacquire=True) as seat:
+        while seat.wait_valid():
             work()
 
 Use a `Session` to hold several features with one heartbeat, and `seatkeeper.aio` with asyncio.

@@ -1,7 +1,10 @@
 from __future__ import annotations
 
+import logging
 import math
+import threading
 import time
+from collections.abc import Callable
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
@@ -17,6 +20,29 @@ if TYPE_CHECKING:
 _SLICE_MS = 100
 
 
+def _call_interruptibly(name: str, *arguments: object) -> None:
+    """Call a C function that can block. After an interrupt, it finishes in the background."""
+    failures: list[Exception] = []
+    finished = threading.Event()
+
+    def run() -> None:
+        try:
+            call(name, *arguments)
+        except Exception as error:
+            failures.append(error)
+        finally:
+            finished.set()
+
+    try:
+        threading.Thread(target=run, name="seatkeeper", daemon=True).start()
+    except RuntimeError:  # Python is exiting, or the process has reached its limit on threads
+        run()
+    while not finished.wait(_SLICE_MS / 1000):
+        pass
+    if failures:
+        raise failures[0]
+
+
 class Seat(SeatHandle):
     """A checked-out seat, which is renewed in the background until it is closed.
 
@@ -24,6 +50,39 @@ class Seat(SeatHandle):
     while it is valid. Seats are thread-safe, but cannot be pickled. A forked child can check an
     inherited seat, but only the parent can renew or release it.
     """
+
+    def wait_valid(self, timeout: float | timedelta = math.inf) -> bool:
+        """Return whether the seat is valid, but first wait while the seat is `reacquiring`.
+
+        The method returns at once if the seat is valid or stays lost. `ensure_valid` then explains
+        the loss. `timeout` is in seconds or a timedelta.
+        """
+        deadline = time.monotonic() + milliseconds(timeout) / 1000
+        while (left := milliseconds(deadline - time.monotonic())) > 0:
+            if (valid := self._settled(min(left, _SLICE_MS))) is not None:
+                return valid
+        return self.valid
+
+    def on_change(self, callback: Callable[[State], object]) -> None:
+        """Call `callback` with the current state, and then after each change.
+
+        The callback runs on a daemon thread until the seat is closed, and its exceptions are
+        logged. It can get the same state twice in a row: when the seat has a new fencing token,
+        and when the library stops trying to get a lost seat again.
+        """
+
+        def watch() -> None:
+            seen = None
+            while (revision := self._revision()) is not None:
+                if revision != seen:
+                    seen = revision
+                    try:
+                        callback(self.state)
+                    except Exception:
+                        logging.getLogger("seatkeeper").exception("the callback of a seat failed")
+                time.sleep(_SLICE_MS / 1000)
+
+        threading.Thread(target=watch, name="seatkeeper", daemon=True).start()
 
     def wait_for_change(self, known: State, timeout: float | timedelta = math.inf) -> State:
         """Wait until the state differs from `known`, and return the current state.
@@ -40,13 +99,13 @@ class Seat(SeatHandle):
     def renew(self) -> None:
         """Renew the seat immediately, or check it out again if it was lost.
 
-        Valid seats are renewed automatically, so you mainly need this method after the machine has
-        been asleep or offline.
+        Valid seats are renewed automatically, and the option `reacquire` recovers lost ones, so
+        few programs need this method.
 
         Raises:
             SeatkeeperError: The renewal failed, or an operator revoked the seat.
         """
-        call("renew", self._number)
+        _call_interruptibly("renew", self._number)
 
     def borrow(self, term: float | timedelta) -> None:
         """Borrow the seat, so that this and later runs of the program can use it offline.
@@ -57,7 +116,7 @@ class Seat(SeatHandle):
         Raises:
             SeatkeeperError: Borrowing was denied, or the cluster is unreachable.
         """
-        call("borrow", self._number, milliseconds(term))
+        _call_interruptibly("borrow", self._number, milliseconds(term))
 
     def return_borrowed(self) -> None:
         """Return a borrowed seat to the cluster early, and close it.
@@ -65,7 +124,7 @@ class Seat(SeatHandle):
         Raises:
             SeatkeeperError: The seat is not borrowed, or the cluster is unreachable.
         """
-        call("return", self._number)
+        _call_interruptibly("return", self._number)
         self.close()
 
     def close(self) -> None:
@@ -132,8 +191,8 @@ def checkout(
     """Check out seats of a feature in a new session, which is closed together with the seat.
 
     Example:
-        with seatkeeper.checkout("cad") as seat:
-            while seat.valid:
+        with seatkeeper.checkout("cad", reacquire=True) as seat:
+            while seat.wait_valid():
                 work()
 
     Args:

@@ -101,6 +101,11 @@ class SeatHandle(Handle):
     def __bool__(self) -> bool:
         return self.valid
 
+    @property
+    def reacquiring(self) -> bool:
+        """Whether the seat is lost and the library is trying to get it again."""
+        return self._settled(0) is None
+
     def ensure_valid(self) -> None:
         """Raise a `SeatkeeperError` that explains why the seat is not valid, unless it is valid."""
         if not self.valid:
@@ -154,6 +159,23 @@ class SeatHandle(Handle):
 
     def _granted(self, within_ms: int) -> bool:
         return call("wait", self._number, PENDING, within_ms) != PENDING
+
+    def _settled(self, within_ms: int) -> bool | None:
+        """Return whether the seat is valid, or None if the library is still trying to get it."""
+        if self.valid:
+            return True
+        try:
+            call("wait_valid", self._number, within_ms)
+        except SeatkeeperError as error:
+            return None if error.reason == "reacquiring" else False
+        return True
+
+    def _revision(self) -> str | None:
+        """Return a text that differs after each change of the seat, or None once it is closed."""
+        try:
+            return self._detail("revision")
+        except SeatkeeperError:
+            return None
 
     def _change(self, known: State, within_ms: int) -> State | None:
         """Return the state if it differs from `known` or can no longer change, else None."""

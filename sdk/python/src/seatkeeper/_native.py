@@ -38,6 +38,7 @@ _SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
     "request": (c_uint64, [c_uint64, c_char_p, c_int32, c_int64, _ERROR]),
     "checkin": (c_bool, [c_uint64, _ERROR]),
     "valid": (c_bool, [c_uint64]),
+    "wait_valid": (c_bool, [c_uint64, c_int64, _ERROR]),
     "remaining_ms": (c_int64, [c_uint64]),
     "wait": (c_int32, [c_uint64, c_int32, c_int64, _ERROR]),
     "renew": (c_bool, [c_uint64, _ERROR]),

@@ -17,7 +17,10 @@ class Options(TypedDict, total=False):
 
     Attributes:
         servers: The addresses of the nodes, separated by commas, such as
-            "https://a:7800,https://b:7800". Defaults to SEATKEEPER_ADDR.
+            "https://a:7800,https://b:7800", or a connection string. Defaults to SEATKEEPER_ADDR,
+            or else to the connection that "seatkeeper connect" has saved.
+        connection_file: Your program's own file with a connection string. If it exists, it takes
+            precedence over the connection that "seatkeeper connect" has saved.
         vendor_keys: Your public keys. If set, a seat is accepted only if its license was signed
             with one of them.
         require_bound: Whether to reject licenses that are not bound to their cluster. Requires
@@ -67,9 +70,13 @@ class Options(TypedDict, total=False):
             retries until its timeout.
         retry_interval: The longest delay between two rounds of retries. Defaults to 5 seconds, and
             the minimum is 1 second.
+        reacquire: Whether to check out a lost seat again in the background, for example after the
+            machine has slept, and to wait in the queue if no seat is free. The seat is not valid
+            until then. A seat that was revoked stays lost.
     """
 
     servers: str
+    connection_file: str | PathLike[str]
     vendor_keys: Sequence[str]
     require_bound: bool
     refuse_forked: bool
@@ -100,6 +107,7 @@ class Options(TypedDict, total=False):
     attempt_timeout: float | timedelta
     retry_count: int
     retry_interval: float | timedelta
+    reacquire: bool
 
 
 def spell(options: Options) -> Iterator[str]:

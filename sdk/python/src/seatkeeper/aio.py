@@ -30,6 +30,25 @@ class Seat(SeatHandle):
     Use it in an `async with` statement to release it automatically.
     """
 
+    async def wait_valid(self) -> bool:
+        """Return whether the seat is valid, but first wait while the seat is `reacquiring`."""
+        while (valid := self._settled(0)) is None:
+            await asyncio.sleep(_LONGEST_PAUSE)
+        return valid
+
+    async def changes(self) -> AsyncIterator[State]:
+        """Yield the current state, and then the state after each change until the seat is closed.
+
+        The same state can appear twice in a row: when the seat has a new fencing token, and when
+        the library stops trying to get a lost seat again.
+        """
+        seen = None
+        while (revision := self._revision()) is not None:
+            if revision != seen:
+                seen = revision
+                yield self.state
+            await asyncio.sleep(_LONGEST_PAUSE)
+
     async def wait_for_change(self, known: State) -> State:
         """Wait until the state differs from `known` or the seat is closed, and return the state."""
         while (state := self._change(known, 0)) is None:
@@ -39,8 +58,8 @@ class Seat(SeatHandle):
     async def renew(self) -> None:
         """Renew the seat immediately, or check it out again if it was lost.
 
-        Valid seats are renewed automatically, so you mainly need this method after the machine has
-        been asleep or offline.
+        Valid seats are renewed automatically, and the option `reacquire` recovers lost ones, so
+        few programs need this method.
 
         Raises:
             SeatkeeperError: The renewal failed, or an operator revoked the seat.
@@ -133,8 +152,8 @@ async def checkout(
     """Check out seats of a feature for the duration of an `async with` block.
 
     Example:
-        async with aio.checkout("cad") as seat:
-            while seat.valid:
+        async with aio.checkout("cad", reacquire=True) as seat:
+            while await seat.wait_valid():
                 await work()
 
     Args:

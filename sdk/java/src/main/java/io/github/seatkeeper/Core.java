@@ -6,7 +6,10 @@ import com.sun.jna.Platform;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.function.ToLongFunction;
 
 /** Bindings to libseatkeeper. */
@@ -26,6 +29,8 @@ final class Core {
     byte seatkeeper_checkin(long seat, byte[] error);
 
     byte seatkeeper_valid(long seat);
+
+    byte seatkeeper_wait_valid(long seat, long timeoutMs, byte[] error);
 
     long seatkeeper_remaining_ms(long seat);
 
@@ -53,7 +58,13 @@ final class Core {
   private static final int MESSAGE_OFFSET = 64;
 
   /** The longest single wait in C, because a thread notices an interrupt only between calls. */
-  private static final long SLICE_MS = 100;
+  static final long SLICE_MS = 100;
+
+  /**
+   * How long a request may still take after an interrupt. Programs often return a seat while they
+   * handle an earlier interrupt, and that must succeed if the cluster is reachable.
+   */
+  private static final long AFTER_INTERRUPT_MS = 2000;
 
   static {
     // An exception in this block would reach later callers as an unexplained NoClassDefFoundError.
@@ -91,6 +102,40 @@ final class Core {
           read(error), read(Arrays.copyOfRange(error, MESSAGE_OFFSET, ERROR_SIZE)));
     }
     return result;
+  }
+
+  /**
+   * Like {@link #call}, but stops waiting after an interrupt and keeps the thread's interrupt
+   * status. The C function then finishes in the background.
+   */
+  static void callInterruptibly(ToLongFunction<byte[]> function) throws SeatkeeperException {
+    FutureTask<Long> task = new FutureTask<>(() -> call(function));
+    startDaemon(task);
+    boolean interrupted = false;
+    try {
+      try {
+        task.get();
+      } catch (InterruptedException e) {
+        interrupted = true;
+        task.get(AFTER_INTERRUPT_MS, TimeUnit.MILLISECONDS);
+      }
+    } catch (InterruptedException | TimeoutException e) {
+      throw new SeatkeeperException(
+          "interrupted", "the thread was interrupted; the request may still take effect");
+    } catch (ExecutionException e) {
+      String reason = e.getCause() instanceof SeatkeeperException s ? s.reason() : "system";
+      throw new SeatkeeperException(reason, e.getCause().getMessage(), e.getCause());
+    } finally {
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  static void startDaemon(Runnable task) {
+    Thread thread = new Thread(task, "seatkeeper");
+    thread.setDaemon(true);
+    thread.start();
   }
 
   /**

@@ -34,11 +34,20 @@ public final class Options {
   }
 
   /**
-   * Sets the addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800".
-   * Defaults to SEATKEEPER_ADDR.
+   * Sets the addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800",
+   * or a connection string. Defaults to SEATKEEPER_ADDR, or else to the connection that "seatkeeper
+   * connect" has saved.
    */
   public Options servers(String value) {
     return set("servers", value);
+  }
+
+  /**
+   * Sets your program's own file with a connection string. If it exists, it takes precedence over
+   * the connection that "seatkeeper connect" has saved.
+   */
+  public Options connectionFile(Path path) {
+    return set("connection_file", path);
   }
 
   /** Sets whether to reject licenses that are not bound to their cluster. Requires vendor keys. */
@@ -226,6 +235,15 @@ public final class Options {
    */
   public Options retryInterval(Duration time) {
     return set("retry_interval_ms", Core.millis(time));
+  }
+
+  /**
+   * Sets whether to check out a lost seat again in the background, for example after the machine
+   * has slept, and to wait in the queue if no seat is free. The seat is not valid until then. A
+   * seat that was revoked stays lost.
+   */
+  public Options reacquire(boolean on) {
+    return set("reacquire", on);
   }
 
   private Options set(String name, Object value) {

@@ -4,11 +4,18 @@ import static io.github.seatkeeper.Core.C;
 
 import java.time.Duration;
 import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.function.Consumer;
 
 /**
  * A checked-out seat. It is renewed in the background until you close it or the program exits. This
  * class is thread-safe.
+ *
+ * <p>If a thread is interrupted in {@link #renew}, {@link #borrow} or {@link #returnBorrowed}, the
+ * call waits at most 2 more seconds and then fails with the reason {@code interrupted}. The thread
+ * keeps its interrupt status, and the request may still take effect.
  */
 public final class Seat implements AutoCloseable {
   /** The state of a seat. The ordinals match the values of {@code seatkeeper_state} in C. */
@@ -64,6 +71,92 @@ public final class Seat implements AutoCloseable {
    */
   public boolean isValid() {
     return C.seatkeeper_valid(handle) != 0;
+  }
+
+  /** Returns whether the seat is lost and the library is trying to get it again. */
+  public boolean isReacquiring() {
+    return settled(0).isEmpty();
+  }
+
+  /**
+   * Returns whether the seat is valid, but first waits while it {@link #isReacquiring}. If the seat
+   * stays lost, {@link #ensureValid} explains why.
+   *
+   * @throws InterruptedException if the thread is interrupted while it waits
+   */
+  public boolean waitValid() throws InterruptedException {
+    return waitValid(ChronoUnit.CENTURIES.getDuration());
+  }
+
+  /**
+   * Like {@link #waitValid()}, but returns false if the seat is still lost after the timeout.
+   *
+   * @param timeout the longest time to wait
+   * @throws InterruptedException if the thread is interrupted while it waits
+   */
+  public boolean waitValid(Duration timeout) throws InterruptedException {
+    long began = System.nanoTime();
+    long left = Core.millis(timeout);
+    while (left > 0) {
+      Optional<Boolean> valid = settled(Math.min(left, Core.SLICE_MS));
+      if (valid.isPresent()) {
+        return valid.get();
+      }
+      if (Thread.interrupted()) {
+        throw new InterruptedException();
+      }
+      left = Core.millis(timeout.minusNanos(System.nanoTime() - began));
+    }
+    return isValid();
+  }
+
+  /** Returns whether the seat is valid, or empty if the library is still trying to get it. */
+  private Optional<Boolean> settled(long withinMs) {
+    try {
+      if (!isValid()) {
+        Core.call(error -> C.seatkeeper_wait_valid(handle, withinMs, error));
+      }
+      return Optional.of(true);
+    } catch (SeatkeeperException lost) {
+      return lost.reason().equals("reacquiring") ? Optional.empty() : Optional.of(false);
+    }
+  }
+
+  /**
+   * Calls a listener with the current state, and then after each change until the seat is closed.
+   * The listener can get the same state twice in a row: when the seat has a new fencing token, and
+   * when the library stops trying to get a lost seat again.
+   *
+   * @param listener runs on a daemon thread, whose uncaught exception handler gets its exceptions
+   */
+  public void onChange(Consumer<State> listener) {
+    Objects.requireNonNull(listener, "listener");
+    Core.startDaemon(() -> watch(listener));
+  }
+
+  private void watch(Consumer<State> listener) {
+    String seen = "";
+    try {
+      while (true) {
+        String revision = detail("revision");
+        if (!revision.equals(seen)) {
+          seen = revision;
+          notifyListener(listener);
+        }
+        Thread.sleep(Core.SLICE_MS);
+      }
+    } catch (SeatkeeperException | InterruptedException closed) {
+      // A closed seat no longer changes.
+    }
+  }
+
+  private void notifyListener(Consumer<State> listener) {
+    try {
+      listener.accept(state());
+    } catch (RuntimeException e) {
+      Thread thread = Thread.currentThread();
+      thread.getUncaughtExceptionHandler().uncaughtException(thread, e);
+    }
   }
 
   /**
@@ -152,12 +245,13 @@ public final class Seat implements AutoCloseable {
 
   /**
    * Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed
-   * automatically, so you mainly need this method after the machine has been asleep or offline.
+   * automatically, and {@link Options#reacquire} recovers lost ones, so few programs need this
+   * method.
    *
    * @throws SeatkeeperException if the renewal fails, or if an operator revoked the seat
    */
   public void renew() throws SeatkeeperException {
-    Core.call(error -> C.seatkeeper_renew(handle, error));
+    Core.callInterruptibly(error -> C.seatkeeper_renew(handle, error));
   }
 
   /**
@@ -167,7 +261,7 @@ public final class Seat implements AutoCloseable {
    * @throws SeatkeeperException if borrowing is denied or the cluster is unreachable
    */
   public void borrow(Duration term) throws SeatkeeperException {
-    Core.call(error -> C.seatkeeper_borrow(handle, Core.millis(term), error));
+    Core.callInterruptibly(error -> C.seatkeeper_borrow(handle, Core.millis(term), error));
   }
 
   /**
@@ -176,7 +270,7 @@ public final class Seat implements AutoCloseable {
    * @throws SeatkeeperException if the seat is not borrowed or the cluster is unreachable
    */
   public void returnBorrowed() throws SeatkeeperException {
-    Core.call(error -> C.seatkeeper_return(handle, error));
+    Core.callInterruptibly(error -> C.seatkeeper_return(handle, error));
     close();
   }
 

@@ -5,8 +5,8 @@ package io.github.seatkeeper;
  * {@link Session}.
  *
  * <pre>{@code
- * try (Seat seat = Seatkeeper.checkout("cad")) {
- *   while (seat.isValid()) {
+ * try (Seat seat = Seatkeeper.checkout("cad", new Options().reacquire(true))) {
+ *   while (seat.waitValid()) {
  *     work();
  *   }
  * }

@@ -1,0 +1,204 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+)
+
+// This file checks out lost seats again, either on request or in the background.
+
+// reacquirePause is the shortest delay after a failed attempt to get a seat again. The longest is twice as long.
+const reacquirePause = 2 * time.Second
+
+// Retake checks out the seats of a lost lease again, for example after a laptop has slept for longer than the lease's
+// TTL and grace period. After Retake, the lease has a new ID and fencing token. If the lease is still valid, Retake
+// does nothing.
+//
+// Retake does not wait for a free seat. Retake fails if an operator or the idle timeout revoked the lease. Most programs
+// use [WithReacquire] instead.
+func (l *Lease) Retake(ctx context.Context) error {
+	s := l.s
+	s.mu.Lock()
+	old := l.h
+	state := l.state(s.c.now())
+	closed := l.closed
+	item := old.item()
+	reason := old.reason
+	s.mu.Unlock()
+	switch {
+	case closed:
+		return closedError("lease")
+	case state != Lost:
+		return nil
+	case isRevocation(reason):
+		return &Error{Reason: reason, Message: "the lease for " + item.Feature + " was revoked by an operator or the idle timeout: start a new checkout", Final: true}
+	}
+	return l.replace(ctx, old, item, 0)
+}
+
+func isRevocation(reason lease.Reason) bool {
+	return string(reason) == lease.ReleasedByAdmin.String() || string(reason) == lease.ReleasedTimeout.String()
+}
+
+// item returns what a checkout must request to get the same seats.
+func (h *leaseRecord) item() Item {
+	return Item{Feature: h.feature, Version: h.asked, Count: h.count, Accept: h.accept}
+}
+
+// replace checks out an item and makes it the lease's record in place of old. If the lease was closed or got another
+// record in the meantime, replace releases the new seats.
+func (l *Lease) replace(ctx context.Context, old *leaseRecord, item Item, wait time.Duration) error {
+	s := l.s
+	leases, _, err := s.checkout(ctx, wait, false, []Item{item})
+	if err != nil {
+		return err
+	}
+	spare := leases[0]
+	s.mu.Lock()
+	if !l.closed && l.h == old {
+		l.swapRecords(spare)
+	}
+	s.mu.Unlock()
+	_ = spare.Close() // if the check-in fails, the session retries it
+	if !l.Valid() {
+		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the lease for " + item.Feature + " was lost again immediately after the checkout"}
+	}
+	return nil
+}
+
+// swapRecords gives l the record of a lease that was just checked out, and gives that lease the lost record of l. The
+// caller must hold mu.
+func (l *Lease) swapRecords(spare *Lease) {
+	s := l.s
+	old := l.h
+	l.abandonAttempt()
+	l.stopWatching()
+	l.h, spare.h = spare.h, old
+	l.startWatching()
+	spare.claimed = l.claimed
+	if !l.claimed {
+		l.claimed = true
+		s.keep(l)
+	}
+	if old.reacquiring && !l.h.replacement {
+		l.h.replacement = true // several leases can share the record, but the application is told only once
+		s.report(Change{Lease: &Lease{s: s, h: l.h}, From: Lost, To: l.h.published, Reason: l.h.reason, Reacquiring: l.h.reacquiring, Replaces: old.ref.ID})
+	}
+	s.signalChange()
+}
+
+// keep makes the session get the seats of the given leases again whenever they are lost, if it is configured to.
+func (s *Session) keep(leases ...*Lease) {
+	if !s.cfg.Reacquire {
+		return
+	}
+	for _, l := range leases {
+		go l.reacquire()
+	}
+}
+
+// mayReacquire reports whether the session tries to get the seats of a lost lease again. The caller must hold mu.
+func (s *Session) mayReacquire(h *leaseRecord) bool {
+	wanted := s.cfg.Reacquire && s.over == nil && h.claims > 0
+	revoked := isRevocation(h.reason) || h.reason == lease.Reason(offline.Revoked)
+	converted := string(h.reason) == lease.Borrowed.String()
+	refused := h.denial != nil || h.awaitsHeartbeat() && s.beatRefusal != nil
+	return wanted && !revoked && !converted && !refused
+}
+
+// awaitsHeartbeat reports whether only a heartbeat can tell what has become of a lost lease. The cluster may still hold
+// the lease, or an operator may have revoked it, which a new checkout would undo.
+func (h *leaseRecord) awaitsHeartbeat() bool { return h.borrowed == nil && !h.belief.Ended() }
+
+// reacquire checks out the lease's seats each time that they are lost, until the lease or its session is closed.
+func (l *Lease) reacquire() {
+	s := l.s
+	for {
+		s.mu.Lock()
+		state := l.state(s.c.now())
+		h := l.h
+		changed := s.nextChange()
+		switch {
+		case l.closed, s.ctx.Err() != nil:
+			s.mu.Unlock()
+			return
+		case state != Lost, !h.reacquiring, h.awaitsHeartbeat():
+			s.mu.Unlock()
+			select {
+			case <-changed:
+			case <-s.ctx.Done():
+			}
+			continue
+		}
+		item := h.item()
+		ctx, cancel := context.WithCancel(s.ctx)
+		l.cancelAttempt = &cancel
+		s.mu.Unlock()
+		l.attempt(ctx, h, item)
+		cancel()
+	}
+}
+
+// attempt waits in the queue for the seats of a lost record. If that fails, attempt either records a final denial or
+// pauses before the next attempt.
+func (l *Lease) attempt(ctx context.Context, h *leaseRecord, item Item) {
+	s := l.s
+	err := l.replace(ctx, h, item, lease.MaxWait)
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	if e, ok := errors.AsType[*Error](err); ok && e.Final && e.Reason != lease.SessionUnknown {
+		s.mu.Lock()
+		h.denial = e
+		s.mu.Unlock()
+		return
+	}
+	_ = sleep(ctx, reacquirePause+time.Duration(s.c.jitter()*float64(reacquirePause)))
+}
+
+// abandonAttempt cancels the lease's background checkout, if there is one. The caller must hold mu.
+func (l *Lease) abandonAttempt() {
+	if l.cancelAttempt != nil {
+		(*l.cancelAttempt)()
+	}
+}
+
+// Reacquiring reports whether the lease is lost and the session is trying to get its seats again. That happens only with
+// [WithReacquire] or SessionConfig.Reacquire.
+func (l *Lease) Reacquiring() bool {
+	l.s.mu.Lock()
+	defer l.s.mu.Unlock()
+	return l.state(l.s.c.now()) == Lost && !l.closed && l.h.reacquiring
+}
+
+// WaitValid returns nil as soon as the lease is valid. It blocks only while the session is [Lease.Reacquiring] the seats.
+// If the lease is lost and nothing is trying to get it again, WaitValid returns [Lease.Err]. If ctx is done first, the
+// error is [ErrReacquiring].
+//
+//	for ctx.Err() == nil && lic.WaitValid(ctx) == nil { … }
+func (l *Lease) WaitValid(ctx context.Context) error {
+	s := l.s
+	for {
+		s.mu.Lock()
+		loss := l.loss()
+		if loss == nil {
+			s.mu.Unlock()
+			return nil
+		}
+		changed := s.nextChange()
+		s.mu.Unlock()
+		if loss.Final {
+			return loss
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return &Error{Reason: Reacquiring, Message: loss.Message, Cause: ctx.Err()}
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package conformance_test
+
+import "syscall"
+
+// seatsOutlastOutages has three programs miss their heartbeats at once, so that it waits for only one expiry.
+func seatsOutlastOutages(m *machine) {
+	cable := layCable(m.t, m.Addresses[0])
+	overCable := []string{"SEATKEEPER_ADDR=" + cable.address, "SEATKEEPER_FORWARD=1"}
+	manual, offline, suspended := m.start(overCable...), m.start(overCable...), m.start()
+	manual.do("take brief")
+	offline.do("keep away")
+	suspended.do("keep nap")
+	must(m.t, suspended.cmd.Process.Signal(syscall.SIGSTOP))
+	cable.cut.Store(true)
+	m.awaitLeases(0)
+
+	manual.expect("valid brief", "false")
+	manual.expect("remaining brief", "0")
+	manual.expect("show brief", "missed_heartbeat")
+	manual.expect("await brief", "false")
+	offline.isReacquiring("away")
+	if m.interrupts {
+		offline.do("interrupt away")
+	}
+	cable.cut.Store(false)
+	manual.do("renew brief")
+	manual.expect("show brief", m.shown("brief", false))
+	manual.exit()
+	offline.expect("await away", "true")
+	offline.hears("away", "valid")
+	offline.expect("show away", m.shown("away", false))
+	offline.exit()
+
+	m.command("booking", "create", "other", "nap", "--for", "1h")
+	must(m.t, suspended.cmd.Process.Signal(syscall.SIGCONT))
+	m.awaitQueue(1)
+	suspended.isReacquiring("nap")
+	suspended.send("await nap")
+	m.command("booking", "cancel", "other")
+	suspended.answers("true")
+	suspended.hears("nap", "valid")
+	suspended.expect("show nap", m.shown("nap", false))
+
+	m.awaitLeases(1)
+	m.command("kill", "--user", "Zoë 李")
+	suspended.hears("nap", "lost")
+	suspended.expect("await nap", "false")
+	suspended.expect("reacquiring nap", "false")
+	suspended.expect("show nap", "removed_by_admin")
+	suspended.exit()
+}
+
+func (d *driver) isReacquiring(feature string) {
+	d.t.Helper()
+	d.expect("valid "+feature, "false")
+	d.expect("reacquiring "+feature, "true")
+	d.hears(feature, "lost")
+}
+
+func (d *driver) hears(feature, state string) {
+	d.t.Helper()
+	eventually(d.t, "the program is notified that its seat is "+state, func() bool {
+		d.send("heard " + feature)
+		return d.read() == state
+	})
+}
