@@ -214,12 +214,20 @@ func toRefusal(r *lease.Refusal) *logv1.Refusal {
 	if r == nil {
 		return nil
 	}
-	return &logv1.Refusal{Reason: string(r.Reason), Message: r.Message, Final: r.Final, RetryAfter: int64(r.RetryAfter)}
+	x := &logv1.Refusal{Reason: string(r.Reason), Message: r.Message, Final: r.Final, RetryAfter: int64(r.RetryAfter)}
+	if r.Rule != nil {
+		x.Rule = toRule(*r.Rule)
+	}
+	return x
 }
 
 func fromRefusal(x *logv1.Refusal) *lease.Refusal {
 	if x == nil {
 		return nil
 	}
-	return &lease.Refusal{Reason: lease.Reason(x.Reason), Message: x.Message, Final: x.Final, RetryAfter: time.Duration(x.RetryAfter)}
+	r := &lease.Refusal{Reason: lease.Reason(x.Reason), Message: x.Message, Final: x.Final, RetryAfter: time.Duration(x.RetryAfter)}
+	if x.Rule != nil {
+		r.Rule = new(fromRule(x.Rule))
+	}
+	return r
 }

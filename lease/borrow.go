@@ -290,7 +290,11 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	case refusal != nil:
 		return refusal
 	case req.borrow > longest:
-		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
+		r := refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
+		if longest == time.Duration(hours)*time.Hour {
+			return ld.causedBy(ld.rulesOf(u.pool).setting(RuleMaxBorrow, req.who.is), r)
+		}
+		return r
 	}
 	if r := ld.refuseBorrowWithin(req, u, []poolSlot{u.pool}, 0); r != nil {
 		return r
@@ -308,7 +312,7 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	pools := slices.DeleteFunc(slices.Clone(ld.poolIndex.ofFeature(p.feature())), func(i poolSlot) bool {
 		return ld.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
 	})
-	return ld.refuseBorrowWithin(req, u, pools, lowWater.Seats)
+	return ld.causedBy(lowWater, ld.refuseBorrowWithin(req, u, pools, lowWater.Seats))
 }
 
 // refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the

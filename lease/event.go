@@ -54,6 +54,8 @@ type Event struct {
 	Principal        Principal
 	Release          Release // set in Ended events
 	Reason           Reason  // set in Denied events, and in Dequeued events if the request got no seats
+	// Rule is the policy rule that caused a Denied event, or nil. It must not be modified.
+	Rule *Rule
 	// Final is true in a Denied event if retrying cannot help.
 	Final bool
 	// Vendor is the vendor that signed the license. In a Denied event it is the vendor of the requested

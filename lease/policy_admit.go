@@ -15,16 +15,17 @@ import (
 func (ld *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
 	who := req.who
 	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
-		return denial{Refusal: req.refuse(Excluded, func() string {
+		r := req.refuse(Excluded, func() string {
 			return fmt.Sprintf("feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))
-		})}
+		})
+		return denial{Refusal: ld.causedBy(x.rule(at), r)}
 	}
 	// A booking gives only some of the job's user, host and project, so the job may still match an INCLUDE rule when it
 	// starts.
 	if x.notIncluded(who.is) && (req.books == nil || !x.mayExempt(who.Principal)) {
 		uses := ld.usesUnder(x, u, earlier, func(y *poolRules) bool { return y.notIncluded(who.is) })
 		if ld.outsideReservations(req, x, uses) > 0 {
-			return denial{Refusal: ld.refuseNotIncluded(x, who, uses)}
+			return denial{Refusal: ld.causedBy(x.rule(int(x.rules[RuleInclude][0])), ld.refuseNotIncluded(x, who, uses))}
 		}
 	}
 	var first denial
@@ -32,6 +33,7 @@ func (ld *Ledger) admitByPolicy(req *request, x *poolRules, u usage, earlier []p
 		if u.seats > 0 && who.is.has(x.tenant.who[rule]) {
 			uses := ld.usesUnder(x, u, earlier, func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], rule) })
 			d := ld.admitByCap(req, x, rule, uses)
+			d.Refusal = ld.causedBy(x.rule(int(rule)), d.Refusal)
 			if d.Refusal != nil && d.Final { // waiting for another MAX limit would not help
 				return d
 			}
@@ -177,20 +179,26 @@ func (ld *Ledger) borrowAllowed(pool poolSlot, who matched, pays bool) (maxHours
 		return 0, lowWater, nil
 	}
 	applies := func(i uint16) bool { return !pays || x.tenant.policy.Rules[i].Feature != "" }
-	if x.firstRule(RuleExcludeBorrow, who.is) >= 0 {
-		return 0, nil, refuse(BorrowOff, "feature %s: the policy does not allow %s to borrow it", x.feature, nameOf(who.Principal))
+	if at := x.firstRule(RuleExcludeBorrow, who.is); at >= 0 {
+		r := refuse(BorrowOff, "feature %s: the policy does not allow %s to borrow it", x.feature, nameOf(who.Principal))
+		return 0, nil, ld.causedBy(x.rule(at), r)
 	}
-	if slices.ContainsFunc(x.rules[RuleIncludeBorrow], applies) && x.firstRule(RuleIncludeBorrow, who.is) < 0 {
-		return 0, nil, refuse(BorrowOff, "feature %s: the policy limits borrowing to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
+	if i := slices.IndexFunc(x.rules[RuleIncludeBorrow], applies); i >= 0 && x.firstRule(RuleIncludeBorrow, who.is) < 0 {
+		r := refuse(BorrowOff, "feature %s: the policy limits borrowing to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
+		return 0, nil, ld.causedBy(x.rule(int(x.rules[RuleIncludeBorrow][i])), r)
 	}
 	if at := x.firstRule(RuleMaxBorrow, who.is); at >= 0 && applies(uint16(at)) {
-		maxHours = x.tenant.policy.Rules[at].Seats
+		maxHours = x.rule(at).Seats
 		if maxHours == 0 {
-			return 0, nil, refuse(BorrowOff, "feature %s: the policy does not allow borrowing (max_borrow_hours is 0)", x.feature)
+			r := refuse(BorrowOff, "feature %s: the policy does not allow borrowing (max_borrow_hours is 0)", x.feature)
+			return 0, nil, ld.causedBy(x.rule(at), r)
 		}
 	}
 	return maxHours, lowWater, nil
 }
+
+// rule returns the rule with the given index in the tenant's policy.
+func (x *poolRules) rule(at int) *Rule { return &x.tenant.policy.Rules[at] }
 
 // mayExempt reports whether a RESERVE or INCLUDE rule could match a job once its user, host and project are all known.
 func (x *poolRules) mayExempt(known Principal) bool {

@@ -517,10 +517,22 @@ func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, availabl
 	}
 	x := ld.rulesOf(pool)
 	if available > 0 {
-		return refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
+		r := refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
 			x.feature, countText(n, "free seat"), available, isOrAre(available), others, x.reservedForText())
+		return ld.causedBy(x.reservationOfOthers(who.is), r)
 	}
-	return refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later", x.feature, free, x.reservedForText())
+	r := refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later", x.feature, free, x.reservedForText())
+	return ld.causedBy(x.reservationOfOthers(who.is), r)
+}
+
+// reservationOfOthers returns the first RESERVE rule that keeps free seats from a client, or nil.
+func (x *poolRules) reservationOfOthers(is *subjects) *Rule {
+	for n := range x.keeps.each {
+		if at := x.reserve[n]; x.settled().unfilled[n] > 0 && !is.has(x.tenant.who[at]) {
+			return x.rule(int(at))
+		}
+	}
+	return nil
 }
 
 // Reservation describes the unused part of a reservation.

@@ -341,10 +341,11 @@ func (ld *Ledger) endEntriesOf(session sessionSlot, reason Reason) {
 }
 
 // denyEntry removes a queue entry whose request has failed, and records the denial.
-func (ld *Ledger) denyEntry(slot entrySlot, reason Reason) {
-	e := ld.entryEvent(Denied, slot, reason)
+func (ld *Ledger) denyEntry(slot entrySlot, why *Refusal) {
+	e := ld.entryEvent(Denied, slot, why.Reason)
+	e.Rule = why.Rule
 	cancelled := ld.entryAt(slot).Cancelled
-	ld.endEntry(slot, reason)
+	ld.endEntry(slot, why.Reason)
 	if !cancelled {
 		ld.events = append(ld.events, e)
 	}
@@ -394,16 +395,23 @@ func (ld *Ledger) dequeue(c Dequeue) Reply {
 
 func (ld *Ledger) expireEntry(slot entrySlot) {
 	session := ld.entryAt(slot).session()
-	ld.denyEntry(slot, ld.entryAt(slot).expiryReason())
+	ld.denyEntry(slot, ld.expiryRefusal(slot))
 	ld.dropEphemeral(session)
 }
 
-// expiryReason returns the reason for which the request is denied if its entry expires.
-func (p *QueueRecord) expiryReason() Reason {
-	if p.Cap != 0 {
-		return MaxReached
+// expiryRefusal says why a request is denied if its entry expires.
+func (ld *Ledger) expiryRefusal(slot entrySlot) *Refusal {
+	p := ld.entryAt(slot)
+	if p.Cap == 0 {
+		return notFree
 	}
-	return NoSeats
+	r := &Refusal{Reason: MaxReached}
+	// The entry may not have been tried again since the policy changed.
+	rules := ld.Policy(ld.owner(p.session()).tenant()).Rules
+	if at := int(p.Cap) - 1; at < len(rules) && rules[at].Kind == RuleMax {
+		return ld.causedBy(&rules[at], r)
+	}
+	return r
 }
 
 func (ld *Ledger) entryEvent(k EventKind, slot entrySlot, reason Reason) Event {
@@ -456,12 +464,17 @@ type Turn struct {
 // QueueAfter is like Queue, but returns only the entries that come after the given position. The second result reports
 // whether the limit cut the list short.
 func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
+	return ld.QueueOfUser(tenant, feature, "", after, limit)
+}
+
+// QueueOfUser is like QueueAfter, but lists only the requests of one user. An empty user selects all requests.
+func (ld *Ledger) QueueOfUser(tenant, feature, user string, after Turn, limit int) (out []QueueEntry, more bool) {
 	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
 	selected := func(it Item) bool { return selects(feature, it.Feature) }
 	for slot, p := range ld.eachEntry {
 		follows := after == Turn{} || compareEntries(&last, p) < 0
-		if p.Cancelled || !follows {
+		if p.Cancelled || !follows || user != "" && user != ld.principalOf(p.session()).User {
 			continue
 		}
 		if selects(tenant, ld.owner(p.session()).tenant()) && slices.ContainsFunc(p.Items, selected) {
@@ -508,7 +521,7 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 	slot := ld.queue.byHandle[c.Handle]
 	p := *ld.entryAt(slot)
 	if p.Books != "" {
-		ld.denyEntry(slot, NoSeats)
+		ld.denyEntry(slot, notFree)
 		ld.dropEphemeral(p.session())
 		return Reply{Place: &shown}
 	}
@@ -560,7 +573,7 @@ func (ld *Ledger) endOverdueEntry(pools []poolSlot, req *request) bool {
 	case slot == 0:
 		return false
 	case ld.entryAt(slot).session() == req.slot: // the request still needs its session
-		ld.denyEntry(slot, ld.entryAt(slot).expiryReason())
+		ld.denyEntry(slot, ld.expiryRefusal(slot))
 	default:
 		ld.expireEntry(slot)
 	}

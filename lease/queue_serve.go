@@ -52,7 +52,7 @@ func (ld *Ledger) refuseEntry(slot entrySlot, req *request, why waitReason) bool
 	if why.Final {
 		p.Short = why.item
 		ld.setEntry(slot, p) // the Denied event must name the item that was refused
-		ld.denyEntry(slot, why.Reason)
+		ld.denyEntry(slot, why.Refusal)
 		ld.dropEphemeral(p.session())
 		return true
 	}

@@ -61,6 +61,8 @@ type Refusal struct {
 	Final bool
 	// RetryAfter is how long to wait before retrying, or 0 if there is no recommendation.
 	RetryAfter time.Duration
+	// Rule is the policy rule that caused the refusal, or nil. It must not be modified.
+	Rule *Rule
 }
 
 func (r *Refusal) Error() string { return string(r.Reason) + ": " + r.Message }
@@ -69,6 +71,14 @@ func refuse(r Reason, format string, args ...any) *Refusal {
 	final := r != NoSeats && r != SessionsExceeded && r != Overloaded && r != NotStarted &&
 		r != InQueue && r != MaxReached && r != ReservedForOthers && r != TooSoon && r != BorrowNoneLeft
 	return &Refusal{Reason: r, Message: fmt.Sprintf(format, args...), Final: final}
+}
+
+// causedBy records the policy rule that caused a new refusal, and returns the refusal.
+func (ld *Ledger) causedBy(rule *Rule, r *Refusal) *Refusal {
+	if r != nil && ld.applies(refusalsNameRules) {
+		r.Rule = rule
+	}
+	return r
 }
 
 // FlexNet returns the FlexNet error code, detail code and text for a reason. If FlexNet has no equivalent, the

@@ -220,10 +220,12 @@ const (
 	// own.
 	seatsFollowTheirFamily ruleChange = 6
 
-	// Log version 6: authentication.
+	// Log version 6: access.
 
 	// earlierSessionsAreExempt lets the sessions that exist when authentication is enabled continue without an access token.
 	earlierSessionsAreExempt ruleChange = 6
+	// refusalsNameRules keeps the policy rule that caused a refusal with the refusal.
+	refusalsNameRules ruleChange = 6
 
 	// Log version 6: accidents.
 

@@ -198,6 +198,9 @@ func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.Wh
 		answer.Vendor = x.Vendor
 		answer.Expires = x.Expires
 	}
+	if who.ShowHolders {
+		answer.ShowHolders = new(true)
+	}
 	return answer, nil
 }
 

@@ -62,8 +62,8 @@ func TestEveryMethodHasARowAndRoles(t *testing.T) {
 		if in.ByName("tenant") == nil && !r.Wide && !r.Open && !bySecret && !tenantless[name] {
 			t.Errorf("%s has no tenant: make its rule wide, or say in this test why it needs none", name)
 		}
-		if r.Acts && in.ByName("user") == nil {
-			t.Errorf("%s acts for a user and names none", name)
+		if (r.Acts || r.Clients != 0) && in.ByName("user") == nil {
+			t.Errorf("%s is limited to the caller's user, but its request has no user", name)
 		}
 	}
 	if len(known) < 30 {
@@ -257,7 +257,7 @@ func TestTokensOverJSON(t *testing.T) {
 		{"GET", "/livez", "", "", 200, ""},
 		{"GET", "/readyz", "", "", 200, ""},
 		{"GET", "/v1/sys/health", "", "", 200, ""},
-		{"GET", "/v1/leases", "", client, 403, "the role client may not make this call"},
+		{"GET", "/v1/policy", "", client, 403, "the role client may not make this call; it needs the role viewer, operator or admin"},
 		{"POST", "/v1/checkout", `{"feature":"cad"}`, client, 200, `"`},
 		{"POST", "/v1/checkout", `{"feature":"cad","user":"ann"}`, client, 200, ""},
 		{"POST", "/v1/checkout", `{"feature":"cad","user":"bob"}`, client, 403, `scoped to user \"ann\", so you cannot act for \"bob\"`},

@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
@@ -55,8 +56,7 @@ const (
 
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
 	headerTimeout   = 10 * time.Second // time to read the headers of an HTTP request
-	idleTimeout     = 2 * time.Minute  // idle time of an HTTP keep-alive connection
-	grpcIdleTimeout = 15 * time.Minute // idle time of a gRPC connection
+	idleTimeout     = 15 * time.Minute // idle time of a connection; longer than a load balancer keeps one for reuse
 	grpcPing        = 30 * time.Second // keepalive interval, to detect half-open gRPC connections
 	grpcPingTimeout = 10 * time.Second
 	grpcMinPing     = 5 * time.Second        // clients that ping more often are disconnected
@@ -105,6 +105,8 @@ type Config struct {
 	// certificate (CN).
 	TokensRequired bool
 	BindUser       bool
+	// Clients says which networks need no access token, and what clients may read.
+	Clients auth.ClientSettings
 	// ConfirmReset checks a request to reset the admin token. It returns nil if someone with access to this node's host
 	// asked for a token with the given ID and digest. Each reset request can be confirmed only once. If ConfirmReset is
 	// nil, resets are disabled.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -125,6 +126,8 @@ func previewPB(items []lease.PreviewItem) []*pb.PreviewItem {
 			p.Reason = string(r.Reason)
 			p.Message = r.Message
 			p.Final = r.Final
+			p.Detail = apierror.DetailOf(r)
+			p.Rule = apierror.RuleOf(r)
 		}
 		out[i] = p
 	}

@@ -493,7 +493,13 @@ func wantRefusal(t *testing.T, got answer, status int, reason lease.Reason, word
 			t.Errorf("the error has no %q: %s", field, got.text)
 		}
 	}
-	if len(got.body) != 5 && reason != lease.InQueue {
+	fields := len(got.body)
+	for _, optional := range []string{"detail", "rule"} {
+		if got.body[optional] != nil {
+			fields--
+		}
+	}
+	if fields != 5 && reason != lease.InQueue {
 		t.Errorf("the error has other fields than the five: %s", got.text)
 	}
 	for _, w := range words {

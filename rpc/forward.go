@@ -17,7 +17,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -143,8 +142,7 @@ func (s *Server) withLeader(ctx context.Context, grace time.Duration, call func(
 	if !ready(ctx, conn) {
 		return errLeaderUnreachable
 	}
-	at := s.auth.CallerAt(ctx)
-	out := metadata.Join(auth.HopMetadata(ctx), metadata.Pairs(auth.CallerIPKey, at.IP, auth.CallerNameKey, at.Name))
+	out := s.auth.OnBehalf(ctx)
 	traced, span := s.forwarding(ctx, epoch.APIAddress, out)
 	err = call(metadata.NewOutgoingContext(traced, out), conn)
 	st, fromGRPC := status.FromError(err)

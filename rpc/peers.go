@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -157,8 +156,7 @@ func ready(ctx context.Context, c *grpc.ClientConn) bool {
 func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatusWait)
 	defer cancel()
-	out := auth.HopMetadata(ctx)
-	ctx = metadata.NewOutgoingContext(ctx, out)
+	ctx = metadata.NewOutgoingContext(ctx, s.auth.OnBehalf(ctx))
 	var (
 		mu    sync.Mutex
 		wg    sync.WaitGroup

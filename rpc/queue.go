@@ -29,7 +29,7 @@ func pageOf(limit uint32) int {
 const queuePageToken = "%d.%d"
 
 func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*pb.QueueListResponse, error) {
-	if err := decode.CheckNames("feature", r.GetFeature()); err != nil {
+	if err := decode.CheckNames("feature", r.GetFeature(), "user", r.GetUser()); err != nil {
 		return nil, err
 	}
 	var after lease.Turn
@@ -42,8 +42,8 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	var external []lease.ExternalPoolRecord
 	var more bool
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		places, more = b.QueueAfter(r.GetTenant(), r.GetFeature(), after, pageOf(r.GetLimit()))
-		if r.GetPageToken() == "" {
+		places, more = b.QueueOfUser(r.GetTenant(), r.GetFeature(), r.GetUser(), after, pageOf(r.GetLimit()))
+		if r.GetPageToken() == "" && r.GetUser() == "" {
 			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageOf(r.GetLimit()))
 		}
 	})
@@ -119,7 +119,8 @@ func (h *queueService) QueueLeave(ctx context.Context, r *pb.QueueLeaveRequest) 
 func refusedPB(list []lease.Refused) (out []*pb.RefusedItem) {
 	for _, x := range list {
 		out = append(out, &pb.RefusedItem{Feature: x.Item.Feature, Version: x.Item.Version, Count: int32(x.Item.Count),
-			Reason: string(x.Refusal.Reason), Message: x.Refusal.Message, Final: x.Refusal.Final})
+			Reason: string(x.Refusal.Reason), Message: x.Refusal.Message, Final: x.Refusal.Final,
+			Detail: apierror.DetailOf(x.Refusal), Rule: apierror.RuleOf(x.Refusal)})
 	}
 	return out
 }

@@ -115,7 +115,7 @@ func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.A
 			pause = admitPause + rand.N(admitPause)
 			continue
 		}
-		if err := h.s.auth.Recheck(ctx); err != nil {
+		if err := h.s.auth.RecheckCheckout(ctx, x.cmd.Tenant); err != nil {
 			return applied, h.stillQueued(x, applied, err)
 		}
 		next, err := h.askOnce(ctx, x)

@@ -110,6 +110,7 @@ func New(cfg Config) (*Server, error) {
 		stopping:    make(chan struct{}),
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
+	s.SetClientSettings(cfg.Clients)
 	s.reports = reports.New(cfg.Node, policyOf)
 	s.reports.AwaitPrices = s.awaitPrices
 	// gRPC calls run on reusable worker goroutines, whose stacks have already grown to the size that a call needs. A
@@ -193,6 +194,9 @@ func (l httpLog) Write(line []byte) (int, error) {
 // SetTrustedKeys replaces Config.TrustedKeys. The new keys apply to licenses that are installed from now on.
 func (s *Server) SetTrustedKeys(keys []string) { s.trusted.Store(&keys) }
 
+// SetClientSettings replaces Config.Clients for future requests.
+func (s *Server) SetClientSettings(settings auth.ClientSettings) { s.auth.SetClientSettings(settings) }
+
 // SetLimits replaces Config.Limits for future requests. If the limits are invalid, it returns an error and changes
 // nothing.
 func (s *Server) SetLimits(l admission.Limits) error {
@@ -219,7 +223,7 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
-			MaxConnectionIdle: grpcIdleTimeout, Time: grpcPing, Timeout: grpcPingTimeout}),
+			MaxConnectionIdle: idleTimeout, Time: grpcPing, Timeout: grpcPingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
 			MinTime: grpcMinPing, PermitWithoutStream: true}),
 	)...)

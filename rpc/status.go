@@ -55,7 +55,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
-	alarms = append(alarms, nodeAlarms(h.s.cfg.Node)...)
+	alarms = callerOf(ctx).Alarms(append(alarms, nodeAlarms(h.s.cfg.Node)...))
 	answer := &pb.StatusResponse{
 		ClusterId:     st.ClusterID,
 		ClusterKey:    key,

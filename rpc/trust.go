@@ -156,7 +156,7 @@ func (s *Server) verifyLicense(ctx context.Context, file []byte, extraKey string
 	trusted := keys.all()
 	if extraKey != "" {
 		if token := callerOf(ctx).Token; token != nil {
-			if err := auth.Rules[pb.Trust_TrustedKeyAdd_FullMethodName].Authorize(token); err != nil {
+			if err := auth.Rules[pb.Trust_TrustedKeyAdd_FullMethodName].Authorize(token, false); err != nil {
 				return lease.License{}, err
 			}
 		}

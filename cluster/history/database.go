@@ -18,6 +18,12 @@ import (
 //go:embed schema.sql
 var schema string
 
+// denialRules has the policy rules that caused denials. It is a table of its own, so that a node can be downgraded to a
+// release that does not know it.
+const denialRules = `CREATE TABLE IF NOT EXISTS denial_rules (
+  date INTEGER, log_index INTEGER, event INTEGER, rule TEXT, PRIMARY KEY (date, log_index, event)
+) WITHOUT ROWID`
+
 // schemaVersion is stored as SQLite's user_version.
 const schemaVersion = 1
 
@@ -136,6 +142,9 @@ func prepare(c *conn) (state, error) {
 		if err := c.run(fmt.Sprintf("BEGIN; %s; PRAGMA user_version = %d; COMMIT", schema, schemaVersion)); err != nil {
 			return state{}, err
 		}
+	}
+	if err := c.run(denialRules); err != nil {
+		return state{}, err
 	}
 	return loadState(c)
 }

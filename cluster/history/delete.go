@@ -45,12 +45,16 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
 	labelsBefore := date
 	if stream == Denials {
 		freed, err := u.number(`SELECT (SELECT total(? + 2 * (octet_length(reason) + ifnull(octet_length(instance_id), 0))) FROM denials WHERE date < ?2)
+			+ (SELECT total(2 * octet_length(rule)) FROM denial_rules WHERE date < ?2)
 			+ (SELECT total(size) FROM pools WHERE stream = ?3 AND used_until <= ?2)
 			+ (SELECT total(size) FROM holders WHERE stream = ?3 AND used_until <= ?2) | 0`, int64(rowBytes), date, int64(stream))
 		if err != nil {
 			return err
 		}
 		u.DenialBytes -= freed
+		if err := u.run("DELETE FROM denial_rules WHERE date < ?", date); err != nil {
+			return err
+		}
 	} else {
 		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
 		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM pollings WHERE date < ?", labelsBefore),

@@ -76,6 +76,11 @@ func (u *update) addDenial(d *hv1.Denial) error {
 		d.Date, d.Index, d.Event, pool, holder, int64(d.Count), int64(d.Drawn), d.Reason, d.Final, d.Queued, d.Wait, d.Session,
 		orNull(d.InstanceId), d.Decided, d.Retry, d.Served, d.Capped)
 	u.DenialBytes += added * int64(rowBytes+2*(len(d.Reason)+len(d.InstanceId)))
+	if err != nil || d.Rule == "" {
+		return err
+	}
+	added, err = u.exec("INSERT OR IGNORE INTO denial_rules VALUES (?,?,?,?)", d.Date, d.Index, d.Event, d.Rule)
+	u.DenialBytes += added * int64(2*len(d.Rule))
 	return err
 }
 

@@ -105,6 +105,9 @@ func (c *converter) denial(e *lease.Event, at Position, event int, policies leas
 		d.Queued = int64(e.StartDate)
 		d.Capped = e.Capped
 	}
+	if e.Rule != nil {
+		d.Rule = e.Rule.Explain()
+	}
 	return d
 }
 

@@ -42,6 +42,7 @@ func (u *update) moveRecords(e *entry, convert *converter) error {
 		u.run("DELETE FROM pollings WHERE date > ? AND log_index = 0", r.Kept),
 		u.run("UPDATE leases SET date = "+corrected("date")+", start = "+corrected("start")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE denials SET date = "+corrected("date")+", queued = "+corrected("queued")+", decided = 0, retry = 0, served = 0"+ownRecords, r.Kept, r.Shift),
+		u.run("UPDATE denial_rules SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE capacities SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE pollings SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift))
 	for _, outage := range outages {
@@ -126,7 +127,7 @@ func (u *update) restate(table, column string, day lease.Date) error {
 // then fetches the corrected records from its peers.
 func (u *update) dropWrongDates(r lease.Rewind) error {
 	err := errors.Join(u.flushLeases(), u.forgetDaysAfter(r))
-	for _, table := range []string{"leases", "denials", "capacities", "pollings"} {
+	for _, table := range []string{"leases", "denials", "denial_rules", "capacities", "pollings"} {
 		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE date >= ? AND log_index >= 0", r.Kept))
 	}
 	if u.Started > r.Kept {

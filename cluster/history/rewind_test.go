@@ -30,6 +30,9 @@ func workAcrossAJump(t *testing.T, site *simulated.Site, gain time.Duration, bef
 	site.Pass(time.Hour)
 	checkOut("late")
 	site.Apply(site.Checkout("cad", 99, lease.Principal{User: "denied"}))
+	site.Apply(lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant,
+		Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}}})
+	checkOut("eve")
 	site.Pass(30 * time.Hour)
 	site.Apply(simulated.CheckIn(early))
 	work(site, 5)
@@ -62,6 +65,9 @@ func TestTheHistoryIsRightAgainAfterTheCalendarIsTakenBack(t *testing.T) {
 	returned.maintain()
 
 	want := right.contents()
+	if want.rules != "user eve may not use cad" {
+		t.Errorf("the denials have the rules %q", want.rules)
+	}
 	for name, n := range map[string]*node{"a node that was running": present, "a node that was down": returned} {
 		if got := n.contents(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s has\n%+v\nwant\n%+v", name, got, want)

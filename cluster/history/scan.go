@@ -211,7 +211,8 @@ func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*
 
 // denials visits denial and wait records in order. The callback may keep them.
 func (s *scanner) denials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
-	return s.eachRecord("SELECT * FROM denials WHERE "+w.text+orderBy("event", newestFirst), w.args, func(r row) (err error) {
+	const rule = "(SELECT rule FROM denial_rules r WHERE (r.date, r.log_index, r.event) = (denials.date, denials.log_index, denials.event))"
+	return s.eachRecord("SELECT *, "+rule+" FROM denials WHERE "+w.text+orderBy("event", newestFirst), w.args, func(r row) (err error) {
 		d := &hv1.Denial{
 			Date:       r.int(0),
 			Index:      r.int(1),
@@ -228,6 +229,7 @@ func (s *scanner) denials(w where, newestFirst bool, visit func(*hv1.Denial) err
 			Retry:      r.bool(14),
 			Served:     r.int(15),
 			Capped:     r.bool(16),
+			Rule:       r.text(17),
 		}
 		if d.Pool, d.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
 			return err

@@ -87,6 +87,7 @@ func (n *node) fetch(from *node) (parts int) {
 // contents is what the reports of a node say about all time.
 type contents struct {
 	leases, denials int
+	rules           string // of all denials
 	listed, summed  history.Coverage
 	totals          map[string]*hv1.Total // by feature and key
 }
@@ -108,7 +109,11 @@ func (n *node) read(by hv1.Part) (c contents, err error) {
 		c.listed, listErr = r.RecordCoverage(&history.Filter{}, 0, 0, history.Usage)
 		return cmp.Or(err, listErr,
 			r.Leases(history.Listing{}, func(*hv1.Lease) bool { c.leases++; return true }),
-			r.Denials(history.Listing{}, func(*hv1.Denial) bool { c.denials++; return true }))
+			r.Denials(history.Listing{}, func(d *hv1.Denial) bool {
+				c.denials++
+				c.rules += d.Rule
+				return true
+			}))
 	})
 }
 

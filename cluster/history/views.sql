@@ -18,8 +18,8 @@ CREATE VIEW denied_attempts AS SELECT
   iif(d.decided, NOT d.retry AND d.served = 0, NULL) AS true_denial, iif(d.decided, d.retry, NULL) AS retry,
   p.tenant, p.vendor, p.feature, p.version, d.count AS seats,
   iif(h.ignore_case, h.user_key, h.user) AS user, iif(h.ignore_case, h.host_key, h.host) AS host,
-  iif(h.ignore_case, h.project_key, h.project) AS project, h.groups AS user_groups, d.instance_id
-FROM denials d JOIN pools p ON p.id = d.pool JOIN holders h ON h.id = d.holder
+  iif(h.ignore_case, h.project_key, h.project) AS project, h.groups AS user_groups, d.instance_id, r.rule
+FROM denials d JOIN pools p ON p.id = d.pool JOIN holders h ON h.id = d.holder LEFT JOIN denial_rules r USING (date, log_index, event)
 WHERE d.queued = 0;
 
 CREATE TABLE daily_usage (

@@ -160,6 +160,8 @@ func ProblemPB(r *lease.Refusal) (*pb.Problem, codes.Code) {
 		Final:        r.Final,
 		RetryAfterMs: MillisUp(r.RetryAfter),
 		Message:      message,
+		Detail:       DetailOf(r),
+		Rule:         RuleOf(r),
 	}, form.Code
 }
 

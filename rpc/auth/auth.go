@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
@@ -41,6 +42,8 @@ type Authenticator struct {
 	BindUser       bool
 	PeerName       string
 	Proxies        listener.Proxies
+
+	clients atomic.Pointer[ClientSettings]
 }
 
 // Caller identifies the sender of a request.
@@ -53,11 +56,14 @@ type Caller struct {
 	IP string
 	// relayed is true if the call came through a proxy or another node.
 	relayed bool
-	// Token is the caller's validated access token. It is nil while authentication is disabled, and for an exempt session.
+	// Token is the caller's validated access token, or the stand-in for a caller that is admitted by its network. It is nil
+	// while authentication is disabled, and for an exempt session.
 	Token *access.Token
 	// User is set if the caller's access token or certificate is restricted to one user. If User is empty, the caller
 	// may act as any user.
 	User string
+	// ShowHolders is true if the caller is a client, and the site lets clients see who holds seats.
+	ShowHolders bool
 }
 
 // Tenant returns the tenant that the caller is scoped to, or "" if the caller may act for any tenant.
@@ -76,6 +82,11 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	table, today := a.Node.Access()
 	r, known := Rules[method]
 	lacksToken := (table.Enforced() || a.TokensRequired) && !hasAuthorization(ctx)
+	var token *access.Token
+	if lacksToken && table.Enforced() {
+		token = a.networkToken(who.IP, r, req)
+		lacksToken = token == nil
+	}
 	exempt := false
 	if lacksToken && r.Keeps {
 		var err error
@@ -103,13 +114,19 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		return who, apierror.BadToken(none)
 	}
 	if table.Enforced() && !exempt {
-		token, err := a.validateToken(ctx, table, today)
-		if err != nil {
-			return who, err
+		if token == nil {
+			var err error
+			if token, err = a.validateToken(ctx, table, today); err != nil {
+				return who, err
+			}
+			who.Name = "token:" + token.ID
 		}
 		who.Token = token
-		who.Name = "token:" + token.ID
-		if err := r.Authorize(token); err != nil {
+		who.ShowHolders = who.IsClient() && a.ClientSettings().ShowHolders
+		if err := r.Authorize(token, who.ShowHolders); err != nil {
+			if byNetwork(token) {
+				err = apierror.BadToken("without an access token, you can only use seats; this call needs an access token with " + r.needs())
+			}
 			return who, err
 		}
 		who.User = token.User
@@ -126,7 +143,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	if err := who.Bind(r, req); err != nil {
 		return who, err
 	}
-	if r.Acts && who.Token != nil && who.Token.Role == access.Client && strings.HasPrefix(projectOf(req), lease.MirrorProjectPrefix) {
+	if r.Acts && who.IsClient() && strings.HasPrefix(projectOf(req), lease.MirrorProjectPrefix) {
 		return who, apierror.Forbidden("projects that begin with " + lease.MirrorProjectPrefix + " are reserved for mirrors; use another project")
 	}
 	if r.Acts && who.relayed && who.IP == "" {
@@ -223,10 +240,10 @@ func (a *Authenticator) IsMember(conn *listener.Peer) bool {
 }
 
 // Authorize returns an error unless the access token's role and scope permit the call.
-func (r Rule) Authorize(t *access.Token) error {
-	switch {
-	case !r.Allows(t.Role):
-		return apierror.Forbidden(fmt.Sprintf("an access token with the role %s may not make this call", t.Role))
+func (r Rule) Authorize(t *access.Token, showHolders bool) error {
+	switch asClient, _ := r.clientReads(t, showHolders); {
+	case !r.Allows(t.Role) && !asClient:
+		return apierror.Forbidden(fmt.Sprintf("an access token with the role %s may not make this call; it needs %s", t.Role, r.needs()))
 	case r.Wide && t.Tenant != "":
 		return apierror.Forbidden("this call affects the whole cluster, so an access token that is scoped to a tenant may not make it")
 	case t.Vendor != "" && r.Vendor == AllVendors:
@@ -265,25 +282,33 @@ func (c Caller) Bind(r Rule, req any) error {
 			return err
 		}
 	}
-	if tenant == "" && (user == "" || !r.Acts) {
+	if _, onlyOwn := r.clientReads(c.Token, c.ShowHolders); !onlyOwn && !r.Acts {
+		user = ""
+	}
+	if tenant == "" && user == "" {
 		return nil
 	}
 	m, ok := req.(proto.Message)
 	if !ok {
 		return nil
 	}
-	if err := bindField(m, "tenant", tenant); err != nil {
+	if err := c.bindField(m, "tenant", tenant); err != nil {
 		return err
 	}
-	if r.Acts {
-		return bindField(m, "user", user)
+	return c.bindField(m, "user", user)
+}
+
+// credentials returns the subject of a sentence about the caller's scope.
+func (c Caller) credentials(scope protoreflect.Name) string {
+	if scope == "tenant" && byNetwork(c.Token) {
+		return "requests from your network"
 	}
-	return nil
+	return "your credentials"
 }
 
 // bindField enforces that a request field has the one value that the caller is allowed to use. An empty field is set to
 // that value, and any other value is refused.
-func bindField(m proto.Message, name protoreflect.Name, to string) error {
+func (c Caller) bindField(m proto.Message, name protoreflect.Name, to string) error {
 	msg := m.ProtoReflect()
 	f := msg.Descriptor().Fields().ByName(name)
 	if to == "" || f == nil || f.Kind() != protoreflect.StringKind {
@@ -294,7 +319,7 @@ func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	case "":
 		msg.Set(f, protoreflect.ValueOfString(to))
 	default:
-		return apierror.Forbidden(fmt.Sprintf("your credentials are scoped to %s %.80q, so you cannot act for %.80q; set the %[1]s to %.80[2]q", name, to, got))
+		return apierror.Forbidden(fmt.Sprintf("%s are scoped to %s %.80q, so you cannot act for %.80q; set the %[2]s to %.80[3]q", c.credentials(name), name, to, got))
 	}
 	return nil
 }
@@ -362,6 +387,12 @@ func HopMetadata(ctx context.Context) metadata.MD {
 		out.Set("authorization", token...)
 	}
 	return out
+}
+
+// OnBehalf is like HopMetadata, but also passes on the caller's address and name.
+func (a *Authenticator) OnBehalf(ctx context.Context) metadata.MD {
+	at := a.CallerAt(ctx)
+	return metadata.Join(HopMetadata(ctx), metadata.Pairs(CallerIPKey, at.IP, CallerNameKey, at.Name))
 }
 
 // metadataOf returns the value of a metadata key, or "" unless the key has exactly one value.

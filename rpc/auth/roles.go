@@ -2,6 +2,7 @@ package auth
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -24,6 +25,8 @@ type Rule struct {
 	// Vendor says how the call is limited to one vendor. By default, an access token that is bound to a vendor may not
 	// make the call.
 	Vendor VendorScope
+	// Clients opens a listing to the role client, which Roles does not include.
+	Clients ClientScope
 }
 
 // These are the sets of roles that Rules uses. Admins may call every method, so they are not listed.
@@ -57,8 +60,8 @@ var Rules = map[string]Rule{
 	pb.Cluster_Status_FullMethodName:             {Roles: allRoles, Vendor: VendorInHandler},
 	pb.Cluster_StatusLeader_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 	pb.Cluster_StatusPeers_FullMethodName:        {Roles: allRoles, Vendor: NoVendorData},
-	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders},
-	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest},
+	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders, Clients: Holders},
+	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
 	pb.Cluster_Kill_FullMethodName:               {Roles: operators},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Roles: adminsOnly, Wide: true},
@@ -92,7 +95,7 @@ var Rules = map[string]Rule{
 	pb.Mirrors_MirrorUpdate_FullMethodName: {Roles: mirrors},
 	pb.Mirrors_MirrorRemove_FullMethodName: {Roles: mirrors},
 
-	pb.History_Denials_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest},
+	pb.History_Denials_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
 	pb.History_UsageSums_FullMethodName:   {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.History_Concurrency_FullMethodName: {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.History_Heatmap_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest},
@@ -115,7 +118,7 @@ var Rules = map[string]Rule{
 	pb.SignIn_SignInFinish_FullMethodName:  {Open: true},
 	pb.SignIn_SignOut_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
-	pb.Queue_QueueList_FullMethodName:     {Roles: queueReaders},
+	pb.Queue_QueueList_FullMethodName:     {Roles: queueReaders, Clients: Holders},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers, Keeps: true},
 	pb.Queue_QueueCancel_FullMethodName:   {Roles: operators},
 	pb.Queue_BookingCreate_FullMethodName: {Roles: schedulers},
@@ -154,4 +157,20 @@ var Rules = map[string]Rule{
 // Allows reports whether a role may make the call.
 func (r Rule) Allows(role access.Role) bool {
 	return role == access.Admin || slices.Contains(r.Roles, role)
+}
+
+// needs says who may make the call, for example "the role operator or admin".
+func (r Rule) needs() string {
+	var names []string
+	for _, role := range r.Roles {
+		names = append(names, role.String())
+	}
+	text := "the role admin"
+	if len(names) > 0 {
+		text = "the role " + strings.Join(names, ", ") + " or admin"
+	}
+	if r.Clients != 0 {
+		text += ", or the role client and a user"
+	}
+	return text
 }

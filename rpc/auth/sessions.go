@@ -34,7 +34,7 @@ func (a *Authenticator) CheckSessions(who Caller, req any) error {
 
 // NotOwn returns the refusal for an object that belongs to another tenant. The message does not name the other tenant.
 func (c Caller) NotOwn(what string) error {
-	return apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this %s belongs to another tenant", c.Tenant(), what))
+	return apierror.Forbidden(fmt.Sprintf("%s are scoped to tenant %.80q, but this %s belongs to another tenant", c.credentials("tenant"), c.Tenant(), what))
 }
 
 // sessionRequest is a request that acts on one session.

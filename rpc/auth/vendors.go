@@ -46,13 +46,16 @@ func (c Caller) bindVendor(req any) error {
 	if !ok {
 		return errNotLimited
 	}
-	return bindField(m, "vendor", c.Vendor())
+	return c.bindField(m, "vendor", c.Vendor())
 }
 
 // Redact removes the list elements that name another vendor from a response, such as pools or gaps in a report's coverage.
 // If another vendor is named outside any list, Redact refuses the whole response. It cannot correct totals or texts, so
-// handlers must compute those for the caller's vendor.
+// handlers must compute those for the caller's vendor. For a client, Redact removes details about other users.
 func (c Caller) Redact(response any) error {
+	if c.IsClient() {
+		c.redactForClient(response)
+	}
 	if c.Vendor() == "" {
 		return nil
 	}

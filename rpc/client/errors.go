@@ -99,6 +99,10 @@ type Error struct {
 	doubted bool
 	// Cause is the underlying error that stopped the retries, such as context.DeadlineExceeded.
 	Cause error
+	// Detail is a machine-readable cause, such as "stale_mirror", for a reason that has several unrelated causes.
+	Detail string
+	// Rule describes the policy rule that caused the refusal. It is empty if no rule did.
+	Rule string
 }
 
 // Error returns the reason, followed by the message and the cause.
@@ -190,6 +194,8 @@ func classify(err error, onWire bool) verdict {
 		e.RetryAfter = time.Duration(problem.RetryAfterMs) * time.Millisecond
 		e.Position = int(problem.Position)
 		e.ticket = problem.Ticket
+		e.Detail = problem.GetDetail()
+		e.Rule = problem.GetRule()
 		if problem.Message != "" {
 			e.Message = problem.Message
 		}

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"sync"
 	"time"
+
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const (
@@ -65,6 +67,11 @@ type answer struct {
 	code int
 	body []byte
 }
+
+// signInFirst is the response to a viewer that the API admits only by its network. Such a viewer must get the sign-in
+// dialog, and must not share a feed with the viewers of other networks, which have other tenants.
+var signInFirst = answer{http.StatusUnauthorized,
+	[]byte(`{"code":"UNAUTHENTICATED","message":"the dashboard requires an access token","reason":"unauthenticated","final":true,"retry_after_ms":0}`)}
 
 func newHub(api http.Handler, stopping <-chan struct{}) *hub {
 	return &hub{api: api, stopping: stopping, feeds: map[feedKey]*feed{}}
@@ -156,11 +163,14 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *
 		query.Set("tenant", tenant)
 	}
 	who := h.call(ctx, r, "/v1/whoami", nil)
-	var viewer identity
-	if who.code != http.StatusOK || json.Unmarshal(who.body, &viewer) != nil {
+	viewer := &pb.WhoAmIResponse{}
+	if who.code != http.StatusOK || json.Unmarshal(who.body, viewer) != nil {
 		return nil, &who
 	}
-	f := frame{Who: bytes.TrimSpace(who.body), Calls: viewer.calls()}
+	if viewer.Enforced && r.Header.Get("Authorization") == "" {
+		return nil, &signInFirst
+	}
+	f := frame{Who: bytes.TrimSpace(who.body), Calls: callsOf(viewer)}
 	status := h.call(ctx, r, "/v1/status", query)
 	if status.code >= 500 || status.code == http.StatusTemporaryRedirect {
 		f.Stale = true

@@ -29,6 +29,8 @@ type problemBody struct {
 	Session  *problemSession `json:"session,omitempty"`
 	// Ticket is set if the request has an entry in the wait queue, even if it then failed for another reason.
 	Ticket uint64 `json:"ticket,omitempty,string"`
+	Detail string `json:"detail,omitempty"`
+	Rule   string `json:"rule,omitempty"`
 }
 
 type problemSession struct {
@@ -48,7 +50,8 @@ func WriteProblem(w http.ResponseWriter, httpStatus int, code codes.Code, p *pb.
 		h.Set("WWW-Authenticate", `Bearer realm="seatkeeper"`)
 	}
 	body := problemBody{Code: apierror.CodeName(code), Message: p.GetMessage(), Reason: p.GetReason(),
-		Final: p.GetFinal(), RetryAfterMs: p.GetRetryAfterMs(), Position: p.GetPosition(), Ticket: p.GetTicket()}
+		Final: p.GetFinal(), RetryAfterMs: p.GetRetryAfterMs(), Position: p.GetPosition(), Ticket: p.GetTicket(),
+		Detail: p.GetDetail(), Rule: p.GetRule()}
 	if s := p.GetSession(); s != nil {
 		body.Session = &problemSession{s.GetId(), s.GetSecret(), s.GetHeartbeatMs()}
 	}

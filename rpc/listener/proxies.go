@@ -29,16 +29,25 @@ func ParseProxies(entries []string) (Proxies, error) {
 	}
 	var list Proxies
 	for _, entry := range entries {
-		network, err := netip.ParsePrefix(entry)
-		if a, notAddress := netip.ParseAddr(entry); notAddress == nil {
-			network, err = canonical(a).Prefix(canonical(a).BitLen())
+		network, err := ParseNetwork(entry)
+		if err != nil {
+			return nil, err
 		}
-		if err != nil || network.Addr().Is4In6() {
-			return nil, fmt.Errorf("%.60q is not an IP address or a network: use a form such as 10.0.0.5 or 10.0.0.0/24", entry)
-		}
-		list = append(list, network.Masked())
+		list = append(list, network)
 	}
 	return list, nil
+}
+
+// ParseNetwork parses a network or a single IP address.
+func ParseNetwork(text string) (netip.Prefix, error) {
+	network, err := netip.ParsePrefix(text)
+	if a, notAddress := netip.ParseAddr(text); notAddress == nil {
+		network, err = canonical(a).Prefix(canonical(a).BitLen())
+	}
+	if err != nil || network.Addr().Is4In6() {
+		return network, fmt.Errorf("%.60q is not an IP address or a network: use a form such as 10.0.0.5 or 10.0.0.0/24", text)
+	}
+	return network.Masked(), nil
 }
 
 func (p Proxies) trusts(ip string) bool {

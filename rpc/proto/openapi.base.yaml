@@ -259,6 +259,8 @@ components:
           type: integer
           format: int64
           description: How long to wait before retrying, in milliseconds. 0 means that the server has no recommendation.
+        detail: {type: string, description: 'The cause, if the reason has several unrelated causes, such as "stale_mirror".'}
+        rule: {type: string, description: 'The policy rule that caused the refusal, in words.'}
         position:
           type: integer
           format: int64

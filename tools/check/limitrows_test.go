@@ -23,6 +23,8 @@ var limitRows = map[string]string{
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
 	"listener.MaxProxies":       "Entries in `trusted_proxies`",
+	"auth.MaxNetworks":          "Entries in `access.networks`",
+	"rpc.idleTimeout":           "Idle time of a connection",
 	"fsm.MaxRetired":            "Retired nodes",
 	"decode.MaxJobs":            "Jobs in one request to `/v1/bookings/free`",
 	"decode.MaxPage":            "Entries in one page of a list",

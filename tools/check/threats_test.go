@@ -31,7 +31,11 @@ var threatTests = []struct{ test, threat string }{
 	{"TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader", "A certificate expires or is leaked"},
 	{"TestRedirectToAnUnknownAddressIsNotFollowed", "A malicious redirect steals an access token"},
 	{"TestAForwardedCallIsThatOfItsCaller", "A caller hides its identity behind a node that forwards its request"},
-	{"TestAddressRulesSeeTheClientBehindATrustedProxy", "A client forges its address to bypass a policy rule"},
+	{"TestAddressRulesSeeTheClientBehindATrustedProxy", "A client forges its address to bypass a policy rule, or to appear in `access.networks`"},
+	{"TestANetworkIsThatOfTheRealClient", "A client forges its address to bypass a policy rule, or to appear in `access.networks`"},
+	{"TestOnlyClientsMayUseTLS12", "An attacker reads or modifies network traffic"},
+	{"TestNoCallShowsAClientAnotherUser", "A user reads another user's leases, queue entries or denials"},
+	{"TestAListedNetworkUsesSeatsWithoutAToken", "A caller in a listed network claims a user's name, or tries to administer the cluster"},
 	{"TestOnlyNodesGetTheTicketKeys", "An attacker asks a node for its TLS session ticket keys"},
 
 	{"TestStreamsAreJudgedToo", "A request has a missing, wrong, expired or revoked access token"},

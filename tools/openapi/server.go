@@ -49,6 +49,12 @@ func (op *operation) describeAccess() error {
 			op.Roles = append(op.Roles, role.String())
 		}
 		text := "Roles: " + strings.Join(op.Roles, ", ") + "."
+		if rule.Clients != 0 {
+			text += " A client's access token that is scoped to a user can read that user's records."
+		}
+		if rule.Clients == auth.Holders {
+			text += " With `access.show_holders`, every client can read those of all users."
+		}
 		if op.ClusterWide = rule.Wide; rule.Wide {
 			text += " The access token must not be scoped to a tenant."
 		}

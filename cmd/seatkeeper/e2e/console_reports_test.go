@@ -191,7 +191,7 @@ func testReportRoles(t *testing.T, p *page, s *story) {
 	signIn("client", "--user", "ann")
 	p.open("user")
 	p.see("h1", "ann")
-	p.see(".empty", "The client role cannot view denials")
+	p.see(".empty", "If a checkout failed anyway")
 	p.fill("check-feature", "cam")
 	p.press("Check")
 	p.see(".verdict", "Yes")

@@ -157,7 +157,7 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	if code, r := clitest.RunDoctor(t, s.settings("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
 		t.Errorf("without a token: %d\n%s", code, r)
 	}
-	if code, r := clitest.RunDoctor(t, viewer); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "role viewer", "--role operator") {
+	if code, r := clitest.RunDoctor(t, viewer); code != 0 || !clitest.HasFinding(r, doctor.LevelSkip, "cluster", "role operator", "") {
 		t.Errorf("with a viewer's: %d\n%s", code, r)
 	}
 	if code, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": s.Nodes[0].API}); code != cli.ExitUnreachable || !clitest.HasFinding(r, doctor.LevelFail, "tls", "requires TLS", "https://") {

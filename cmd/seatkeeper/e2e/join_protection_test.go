@@ -52,12 +52,15 @@ acl:`, first.file("data/audit.log"), command, template, loopback(first.port), fi
 		}
 	}
 
-	third.edit("notify:", "notify:\n  resolved: true")
+	third.edit("notify:", "access: {show_holders: true}\nnotify:\n  resolved: true")
 	third.server.signal(syscall.SIGHUP)
-	// The parenthesis shows that no other section differs.
-	first.waitFor("(notify differs on node-3", "status", "--config", first.file("admin.yaml"))
-	if status := first.admin("status"); strings.Contains(status, "oidc") {
-		t.Errorf("the SSO settings were not copied exactly:\n%s", status)
+	first.waitFor("(access is not set on node-1", "status", "--config", first.file("admin.yaml"))
+	status := first.admin("status")
+	if !strings.Contains(status, "; notify differs on node-3") {
+		t.Errorf("the alarm lacks a section:\n%s", status)
+	}
+	if strings.Contains(status, "oidc") || strings.Contains(status, "audit") || strings.Contains(status, "backups") {
+		t.Errorf("the settings were not copied exactly:\n%s", status)
 	}
 
 	first.admin("operator", "raft", "transfer-leader", "node-2")

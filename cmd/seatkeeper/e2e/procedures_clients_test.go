@@ -27,9 +27,9 @@ func TestProcedureUserWasDeniedASeat(t *testing.T) {
 	p.fails(asClient("seatkeeper checkout cad:2.0 --user carl"), "version")
 	p.sh(asClient("seatkeeper checkout cad -n 4 --user dora --host ws3"))
 	p.fails(asClient("seatkeeper checkout cad --user bob --host ws2"), "no_seats")
-	p.says(p.command("seatkeeper denials"), "REASON", "excluded", "version", "no_seats")
+	p.says(p.command("seatkeeper denials"), "REASON", "excluded", "user eve may not use cad", "version", "no_seats")
 	p.says(asClient(p.command("seatkeeper preview", "FEATURE", "cad")), "5 of 5")
-	p.fails(asClient(p.command("seatkeeper doctor -q")), "not authorized to examine")
+	p.says(asClient(p.command("seatkeeper doctor -q")), "WARN  pool: cad", "skipped")
 	p.says(withToken("operator", p.command("seatkeeper doctor -q")+fromClient, 4), "WARN  pool: cad", "no seats available (5 licensed", "do:")
 
 	p.sh(signLines("L-2", "cad", "expiry: never"))

@@ -122,10 +122,22 @@ export class App {
   /** may reports whether the user's role allows an API call. @param {Api.Call} call */
   may(call) { return this.frame.calls.includes(call); }
 
+  // onlyOwn is true if the user's listings omit the leases and requests of other users.
+  get onlyOwn() { return this.isClient && !this.frame.who.show_holders; }
+
+  // isClient is true for an end user, who sees only their own denials and usage, and gets no advice for administrators.
+  get isClient() { return this.frame.who.role === 'client'; }
+
+  // noLicense says that no license is installed, and how the user can change that.
+  get noLicense() {
+    const advice = this.may('POST /v1/licenses') ? 'Upload one on the Licenses page, or run: seatkeeper license apply FILE' : 'Ask an administrator to install one.';
+    return `No license is installed. ${advice}`;
+  }
+
   /** deniedMessage explains that the user's role may not view something. @param {string} what */
   deniedMessage(what) {
     const { role } = this.frame.who;
-    const better = this.may('GET /v1/leases') || this.#section === 'tokens' ? 'admin role for all tenants' : 'viewer or operator role';
+    const better = this.may('GET /v1/policy') || this.#section === 'tokens' ? 'admin role for all tenants' : 'viewer or operator role';
     return `The ${role} role cannot view ${what}. Sign in with an access token that has the ${better}.`;
   }
 

@@ -18,6 +18,7 @@ import { DENIED, denialAdvice, denialCause } from './reasons.js';
 const PAGE = 50;
 const FEW = 10; // the number of denials on the page of a feature or user
 const TOP = 5;
+const OWN = 'Only your own denials are shown.';
 
 /** @param {Api.Denial} d */
 const cause = (d) => (d.paid_by && d.reason === 'no_seats' ? `not enough ${d.paid_by} available` : denialCause(d.reason));
@@ -37,6 +38,7 @@ const columns = (app) => [
   { name: 'Host', kind: 'name', text: (d) => d.host },
   { name: 'Seats', kind: 'num', text: (d) => number(d.count) },
   { name: 'Reason', kind: 'text line', text: cause, detail: (d) => `(${d.reason})` },
+  { name: 'Rule', kind: 'text line', optional: true, text: (d) => d.rule ?? '' },
   { name: 'Retryable', text: (d) => (d.final ? 'no' : 'yes') },
   { name: 'Outcome', text: outcome },
 ];
@@ -65,6 +67,7 @@ export function recentDenials(app, filter, action) {
   function draw({ denials: found, totals, coverage, next_page_token: more }) {
     table.set(found.toReversed());
     setText(count, totals?.denials ? counts(totals) : '');
+    if (app.isClient && !action) return OWN;
     if (!found.length) return `${none(coverage)}${action ? ' If a checkout failed anyway, run seatkeeper doctor on the user’s computer.' : ''}`;
     return more && `Showing the newest ${FEW} attempts.`;
   }
@@ -134,7 +137,7 @@ export function denials(app) {
   const list = reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, rankings, table.el, pager);
   const csv = exportButton(app, {
     name: 'denials',
-    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry'],
+    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule'],
     filter: () => ({ ...filter(), to: filter().to || instant(now() + 1000) }), // a fixed end, so that new denials cannot prolong the export
     page: (asked, token, signal) => get('/v1/denials', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.denials })),
   });
@@ -158,6 +161,7 @@ export function denials(app) {
     older.disabled = !next;
     pager.hidden = newer.disabled && older.disabled;
     setText(count, totals?.denials ? `${counts(totals)}, ${plural(totals.users, 'user')}` : '');
+    if (app.isClient) return OWN;
     if (found.length) return 'A true denial is a request that did not get its seats within an hour. Its retries count only as attempts.';
     return [search, feature, reason, only].some((f) => f.value) ? 'No results.' : none(coverage);
   }

@@ -17,7 +17,7 @@ export class Denied {
   /** load sends no request unless a pool is full, and reloads at most every few seconds. @param {App} app */
   async load(app) {
     const tenants = new Set(app.status.pools.filter((p) => counted(p) && !free(p)).map((p) => p.tenant));
-    if (!tenants.size || performance.now() < this.#next || !app.may('GET /v1/denials')) return;
+    if (!tenants.size || performance.now() < this.#next || !app.may('GET /v1/denials') || app.isClient) return;
     this.#next = Infinity;
     const attempts = new Map();
     try {

@@ -45,7 +45,8 @@ function row(app, finding) {
     setText(level, LEVELS[f.level]);
     setText(link, f.text);
     setAttr(link, 'href', f.to);
-    setText(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : f.remedy);
+    const advice = app.isClient ? '' : f.remedy;
+    setText(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : advice);
     setText(act, note ? 'Unsilence' : 'Silence…');
     setAttr(act, 'aria-label', `${act.textContent} ${f.text}`);
     act.hidden = !app.may('POST /v1/notes') || (f.about === 'cluster' && f.level === 'bad');

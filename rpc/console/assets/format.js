@@ -1,7 +1,6 @@
 // Formatting of numbers, times and names.
 import { now } from './clock.js';
 
-export const NO_LICENSE = 'No license is installed. Upload one on the Licenses page, or run: seatkeeper license apply FILE';
 export const UNKNOWN = 'unknown';
 export const DAY = 86400e3;
 export const QUARTER_HOUR = 900e3;

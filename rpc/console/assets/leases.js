@@ -1,6 +1,6 @@
 // The Leases section shows who holds seats. The server does the searching, sorting, totals and paging.
 import { h, setText, button, card } from './dom.js';
-import { NO_LICENSE, UNKNOWN, joined, number, plural, seats, span, when } from './format.js';
+import { UNKNOWN, joined, number, plural, seats, span, when } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
 import { leaseVersion, multiTenant, serverName, tenantColumn } from './pools.js';
@@ -16,6 +16,7 @@ import { revokeLease } from './takeback.js';
 const STATES = ['active', 'expiring', 'borrowed', 'lingering', 'quarantined'];
 const SIZES = [50, 100, 250, 1000];
 const FEW = 10; // the number of leases on the page of a feature or user
+const OWN = 'Only your own leases are shown.';
 /** @type {Record<string, string>} maps sort keys in the URL to the API's names, where they differ */
 const ORDERS = { seats: 'count' };
 
@@ -70,6 +71,7 @@ export function holders(app, subject, named) {
     table.set(found);
     all.hidden = !found.length;
     setText(count, totals?.leases ? summary(totals) : '');
+    if (app.onlyOwn && !subject.user) return OWN;
     if (!found.length) return 'No seats are checked out.';
     return Number(totals?.leases) > FEW ? `Showing the ${FEW} oldest leases.` : '';
   }
@@ -132,9 +134,10 @@ export function leases(app) {
     pager.hidden = back.disabled && next.disabled;
     const range = pager.hidden ? '' : `${number(offset() + 1)}–${number(offset() + found.length)} of `;
     setText(count, totals?.leases ? range + summary(totals) : '');
+    if (app.onlyOwn) return OWN;
     if (found.length && !totals) return 'The leader runs an older release. Until it is upgraded, only the first page is shown, and it is not sorted.';
     if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the operator role. You are signed in as ${app.frame.who.role}.`;
-    if (!app.status.pools.length) return NO_LICENSE;
+    if (!app.status.pools.length) return app.noLicense;
     return [search, feature, tenant, state].some((f) => f.value) ? 'No results.' : 'No seats are checked out.';
   }
 

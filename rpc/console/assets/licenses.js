@@ -1,6 +1,6 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
 import { h, setText, card } from './dom.js';
-import { NO_LICENSE, byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
+import { byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get } from './api.js';
 import { ending, endsOf, tenantColumn, today } from './pools.js';
 import { featurePage } from './pages.js';
@@ -58,7 +58,7 @@ export function licenses(app) {
     table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || byName(a.feature, b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
     setText(count, joined(installed.length && `${number(installed.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));
-    if (!matching.length) return lines.length ? 'No results.' : NO_LICENSE;
+    if (!matching.length) return lines.length ? 'No results.' : app.noLicense;
     return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '';
   }
   return {

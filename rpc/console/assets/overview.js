@@ -1,6 +1,6 @@
 // The Overview section has three summary tiles, the alerts, a table of pools and charts of the last 24 hours.
 import { h, setText, setAttr, card, legend, tile, Rows } from './dom.js';
-import { DAY, NO_LICENSE, byName, instant, joined, nodeName, number, plural } from './format.js';
+import { DAY, byName, instant, joined, nodeName, number, plural } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
 import { counted, free, grouped, multiTenant, productKey, versionKey } from './pools.js';
@@ -46,7 +46,7 @@ function summaryTiles(app) {
     const features = [...grouped(app.status.pools.filter(counted), productKey).values()];
     const full = features.filter((pools) => !pools.some(free)).length;
     if (features.length) seats.set(`${number(full)} of ${number(features.length)}`, false, `${plural(app.status.leases, 'lease')} in total`);
-    else seats.set('–', false, app.status.pools.length ? 'No valid license has counted seats.' : NO_LICENSE);
+    else seats.set('–', false, app.status.pools.length ? 'No valid license has counted seats.' : app.noLicense);
   }
 
   function drawState() {
@@ -63,7 +63,7 @@ function summaryTiles(app) {
   }
 
   async function load() {
-    if (!app.may('GET /v1/denials')) return;
+    if (!app.may('GET /v1/denials') || app.isClient) return;
     const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), totals: true, page_size: 1 }, app.leaving).catch(() => null);
     const count = Number(answer?.totals?.true_denials ?? 0);
     setText(denied, `${plural(count, 'true denial')} in the last 24 hours`);
@@ -104,7 +104,7 @@ export function overview(app) {
     table.set(matching, SHOWN);
     colours.hidden = !matching.length;
     if (matching.length) setText(rest, matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '');
-    else setText(rest, pools.length ? `No results for “${query}”.` : NO_LICENSE);
+    else setText(rest, pools.length ? `No results for “${query}”.` : app.noLicense);
     // Chart the most heavily used pools, but order them by name so that a chart does not move while someone reads it.
     const fullest = new Set(matching.filter((p) => p.total > 0 && app.past.wasUsed(p)).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
     curves.set(matching.filter((p) => fullest.has(p)));

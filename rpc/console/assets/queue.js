@@ -70,6 +70,7 @@ export function waiters(app, tenant, wanted) {
     const places = wanted ? all.filter(wanted) : all;
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
+    if (app.onlyOwn) return 'Only your own requests are shown.';
     if (places.length) return '';
     return wanted ? 'No requests are waiting.' : 'The queue is empty.';
   }

@@ -3,7 +3,7 @@ import { words } from './format.js';
 
 /** @type {Record<string, [cause: string, advice: string]>} */
 export const DENIED = {
-  no_seats: ['no seats available', 'Try again later, or wait in the queue. The feature’s page shows who holds the seats.'],
+  no_seats: ['no seats available', 'Try again later, or wait in the queue.'],
   no_feature: ['feature not licensed', 'Check the feature name, or ask an administrator to install the license.'],
   version: ['version not licensed', 'Use an older version of the application, or ask an administrator for a newer license.'],
   license_expired: ['license expired', 'Ask an administrator to renew the license.'],

@@ -64,7 +64,7 @@ export function signIn(enter) {
   const wrong = h('p', { class: 'error', role: 'alert' });
   const submit = h('button', { type: 'submit', class: 'main', text: 'Sign in' });
   const asPerson = h('button', { type: 'button', id: 'provider', class: 'main' });
-  const offer = h('p', { class: 'muted', text: 'This cluster requires an access token. The viewer role has read-only access, and the operator role can also make changes.' });
+  const offer = h('p', { class: 'muted', text: 'This cluster requires an access token. With a client’s access token, you see your own seats. The viewer role can read everything, and the operator role can also make changes.' });
   const form = h('form', { method: 'dialog' }, h('h2', { id: 'door-title', text: 'Sign in' }), offer,
     h('input', { type: 'text', autocomplete: 'username', value: 'seatkeeper', hidden: true }), h('label', { for: 'token' }, h('span', { text: 'Access token' }), field), wrong,
     h('p', { class: 'muted', text: 'You will stay signed in on this browser. On a shared computer, sign out when you are done.' }),

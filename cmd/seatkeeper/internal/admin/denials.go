@@ -29,10 +29,13 @@ func DenialsCommand(a *cli.App) *cobra.Command {
 
 RETRY means that the attempt repeats an earlier denied attempt of the same
 request. SERVED shows when the request got its seats, if that happened within an
-hour. FINAL means that retrying could not have succeeded at that time.
+hour. FINAL means that retrying could not have succeeded at that time. RULE is
+the rule of the policy that caused the denial.
 
 A true denial is the first attempt of a request that was not served. It counts
-once, however often the client retried.`,
+once, however often the client retried.
+
+With a client's access token for one user, the list has only that user's denials.`,
 		Example: `  seatkeeper denials --since 24h --feature cad
   seatkeeper denials --period last-month --totals
   seatkeeper denials --since 30d --true -o csv`,
@@ -145,9 +148,9 @@ func listDenials(ctx context.Context, r *report, f *denialFlags) error {
 			row := []any{r.formatTime(d.Time), d.Feature, d.Version, d.Count, d.User, d.Host, d.Project, d.Reason, d.Flexnet,
 				cli.YesNo(d.Final), r.formatTime(d.Served), retry}
 			if r.isTable() {
-				return row
+				return append(row, d.GetRule())
 			}
-			return append(row, d.Tenant, d.Vendor, d.PaidBy, strings.Join(d.Groups, ","), d.InstanceId, seconds(float64(d.WaitMs)/1000), d.Display, d.SessionId)
+			return append(row, d.Tenant, d.Vendor, d.PaidBy, strings.Join(d.Groups, ","), d.InstanceId, seconds(float64(d.WaitMs)/1000), d.Display, d.SessionId, d.GetRule())
 		},
 		summary: func(coverage *pb.Coverage, truncated bool) *pb.DenialsResponse {
 			return &pb.DenialsResponse{Coverage: coverage, Truncated: truncated, OldestFirst: true}
@@ -156,5 +159,6 @@ func listDenials(ctx context.Context, r *report, f *denialFlags) error {
 	if !r.isTable() {
 		l.header = append(l.header, "TENANT", "VENDOR", "PAID_BY", "GROUPS", "INSTANCE_ID", "WAIT_SECONDS", "DISPLAY", "SESSION")
 	}
+	l.header = append(l.header, "RULE")
 	return l.run(ctx)
 }

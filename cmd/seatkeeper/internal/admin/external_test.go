@@ -52,6 +52,6 @@ func TestLeasesShowOnlyWhatTheReportSays(t *testing.T) {
 	}
 	wantTable(t, func(table *cli.Table) { drawEntries(table, leases) },
 		"HANDLE FEATURE VERSION COUNT SEATS USER HOST DISPLAY STATE REMAINING SINCE LEASE TOKEN VENDOR LICENCE ENDS VARIANT CUSTOMER SERVER",
-		"101 cad 8.0 1 - ann - - active (linger) - "+cli.LocalTime(since)+" 0 0 - - - - - 27000@lic1",
-		"102 cad unknown 1 - bob - - active (stale) - unknown 0 0 - - - - - mirror:new")
+		"101 cad 8.0 1 - ann - - active (linger) - "+cli.LocalTime(since)+" 0 - - - - - - 27000@lic1",
+		"102 cad unknown 1 - bob - - active (stale) - unknown 0 - - - - - - mirror:new")
 }

@@ -39,6 +39,9 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if req.User == "" {
+				a.NoteOwnRecords(cmd.Context(), c, "leases")
+			}
 			if len(answer.Leases) == 0 {
 				if err := a.UnknownName(cmd.Context(), c, req.Feature); err != nil {
 					return err
@@ -100,8 +103,12 @@ func drawEntries(t *cli.Table, leases []*pb.LeaseEntry) {
 		if l.External.GetStartUnknown() {
 			since = cli.Unknown
 		}
+		var token any = l.FencingToken
+		if l.FencingToken == 0 {
+			token = "" // clients do not see the fencing tokens of other users
+		}
 		row(cli.LeaseServer(l), l.Handle, l.Feature, cli.LeaseVersion(l), l.Count, cli.Ranges(l.Seats), l.User, l.Host, l.Display, stateText(l),
-			remaining, since, l.Id, l.FencingToken,
+			remaining, since, l.Id, token,
 			l.Vendor, l.LicenseId, cli.LocalTime(l.LicenseEnd), l.Variant, l.Customer)
 	}
 }

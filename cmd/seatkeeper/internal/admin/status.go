@@ -82,6 +82,9 @@ func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+		if cli.IsOutOfScope(err) && a.AdoptTenant(ctx) {
+			continue
+		}
 		if err != nil {
 			next.Report(err)
 		}

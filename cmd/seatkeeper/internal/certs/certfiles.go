@@ -25,8 +25,8 @@ const reloadInterval = time.Second
 // stay open.
 type Files struct {
 	// These settings cannot change while the node runs.
-	peerName, clientCerts string
-	log                   hclog.Logger
+	peerName, clientCerts, minVersion string
+	log                               hclog.Logger
 
 	mu        sync.Mutex
 	cfg       *config.Config
@@ -55,7 +55,7 @@ type fileStamp struct {
 
 // Open loads the TLS files of a node. If a file is invalid, the error names that file.
 func Open(cfg *config.Config, log hclog.Logger) (*Files, error) {
-	f := &Files{peerName: cfg.TLS.NodeName(), clientCerts: cfg.TLS.ClientCerts, log: log}
+	f := &Files{peerName: cfg.TLS.NodeName(), clientCerts: cfg.TLS.ClientCerts, minVersion: cfg.TLS.MinVersion, log: log}
 	return f, f.Reload(cfg)
 }
 

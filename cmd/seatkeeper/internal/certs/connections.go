@@ -19,16 +19,37 @@ func (f *Files) API() *tls.Config {
 	if f.clientCerts == config.ClientCertsRequired {
 		clientAuth = tls.RequireAndVerifyClientCert
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	var minVersion uint16 = tls.VersionTLS12
+	if f.minVersion == config.TLS13 {
+		minVersion = tls.VersionTLS13
+	}
+	return &tls.Config{MinVersion: minVersion, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c := f.current()
 		pair := c.node
 		wantsNode := hello.ServerName == f.peerName || slices.Contains(hello.SupportedProtos, connection.NodeCertificateALPN)
 		if c.api != nil && !wantsNode && c.api.Leaf.VerifyHostname(requestedHost(hello)) == nil {
 			pair = *c.api
 		}
-		return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: c.roots, ClientAuth: clientAuth,
-			NextProtos: []string{"h2", "http/1.1"}}, nil
+		return &tls.Config{MinVersion: minVersion, Certificates: []tls.Certificate{pair}, ClientCAs: c.roots, ClientAuth: clientAuth,
+			NextProtos: []string{"h2", "http/1.1"}, CipherSuites: tls12Suites, VerifyConnection: f.refuseNodeWithTLS12,
+			// With TLS 1.2, the key of a session ticket would also decrypt recorded traffic.
+			SessionTicketsDisabled: !slices.Contains(hello.SupportedVersions, tls.VersionTLS13)}, nil
 	}}
+}
+
+// tls12Suites lists the cipher suites of TLS 1.2 that have forward secrecy and authenticated encryption.
+var tls12Suites = []uint16{
+	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+}
+
+// refuseNodeWithTLS12 keeps the API calls between nodes at TLS 1.3.
+func (f *Files) refuseNodeWithTLS12(s tls.ConnectionState) error {
+	if s.Version < tls.VersionTLS13 && len(s.PeerCertificates) > 0 && s.PeerCertificates[0].VerifyHostname(f.peerName) == nil {
+		return errors.New("a node must use TLS 1.3")
+	}
+	return nil
 }
 
 // requestedHost returns the host that a client expects in the certificate. A client that connects by IP address sends

@@ -141,7 +141,7 @@ func refusal(reason lease.Reason, message string, final bool) error {
 }
 
 // remedy returns advice for command-line users to append to the server's error message. The advice is empty for most
-// errors.
+// errors, and names only commands that every role may run.
 func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
 		return "; run `seatkeeper status` to see which nodes are down"
@@ -149,15 +149,7 @@ func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unauthenticated && strings.Contains(message, client.EnvToken) {
 		return ""
 	}
-	if reason == lease.NoSeats && strings.Contains(message, "has no current report") {
-		return "; run `seatkeeper status` to see the mirror's alarm"
-	}
-	if reason == lease.Forbidden && strings.Contains(message, "scoped to user") {
-		return "; add --user with that name"
-	}
 	switch reason {
-	case lease.NoSeats:
-		return "; run `seatkeeper leases` to see who holds the seats"
 	case lease.NoFeature:
 		return "; run `seatkeeper status` to list the licensed features"
 	case client.Unauthenticated:
@@ -167,7 +159,7 @@ func remedy(reason lease.Reason, message string) string {
 	case client.NotLeader:
 		return "; run `seatkeeper status` to see which nodes are reachable"
 	case client.UnknownOutcome:
-		return "; the request may have taken effect, so check with `seatkeeper leases`, `license list` or `policy show` before you retry"
+		return "; the request may have taken effect, so check whether it did before you retry"
 	}
 	return ""
 }
@@ -193,7 +185,15 @@ func APIError(err error) error {
 	if !errors.As(err, &e) {
 		return err
 	}
-	return Refusal(e.Reason, cmp.Or(e.Message, "no response"), e.Final)
+	return Refusal(e.Reason, WithRule(cmp.Or(e.Message, "no response"), e.Rule), e.Final)
+}
+
+// WithRule adds the policy rule that caused a refusal to its message. The rule may be empty.
+func WithRule(message, rule string) string {
+	if rule == "" {
+		return message
+	}
+	return message + " (rule: " + rule + ")"
 }
 
 // IsUnreachable reports whether err means that no leader could be reached.

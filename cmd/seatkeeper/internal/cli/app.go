@@ -53,8 +53,10 @@ type App struct {
 	giveUp context.CancelFunc
 	// service is true for a Service command.
 	service bool
-	// stdinUsed is true once a file named "-" has been opened. InputPath sets stdinCopy and stdinPath.
+	// stdinUsed is true once a file named "-" has been opened. ReadFile sets stdinData, and InputPath sets stdinCopy
+	// and stdinPath.
 	stdinUsed bool
+	stdinData []byte
 	stdinCopy *os.File
 	stdinPath string
 }
@@ -64,12 +66,14 @@ func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) i
 	defer a.removeStdinCopy()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
+	err = a.retryInScope(ctx, cmd, err)
 	if err == nil {
 		return ExitOK
 	}
 	if !a.started {
 		err = AsUsage(cmd, err)
 	}
+	a.offerDetails(ctx, err)
 	OfferWait(cmd, err)
 	a.nameSettings(err)
 	a.suggestNames(ctx, cmd, err)

@@ -43,6 +43,9 @@ func (a *App) ReadFile(name string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, Exitf(ExitError1, "%s: %s", name, files.Message(err))
 	}
+	if name == "-" {
+		a.stdinData = data
+	}
 	return data, nil
 }
 

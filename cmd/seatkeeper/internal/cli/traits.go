@@ -65,6 +65,8 @@ const (
 	InputPath FlagTrait = "input-path"
 	// global flags follow the rules in unusedflags.go.
 	global FlagTrait = "global"
+	// OwnUser marks a --user flag that defaults to the user of the caller's credentials, if they are scoped to one.
+	OwnUser FlagTrait = "own-user"
 )
 
 func (t FlagTrait) of(f *pflag.Flag) bool { return f.Annotations[string(t)] != nil }

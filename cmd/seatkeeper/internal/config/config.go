@@ -53,6 +53,7 @@ type Config struct {
 	DebugLogFile string    `yaml:"debug_log_file"`
 	TLS          TLS       `yaml:"tls"`
 	ACL          ACL       `yaml:"acl"`
+	Access       Access    `yaml:"access"`
 	OIDC         OIDC      `yaml:"oidc"`
 	Insecure     bool      `yaml:"insecure"`
 	Limits       Limits    `yaml:"limits"`
@@ -210,7 +211,7 @@ func Default() Config {
 		Raft:            Raft{Bind: loopback(RaftPort), Timeout: cluster.DefaultRaftTimeout.String()},
 		Gossip:          Gossip{Bind: loopback(GossipPort)},
 		BootstrapExpect: 1,
-		TLS:             TLS{ClientCerts: ClientCertsNone, PeerName: DefaultPeerName},
+		TLS:             TLS{ClientCerts: ClientCertsNone, PeerName: DefaultPeerName, MinVersion: TLS12},
 		OIDC:            defaultOIDC(),
 		Log:             Log{Level: "info", Format: "text"},
 		Limits: Limits{
@@ -275,6 +276,7 @@ func (c *Config) Validate() []Problem {
 	}
 	c.validateMembership(bad)
 	c.validateTLS(bad)
+	c.Access.validate(bad)
 	c.OIDC.validate(c.ACL, bad)
 	c.validateTrustedKeys(bad)
 	if _, err := listener.ParseProxies(c.TrustedProxies); err != nil {

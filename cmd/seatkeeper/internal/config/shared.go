@@ -15,7 +15,7 @@ import (
 // sharedFields returns the settings that should be the same on all voters, because any voter can become the leader.
 func (c *Config) sharedFields() []field {
 	return slices.DeleteFunc(fieldsOf("", reflect.ValueOf(c).Elem()), func(f field) bool {
-		return !slices.Contains([]string{"audit", "backups", "notify", "oidc"}, f.section())
+		return !slices.Contains([]string{"access", "audit", "backups", "notify", "oidc"}, f.section()) && f.Key != "tls.min_version"
 	})
 }
 
@@ -78,13 +78,14 @@ func (c *Config) SetSharedSettings(settings map[string]string) error {
 	return nil
 }
 
-// SharedYAML returns the shared settings that differ from the defaults, as sections of a config file.
+// SharedYAML returns the shared settings that differ from the defaults, as sections of a config file. It leaves out the
+// section tls, which also has settings that are not shared.
 func (c *Config) SharedYAML() string {
 	var text strings.Builder
 	var section string
 	defaults := new(Default()).sharedFields()
 	for i, f := range c.sharedFields() {
-		if f.json() == defaults[i].json() {
+		if f.json() == defaults[i].json() || f.section() == "tls" {
 			continue
 		}
 		if f.section() != section {
@@ -106,7 +107,8 @@ func (c *Config) SharedFingerprints() map[string]string {
 			values[f.section()] += f.Key + "=" + value + "\n"
 		}
 	}
-	enabled := map[string]bool{"audit": c.Audit.File != "", "backups": c.Backups.Dir != "", "notify": c.Notify.Wanted(), "oidc": c.OIDC.Issuer != ""}
+	enabled := map[string]bool{"audit": c.Audit.File != "", "backups": c.Backups.Dir != "", "notify": c.Notify.Wanted(), "oidc": c.OIDC.Issuer != "",
+		"access": values["access"] != ""}
 	fingerprints := map[string]string{}
 	for section, on := range enabled {
 		if on {

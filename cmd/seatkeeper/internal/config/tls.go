@@ -30,7 +30,15 @@ type TLS struct {
 	BindUser bool `yaml:"bind_user"`
 	// PeerName is the DNS name that every node certificate contains.
 	PeerName string `yaml:"peer_name"`
+	// MinVersion is the oldest version of TLS that clients may use. Nodes always use TLS 1.3 with each other.
+	MinVersion string `yaml:"min_version"`
 }
+
+// These are the allowed values of tls.min_version.
+const (
+	TLS12 = "1.2"
+	TLS13 = "1.3"
+)
 
 // These are the allowed values of tls.client_certs. With "none", the server still verifies any certificate that it
 // receives, but uses certificates only to recognize other nodes.
@@ -98,6 +106,9 @@ func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
 		bad("tls.client_certs", "invalid value %q: use one of %s", t.ClientCerts, strings.Join(modes, ", "))
 	} else if t.ClientCerts != ClientCertsNone && t.Cert+t.Key+t.CA == "" {
 		bad("tls.client_certs", "%s needs tls.cert, tls.key and tls.ca", t.ClientCerts)
+	}
+	if !slices.Contains([]string{"", TLS12, TLS13}, t.MinVersion) {
+		bad("tls.min_version", "invalid value %q: use %s or %s", t.MinVersion, TLS12, TLS13)
 	}
 	if t.BindUser && t.ClientCerts == ClientCertsNone {
 		bad("tls.bind_user", "needs tls.client_certs: required (or optional)")

@@ -31,7 +31,7 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultOverwritten:  {Level: LevelFail, Check: "cluster/overwritten", Do: "read the copy and repeat the changes that were lost, then replace the node (see docs/disaster-recovery.md)"},
 	cluster.AlarmRehearsal:    {Level: LevelWarn, Check: "cluster/rehearsal", Do: "delete this cluster when the test is over (see docs/disaster-recovery.md)"},
 	cluster.AlarmTrustedKeys:  {Level: LevelFail, Check: "config/trusted_keys", Do: "run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"},
-	cluster.AlarmSettings:     {Level: LevelWarn, Check: "config/shared", Do: "compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to notify, and restart it after any other change"},
+	cluster.AlarmSettings:     {Level: LevelWarn, Check: "config/shared", Do: "compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to access or notify, and restart it after any other change"},
 	cluster.AlarmName:         {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
 
 	cluster.AlarmJoin:        {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/troubleshooting.md); otherwise replace the node (see docs/membership.md)"},

@@ -42,6 +42,7 @@ const (
 	LevelOK   = "ok"
 	LevelWarn = "warn"
 	LevelFail = "fail"
+	LevelSkip = "skip" // the caller's role does not allow the check
 )
 
 // Finding is the result of one check.
@@ -79,13 +80,17 @@ func (f *Findings) warn(check, node, what, do string) {
 	f.add(Finding{Level: LevelWarn, Check: check, Node: node, What: what, Do: do})
 }
 
+func (f *Findings) skip(check, node, what string) {
+	f.add(Finding{Level: LevelSkip, Check: check, Node: node, What: what})
+}
+
 func (f *Findings) Fail(check, node, what, do string) {
 	f.add(Finding{Level: LevelFail, Check: check, Node: node, What: what, Do: do})
 }
 
 // sorted returns the findings with the most important first.
 func (f *Findings) sorted() []Finding {
-	rank := map[string]int{LevelFail: 0, LevelWarn: 1, LevelOK: 2}
+	rank := map[string]int{LevelFail: 0, LevelWarn: 1, LevelSkip: 2, LevelOK: 3}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	list := slices.Clone(f.List)
@@ -113,6 +118,8 @@ func orderOf(check string) int {
 type Doctor struct {
 	Findings
 	client config.Client
+	// defaultTenant is true if no setting has selected a tenant.
+	defaultTenant bool
 	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
 	// The files field names license files that the user wants to check before installing them.
@@ -139,6 +146,7 @@ type Report struct {
 	OK       int       `json:"ok"`
 	Reached  int       `json:"nodes_reached"`
 	Findings []Finding `json:"findings"`
+	Skipped  int       `json:"skipped"`
 }
 
 // Examine runs all checks. If ctx is canceled or time runs out, Examine returns the findings collected so far.
@@ -169,7 +177,8 @@ func (d *Doctor) Examine(ctx context.Context) *Report {
 
 // askLeader runs the checks that need data from the leader.
 func (d *Doctor) askLeader(ctx context.Context) {
-	if !d.anyExamined() {
+	me := d.limitedCaller()
+	if !d.anyExamined() && me == nil {
 		return // the unreachable nodes have already been reported
 	}
 	c, err := d.dialCluster()
@@ -180,6 +189,10 @@ func (d *Doctor) askLeader(ctx context.Context) {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
+	if me != nil {
+		d.checkAs(ctx, c, me)
+		return
+	}
 	d.checkLicenses(ctx, c.Cluster)
 	d.checkVotes(ctx, c.Client.Membership())
 	if ctx.Err() == nil { // a timeout means that the leader is missing or slow, and that has already been reported
@@ -193,6 +206,11 @@ func (d *Doctor) dialCluster() (*cli.Conn, error) {
 	var addresses []string
 	for _, v := range d.nodes() {
 		if v.Who.ClusterId == d.cluster() {
+			addresses = append(addresses, v.given)
+		}
+	}
+	for _, v := range d.visits {
+		if v.caller != nil && v.clusterID() == d.cluster() {
 			addresses = append(addresses, v.given)
 		}
 	}
@@ -225,6 +243,8 @@ func (d *Doctor) report() *Report {
 			r.Failed++
 		case LevelWarn:
 			r.Warnings++
+		case LevelSkip:
+			r.Skipped++
 		default:
 			r.OK++
 		}

@@ -159,7 +159,7 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "token", what: "requires an access token", do: "SEATKEEPER_TOKEN", code: 1},
 	{name: "token of a role that is not enough", plant: func(w *doctorWorld) {
 		w.nodes[0].refuse = clitest.ProblemError(codes.PermissionDenied, "forbidden", "a token with the role viewer may not do this")
-	}, level: doctor.LevelFail, check: "token", what: "role viewer", do: "--role operator", code: 1},
+	}, level: doctor.LevelFail, check: "token", what: "role viewer", do: "role operator", code: 1},
 
 	// The cluster.
 	{name: "no quorum", plant: func(w *doctorWorld) {

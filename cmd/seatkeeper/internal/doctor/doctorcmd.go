@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,9 @@ On a node, add --config FILE to also check its configuration, keys, host names a
 whether or not the node is running. Pass license files as arguments to check whether the
 cluster would accept them.
 
-If authentication is enabled, this command needs an access token with the operator role.
+If authentication is enabled, examining the nodes needs an access token with the operator
+role. With any other role, such as that of a client, the command checks the connection,
+the access token, the leader and the seats, and lists the other checks as skipped.
 
 The exit status is 0 if no check failed, 1 if a check failed, and 69 if no node is
 reachable.`,
@@ -83,12 +86,13 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 		return nil, cli.Usagef("%w", err)
 	}
 	d.client = cfg.Client
+	d.defaultTenant = a.TenantIsDefault()
 	return d, nil
 }
 
 func problemsOf(list []Finding) (rest []Finding) {
 	for _, x := range list {
-		if x.Level != LevelOK {
+		if x.Level == LevelWarn || x.Level == LevelFail {
 			rest = append(rest, x)
 		}
 	}
@@ -96,12 +100,16 @@ func problemsOf(list []Finding) (rest []Finding) {
 }
 
 func drawReport(t *cli.Table, r *Report) {
-	mark := map[string]string{LevelOK: "ok  ", LevelWarn: "WARN", LevelFail: "FAIL"}
+	mark := map[string]string{LevelOK: "ok  ", LevelWarn: "WARN", LevelFail: "FAIL", LevelSkip: "skip"}
 	for _, x := range r.Findings {
 		t.Text("%s  %s: %s", mark[x.Level], x.Check, x.What)
 		if x.Do != "" {
 			t.Text("      do: %s", x.Do)
 		}
 	}
-	t.Text("%d failed, %s, %d ok; %s answered", r.Failed, cli.Plural(r.Warnings, "warning"), r.OK, cli.Plural(r.Reached, "node"))
+	skipped := ""
+	if r.Skipped > 0 {
+		skipped = fmt.Sprintf(", %d skipped", r.Skipped)
+	}
+	t.Text("%d failed, %s, %d ok%s; %s answered", r.Failed, cli.Plural(r.Warnings, "warning"), r.OK, skipped, cli.Plural(r.Reached, "node"))
 }

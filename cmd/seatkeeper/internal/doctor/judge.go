@@ -204,12 +204,20 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 	return left
 }
 
+const getToken = "set SEATKEEPER_TOKEN to an access token from the cluster's administrator; with the role operator, doctor can also examine the nodes"
+
 // checkResponse reports how a node responded. The chain argument is false if a problem with the node's certificate
 // has already been reported.
 func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	switch {
 	case v.Who != nil:
 		d.ok("api", v.Who.Name, "%s is node %s (%s), version %s; it responded in %s", v.address, v.Who.Name, v.Who.Id, v.Who.Version, v.took.Round(time.Millisecond))
+		return
+	case v.caller != nil && v.health != nil:
+		d.ok("api", v.address, "%s is node %s, version %s; it responded in %s", v.address, v.health.Node, v.health.Version, v.took.Round(time.Millisecond))
+		return
+	case v.caller != nil:
+		d.ok("api", v.address, "%s responded in %s", v.address, v.took.Round(time.Millisecond))
 		return
 	case errors.Is(v.healthErr, errSpeaksTLS):
 		d.Fail("tls", v.address, v.address+" requires TLS, but was contacted without it", "add https:// to the address, and set SEATKEEPER_CACERT")
@@ -226,10 +234,14 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 		target = fmt.Sprintf("%s (%s)", v.address, v.health.Node)
 	}
 	switch {
+	case lease.Reason(a.Reason) == client.Unauthenticated && strings.Contains(a.Message, "acl bootstrap"):
+		d.Fail("token", v.address, target+" requires an access token, but the cluster has none yet", "create the first one with seatkeeper acl bootstrap")
+	case lease.Reason(a.Reason) == client.Unauthenticated && d.client.Token == "":
+		d.Fail("token", v.address, target+" requires an access token, but none was given", getToken)
 	case lease.Reason(a.Reason) == client.Unauthenticated:
-		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), "set SEATKEEPER_TOKEN to an access token with the operator role (seatkeeper token create --role operator)")
+		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), getToken)
 	case lease.Reason(a.Reason) == lease.Forbidden:
-		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), "use an operator access token that is not scoped to a tenant (seatkeeper token create --role operator)")
+		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), getToken)
 	case strings.Contains(a.Message, cli.NotGRPC):
 		d.Fail("api", v.address, v.address+" "+cli.NotGRPC, passGRPC)
 	case strings.Contains(a.Message, "too old"):

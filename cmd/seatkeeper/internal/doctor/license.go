@@ -88,6 +88,7 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 	if p.External != nil {
 		advice = "ask the vendor for a new license, and install it on " + cli.PoolServer(p)
 	}
+	advice = d.advice(advice)
 	if len(ends) == 0 && p.Free == nil { // a leader on an older release sets neither Ends nor Free
 		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
 	}
@@ -112,18 +113,17 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 
 func (d *Doctor) checkPool(p *pb.PoolStatus) {
 	what := cli.PoolName(p)
-	const who = "run seatkeeper leases --feature %s to see who holds the seats, and seatkeeper denials to see who was denied"
 	switch {
 	case p.Uncounted:
 	case p.External.GetStale(): // the numbers are out of date, and the mirror has one alarm for all its pools
 	case p.OverUse > 0:
-		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), fmt.Sprintf(who, p.Feature)+"; the excess leases remain valid until they are released")
+		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), d.fullPoolAdvice(p.Feature)+"; the excess leases remain valid until they are released")
 	case p.Total > 0 && p.InUse+p.Reserved+p.HeldBack >= p.Total:
 		taken := fmt.Sprintf("%d in use, %d reserved", p.InUse, p.Reserved)
 		if p.HeldBack > 0 {
 			taken += fmt.Sprintf(", %d held back for seats of other versions", p.HeldBack)
 		}
-		d.warn("pool", what, fmt.Sprintf("%s: no seats available (%d licensed, %s, %d queued)", what, p.Total, taken, p.Queued), fmt.Sprintf(who, p.Feature))
+		d.warn("pool", what, fmt.Sprintf("%s: no seats available (%d licensed, %s, %d queued)", what, p.Total, taken, p.Queued), d.fullPoolAdvice(p.Feature))
 	}
 }
 
@@ -137,6 +137,10 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 	l, by, err := license.Inspect(data)
 	if err != nil {
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "ask the vendor for a new copy of the file, which must not be edited")
+		return
+	}
+	if d.limitedCaller() != nil {
+		d.skip("licence/file", name, name+" was not checked against the cluster, because that needs the role operator for all tenants")
 		return
 	}
 	if !d.checkSignature(ctx, name, data, by) {

@@ -49,6 +49,7 @@ type Visit struct {
 	healthErr error
 	Who       *pb.ExamineResponse
 	whoErr    error
+	caller    *pb.WhoAmIResponse // set if the node accepts the caller, but does not let it examine the node
 	took      time.Duration
 	First     *ClockRead
 	Second    *ClockRead
@@ -217,6 +218,11 @@ func (v *Visit) examine(ctx context.Context) {
 	start := time.Now()
 	v.Who, v.whoErr = examineNode(link.With(ctx), api, v.relayTo)
 	v.took = time.Since(start)
+	if lacksPermission(v.whoErr) {
+		ctx, cancel := context.WithTimeout(link.With(ctx), healthTimeout)
+		defer cancel()
+		v.caller, _ = pb.NewAccessClient(link.Cc).WhoAmI(ctx, &pb.WhoAmIRequest{}) // if this fails too, whoErr is reported
+	}
 	if v.whoErr != nil {
 		return
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -69,12 +72,16 @@ func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn
 // The status method returns the cluster status. If no leader responds, the method returns one node's local state with
 // the leader field cleared.
 func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResponse, error) {
+	return inScope(ctx, u, func() (*pb.StatusResponse, error) { return u.statusOf(ctx, u.tenant(), wait) })
+}
+
+func (u *lmutil) statusOf(ctx context.Context, tenant string, wait time.Duration) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()
 	return leaderOrAny(ctx, wait, func(ctx context.Context) (*pb.StatusResponse, error) {
-		return admin.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: u.tenant()}, u.statusTimeout())
+		return admin.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: tenant}, u.statusTimeout())
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.StatusResponse, error) {
-		status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: u.tenant(), Stale: true})
+		status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant, Stale: true})
 		if err != nil {
 			return nil, err
 		}
@@ -90,12 +97,16 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 
 // The licenses method lists the features of all installed licenses.
 func (u *lmutil) licenses(ctx context.Context) ([]lmLicense, error) {
+	return inScope(ctx, u, func() ([]lmLicense, error) { return u.licensesOf(ctx, u.tenant()) })
+}
+
+func (u *lmutil) licensesOf(ctx context.Context, tenant string) ([]lmLicense, error) {
 	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()
 	answer, err := leaderOrAny(ctx, leaderWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
-		return u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant()})
+		return u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: tenant})
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.LicenseListResponse, error) {
-		answer, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant(), Stale: true})
+		answer, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: tenant, Stale: true})
 		if err == nil && len(answer.Licenses) == 0 {
 			return nil, lmVendorGone // a node that restarted without a leader may not have loaded its licenses yet
 		}
@@ -118,15 +129,21 @@ func (u *lmutil) licenses(ctx context.Context) ([]lmLicense, error) {
 }
 
 // allLicenses lists the installed licenses and the mirrored pools. It fetches the status if the caller has none.
+// For a role that may not read the licenses, it lists all pools instead.
 func (u *lmutil) allLicenses(ctx context.Context, status *pb.StatusResponse) ([]lmLicense, error) {
 	list, err := u.licenses(ctx)
+	fromPools := cli.ReasonOf(err) == string(lease.Forbidden) || cli.ReasonOf(err) == string(client.Unauthenticated)
+	if fromPools {
+		err = nil
+	}
 	if err == nil && status == nil {
 		status, err = u.status(ctx, leaderWait)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return append(list, mirroredLicenses(status.Pools, list)...), nil
+	pools := slices.DeleteFunc(slices.Clone(status.Pools), func(p *pb.PoolStatus) bool { return p.External == nil && !fromPools })
+	return append(list, licensesOfPools(pools, list)...), nil
 }
 
 // The gather method fetches the data that lmstat needs for the given flags.
@@ -148,6 +165,13 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 		}
 	}
 	if !usage {
+		return nil
+	}
+	if u.caller == nil {
+		u.caller = u.conn.WhoAmI(ctx)
+	}
+	s.partial = auth.IsClient(u.caller) && !auth.SeesHolders(u.caller)
+	if s.partial && u.caller.User == "" {
 		return nil
 	}
 	all, err := admin.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant()})

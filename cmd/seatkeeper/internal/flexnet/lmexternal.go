@@ -61,16 +61,18 @@ func externalWaiter(w *pb.ExternalWaiter, handle uint64) lmWaiting {
 		Version: lmVersionOf(cmp.Or(w.Version, cli.Unknown)), Handle: handle, Count: int(max(w.Count, 1))}
 }
 
-// mirroredLicenses returns one entry for each expiry date of each mirrored pool that no installed license describes.
-func mirroredLicenses(pools []*pb.PoolStatus, installed []lmLicense) (list []lmLicense) {
+// licensesOfPools describes pools as licenses. It skips the pools that an installed license already describes.
+func licensesOfPools(pools []*pb.PoolStatus, installed []lmLicense) (list []lmLicense) {
 	for _, p := range pools {
-		if p.External == nil {
-			continue
-		}
 		rest := lmLicense{lmFeatureName(p.Feature), lmPoolVersion(p), lmVendorName(p.Vendor), int(p.Total), lmPoolExpiry(p)}
 		if slices.ContainsFunc(installed, func(l lmLicense) bool {
 			return l.Feature == rest.Feature && l.Version == rest.Version && l.Vendor == rest.Vendor
 		}) {
+			continue
+		}
+		if p.Uncounted {
+			rest.Count = 0
+			list = append(list, rest)
 			continue
 		}
 		for _, e := range p.Ends {

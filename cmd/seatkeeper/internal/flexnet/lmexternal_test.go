@@ -57,7 +57,7 @@ Users of fem:  (Total of 2 licenses issued;  Total of 2 licenses in use)
 
 func TestLicenseListsLeaveOutUnknownExpiries(t *testing.T) {
 	var table, sums bytes.Buffer
-	list := mirroredLicenses(mirroredPools(), nil)
+	list := licensesOfPools(mirroredPools(), nil)
 	writeLicenses(&table, list, false)
 	writeCksums(&sums, list)
 	if got := strings.Join(strings.Fields(table.String()), " "); !strings.HasSuffix(got, "_ cad 9.0 4 31-dec-2026 acme cad 9.0 5 1-jan-0 acme") {
@@ -66,7 +66,7 @@ func TestLicenseListsLeaveOutUnknownExpiries(t *testing.T) {
 	if got := sums.String(); got != "FEATURE cad acme 9.0 31-dec-2026 4\nINCREMENT cad acme 9.0 1-jan-0 5\n" {
 		t.Errorf("lmcksum:\n%s", got)
 	}
-	if again := mirroredLicenses(mirroredPools(), list); len(again) > 0 {
+	if again := licensesOfPools(mirroredPools(), list); len(again) > 0 {
 		t.Errorf("seats of installed licenses are listed twice: %v", again)
 	}
 }

@@ -78,6 +78,9 @@ func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 }
 
 func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, error) {
+	if u.settings.Token != "" {
+		u.caller = u.conn.WhoAmI(ctx)
+	}
 	req := &pb.LeasesRequest{Tenant: u.tenant()}
 	if h.handle < drawnHandles {
 		req.Handle = uint32(h.handle)

@@ -15,9 +15,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// This file converts API responses into the data that lmstat prints. The number of seats in use is always computed from
-// the printed rows. A total from a separate API call could disagree with the rows, because the two are read at
-// different times.
+// This file converts API responses into the data that lmstat prints. The number of seats in use is computed from the
+// printed rows, unless the caller may not see all of them. A total from a separate API call could disagree with the
+// rows, because the two are read at different times.
 
 // nodeInfo holds the fields needed to print a server's status lines.
 type nodeInfo struct{ name, address, role, version string }
@@ -97,6 +97,8 @@ type lmState struct {
 	status *pb.StatusResponse
 	leases []*pb.LeaseEntry
 	places []*pb.QueuePlace
+	// partial is true if the caller may not see the leases of other users.
+	partial bool
 }
 
 // poolID identifies the section of lmstat's output for one version of a feature. Pools with the same vendor, feature
@@ -133,6 +135,9 @@ func systemOf(s *lmState) *lmSystem {
 			f.Uncounted = f.Uncounted || p.Total > 0
 		} else {
 			q.Issued += int(p.Total)
+		}
+		if s.partial {
+			q.Taken += int(p.InUse)
 		}
 		q.Reservations = append(q.Reservations, reservationsOf(p)...)
 		if p.Drawn > 0 && !namesDraws {

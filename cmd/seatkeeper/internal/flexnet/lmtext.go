@@ -66,6 +66,8 @@ type lmPool struct {
 	Reservations []lmReservation
 	Users        []lmUser
 	Waiting      []lmWaiting
+	// Taken is the number of seats that are checked out. It is set only if Users omits other users.
+	Taken int
 }
 
 // lmReservation describes seats that are reserved but not in use.
@@ -99,13 +101,14 @@ type lmWaiting struct {
 }
 
 // inUse returns the number of seats that the feature's header line reports as in use. The number is the sum of the
-// reservations and checkouts listed below the header.
+// reservations and checkouts listed below the header, and of the checkouts that the caller may not see.
 func (p *lmPool) inUse() (n int) {
-	for _, r := range p.Reservations {
-		n += r.Count
-	}
 	for _, u := range p.Users {
 		n += u.Count
+	}
+	n = max(n, p.Taken)
+	for _, r := range p.Reservations {
+		n += r.Count
 	}
 	return n
 }

@@ -230,7 +230,10 @@ func (u *lmutil) diagnose(ctx context.Context, only string) error {
 		if l.Version == cli.Unknown {
 			l.Version = ""
 		}
-		answer, err := u.conn.Seats.Preview(ctx, &pb.PreviewRequest{Tenant: u.tenant(), Feature: l.Feature, Version: l.Version, User: config.OSUser(), Host: config.OSHost()})
+		answer, err := inScope(ctx, u, func() (*pb.PreviewResponse, error) {
+			user := cmp.Or(u.caller.GetUser(), config.OSUser())
+			return u.conn.Seats.Preview(ctx, &pb.PreviewRequest{Tenant: u.tenant(), Feature: l.Feature, Version: l.Version, User: user, Host: config.OSHost()})
+		})
 		if err != nil {
 			return u.fail(ctx, "lmdiag", cli.APIError(err))
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // lmTool is one tool of FlexNet's lmutil.
@@ -82,6 +83,8 @@ type lmutil struct {
 	several  bool
 	settings config.Client
 	conn     *cli.Conn
+	// caller is nil until the cluster has been asked for the caller's role and scope.
+	caller *pb.WhoAmIResponse
 }
 
 func LmutilCommand(a *cli.App) *cobra.Command {
@@ -185,7 +188,24 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 	return cli.Usagef("unknown lmutil tool %q; run seatkeeper lmutil -help to list the tools", args[0])
 }
 
-func (u *lmutil) tenant() string { return cmp.Or(u.settings.Tenant, u.Cfg.Client.Tenant) }
+// tenant returns the configured tenant, or else the caller's own tenant once that is known.
+func (u *lmutil) tenant() string {
+	tenant := cmp.Or(u.settings.Tenant, u.Cfg.Client.Tenant)
+	if tenant == u.Cfg.Client.Tenant && u.TenantIsDefault() { // a connection string on the search path can select a tenant too
+		return cmp.Or(u.caller.GetTenant(), tenant)
+	}
+	return tenant
+}
+
+// inScope runs a query. If the query is refused for its tenant or user, inScope learns the caller's own and runs it again.
+func inScope[T any](ctx context.Context, u *lmutil, query func() (T, error)) (T, error) {
+	answer, err := query()
+	if u.caller != nil || !cli.IsOutOfScope(err) {
+		return answer, err
+	}
+	u.caller = u.conn.WhoAmI(ctx)
+	return query()
+}
 
 // The connect method copies the tool's state and connects the copy to one license server system. The caller must close
 // the copy's connection.

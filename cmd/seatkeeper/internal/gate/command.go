@@ -108,6 +108,9 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if a.Cfg.Client.Token != "" {
+		a.AdoptTenant(ctx)
+	}
 	conn, err := a.Dial(0)
 	if err != nil {
 		return err

@@ -60,6 +60,9 @@ func run(ctx context.Context, a *cli.App) error {
 	if _, err := exec.LookPath(c.Command[0]); err != nil {
 		return cli.Exitf(cli.ExitConfig, "mirror.command: %w: use the form [PROGRAM, ARGUMENT, …]", err)
 	}
+	if a.Cfg.Client.Token != "" {
+		a.AdoptTenant(ctx)
+	}
 	conn, err := a.Dial(0)
 	if err != nil {
 		return err

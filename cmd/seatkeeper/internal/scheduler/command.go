@@ -142,6 +142,9 @@ Also requeue the job after any other exit code, which indicates wrong settings.`
 				return err
 			}
 			r := s.prolog(cmd.Context(), sch, args[1:])
+			if r != nil && cli.IsOutOfScope(r.err) && a.AdoptTenant(cmd.Context()) {
+				r = s.prolog(cmd.Context(), sch, args[1:])
+			}
 			s.warn(sch.report(cmd.Context(), args[1:], r))
 			switch booking := s.prefix + sch.booking(args[1:]); {
 			case r == nil:

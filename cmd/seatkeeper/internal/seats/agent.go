@@ -142,6 +142,9 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	if err != nil {
 		return nil, err
 	}
+	if a.TenantIsDefault() {
+		sdk.Tenant = "" // the cluster chooses, because it may be unreachable now
+	}
 	sdk.BatchHeartbeats, sdk.CallTimeout = true, cmp.Or(a.Timeout, sdk.CallTimeout)
 	cl, err := cli.NewClientOf(sdk)
 	if err != nil {

@@ -32,6 +32,7 @@ type borrowFlags struct {
 func (f *borrowFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.folder, "folder", "", "directory for borrow tokens (env SEATKEEPER_BORROW_FOLDER; default: seatkeeper/borrowed in your user config directory)")
 	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user that the seats are bound to")
+	cli.OwnUser.Mark(cmd, "user")
 	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host that the seats are bound to")
 	cmd.Flags().StringVar(&f.instanceID, "instance-id", "", "bind the seats to this stable workload identity instead of a user and host")
 	cli.FreeText.Mark(cmd, "instance-id")

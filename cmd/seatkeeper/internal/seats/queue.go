@@ -139,6 +139,7 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 	if err != nil {
 		return err
 	}
+	a.NoteOwnRecords(ctx, c, "requests")
 	if len(answer.Places)+len(answer.External) == 0 {
 		unknown := a.UnknownName(ctx, c, feature)
 		if unknown != nil && (feature == "list" || feature == "ls") {

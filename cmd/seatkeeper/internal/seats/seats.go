@@ -36,6 +36,7 @@ const countHelp = "number of seats for each feature that has no =N suffix"
 func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().IntVarP(&f.count, "count", "n", 1, countHelp)
 	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user to check out the seats for")
+	cli.OwnUser.Mark(cmd, "user")
 	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host to check out the seats for")
 	cmd.Flags().StringVar(&f.display, "display", "", "display to report with the checkout (default $DISPLAY)")
 	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "application-defined key for sharing a seat between checkouts")
@@ -222,7 +223,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 func drawCheckout(t *cli.Table, answer *pb.CheckoutResponse, s *Session) {
 	drawLeases(t, answer.Leases)
 	for _, r := range answer.Refused {
-		t.Text("not checked out: %s (%s)", r.Message, r.Reason)
+		t.Text("not checked out: %s (%s)", cli.WithRule(r.Message, r.GetRule()), r.Reason)
 	}
 	if s.file != "" {
 		t.Text("session saved in %s: renew every %s, and release the seats with `seatkeeper checkin --state %s`",
@@ -468,7 +469,7 @@ func previewVerdict(answer *pb.PreviewResponse) error {
 	}
 	for _, i := range answer.Items {
 		if !i.Granted {
-			return cli.Refusal(lease.Reason(i.Reason), withFeature(i.Feature, i.Message), i.Final)
+			return cli.Refusal(lease.Reason(i.Reason), cli.WithRule(withFeature(i.Feature, i.Message), i.GetRule()), i.Final)
 		}
 	}
 	return cli.Exitf(cli.ExitNoSeat, "the features are available separately but not together: request fewer seats, or try again later")

@@ -260,7 +260,7 @@ history:
 # debug_log: flexnet
 # debug_log_file: /var/log/seatkeeper/debug.log
 
-# TLS 1.3 for clients and between nodes. Create the files with "seatkeeper tls ca create" and
+# TLS for clients and between nodes. Create the files with "seatkeeper tls ca create" and
 # "seatkeeper tls cert create". They are reloaded when they change, and on SIGHUP.
 tls:
   # cert: /etc/seatkeeper/node-1.pem
@@ -280,12 +280,21 @@ tls:
   bind_user: {{.TLS.BindUser}}
   # A DNS name that every node certificate contains and no client certificate does.
   peer_name: {{.TLS.PeerName}}
+  # The oldest version of TLS that clients may use (1.2 or 1.3). Nodes always use 1.3 with each other.
+  min_version: "{{.TLS.MinVersion}}"
 
 # Authentication with access tokens. By default, the cluster accepts unauthenticated requests until
 # "seatkeeper acl bootstrap" creates the first token. Set required to true to reject them from
 # the start. Create further tokens with "seatkeeper token create".
 acl:
   required: {{.ACL.Required}}
+
+# What callers with the role client may do. Use the same settings on all nodes. Reloaded on SIGHUP.
+access:
+  # Callers from these networks can use the seats of the named tenant without an access token.
+  # networks: [10.20.0.0/16=default, 10.30.0.0/16=lab]
+  # Lets clients see who holds and waits for seats, as with FlexNet's lmstat.
+  show_holders: {{.Access.ShowHolders}}
 
 # Single sign-on (SSO) to the dashboard with OpenID Connect. Each role lists the values of
 # roles_claim that grant it.
@@ -390,7 +399,8 @@ client:
   addr: {{.Client.Addr}}
   # Also use the members that a node on this host has saved in this data directory.
   # members_from: /var/lib/seatkeeper
-  tenant: {{.Client.Tenant}}
+  # The default is the tenant of the access token, or else {{.Client.Tenant}}.
+  # tenant: lab
 
 # Settings for "seatkeeper agent", which also uses the client section. See docs/agent.md.
 agent:

@@ -52,9 +52,9 @@ func ServerCommand(a *cli.App) *cobra.Command {
 transfers leadership before it stops. Servers are supported on Linux only.
 
 SIGHUP reloads the config file and the certificates, and reopens the audit log.
-Changes to log.level, trusted_keys, limits.in_flight*, disk, notify, the gossip
-keys and the TLS files take effect immediately. Other changes need a restart,
-and the node logs which ones are pending.
+Changes to log.level, trusted_keys, limits.in_flight*, access, disk, notify, the
+gossip keys and the TLS files take effect immediately. Other changes need a
+restart, and the node logs which ones are pending.
 
 At startup, the node waits until its data disk is mounted, its network addresses
 are available, its DNS name resolves, and its certificate is valid according to
@@ -140,6 +140,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
+	served.Clients = l.Access.Settings()
 	served.LeaderlessAfter = rpc.LeaderlessTimeouts * settings.HeartbeatTimeout
 	served.TrustedProxies, _ = apilistener.ParseProxies(l.TrustedProxies) // Validate has already checked the list
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
@@ -344,6 +345,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 		}
 	}
 	log.SetLevel(hclog.LevelFromString(next.Log.Level))
+	api.SetClientSettings(next.Access.Settings())
 	api.SetTrustedKeys(next.TrustedKeys)
 	node.SetTrustedKeys(next.TrustedKeys)
 	node.SetSharedSettings(next.SharedFingerprints())
@@ -362,7 +364,7 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	for i, f := range l.Fields() {
 		section, _, _ := strings.Cut(f.Key, ".")
 		switch f.Key {
-		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
+		case "log.level", "trusted_keys", "access.networks", "access.show_holders", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
 			continue
 		case "tls.cert", "tls.key", "tls.ca", "tls.ca_key", "tls.hosts", "tls.cert_lifetime", "tls.api_cert", "tls.api_key":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart

@@ -62,6 +62,9 @@ tls:
 {{- if .TLS.BindUser}}
   bind_user: true
 {{- end}}
+{{- if eq .TLS.MinVersion "1.3"}}
+  min_version: "1.3"
+{{- end}}
 {{- with .TLS.CertLifetime}}
   cert_lifetime: {{q .}}
 {{- end}}
@@ -69,7 +72,7 @@ tls:
 acl:
   required: true
 
-# Use the same settings for audit, backups, notify and oidc on all nodes. Only the paths may differ.
+# Use the same settings for access, audit, backups, notify and oidc on all nodes. Only the paths may differ.
 {{.SharedYAML}}`))
 
 var adminTemplate = template.Must(template.New("admin").Funcs(quoting).Parse(`# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this

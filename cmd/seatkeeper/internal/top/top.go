@@ -61,6 +61,7 @@ Set NO_COLOR to disable colors.`,
 }
 
 func top(ctx context.Context, a *cli.App, every time.Duration) error {
+	a.AdoptTenant(ctx)
 	c, err := cli.DialCluster(a.Cfg.Client, admin.StatusTimeout)
 	if err != nil {
 		return err

@@ -728,7 +728,8 @@ type WhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name that identifies the caller in the audit log.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The role of the caller's access token. Empty while authentication is disabled.
+	// The role of the caller's access token, or "client" for a caller that is admitted by its network. Empty while
+	// authentication is disabled.
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	// The tenant that the caller is scoped to. Empty means all tenants.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -739,7 +740,9 @@ type WhoAmIResponse struct {
 	// When the caller's access token expires (RFC 3339). Empty if it never expires.
 	Expires string `protobuf:"bytes,6,opt,name=expires,proto3" json:"expires,omitempty"`
 	// The vendor that the caller's access token is bound to. Empty means all vendors.
-	Vendor        string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Vendor string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// True if the caller has the role client, and the site lets clients see who holds seats. Omitted otherwise.
+	ShowHolders   *bool `protobuf:"varint,8,opt,name=show_holders,json=showHolders,proto3,oneof" json:"show_holders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -821,6 +824,13 @@ func (x *WhoAmIResponse) GetVendor() string {
 		return x.Vendor
 	}
 	return ""
+}
+
+func (x *WhoAmIResponse) GetShowHolders() bool {
+	if x != nil && x.ShowHolders != nil {
+		return *x.ShowHolders
+	}
+	return false
 }
 
 // SignInOptionsRequest is the request for `SignIn.SignInOptions`.
@@ -1250,7 +1260,7 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x12TokenRevokeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x15\n" +
 	"\x13TokenRevokeResponse\"\x0f\n" +
-	"\rWhoAmIRequest\"\xb2\x01\n" +
+	"\rWhoAmIRequest\"\xeb\x01\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
@@ -1258,7 +1268,9 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x04user\x18\x04 \x01(\tR\x04user\x12\x1a\n" +
 	"\benforced\x18\x05 \x01(\bR\benforced\x12\x18\n" +
 	"\aexpires\x18\x06 \x01(\tR\aexpires\x12\x16\n" +
-	"\x06vendor\x18\a \x01(\tR\x06vendor\"\x16\n" +
+	"\x06vendor\x18\a \x01(\tR\x06vendor\x12&\n" +
+	"\fshow_holders\x18\b \x01(\bH\x00R\vshowHolders\x88\x01\x01B\x0f\n" +
+	"\r_show_holders\"\x16\n" +
 	"\x14SignInOptionsRequest\"3\n" +
 	"\x15SignInOptionsResponse\x12\x1a\n" +
 	"\bprovider\x18\x01 \x01(\tR\bprovider\"7\n" +
@@ -1358,6 +1370,7 @@ func file_seatkeeper_v1_access_proto_init() {
 	if File_seatkeeper_v1_access_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_access_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1123,7 +1123,7 @@ type JoinResponse struct {
 	CertLifetime string `protobuf:"bytes,12,opt,name=cert_lifetime,json=certLifetime,proto3" json:"cert_lifetime,omitempty"`
 	// The server ID of a dead member with the same name or address, which an admin must replace with the new node.
 	Replaces string `protobuf:"bytes,13,opt,name=replaces,proto3" json:"replaces,omitempty"`
-	// The settings in the sections `audit`, `backups`, `notify` and `oidc` by key, with values in JSON. A relative path
+	// The settings that all voters should share, such as `backups.dir`, by key, with values in JSON. A relative path
 	// is relative to the data directory.
 	SharedSettings map[string]string `protobuf:"bytes,14,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The contents of the files that `notify.template` and `oidc.ca` name, by key.

@@ -33,7 +33,9 @@ type QueueListRequest struct {
 	// The maximum number of results on the page. 0, or any value above 1,000, means 1,000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The `next_page_token` of the previous response. Empty for the first page.
-	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only requests of this user. The response then omits the queues of mirrored servers.
+	User          string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,6 +101,13 @@ func (x *QueueListRequest) GetLimit() uint32 {
 func (x *QueueListRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *QueueListRequest) GetUser() string {
+	if x != nil {
+		return x.User
 	}
 	return ""
 }
@@ -1781,14 +1790,15 @@ var File_seatkeeper_v1_queue_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/queue.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x19seatkeeper/v1/seats.proto\"\x8f\x01\n" +
+	"\x19seatkeeper/v1/queue.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x19seatkeeper/v1/seats.proto\"\xa3\x01\n" +
 	"\x10QueueListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x14\n" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xdb\x01\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x12\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\"\xdb\x01\n" +
 	"\x11QueueListResponse\x121\n" +
 	"\x06places\x18\x01 \x03(\v2\x19.seatkeeper.v1.QueuePlaceR\x06places\x12\x1d\n" +
 	"\n" +

@@ -281,7 +281,11 @@ type PreviewItem struct {
 	// The number of seats that are available to this request.
 	Free int32 `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`
 	// The position that the request would get in the wait queue. 0 if it would be granted or if waiting would not help.
-	Position      uint32 `protobuf:"varint,60,opt,name=position,proto3" json:"position,omitempty"`
+	Position uint32 `protobuf:"varint,60,opt,name=position,proto3" json:"position,omitempty"`
+	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/errors.md for the list.
+	Detail *string `protobuf:"bytes,9,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
+	// The policy rule that caused the refusal, in words. Omitted if no rule did.
+	Rule          *string `protobuf:"bytes,10,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -377,6 +381,20 @@ func (x *PreviewItem) GetPosition() uint32 {
 		return x.Position
 	}
 	return 0
+}
+
+func (x *PreviewItem) GetDetail() string {
+	if x != nil && x.Detail != nil {
+		return *x.Detail
+	}
+	return ""
+}
+
+func (x *PreviewItem) GetRule() string {
+	if x != nil && x.Rule != nil {
+		return *x.Rule
+	}
+	return ""
 }
 
 // VerifyRequest is the request for `Seats.Verify`.
@@ -4166,7 +4184,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12+\n" +
 	"\x0fbooking_wait_ms\x18\x05 \x01(\rH\x00R\rbookingWaitMs\x88\x01\x01B\x12\n" +
-	"\x10_booking_wait_ms\"\xe9\x01\n" +
+	"\x10_booking_wait_ms\"\xb3\x02\n" +
 	"\vPreviewItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -4176,7 +4194,12 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x14\n" +
 	"\x05final\x18\a \x01(\bR\x05final\x12\x12\n" +
 	"\x04free\x18\b \x01(\x05R\x04free\x12\x1a\n" +
-	"\bposition\x18< \x01(\rR\bposition\"g\n" +
+	"\bposition\x18< \x01(\rR\bposition\x12\x1b\n" +
+	"\x06detail\x18\t \x01(\tH\x00R\x06detail\x88\x01\x01\x12\x17\n" +
+	"\x04rule\x18\n" +
+	" \x01(\tH\x01R\x04rule\x88\x01\x01B\t\n" +
+	"\a_detailB\a\n" +
+	"\x05_rule\"g\n" +
 	"\rVerifyRequest\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12#\n" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\x12\x16\n" +
@@ -4727,6 +4750,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_usage_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[1].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[2].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}

@@ -1003,7 +1003,11 @@ type RefusedItem struct {
 	// A message for people that explains the refusal.
 	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	// True if repeating the request cannot succeed until something else changes, such as the license or the policy.
-	Final         bool `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`
+	Final bool `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`
+	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/errors.md for the list.
+	Detail *string `protobuf:"bytes,7,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
+	// The policy rule that caused the refusal, in words. Omitted if no rule did.
+	Rule          *string `protobuf:"bytes,8,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1078,6 +1082,20 @@ func (x *RefusedItem) GetFinal() bool {
 		return x.Final
 	}
 	return false
+}
+
+func (x *RefusedItem) GetDetail() string {
+	if x != nil && x.Detail != nil {
+		return *x.Detail
+	}
+	return ""
+}
+
+func (x *RefusedItem) GetRule() string {
+	if x != nil && x.Rule != nil {
+		return *x.Rule
+	}
+	return ""
 }
 
 // LeaseRef identifies a lease by its ID and fencing token.
@@ -2225,7 +2243,11 @@ type Problem struct {
 	// The session that owns the queue entry. Set only for a checkout with the reason "queued".
 	Session *Session `protobuf:"bytes,61,opt,name=session,proto3" json:"session,omitempty"`
 	// The ticket of the request's queue entry, for use in `QueueLeave`. 0 if the request has no entry.
-	Ticket        uint64 `protobuf:"varint,62,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Ticket uint64 `protobuf:"varint,62,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/errors.md for the list.
+	Detail *string `protobuf:"bytes,5,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
+	// The policy rule that caused the refusal, in words. Omitted if no rule did.
+	Rule          *string `protobuf:"bytes,6,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2307,6 +2329,20 @@ func (x *Problem) GetTicket() uint64 {
 		return x.Ticket
 	}
 	return 0
+}
+
+func (x *Problem) GetDetail() string {
+	if x != nil && x.Detail != nil {
+		return *x.Detail
+	}
+	return ""
+}
+
+func (x *Problem) GetRule() string {
+	if x != nil && x.Rule != nil {
+		return *x.Rule
+	}
+	return ""
 }
 
 var File_seatkeeper_v1_seats_proto protoreflect.FileDescriptor
@@ -2402,14 +2438,18 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\arefused\x18< \x03(\v2\x1a.seatkeeper.v1.RefusedItemR\arefused\x12/\n" +
 	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01\x12,\n" +
 	"\x04lost\x18\a \x03(\v2\x18.seatkeeper.v1.LostLeaseR\x04lostB\b\n" +
-	"\x06_proof\"\x9f\x01\n" +
+	"\x06_proof\"\xe9\x01\n" +
 	"\vRefusedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x05R\x05count\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x14\n" +
-	"\x05final\x18\x06 \x01(\bR\x05final\"?\n" +
+	"\x05final\x18\x06 \x01(\bR\x05final\x12\x1b\n" +
+	"\x06detail\x18\a \x01(\tH\x00R\x06detail\x88\x01\x01\x12\x17\n" +
+	"\x04rule\x18\b \x01(\tH\x01R\x04rule\x88\x01\x01B\t\n" +
+	"\a_detailB\a\n" +
+	"\x05_rule\"?\n" +
 	"\bLeaseRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\"\xa2\x02\n" +
@@ -2494,7 +2534,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
-	"\x06leader\x18\x03 \x01(\tR\x06leader\"\xdd\x01\n" +
+	"\x06leader\x18\x03 \x01(\tR\x06leader\"\xa7\x02\n" +
 	"\aProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\x12$\n" +
@@ -2502,7 +2542,11 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1a\n" +
 	"\bposition\x18< \x01(\rR\bposition\x120\n" +
 	"\asession\x18= \x01(\v2\x16.seatkeeper.v1.SessionR\asession\x12\x16\n" +
-	"\x06ticket\x18> \x01(\x04R\x06ticket*\xc0\x01\n" +
+	"\x06ticket\x18> \x01(\x04R\x06ticket\x12\x1b\n" +
+	"\x06detail\x18\x05 \x01(\tH\x00R\x06detail\x88\x01\x01\x12\x17\n" +
+	"\x04rule\x18\x06 \x01(\tH\x01R\x04rule\x88\x01\x01B\t\n" +
+	"\a_detailB\a\n" +
+	"\x05_rule*\xc0\x01\n" +
 	"\vRenewResult\x12\x1c\n" +
 	"\x18RENEW_RESULT_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14RENEW_RESULT_RENEWED\x10\x01\x12\"\n" +
@@ -2597,6 +2641,7 @@ func file_seatkeeper_v1_seats_proto_init() {
 	file_seatkeeper_v1_seats_proto_msgTypes[2].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[7].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[10].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[11].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[15].OneofWrappers = []any{
@@ -2612,6 +2657,7 @@ func file_seatkeeper_v1_seats_proto_init() {
 		(*PipelineAnswer_Checkin)(nil),
 		(*PipelineAnswer_Problem)(nil),
 	}
+	file_seatkeeper_v1_seats_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

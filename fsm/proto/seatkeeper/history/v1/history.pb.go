@@ -993,7 +993,9 @@ type Denial struct {
 	Retry   bool  `protobuf:"varint,15,opt,name=retry,proto3" json:"retry,omitempty"`
 	Served  int64 `protobuf:"varint,16,opt,name=served,proto3" json:"served,omitempty"`
 	// True if a wait was for a limit in the policy, and not for free seats.
-	Capped        bool `protobuf:"varint,17,opt,name=capped,proto3" json:"capped,omitempty"`
+	Capped bool `protobuf:"varint,17,opt,name=capped,proto3" json:"capped,omitempty"`
+	// The policy rule that caused a denied attempt, in words.
+	Rule          string `protobuf:"bytes,18,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1145,6 +1147,13 @@ func (x *Denial) GetCapped() bool {
 		return x.Capped
 	}
 	return false
+}
+
+func (x *Denial) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
 }
 
 // Capacity is the number of licensed seats from this date on. Every day begins with a record for each pool.
@@ -1990,7 +1999,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04wait\x18\x0f \x01(\x03R\x04wait\x12\x18\n" +
 	"\asession\x18\x10 \x01(\fR\asession\x12\x1f\n" +
 	"\vinstance_id\x18\x11 \x01(\tR\n" +
-	"instanceId\"\xd1\x03\n" +
+	"instanceId\"\xe5\x03\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x14\n" +
@@ -2010,7 +2019,8 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\adecided\x18\x0e \x01(\bR\adecided\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\bR\x05retry\x12\x16\n" +
 	"\x06served\x18\x10 \x01(\x03R\x06served\x12\x16\n" +
-	"\x06capped\x18\x11 \x01(\bR\x06capped\"{\n" +
+	"\x06capped\x18\x11 \x01(\bR\x06capped\x12\x12\n" +
+	"\x04rule\x18\x12 \x01(\tR\x04rule\"{\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12/\n" +

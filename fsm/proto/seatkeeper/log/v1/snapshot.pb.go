@@ -1452,11 +1452,13 @@ func (x *SeatRecords) GetLast() []uint64 {
 }
 
 type Refusal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	Final         bool                   `protobuf:"varint,3,opt,name=final,proto3" json:"final,omitempty"`
-	RetryAfter    int64                  `protobuf:"varint,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Reason     string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message    string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Final      bool                   `protobuf:"varint,3,opt,name=final,proto3" json:"final,omitempty"`
+	RetryAfter int64                  `protobuf:"varint,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	// Set from log version 6, if a rule caused the refusal.
+	Rule          *PolicyRule `protobuf:"bytes,5,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1517,6 +1519,13 @@ func (x *Refusal) GetRetryAfter() int64 {
 		return x.RetryAfter
 	}
 	return 0
+}
+
+func (x *Refusal) GetRule() *PolicyRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
 }
 
 type LostRecord struct {
@@ -3618,13 +3627,14 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x04pool\x18\x01 \x01(\rR\x04pool\x12\x16\n" +
 	"\x06number\x18\x02 \x03(\rR\x06number\x12\x14\n" +
 	"\x05group\x18\x03 \x03(\rR\x05group\x12\x12\n" +
-	"\x04last\x18\x04 \x03(\x04R\x04last\"r\n" +
+	"\x04last\x18\x04 \x03(\x04R\x04last\"\xa5\x01\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x1f\n" +
 	"\vretry_after\x18\x04 \x01(\x03R\n" +
-	"retryAfter\"\x94\x01\n" +
+	"retryAfter\x121\n" +
+	"\x04rule\x18\x05 \x01(\v2\x1d.seatkeeper.log.v1.PolicyRuleR\x04rule\"\x94\x01\n" +
 	"\n" +
 	"LostRecord\x12(\n" +
 	"\x03ref\x18\x01 \x01(\v2\x16.seatkeeper.log.v1.RefR\x03ref\x12\x18\n" +
@@ -3859,10 +3869,11 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*ExternalPoolRecord)(nil),   // 38: seatkeeper.log.v1.ExternalPoolRecord
 	(*ExternalHolderRecord)(nil), // 39: seatkeeper.log.v1.ExternalHolderRecord
 	(*Terms)(nil),                // 40: seatkeeper.log.v1.Terms
-	(*Ref)(nil),                  // 41: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 42: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 43: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 44: seatkeeper.log.v1.Job
+	(*PolicyRule)(nil),           // 41: seatkeeper.log.v1.PolicyRule
+	(*Ref)(nil),                  // 42: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 43: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 44: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 45: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
@@ -3900,32 +3911,33 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	5,  // 32: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
 	31, // 33: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
 	7,  // 34: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
-	41, // 35: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	41, // 36: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	9,  // 37: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	41, // 38: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	11, // 39: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	10, // 40: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	20, // 41: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	42, // 42: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	12, // 43: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	10, // 44: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	41, // 45: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	42, // 46: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	43, // 47: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	9,  // 48: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	43, // 49: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	44, // 50: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	42, // 51: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	42, // 52: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	24, // 53: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	44, // 54: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	43, // 55: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	41, // 35: seatkeeper.log.v1.Refusal.rule:type_name -> seatkeeper.log.v1.PolicyRule
+	42, // 36: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	42, // 37: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	9,  // 38: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	42, // 39: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	11, // 40: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	10, // 41: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	20, // 42: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	43, // 43: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	12, // 44: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	10, // 45: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	42, // 46: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	43, // 47: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	44, // 48: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	9,  // 49: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	44, // 50: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	45, // 51: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	43, // 52: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 53: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	24, // 54: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	45, // 55: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	44, // 56: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }

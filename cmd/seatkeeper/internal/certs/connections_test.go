@@ -1,0 +1,41 @@
+package certs
+
+import (
+	"crypto/tls"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+)
+
+func TestOnlyClientsMayUseTLS12(t *testing.T) {
+	p := newPKI(t)
+	usual := p.open(p.node(config.TLS{CAKey: p.key}))
+	strict := p.open(p.node(config.TLS{CAKey: p.key, MinVersion: config.TLS13}))
+	roots, _ := ReadRoots(p.ca)
+	client := func(version uint16, suites ...uint16) *tls.Config {
+		return &tls.Config{RootCAs: roots, ServerName: config.DefaultPeerName, MinVersion: version, MaxVersion: version, CipherSuites: suites}
+	}
+	oldNode := client(tls.VersionTLS12)
+	oldNode.Certificates = usual.DialNode().Certificates
+	oldServer := &tls.Config{Certificates: oldNode.Certificates, MaxVersion: tls.VersionTLS12}
+	_, raft := usual.Raft()
+	for _, c := range []struct {
+		name         string
+		dial, accept *tls.Config
+		connects     bool
+	}{
+		{"TLS 1.2", client(tls.VersionTLS12), usual.API(), true},
+		{"TLS 1.2 with CBC", client(tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA), usual.API(), false},
+		{"TLS 1.1", client(tls.VersionTLS11), usual.API(), false},
+		{"TLS 1.2 where 1.3 is required", client(tls.VersionTLS12), strict.API(), false},
+		{"TLS 1.3 where it is required", client(tls.VersionTLS13), strict.API(), true},
+		{"a node", usual.DialNode(), usual.API(), true},
+		{"a node with TLS 1.2 on the API port", oldNode, usual.API(), false},
+		{"a node with TLS 1.2 on the Raft port", oldNode, raft, false},
+		{"forwarding to a server with TLS 1.2", usual.DialNode(), oldServer, false},
+	} {
+		if err := tryHandshake(c.dial, c.accept); (err == nil) != c.connects {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}

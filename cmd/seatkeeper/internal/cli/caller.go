@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// This file adapts a command to the role and scope of its caller. Only the cluster knows them, so most commands ask only
+// after they have been refused. A command that succeeds with the built-in defaults then makes no further request.
+
+// WhoAmI returns the caller's role and scope, or nil if the cluster does not report them soon.
+func (c *Conn) WhoAmI(ctx context.Context) *pb.WhoAmIResponse {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	me, err := c.Client.Access().WhoAmI(ctx, &pb.WhoAmIRequest{})
+	if err != nil {
+		return nil
+	}
+	return me
+}
+
+func (a *App) whoAmI(ctx context.Context) *pb.WhoAmIResponse {
+	c, err := DialCluster(a.Cfg.Client, lookupTimeout)
+	if err != nil {
+		return nil
+	}
+	defer c.Close()
+	return c.WhoAmI(ctx)
+}
+
+// TenantIsDefault reports whether no setting has selected a tenant.
+func (a *App) TenantIsDefault() bool {
+	tenant := a.Cfg.Client.Tenant
+	return tenant == "" || tenant == lease.DefaultTenant && a.Cfg.Origin["client.tenant"] == ""
+}
+
+// AdoptTenant selects the caller's own tenant, unless a setting has selected one. It reports whether the tenant changed.
+// Only commands that do not return a refusal as their error need to call it.
+func (a *App) AdoptTenant(ctx context.Context) bool {
+	return a.TenantIsDefault() && a.adoptTenantOf(a.whoAmI(ctx))
+}
+
+func (a *App) adoptTenantOf(me *pb.WhoAmIResponse) bool {
+	tenant := me.GetTenant()
+	if tenant == "" || tenant == a.Cfg.Client.Tenant || !a.TenantIsDefault() {
+		return false
+	}
+	a.Cfg.Client.Tenant = tenant
+	return true
+}
+
+// adoptUserOf sets an OwnUser flag that was not given to the caller's own user. It reports whether the flag changed.
+func adoptUserOf(me *pb.WhoAmIResponse, cmd *cobra.Command) bool {
+	f := cmd.Flags().Lookup("user")
+	if f == nil || f.Changed || !OwnUser.of(f) {
+		return false
+	}
+	user := me.GetUser()
+	return user != "" && user != f.Value.String() && f.Value.Set(user) == nil
+}
+
+// IsOutOfScope reports whether a request was refused because it named another tenant or user than the caller's own. It
+// looks at the message, because older servers give no other sign.
+func IsOutOfScope(err error) bool {
+	r, ok := errors.AsType[*Refused](APIError(err))
+	return ok && r.Reason == string(lease.Forbidden) && strings.Contains(r.Message, ", so you cannot act for ")
+}
+
+// retryInScope runs a command again with the caller's own tenant and user, if it was refused for the built-in defaults.
+// The first run had no effect, because the cluster refused every request with those defaults.
+func (a *App) retryInScope(ctx context.Context, cmd *cobra.Command, err error) error {
+	stdinLost := a.stdinUsed && a.stdinData == nil
+	if a.Cfg == nil || stdinLost || !IsOutOfScope(err) {
+		return err
+	}
+	me := a.whoAmI(ctx)
+	newTenant := a.adoptTenantOf(me)
+	newUser := adoptUserOf(me, cmd)
+	if !newTenant && !newUser {
+		return err
+	}
+	if a.stdinUsed {
+		a.Stdin = bytes.NewReader(a.stdinData)
+		a.stdinUsed = false
+	}
+	return cmd.RunE(cmd, cmd.Flags().Args())
+}
+
+// offerDetails adds the command that shows why no seat is free to the error, if the caller's role allows that.
+func (a *App) offerDetails(ctx context.Context, err error) {
+	r, ok := errors.AsType[*Refused](err)
+	if !ok || r.Reason != string(lease.NoSeats) || a.Cfg == nil {
+		return
+	}
+	switch me := a.whoAmI(ctx); {
+	case me == nil:
+	case strings.Contains(r.Message, "has no current report"):
+		if !auth.IsClient(me) { // clients do not see the alarms of mirrors
+			r.Message += "; run `seatkeeper status` to see the mirror's alarm"
+		}
+	case auth.SeesHolders(me):
+		r.Message += "; run `seatkeeper leases` to see who holds the seats"
+	}
+}
+
+// NoteOwnRecords tells a user whose access token may list only its own records that the listing omits other users.
+func (a *App) NoteOwnRecords(ctx context.Context, c *Conn, what string) {
+	if a.Cfg.Client.Token == "" || !a.Tabular() {
+		return
+	}
+	if me := c.WhoAmI(ctx); auth.IsClient(me) && !auth.SeesHolders(me) {
+		a.Warnf("your access token can list only the %s of user %s", what, Printable(me.User))
+	}
+}

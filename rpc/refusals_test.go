@@ -1,0 +1,55 @@
+package rpc
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func TestARefusalNamesItsRule(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	applyTo(t, a.node, lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant,
+		Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}}})
+	const want = "user eve may not use cad"
+	const items = `"user":"eve","items":[{"feature":"cad"},{"feature":"mesh"}]`
+	for _, got := range []string{
+		a.post(t, "/v1/checkout", "{"+items+"}").str(t, "rule"),
+		a.post(t, "/v1/checkout", `{"partial":true,`+items+"}").str(t, "refused", 0, "rule"),
+		a.post(t, "/v1/preview", "{"+items+"}").str(t, "items", 0, "rule"),
+	} {
+		if got != want {
+			t.Errorf("the rule is %q, want %q", got, want)
+		}
+	}
+}
+
+func TestADetailTellsTheCausesOfAReasonApart(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	want := func(got answer, reason lease.Reason, detail any) {
+		t.Helper()
+		if got.body["reason"] != string(reason) || got.body["detail"] != detail {
+			t.Errorf("got %s, want %s with the detail %v", got.text, reason, detail)
+		}
+	}
+	a.checkout(t, "mesh", "ann")
+	want(a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob"}`), lease.NoSeats, nil)
+
+	waiting := fmt.Sprintf(`{"feature":"mesh","user":"bob","queue_ms":60000,"session_id":"%032x","session_secret":"secret%026d"}`, 7, 7)
+	a.post(t, "/v1/checkout", waiting)
+	handle := dig(a.get(t, "/v1/queue").body, "places", 0, "handle").(float64)
+	applyTo(t, a.node, lease.CancelWaiter{Handle: lease.Handle(handle)})
+	want(a.post(t, "/v1/checkout", waiting), lease.NoSeats, "wait_canceled")
+
+	mirrorPool(t, a.node)
+	a.node.set(func() { a.node.ledger.Advance(lease.Time(2*time.Minute), fakeDay) })
+	want(a.post(t, "/v1/checkout", `{"feature":"fem","user":"bob"}`), lease.NoSeats, "stale_mirror")
+}
+
+// Google's load balancer reuses a connection for 600 seconds, and requires its backend to wait longer.
+func TestIdleConnectionsOutlastThoseOfALoadBalancer(t *testing.T) {
+	if idle := startAPI(t, newFakeNode(t), nil).http.IdleTimeout; idle <= 600*time.Second {
+		t.Errorf("idle connections are closed after %v", idle)
+	}
+}
