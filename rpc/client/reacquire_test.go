@@ -248,7 +248,9 @@ func TestReacquireStopsAtAFinalDenial(t *testing.T) {
 
 func TestALostSeatTellsAnExpiredLicenseFromAWithdrawnOne(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
-		lastDay := time.Now().UTC().AddDate(0, 0, 1).Format(time.DateOnly)
+		evening := time.Now().UTC().Truncate(24 * time.Hour).Add(46 * time.Hour)
+		c.Advance(time.Until(evening)) // without a client, this takes no time
+		lastDay := evening.Format(time.DateOnly)
 		terms := []string{"expiry: " + lastDay, "end-at-expiry: yes", "profile: lifespan 1h grace 1h"}
 		c.License("cad", 2, terms...)
 		kept, excess := granted(t, c.Option()), granted(t, c.Option())
@@ -258,7 +260,7 @@ func TestALostSeatTellsAnExpiredLicenseFromAWithdrawnOne(t *testing.T) {
 			kept, excess = excess, kept
 		}
 		wantStaysLost(t, excess, "license_expired", "revoked, removed or reduced")
-		c.Advance(49 * time.Hour)
+		c.Advance(2 * time.Hour)
 		wantStaysLost(t, kept, "license_expired", "its license has expired")
 	})
 }
