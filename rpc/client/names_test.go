@@ -31,7 +31,7 @@ func (f *fakeCluster) behindName(records *atomic.Pointer[[]string]) Config {
 
 func TestEveryAddressOfANameIsAnEndpoint(t *testing.T) {
 	for name, fault := range map[string]func(*fakeNode){
-		"the first node cannot forward":     func(*fakeNode) {},
+		"the first node cannot forward":    func(*fakeNode) {},
 		"the first node drops all packets": func(n *fakeNode) { n.blackhole = true },
 	} {
 		t.Run(name, func(t *testing.T) {
