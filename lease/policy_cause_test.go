@@ -18,11 +18,11 @@ func (w *world) lastDenial() (last lease.Event) {
 }
 
 func TestADenialNamesTheRuleThatCausedIt(t *testing.T) {
-	unrelated := []lease.Rule{rule(lease.RuleExclude, "cad", user("eve"), 0), rule(lease.RuleMax, "cad", user("ann"), 3)}
+	unrelated := []lease.Rule{rule(lease.RuleExclude, "cad", user("eve"), 0), rule(lease.RuleMax, "cad", user("eve"), 3)}
 	for _, cause := range []lease.Rule{
 		rule(lease.RuleExclude, "", user("ann"), 0),
 		rule(lease.RuleInclude, "cad", user("zoe"), 0),
-		rule(lease.RuleMax, "", user("ann"), 0),
+		rule(lease.RuleMax, "cad", user("ann"), 0),
 		rule(lease.RuleReserve, "cad", user("zoe"), 3),
 	} {
 		w := ruled(t, lease.Policy{Rules: append(unrelated, cause)}, feature("cad", 3))
