@@ -165,6 +165,8 @@ func (a *account) record(s result, ledger *lease.Ledger) {
 			h := a.newHolding(e, shown)
 			a.checkSharing(h)
 			a.held, granted = append(a.held, h), append(granted, h)
+		case lease.Denied:
+			a.checkRuleOfDenial(e)
 		case lease.Ended:
 			h := a.find(e.Lease.ID)
 			require(h != nil, "lease %v ended but was not held", e.Lease.ID)

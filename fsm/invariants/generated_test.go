@@ -29,7 +29,7 @@ var generatedCases = []string{
 var mixtureCases = slices.Concat(generatedCases, []string{
 	"shared seat", "lingering seat reused", "restore with bookings", "restore with borrowed seats", "restore forgets a lease",
 	"second signature", "revocation", "InstallLicense forbidden", "seat of an accepted key", "seat of a bound license",
-	"lease ends with its license", "lease continues under a renewal", "UpdateMirror ok",
+	"lease ends with its license", "lease continues under a renewal", "UpdateMirror ok", "denial names a rule",
 })
 
 // mixture checks the invariants of the account and of listings in two tenants.

@@ -54,6 +54,18 @@ func (a *account) checkAccepted(s result, h *holding) {
 	require(false, "lease %v has a seat of %v, version %s, but the request accepts no such license", h.ID, h.family, h.version)
 }
 
+// checkRuleOfDenial verifies that a denial names a rule of the current policy if only a rule can have caused it.
+func (a *account) checkRuleOfDenial(e lease.Event) {
+	kind, byRule := map[lease.Reason]lease.RuleKind{lease.Excluded: lease.RuleExclude, lease.NotIncluded: lease.RuleInclude}[e.Reason]
+	if byRule && a.run.version >= 6 {
+		require(e.Rule != nil && e.Rule.Kind == kind, "a denial with the reason %s names the rule %v", e.Reason, e.Rule)
+	}
+	if e.Rule != nil {
+		require(slices.Contains(a.rules[e.Tenant], *e.Rule), "a denial names the rule %v, which is not in the policy", e.Rule)
+		a.run.Note("denial names a rule", true)
+	}
+}
+
 // checkSharing verifies that a new lease shares seats only as the license allows.
 func (a *account) checkSharing(h *holding) {
 	for _, other := range a.held {
