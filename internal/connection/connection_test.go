@@ -44,7 +44,7 @@ func TestADamagedStringIsRefusedAndNotQuoted(t *testing.T) {
 	text := example.Encode()
 	plain := example
 	plain.Addresses = []string{"10.0.0.1"}
-	damaged := []string{text + ",node-1", "https://" + text, text + text, strings.ToUpper(text), plain.Encode(), String{Token: "only a token"}.Encode(), text + strings.Repeat("A", MaxBytes)}
+	damaged := []string{text[1:], text[9:], text + ",node-1", "https://" + text, text + text, strings.ToUpper(text), plain.Encode(), String{Token: "only a token"}.Encode(), text + strings.Repeat("A", MaxBytes)}
 	for i := 30; i < len(text); i++ {
 		damaged = append(damaged, text[:i], text[:i]+"*"+text[i+1:])
 	}

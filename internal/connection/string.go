@@ -36,6 +36,10 @@ const (
 // pattern matches the start of a connection string, even one that is damaged.
 var pattern = regexp.MustCompile(`(?i)` + prefix + `[\w-]{20,}`)
 
+// headlessLength is the length from which a word without a dot cannot be a host name or an access token. Such a word is
+// probably a connection string whose start was not copied.
+const headlessLength = 100
+
 var errDamaged = errors.New("the connection string is incomplete or has been altered: copy it again, and do not combine it with other addresses")
 
 // String is a decoded connection string.
@@ -69,7 +73,12 @@ func (s String) Encode() string {
 }
 
 // In reports whether a list of addresses contains a connection string, which need not be valid. Such a list may be secret.
-func In(addresses ...string) bool { return slices.ContainsFunc(addresses, pattern.MatchString) }
+func In(addresses ...string) bool {
+	return slices.ContainsFunc(addresses, func(address string) bool {
+		headless := len(address) >= headlessLength && !strings.ContainsAny(address, `.:,/\@ `)
+		return headless || pattern.MatchString(address)
+	})
+}
 
 // Redact hides the connection strings in a message.
 func Redact(message string) string { return pattern.ReplaceAllString(message, prefix+"(hidden)") }

@@ -170,7 +170,7 @@ func (r Rule) needs() string {
 		text = "the role " + strings.Join(names, ", ") + " or admin"
 	}
 	if r.Clients != 0 {
-		text += ", or the role client and a user"
+		text += ", or a client's access token that is scoped to one user"
 	}
 	return text
 }

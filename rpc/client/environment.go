@@ -87,6 +87,9 @@ func (c *Config) readToken(env environment) error {
 	if token != "" || path == "" {
 		return nil
 	}
+	if connection.In(path) {
+		return fmt.Errorf("%s holds a connection string instead of a path: put the string in %s", fileVariable, variableFor(env.prefix, EnvAddr))
+	}
 	data, err := connection.ReadSmall(path)
 	c.Token = plaintext.Value(data)
 	c.found.token = path

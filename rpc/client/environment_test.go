@@ -64,6 +64,9 @@ func TestOptionsAndVariablesTakePrecedenceOverSavedConnections(t *testing.T) {
 		}
 	}
 
+	if _, err := (Config{}).withEnv(lookupIn(map[string]string{EnvAddr: "a", EnvTokenFile: stringOf("misplaced")})); err == nil || connection.In(err.Error()) {
+		t.Errorf("a string in place of a path: %v", err)
+	}
 	cfg, _ := Config{}.withEnv(lookupIn(home))
 	cfg.Addresses = []string{"other"}
 	if cfg, _ = cfg.withoutString(); cfg.Token != "" {

@@ -51,6 +51,16 @@ func TestSiteOneStringConnectsAWorkstation(t *testing.T) {
 		s.sh(on(boot, 1))
 		s.healthy(3)
 	})
+	s.step("messages name the setting that is wrong", func() {
+		s.fails(on("SEATKEEPER_TOKEN=old seatkeeper "+checkout, 4), "the access token is from SEATKEEPER_TOKEN")
+		s.fails(on("SEATKEEPER_TENANT=lbb seatkeeper "+checkout, 4), "the tenant is from SEATKEEPER_TENANT")
+		s.fails(on("SEATKEEPER_ADDR=10.9.0.1 seatkeeper "+checkout, 4), "the address is from SEATKEEPER_ADDR")
+		s.succeeds("seatkeeper connection-string --new-token --user ann | "+withoutSettings("connect - --file /root/ann.txt", 4), "your login name root")
+		unknown := "SEATKEEPER_TOKEN=skt_0123456789abcdef_" + strings.Repeat("0", 64)
+		if out, _ := s.try(on(unknown+" seatkeeper doctor -q", 4)); strings.Count(out, "FAIL  token") != 3 || strings.Contains(out, "restart") {
+			t.Errorf("with an unknown token, the doctor says:\n%s", out)
+		}
+	})
 	s.step("a rotation of the CA needs one new string", func() {
 		install := func(from, to string) {
 			s.sh(on("cat /mnt/admin/"+from+" >/etc/seatkeeper/"+to+"; systemctl reload seatkeeper", 1, 2, 3))

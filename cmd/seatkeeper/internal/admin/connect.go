@@ -48,10 +48,10 @@ See docs/workstations.md.`,
 		Example: `  seatkeeper connect skc_AbCd
   seatkeeper connect - --machine <connection.txt`,
 		Annotations: cli.Traits(cli.OwnSettings),
-		Args:        cobra.ExactArgs(1),
+		Args:        cobra.MinimumNArgs(1), // the shell splits a string that was wrapped
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.IgnoreFlags(cmd, "the string has its own addresses", "addr")
-			s, err := readConnectionString(a, args[0])
+			s, err := readConnectionString(a, strings.Join(args, ""))
 			if err != nil {
 				return cli.Usagef("%w", err)
 			}
@@ -111,6 +111,9 @@ func connect(ctx context.Context, a *cli.App, s connection.String, shared string
 		if value, _ := a.LookupEnv(variable); value != "" {
 			a.Warnf("%s is set, and takes precedence over the saved connection", variable)
 		}
+	}
+	if login := config.OSUser(); saved.User != "" && saved.User != login {
+		a.Warnf("the access token is for user %s, but programs report your login name %s, so they will be refused; ask your administrator for another string", cli.Printable(saved.User), login)
 	}
 	if _, err := os.Stat(own); err == nil && saved.File == connection.MachineFile(a.LookupEnv) {
 		a.Warnf("for your user, %s takes precedence", own)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -65,19 +67,26 @@ func (a *App) settingsOf(cmd *cobra.Command) (*config.Loaded, error) {
 	return cfg, err
 }
 
-// nameSettings adds to an error where the address or the access token came from, if the user may not know that.
+// nameSettings adds to an error where the address, the access token or the tenant came from, if the user may not know that.
 func (a *App) nameSettings(err error) {
 	refused, ok := errors.AsType[*Refused](err)
 	if !ok || a.Cfg == nil {
 		return
 	}
-	switch saved := a.Cfg.SavedConnection; {
-	case refused.Reason == string(client.Unreachable) && a.Cfg.Origin["client.addr"] == "" && a.Cfg.File == "" && strings.HasPrefix(refused.Message, "cannot connect"):
+	name := func(what, key string) {
+		origin := a.Cfg.Origin[key]
+		if variable, found := strings.CutPrefix(origin, "env "); found || origin != "" && origin == a.Cfg.SavedConnection {
+			refused.Message += "; the " + what + " is from " + variable
+		}
+	}
+	switch reason := lease.Reason(refused.Reason); {
+	case reason == client.Unreachable && a.Cfg.Origin["client.addr"] == "" && a.Cfg.File == "" && strings.HasPrefix(refused.Message, "cannot connect"):
 		refused.Message += "; no cluster is configured, so run `seatkeeper connect STRING` with the connection string from your administrator"
-	case saved == "":
-	case refused.Reason == string(client.Unreachable):
-		refused.Message += "; the address is from " + saved
-	case refused.Reason == string(client.Unauthenticated) && a.Cfg.Origin["client.token"] == saved:
-		refused.Message += ", or ask your administrator for a new connection string; the access token is from " + saved
+	case reason == client.Unreachable && readable(cmp.Or(a.Cfg.SavedConnection, connection.UserFile(a.LookupEnv))):
+		name("address", "client.addr")
+	case reason == client.Unauthenticated:
+		name("access token", "client.token")
+	case reason == lease.NoFeature, IsOutOfScope(err) && strings.Contains(refused.Message, "scoped to tenant"):
+		name("tenant", "client.tenant")
 	}
 }

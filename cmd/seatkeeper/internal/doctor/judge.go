@@ -51,7 +51,7 @@ func (d *Doctor) checkVisits() {
 			if d.raftReachable(v.address) {
 				what += "; the other nodes can reach its Raft port, so the process is running"
 			}
-			d.Fail("api", v.address, what, do)
+			d.Fail("api", v.address, what, d.advice(do))
 			continue
 		case v.settings != nil:
 			d.Fail("tls/client", v.address, v.settings.Error(), "check SEATKEEPER_CACERT, SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY")
@@ -204,7 +204,7 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 	return left
 }
 
-const getToken = "set SEATKEEPER_TOKEN to an access token from the cluster's administrator; with the role operator, doctor can also examine the nodes"
+const getToken = "ask the cluster's administrator for a connection string, or for an access token to set as SEATKEEPER_TOKEN; with the role operator, doctor can also examine the nodes"
 
 // checkResponse reports how a node responded. The chain argument is false if a problem with the node's certificate
 // has already been reported.
@@ -240,6 +240,8 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 		d.Fail("token", v.address, target+" requires an access token, but none was given", getToken)
 	case lease.Reason(a.Reason) == client.Unauthenticated:
 		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), getToken)
+	case lease.Reason(a.Reason) == client.NotLeader && d.client.Token != "": // a follower leaves an unknown token to the leader
+		d.Fail("token", v.address, target+" does not know the access token", getToken)
 	case lease.Reason(a.Reason) == lease.Forbidden:
 		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), getToken)
 	case strings.Contains(a.Message, cli.NotGRPC):

@@ -122,7 +122,7 @@ func (h *host) printInit(t *cli.Table, r result) {
 		t.Text("The leader writes backups to %s. Copy them to another machine regularly.", r.Backups)
 	}
 	t.Text("No backup contains the CA, so keep a copy of %s and %s in a safe place.\n", r.CA, h.caKeyFile())
-	t.Text("Clients need a copy of %s.", r.CA)
+	t.Text("To connect a workstation, print its string with:\n\n    seatkeeper connection-string --new-token --config %s", shellWord(r.AdminConfig))
 }
 
 // createCluster sets up the first node, and returns its config and a join token.
