@@ -357,6 +357,8 @@ type refusalBody struct {
 	Reason       string `json:"reason"`
 	Final        bool   `json:"final"`
 	RetryAfterMs int    `json:"retry_after_ms"`
+	Detail       string `json:"detail"`
+	Rule         string `json:"rule"`
 }
 
 // post sends a request once, following redirects as curl -L does. A refusal has all
