@@ -35,9 +35,12 @@ type newHost struct {
 }
 
 func newHosts(t *testing.T, n int) (hosts []*newHost) {
-	port := takePorts(t)
+	var port int
 	for i := range n {
-		hosts = append(hosts, &newHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*i})
+		if i%3 == 0 { // takePorts reserves the ports of three nodes
+			port = takePorts(t)
+		}
+		hosts = append(hosts, &newHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*(i%3)})
 	}
 	return hosts
 }

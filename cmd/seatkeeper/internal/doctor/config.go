@@ -84,7 +84,9 @@ func (d *Doctor) checkMode(check, file, why string) {
 func (d *Doctor) checkCertificate() {
 	t := d.Server.TLS
 	for _, ca := range certs.ReadCertificates(t.CA) {
-		d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, rotateCAAdvice)
+		if !d.Now().Before(ca.NotBefore) { // checkServerAccepts reports a CA that is not valid yet
+			d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, rotateCAAdvice)
+		}
 	}
 	if t.Cert == "" {
 		return
