@@ -124,8 +124,8 @@ func testConsoleLicense(t *testing.T, p *page, s *story) {
 	p.see(".drop .error", "new.lic cannot be applied")
 	for _, answer := range []func(){func() { p.accessible("dialog-licence"); p.press("Cancel") }, func() { p.agree("apply") }} {
 		p.dropFile(file)
-		p.see("#apply [data-label=Before]", "10 seats") // also after a look that was cancelled
-		p.see("#apply [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
+		p.see("#apply[open] [data-label=Before]", "10 seats") // also after a look that was cancelled
+		p.see("#apply[open] [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
 		answer()
 	}
 	p.see(".head", "1 entry to renew")
