@@ -200,7 +200,7 @@ func TestWrongClocksOnAllNodesAreSurvivable(t *testing.T) {
 			c.confirm()
 			c.waitFor("the new date", years, "")
 		},
-		"a jump during a restart is taken back": func(c *clockedCluster) {
+		"a jump during a restart is set back": func(c *clockedCluster) {
 			c.restartAll(years)
 			c.waitFor("the jump to be taken for an outage", years, "")
 			c.error.Store(0)

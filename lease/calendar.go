@@ -16,7 +16,7 @@ const (
 	// CalendarHold is how long the cluster waits before it accepts a wall clock that has jumped ahead by more than
 	// CalendarSlack. The delay is measured in cluster time, and gives an operator time to see the alarm.
 	CalendarHold = time.Hour
-	// LargeJump is the smallest jump of the wall clocks that can be disputed or taken back. A smaller error does little
+	// LargeJump is the smallest jump of the wall clocks that can be disputed or set back. A smaller error does little
 	// harm, and a paused virtual machine or a corrected time zone should not need an administrator.
 	LargeJump = 24 * time.Hour
 	// calendarDrift allows the wall clock to run 1% faster than cluster time indefinitely. Cluster time runs slightly

@@ -51,9 +51,9 @@ func (ld *Ledger) noteJump(to Date) {
 	copy(ld.Jumps[:], list)
 }
 
-// Rewind describes the last time that the calendar was taken back. The usage history uses it to correct its records.
+// Rewind describes the last time that the calendar was set back. The usage history uses it to correct its records.
 type Rewind struct {
-	// Count is how often the calendar has been taken back.
+	// Count is how often the calendar has been set back.
 	Count uint32
 	// The dates after Kept were wrong, and have moved back by Shift.
 	Kept, Shift Date
@@ -129,7 +129,7 @@ func (ld *Ledger) resumeCalendar(old *Ledger, known bool, now Time) {
 	date := max(ld.Calendar(), old.Calendar())
 	switch {
 	case known:
-		if ld.Rewind.Count < old.Rewind.Count { // the backup may have a date that has been taken back
+		if ld.Rewind.Count < old.Rewind.Count { // the backup may have a date that has been set back
 			date = old.Calendar()
 			ld.correctDates(Rewind{Kept: date, Shift: ld.Calendar()})
 		}

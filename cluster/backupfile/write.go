@@ -107,7 +107,7 @@ func (s *Source) SplitDays() (files []DayFile) {
 	for _, day := range slices.Backward(slices.Sorted(maps.Keys(days))) {
 		h := s.file.Header
 		contents, _ := json.Marshal([]any{h.ClusterID, s.inventory.Summaries[day], days[day]}) // cannot fail for plain data
-		if n := s.inventory.Rewinds; n > 0 {                                                   // the calendar was taken back, so this day can have come twice
+		if n := s.inventory.Rewinds; n > 0 {                                                   // the calendar was set back, so this day can have come twice
 			contents = fmt.Append(contents, n)
 		}
 		sum := sha256.Sum256(contents)

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// If the calendar is taken back, the records since the wrong jump move back by the same amount. They then end just before
+// If the calendar is set back, the records since the wrong jump move back by the same amount. They then end just before
 // the entry that took the calendar back, so positions keep increasing. Imported logs have dates of their own.
 
 // observeRewind queues the move of the records, before the entry that causes it is observed. It returns the entry's events

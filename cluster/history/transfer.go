@@ -388,7 +388,7 @@ func (u *update) noteSource(c *Chunk) {
 // addChunk stores the contents of a chunk, except for records and summaries before their floors. The coverage does not
 // extend beyond the position upTo, because the node must still record the entries after it.
 func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Position) error {
-	future := upTo.Date + Day // a backup can have dates that were later taken back
+	future := upTo.Date + Day // a backup can have dates that were later set back
 	if len(c.Summaries) > 0 && Dates(summaryFloor, future).contains(Position{Date: lease.Date(c.Summaries[0].Day)}) {
 		if err := u.addSummary(c.Summaries); err != nil {
 			return err

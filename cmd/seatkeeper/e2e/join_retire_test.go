@@ -48,7 +48,7 @@ func TestARunningLeaderIsRetiredWhileAProgramKeepsItsSeat(t *testing.T) {
 	out.refuses(cli.ExitUsage, "retire-peer", "operator", "raft", "remove-peer", member.name, "--config", out.file("admin.yaml"))
 
 	steps := out.admin("operator", "raft", "retire-peer", out.name, "--untrusted")
-	for _, want := range []string{"token create --role admin", "gossip rotate-key", "hand out the new CA", "borrow rotate", "cluster key cannot be taken back"} {
+	for _, want := range []string{"token create --role admin", "gossip rotate-key", "hand out the new CA", "borrow rotate", "cluster key cannot be revoked"} {
 		if !strings.Contains(steps, want) {
 			t.Errorf("the output lacks %q:\n%s", want, steps)
 		}

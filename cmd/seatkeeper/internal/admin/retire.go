@@ -19,7 +19,7 @@ type retirement struct {
 	Steps []string `json:"steps,omitempty"`
 }
 
-const clusterKeyWarning = `The cluster key cannot be taken back. Whoever has the host's disk can sign
+const clusterKeyWarning = `The cluster key cannot be revoked. Whoever has the host's disk can sign
 seats for the licenses that are bound to this cluster, so tell your vendors.`
 
 func retirePeerCommand(a *cli.App) *cobra.Command {
