@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/cobra/doc"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
@@ -34,9 +33,7 @@ func manCommand(a *cli.App) *cobra.Command {
 			}
 			root := cmd.Root()
 			root.Long += "\n\n" + exitCodes // help topics get no page of their own
-			root.DisableAutoGenTag = true   // the tag contains the build date, which would make builds irreproducible
-			return doc.GenManTree(root, &doc.GenManHeader{Title: "SEATKEEPER", Section: "1", Date: &date,
-				Source: "Seatkeeper " + cli.BuildVersion(), Manual: "Seatkeeper"}, args[0])
+			return writeManPages(args[0], root, date)
 		},
 	}
 }

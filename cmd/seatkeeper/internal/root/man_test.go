@@ -42,6 +42,16 @@ func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
 	if !strings.Contains(page(first, "seatkeeper.1"), ".EX\n0    success") {
 		t.Error("the exit codes in seatkeeper(1) are missing, or run into one paragraph")
 	}
+	for name, want := range map[string]string{
+		"seatkeeper-run.1":             ".PP\n\\fB-n\\fP, \\fB--count\\fP=1\n\tnumber of seats",
+		"seatkeeper-top.1":             ".EX\nup, down",
+		"seatkeeper-completion-bash.1": ".SS Linux:\n",
+		"seatkeeper-tls-cert.1":        ".SH SEE ALSO\n\\fBseatkeeper-tls(1)\\fP, \\fBseatkeeper-tls-cert-create(1)\\fP",
+	} {
+		if !strings.Contains(page(first, name), want) {
+			t.Errorf("%s does not contain %q", name, want)
+		}
+	}
 	if code, _, stderr := clitest.Run(t, map[string]string{"SOURCE_DATE_EPOCH": "today"}, "man", first); code != cli.ExitUsage || !strings.Contains(stderr, "SOURCE_DATE_EPOCH") {
 		t.Errorf("a date that is none: %d %s", code, stderr)
 	}

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"charm.land/bubbles/v2/textinput"
-
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 
@@ -31,7 +29,7 @@ type Model struct {
 	leaderless    time.Time // when a refresh first found no leader; zero if there is one
 	note          string    // the result of the last revocation
 
-	search     textinput.Model
+	search     searchField
 	searching  bool
 	sort       int // an index into topColumns
 	reversed   bool
@@ -59,11 +57,7 @@ type (
 )
 
 func NewModel(ctx context.Context, source Source, every time.Duration) *Model {
-	search := textinput.New()
-	search.Prompt = "/"
-	search.CharLimit = 120
-	search.Placeholder = "user, host, display, feature or handle"
-	return &Model{ctx: ctx, source: source, every: every, search: search, width: 80, height: 24}
+	return &Model{ctx: ctx, source: source, every: every, width: 80, height: 24}
 }
 
 // Init implements tea.Model.
@@ -75,7 +69,7 @@ func (m *Model) refresh() tea.Cmd {
 		return nil
 	}
 	m.refreshing = true
-	search := m.search.Value()
+	search := m.search.value()
 	return func() tea.Msg {
 		frame, err := m.source.Look(m.ctx, search)
 		return topRefreshed{frame, search, err}
@@ -133,7 +127,7 @@ func (m *Model) refreshed(msg topRefreshed) tea.Cmd {
 		}
 		m.order()
 	}
-	if msg.search != m.search.Value() {
+	if msg.search != m.search.value() {
 		return m.refresh()
 	}
 	return tea.Tick(m.every, func(time.Time) tea.Msg { return topTick{} })
@@ -178,9 +172,8 @@ func (m *Model) key(key tea.KeyPressMsg) (tea.Model, tea.Cmd) {
 		m.order()
 	case "/":
 		m.searching = true
-		return m, m.search.Focus()
 	case "esc":
-		m.search.SetValue("")
+		m.search = searchField{}
 		return m, m.refresh()
 	case "K":
 		if m.cursor >= len(m.frame.Leases) {
@@ -207,17 +200,14 @@ func (m *Model) typed(key tea.KeyPressMsg) tea.Cmd {
 	switch key.String() {
 	case "enter", "down", "up":
 		m.searching = false
-		m.search.Blur()
 		return nil
 	case "esc":
 		m.searching = false
-		m.search.Blur()
-		m.search.SetValue("")
+		m.search = searchField{}
 		return m.refresh()
 	}
-	var cmd tea.Cmd
-	m.search, cmd = m.search.Update(key)
-	return tea.Batch(cmd, m.refresh())
+	m.search.edit(key)
+	return m.refresh()
 }
 
 // The answer method handles a key press at the confirmation prompt. Pressing y revokes the lease, and any other key

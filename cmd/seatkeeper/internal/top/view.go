@@ -368,7 +368,7 @@ func (m *Model) titles() string {
 func (m *Model) row(i int) string {
 	if i >= len(m.frame.Leases) {
 		if i == 0 && m.frame.Status != nil {
-			return topFaint.Render(map[bool]string{true: "no seats are checked out", false: "no results"}[m.search.Value() == ""])
+			return topFaint.Render(map[bool]string{true: "no seats are checked out", false: "no results"}[m.search.value() == ""])
 		}
 		return ""
 	}
@@ -397,12 +397,12 @@ func (m *Model) footer() []string {
 	case m.showHelp:
 		return []string{topFaint.Render("Press any key to go back")}
 	case m.searching:
-		return []string{m.search.View()}
+		return []string{m.search.view()}
 	case m.note != "":
 		return m.wrapped(topBold, m.note)
 	}
 	found := ""
-	if s := m.search.Value(); s != "" {
+	if s := m.search.value(); s != "" {
 		found = fmt.Sprintf("%d matching %q (Esc to clear)  ", len(m.frame.Leases), s)
 	}
 	if m.frame.more {
