@@ -6,12 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -153,7 +153,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	return tokenPB(x, today), text, nil
 }
 
-var hexID = regexp.MustCompile(`^[0-9a-f]{16}$`)
+var hexID = lazyregexp.New(`^[0-9a-f]{16}$`)
 
 func (h *accessService) redirectToLeader(ctx context.Context) error {
 	_, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {})

@@ -5,10 +5,10 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
@@ -102,7 +102,7 @@ func whoOf(e *lease.Event) string {
 }
 
 // debugOutInLine matches an OUT (checkout) or IN (check-in) line.
-var debugOutInLine = regexp.MustCompile(`^\d+:\d\d:\d\d \((\w+)\) (OUT|IN): (.*)$`)
+var debugOutInLine = lazyregexp.New(`^\d+:\d\d:\d\d \((\w+)\) (OUT|IN): (.*)$`)
 
 // balance makes the debug log match the active leases after this node has missed entries. An OUT line is added for each
 // active lease that is missing from the log, and an IN line for each logged lease that is no longer active.

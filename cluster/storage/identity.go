@@ -8,15 +8,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
-var incarnationForm = regexp.MustCompile(`^[0-9a-f]{8}$`)
+var incarnationForm = lazyregexp.New(`^[0-9a-f]{8}$`)
 
 // SplitID splits a server ID into the node name and its random suffix, the
 // incarnation.

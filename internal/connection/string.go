@@ -8,12 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -34,7 +34,7 @@ const (
 )
 
 // pattern matches the start of a connection string, even one that is damaged.
-var pattern = regexp.MustCompile(`(?i)` + prefix + `[\w-]{20,}`)
+var pattern = lazyregexp.New(`(?i)` + prefix + `[\w-]{20,}`)
 
 // headlessLength is the length from which a word without a dot cannot be a host name or an access token. Such a word is
 // probably a connection string whose start was not copied.

@@ -3,11 +3,11 @@ package license
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
@@ -159,7 +159,7 @@ func convertSpan(limit time.Duration) converter {
 	}
 }
 
-var explicitProfile = regexp.MustCompile(`^lifespan +(.+?) +grace +(.+)$`)
+var explicitProfile = lazyregexp.New(`^lifespan +(.+?) +grace +(.+)$`)
 
 func convertProfile(value string, zone *time.Location) (string, error) {
 	m := explicitProfile.FindStringSubmatch(value)

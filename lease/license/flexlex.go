@@ -2,11 +2,11 @@ package license
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -133,13 +133,13 @@ func (l *flexLexer) nextOfOptions(physical []string) int {
 
 var (
 	// The "directive" pattern matches the keywords that start a line of a license file.
-	directive = regexp.MustCompile(`(?i)^(SERVER|VENDOR|DAEMON|USE_SERVER|FEATURESET|FEATURE|INCREMENT|UPGRADE|PACKAGE)$`)
+	directive = lazyregexp.New(`(?i)^(SERVER|VENDOR|DAEMON|USE_SERVER|FEATURESET|FEATURE|INCREMENT|UPGRADE|PACKAGE)$`)
 	// The "licensing" pattern matches a line that grants seats, even if the line is commented out or its keyword is
 	// misspelled.
-	licensing = regexp.MustCompile(`(?i)^[\s#]*\w+\s+[^\s=]+\s+\w+\s+(([\d.]+\s+){1,2}(permanent|\d+-[a-z]{3}-\d+)\s|([\d.]+\s+)?COMPONENTS=)`)
+	licensing = lazyregexp.New(`(?i)^[\s#]*\w+\s+[^\s=]+\s+\w+\s+(([\d.]+\s+){1,2}(permanent|\d+-[a-z]{3}-\d+)\s|([\d.]+\s+)?COMPONENTS=)`)
 	// attributeLike matches text that looks like license attributes. The pattern tells a continuation line apart from
 	// email text around the license.
-	attributeLike = regexp.MustCompile(`(^|[\s\pZ])([A-Za-z][\w.]* ?=|(?i:supersede)\b|(BORROW|CAPACITY|[A-Z]+_[A-Z_]+)\b)|^[\s\pZ]*("|[[:xdigit:]]{8,}\b)`)
+	attributeLike = lazyregexp.New(`(^|[\s\pZ])([A-Za-z][\w.]* ?=|(?i:supersede)\b|(BORROW|CAPACITY|[A-Z]+_[A-Z_]+)\b)|^[\s\pZ]*("|[[:xdigit:]]{8,}\b)`)
 )
 
 // minWords is the minimum number of words in each kind of line that grants seats.
@@ -196,7 +196,7 @@ type flexLexer struct {
 
 // takesBraces matches the keys whose value can be a list in braces. In any other value, a brace is an ordinary
 // character.
-var takesBraces = regexp.MustCompile(`(?i)^(AUTH|SUPERSEDE_SIGN)=$`)
+var takesBraces = lazyregexp.New(`(?i)^(AUTH|SUPERSEDE_SIGN)=$`)
 
 // read consumes one physical line and reports whether it ends in a backslash.
 func (l *flexLexer) read(text string, number int) (more bool) {

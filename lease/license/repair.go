@@ -1,12 +1,12 @@
 package license
 
 import (
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -32,7 +32,7 @@ func repair(text string) (repaired string, recoded bool) {
 }
 
 // alteredSignature matches a signature line that was wrapped, or whose em dash was replaced by a conversion to ASCII.
-var alteredSignature = regexp.MustCompile(`\n([-?\x{2013}\x{2014}\x{fffd}]{1,3}) (\w+)[ \n]([A-Za-z0-9+/]{91}=)\n$`)
+var alteredSignature = lazyregexp.New(`\n([-?\x{2013}\x{2014}\x{fffd}]{1,3}) (\w+)[ \n]([A-Za-z0-9+/]{91}=)\n$`)
 
 // fromCodePage uses the em dash of the signature line to detect how a file was converted.
 func fromCodePage(text string) string {

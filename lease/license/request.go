@@ -7,9 +7,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -52,7 +52,7 @@ func Request(keyName, clusterID string) []byte {
 
 // requestedKey finds the cluster key in a license request, even if a mail program has quoted the line or wrapped it
 // after the colon.
-var requestedKey = regexp.MustCompile(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
+var requestedKey = lazyregexp.New(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
 
 // ParseRequest extracts the cluster's key name from a license request. The request may be quoted in an email or
 // saved as UTF-16. Errors are of type *Error, with the code BadSyntax or TooLarge.

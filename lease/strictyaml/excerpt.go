@@ -3,11 +3,12 @@ package strictyaml
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // The "hidden" placeholder is shown instead of text that may be a secret.
@@ -15,7 +16,7 @@ const hidden = "***"
 
 // keyForm matches keys and short values. Seatkeeper's secrets are longer, so the pattern does not
 // match a secret that was pasted in the wrong place.
-var keyForm = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,24}$`)
+var keyForm = lazyregexp.New(`^[A-Za-z0-9_.-]{1,24}$`)
 
 // Excerpt returns the line that contains a YAML token, with a caret under the token. Excerpts may be written to logs.
 // If this kind of file can contain secrets, Excerpt therefore hides every value unless its key is known to be safe.

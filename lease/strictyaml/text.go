@@ -1,13 +1,13 @@
 package strictyaml
 
 import (
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -31,7 +31,7 @@ var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 // spacing matches a single space or invisible character. YAML does not treat a no-break space as whitespace, so one
 // that was pasted from a web page would become part of a key or name. The first three alternatives match the text in
 // which such a character may be intended, so that it is kept.
-var spacing = regexp.MustCompile(`\B"(?:[^"\\\n]|\\.)*"` + // in double quotes
+var spacing = lazyregexp.New(`\B"(?:[^"\\\n]|\\.)*"` + // in double quotes
 	`|\B'[^'\n]*'` + // in single quotes
 	`|[^\pC\pZ:,\[{-](?:\p{Zs}+[^\pC\pZ:,\]}#])+` + // between the words of a value
 	`|[\p{Zs}\p{Cf}\x1a]`)

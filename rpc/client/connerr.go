@@ -1,10 +1,10 @@
 package client
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // gRPC passes on only the text of a connection error, so this file classifies errors by their
@@ -12,25 +12,25 @@ import (
 
 // certificatePattern matches TLS handshake failures. After these failures, a retry cannot succeed until someone fixes a
 // certificate, a setting or a clock.
-var certificatePattern = regexp.MustCompile(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake|` +
+var certificatePattern = lazyregexp.New(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake|` +
 	connection.ErrForeign.Error() + "|" + requiresTLS)
 
 // requiresTLS is the message for a plain-text address at which a server has responded with TLS.
 const requiresTLS = "the server uses TLS: add https:// to its address, or ask your administrator for a connection string"
 
 // timeoutPattern matches a call that ended without a response.
-var timeoutPattern = regexp.MustCompile(`context (deadline exceeded|canceled)`)
+var timeoutPattern = lazyregexp.New(`context (deadline exceeded|canceled)`)
 
 // noServerPattern matches the immediate errors that Unix and Windows report if nothing listens at
 // an address or the network is down.
-var noServerPattern = regexp.MustCompile(`(?i)connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host|the proxy .* is not reachable \((the connection was refused|its name does not resolve|there is no route)`)
+var noServerPattern = lazyregexp.New(`(?i)connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host|the proxy .* is not reachable \((the connection was refused|its name does not resolve|there is no route)`)
 
 // disconnectPattern matches a connection that was closed during a request.
-var disconnectPattern = regexp.MustCompile(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
+var disconnectPattern = lazyregexp.New(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
 
 // notGRPCPattern matches the errors that result from a proxy or web server that cannot pass gRPC to a node. The pattern
 // does not match statuses such as 502, because a working proxy returns those when the nodes are down.
-var notGRPCPattern = regexp.MustCompile(`http2: frame too large|tls: no application protocol|missing selected ALPN|` +
+var notGRPCPattern = lazyregexp.New(`http2: frame too large|tls: no application protocol|missing selected ALPN|` +
 	`unexpected HTTP status code received from server: (200|30\d|40[045]|415|50[15])`)
 
 // isNotGRPCError reports whether the address is served by something that does not speak gRPC.
@@ -108,4 +108,4 @@ func x509Detail(message string) string {
 }
 
 // dialPattern extracts the operating system's error from a gRPC dial error.
-var dialPattern = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"$`)
+var dialPattern = lazyregexp.New(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"$`)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -15,6 +14,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // JsonCodec encodes and decodes the API's JSON. The codec uses snake_case names, includes fields with zero values,
@@ -82,10 +83,10 @@ func plainJSONError(err error) string {
 }
 
 var (
-	fieldOfError = regexp.MustCompile(` field [a-z]\w*: `)
-	capital      = regexp.MustCompile(`[A-Z]`)
+	fieldOfError = lazyregexp.New(` field [a-z]\w*: `)
+	capital      = lazyregexp.New(`[A-Z]`)
 	// valueOfError matches the strconv error that grpc-gateway returns for a malformed query parameter.
-	valueOfError = regexp.MustCompile(`^parsing field "(\w+)": strconv\.Parse(\w+): parsing (".*"): .*`)
+	valueOfError = lazyregexp.New(`^parsing field "(\w+)": strconv\.Parse(\w+): parsing (".*"): .*`)
 )
 
 // plainQueryError rewrites an error about a malformed query parameter to say what value is expected.

@@ -45,7 +45,7 @@ var importRules = []importRule{
 	// Layers: lease <- fsm <- cluster <- rpc <- cmd.
 	{from: "internal/...", only: "internal/...",
 		why: "any layer may use these helpers, so they depend on none"},
-	{from: "lease/...", only: "lease/... internal/plaintext",
+	{from: "lease/...", only: "lease/... internal/lazyregexp internal/plaintext",
 		why: "the licensing rules must be testable without the rest of the server"},
 	{from: "fsm/...", except: "fsm/internal/generator", only: "lease lease/access fsm/proto/...",
 		why: "the state machine only applies the rules to log entries"},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -71,7 +71,7 @@ func priceSetCommand(a *cli.App) *cobra.Command {
 }
 
 // plainPrice has no separators, because "1,200" and "1.200" each mean different numbers in different countries.
-var plainPrice = regexp.MustCompile(`^\d+(\.\d\d?)?$`)
+var plainPrice = lazyregexp.New(`^\d+(\.\d\d?)?$`)
 
 func parsePrice(text string) (float64, error) {
 	if !plainPrice.MatchString(text) {

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
@@ -91,7 +91,7 @@ func timeArg(flag, s string, now time.Time) (time.Time, error) {
 
 const periodSyntax = "last-month, last-quarter, last-year, a month (2026-11), a quarter (2026-Q4) or a year (2026)"
 
-var namedPeriod = regexp.MustCompile(`^([2-9]\d\d\d)(?:-(0[1-9]|1[0-2])|-q([1-4]))?$`)
+var namedPeriod = lazyregexp.New(`^([2-9]\d\d\d)(?:-(0[1-9]|1[0-2])|-q([1-4]))?$`)
 
 // parsePeriod returns the bounds of a calendar period in the time zone of now.
 func parsePeriod(s string, now time.Time) (from, to time.Time, err error) {

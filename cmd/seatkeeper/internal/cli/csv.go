@@ -4,9 +4,10 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // printCSV prints the rows of a command's tables as CSV, and the text around them on stderr. If the command draws no
@@ -78,7 +79,7 @@ func (c *csvWriter) Flush() error { return c.w.Flush() }
 
 // formulaStart matches a formula sign wherever a spreadsheet may begin a cell. Quotes are not enough protection, because
 // a spreadsheet that splits at semicolons ignores a quote that follows a comma.
-var formulaStart = regexp.MustCompile(`(^|[;\t\r\n])([\p{Z}\v\f\x{feff}"]*[=+\-@＝＋－＠])`)
+var formulaStart = lazyregexp.New(`(^|[;\t\r\n])([\p{Z}\v\f\x{feff}"]*[=+\-@＝＋－＠])`)
 
 // spreadsheetText guards against CSV injection: clients choose their own names, and a spreadsheet could run a name as a
 // formula. An apostrophe makes the spreadsheet treat what follows as text. The dashboard's csv.js has the same rule, and

@@ -3,13 +3,13 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
@@ -86,7 +86,7 @@ func commandsNamed(parent *cobra.Command, name string) (paths []string) {
 var subjectFlags = []string{"feature", "user", "host", "node", "name", "state", "session", "vendor", "id"}
 
 // flagInUsage matches a flag with a value in the usage line of a command.
-var flagInUsage = regexp.MustCompile(`(--[a-z-]+) [A-Z]`)
+var flagInUsage = lazyregexp.New(`(--[a-z-]+) [A-Z]`)
 
 // flagsForArgument returns the flags whose value the user may have given as an argument.
 func flagsForArgument(cmd *cobra.Command) (flags []string) {

@@ -27,7 +27,7 @@ func Run(t testing.TB, env map[string]string, args ...string) (code int, stdout,
 		v, ok := env[name]
 		return v, ok
 	}}
-	code = a.RunLine(context.Background(), root.Command(a), args)
+	code = a.RunLine(context.Background(), root.CommandFor(a, args), args)
 	return code, out.String(), errOut.String()
 }
 

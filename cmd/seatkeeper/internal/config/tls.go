@@ -3,10 +3,11 @@ package config
 import (
 	"cmp"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // TLS configures the certificates that this node presents to clients and other nodes. The node either reads its
@@ -79,7 +80,7 @@ func (c *Config) CertHosts() (hosts []string) {
 	return append(hosts, c.TLS.Hosts...)
 }
 
-var dnsName = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
+var dnsName = lazyregexp.New(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 
 // IsDNSName reports whether a certificate can have the name, which may begin with a wildcard.
 func IsDNSName(name string) bool { return len(name) <= 253 && dnsName.MatchString(name) }

@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -151,7 +151,7 @@ func (f *follower) follow() error {
 }
 
 // rotatedSuffix matches what log rotation appends to the name of a file.
-var rotatedSuffix = regexp.MustCompile(`^[._-](old|\d[\d._-]*)(\.gz)?$`)
+var rotatedSuffix = lazyregexp.New(`^[._-](old|\d[\d._-]*)(\.gz)?$`)
 
 // rotatedPaths returns the paths of a log's rotated files, sorted by name.
 func rotatedPaths(log string) (paths []string) {

@@ -2,11 +2,11 @@ package debuglog
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -125,8 +125,8 @@ func parseDate(text string) time.Time {
 }
 
 var (
-	seatCount = regexp.MustCompile(`\((\d+) licenses?\)`)
-	errorCode = regexp.MustCompile(`\((-\d+),\d+`)
+	seatCount = lazyregexp.New(`\((\d+) licenses?\)`)
+	errorCode = lazyregexp.New(`\((-\d+),\d+`)
 )
 
 // parseUsage parses `"FEATURE" USER@HOST` and the remarks that follow it.
@@ -192,12 +192,12 @@ func endReason(remarks string) string {
 }
 
 var (
-	lmgrdStarted  = regexp.MustCompile(`(?i)^FLEX(?:net Licensing|lm) \(.*\) started on (\S+) .*\((\d+/\d+/\d+)\)$`)
-	lmgrdStarts   = regexp.MustCompile(`^(?:Started|REStarted|Restarted) (\S+) \(`)
-	lmgrdSawExit  = regexp.MustCompile(`^(\S+) exited with status `)
-	vendorStarted = regexp.MustCompile(`(?i)^FLEX(?:net Licensing|lm) version `)
+	lmgrdStarted  = lazyregexp.New(`(?i)^FLEX(?:net Licensing|lm) \(.*\) started on (\S+) .*\((\d+/\d+/\d+)\)$`)
+	lmgrdStarts   = lazyregexp.New(`^(?:Started|REStarted|Restarted) (\S+) \(`)
+	lmgrdSawExit  = lazyregexp.New(`^(\S+) exited with status `)
+	vendorStarted = lazyregexp.New(`(?i)^FLEX(?:net Licensing|lm) version `)
 	// Other dates in a log, such as the time of the last reread, are not the date of their line.
-	datedMessage = regexp.MustCompile(`^(?:\(@\S+-SLOG@\) (?:Start-Date|Time)|Server's System Date and Time): +\w+ (\w+) +(\d+) (\d+) (\d+:\d+:\d+)`)
+	datedMessage = lazyregexp.New(`^(?:\(@\S+-SLOG@\) (?:Start-Date|Time)|Server's System Date and Time): +\w+ (\w+) +(\d+) (\d+) (\d+:\d+:\d+)`)
 )
 
 // parseMessage recognizes dates, starts and exits. "Server started on" is not taken as a start, because a vendor daemon

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 const (
@@ -67,7 +68,7 @@ func newReader(ctx context.Context, o *Options, survey *reader) *reader {
 }
 
 // ownLine matches the lines of Seatkeeper's own debug log. FlexNet also writes other messages, and pads its lines.
-var ownLine = regexp.MustCompile(`^\d+:\d\d:\d\d \((lmgrd\) TIMESTAMP|\w+\) (OUT|IN|DENIED|QUEUED|DEQUEUED):) .*\S$`)
+var ownLine = lazyregexp.New(`^\d+:\d\d:\d\d \((lmgrd\) TIMESTAMP|\w+\) (OUT|IN|DENIED|QUEUED|DEQUEUED):) .*\S$`)
 
 // read reads one file. If first is zero, the file continues the previous one.
 func (r *reader) read(name string, contents io.Reader, first time.Time) error {

@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // These size limits keep a support bundle small enough to send and stop it from filling a disk.
@@ -134,12 +134,12 @@ func isProfile(name string) bool { return strings.HasSuffix(name, ".pb.gz") }
 
 // secretPatterns match Seatkeeper's access tokens and private keys, as well as common secrets such as passwords. The
 // collected files should contain no secrets, so redaction is only a second line of defense.
-var secretPatterns = []*regexp.Regexp{
-	regexp.MustCompile(`skt_[0-9A-Za-z_-]{8,}`), // access tokens
-	regexp.MustCompile(`(?i)bearer\s+[0-9A-Za-z._~+/=-]{8,}`),
-	regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----`),
-	regexp.MustCompile(`PRIVATE\+KEY\+[^\s"]+`), // private signing keys
-	regexp.MustCompile(`(?i)("?(?:secret|password|passwd|session_secret)"?\s*[:=]\s*"?)[^\s",}]{8,}`),
+var secretPatterns = []*lazyregexp.Regexp{
+	lazyregexp.New(`skt_[0-9A-Za-z_-]{8,}`), // access tokens
+	lazyregexp.New(`(?i)bearer\s+[0-9A-Za-z._~+/=-]{8,}`),
+	lazyregexp.New(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----`),
+	lazyregexp.New(`PRIVATE\+KEY\+[^\s"]+`), // private signing keys
+	lazyregexp.New(`(?i)("?(?:secret|password|passwd|session_secret)"?\s*[:=]\s*"?)[^\s",}]{8,}`),
 }
 
 // scrub redacts anything that looks like a secret.

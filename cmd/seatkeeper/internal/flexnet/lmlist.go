@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -149,7 +149,7 @@ func colonInside(before, after string) bool {
 }
 
 // hostAndPort matches an address in the format of --addr.
-var hostAndPort = regexp.MustCompile(`^(https?://.+|[^/\\]+:\d+)$`)
+var hostAndPort = lazyregexp.New(`^(https?://.+|[^/\\]+:\d+)$`)
 
 // ServerLines returns the addresses in the "SERVER host hostid [port]" lines of a license file.
 func ServerLines(file []byte) (list []string) {

@@ -3,7 +3,6 @@ package flexnet
 import (
 	"cmp"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -35,7 +35,7 @@ func nodeInfos(nodes []*pb.NodeStatus) []nodeInfo {
 }
 
 // serverID matches a node ID, which is the node's name followed by a dash and eight hex digits.
-var serverID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}$`)
+var serverID = lazyregexp.New(`^(.+)-[0-9a-f]{8}$`)
 
 // lmNodes chooses the host name that lmstat prints for each server. The part of each name before the first dot must be
 // unique. lmNodes uses the hosts of the API addresses if all of them are DNS names that differ before the first dot. If
@@ -70,7 +70,7 @@ func lmNodes(infos []nodeInfo) []lmNode {
 }
 
 // hostName matches a DNS name. The first label must contain a letter, which excludes IP addresses.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9-]*[A-Za-z][A-Za-z0-9-]*(\.[A-Za-z0-9-]+)*$`)
+var hostName = lazyregexp.New(`^[A-Za-z0-9-]*[A-Za-z][A-Za-z0-9-]*(\.[A-Za-z0-9-]+)*$`)
 
 func uniqueLabel(label string, taken map[string]bool) string {
 	for n, base := 2, label; taken[label]; n++ {
@@ -89,7 +89,7 @@ func lmServerVersion(version string) string {
 	return "v1.0"
 }
 
-var versionDigits = regexp.MustCompile(`^\d+(\.\d+)+`)
+var versionDigits = lazyregexp.New(`^\d+(\.\d+)+`)
 
 // lmState holds the API's responses.
 type lmState struct {

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -25,10 +25,10 @@ import (
 const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
 
 // nameForm limits the length of --name, because a booking ID must hold the name, a namespace and a pod UID.
-var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
+var nameForm = lazyregexp.New(`^[a-z0-9-]{1,20}$`)
 
 // leaseForm matches the namespace and the name of a Kubernetes Lease.
-var leaseForm = regexp.MustCompile(`^([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)/([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)$`)
+var leaseForm = lazyregexp.New(`^([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)/([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)$`)
 
 type options struct {
 	settings

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +15,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
-var mirrorSection = regexp.MustCompile(`(?m)^mirror:\s`)
+var mirrorSection = lazyregexp.New(`(?m)^mirror:\s`)
 
 // notGiven stands for a value that the report does not give.
 const notGiven = "unknown"

@@ -29,12 +29,25 @@ func Main(version string) int {
 	cli.BuiltAs = version
 	reloads := cli.ReloadsFromTheStart(os.Args[1:])
 	a := &cli.App{Reloads: reloads, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv}
-	return a.RunLine(context.Background(), Command(a), flexnet.LmArgs(os.Args))
+	args := flexnet.LmArgs(os.Args)
+	return a.RunLine(context.Background(), CommandFor(a, args), args)
 }
 
-// Command returns the command tree. The commands use the input, output and environment of the given App, so
-// tests can run them in process.
-func Command(a *cli.App) *cobra.Command {
+// CommandFor returns a command tree that can execute the arguments. The tree for "run" has no other commands, because
+// "run" starts once for every job.
+func CommandFor(a *cli.App, args []string) *cobra.Command {
+	if len(args) == 0 || args[0] != "run" {
+		return Command(a)
+	}
+	root := emptyRoot(a)
+	root.AddCommand(seats.RunCommand(a))
+	addHelp(root)
+	cli.ApplyRules(root)
+	return root
+}
+
+// emptyRoot returns the root command with the global flags and no subcommands.
+func emptyRoot(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "seatkeeper",
 		Short: "A highly available floating license server",
@@ -61,6 +74,13 @@ state with Raft, usually across three or five nodes.`,
 	root.SetVersionTemplate("seatkeeper {{.Version}}\n")
 	root.SetFlagErrorFunc(cli.AsUsage)
 	a.AddGlobalFlags(root)
+	return root
+}
+
+// Command returns the whole command tree. The commands use the input, output and environment of the given App, so
+// tests can run them in process.
+func Command(a *cli.App) *cobra.Command {
+	root := emptyRoot(a)
 	group := func(title string, cmds ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title})
 		for _, c := range cmds {

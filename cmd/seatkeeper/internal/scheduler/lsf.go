@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // lsf runs as PRE_EXEC and POST_EXEC on the job's first host, and reads the job from the environment.
@@ -51,10 +51,10 @@ func parseAllocation(text string) (a allocation) {
 }
 
 var (
-	rusageSection = regexp.MustCompile(`rusage\s*\[([^]]*)\]`)
-	compoundTerm  = regexp.MustCompile(`(?:(\d+)\s*\*\s*)?\{([^{}]*)\}`)
+	rusageSection = lazyregexp.New(`rusage\s*\[([^]]*)\]`)
+	compoundTerm  = lazyregexp.New(`(?:(\d+)\s*\*\s*)?\{([^{}]*)\}`)
 	// alternativeBreak matches the "||" between two whole requirements, which are in braces.
-	alternativeBreak = regexp.MustCompile(`\}\s*\|\|`)
+	alternativeBreak = lazyregexp.New(`\}\s*\|\|`)
 )
 
 // lsfUsage is one alternative of a requirement. The stated amounts are not multiplied by tasks or hosts.

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // slurm runs as PrologSlurmctld and EpilogSlurmctld on the controller, and reads the job from the environment.
@@ -118,7 +118,7 @@ func parseSlurm(text string, featureOf func(string) string) (r request, err erro
 	return r, nil
 }
 
-var nodeRange = regexp.MustCompile(`\[([^],-]*)[^]]*\]`)
+var nodeRange = lazyregexp.New(`\[([^],-]*)[^]]*\]`)
 
 // firstNode returns the first name in a list such as "rack[1-2]n[07-12,15],login".
 func firstNode(list string) string {
@@ -151,7 +151,7 @@ func (s slurm) updateID() string {
 	return s.env("SLURM_JOB_ID")
 }
 
-var clusterName = regexp.MustCompile(`(?m)^ClusterName *= *(\S+)`)
+var clusterName = lazyregexp.New(`(?m)^ClusterName *= *(\S+)`)
 
 func (s slurm) cluster(ctx context.Context) (string, error) {
 	out, err := s.run(ctx, "scontrol", "show", "config")
@@ -179,7 +179,7 @@ type slurmLicense struct {
 	total int64
 }
 
-var licenseLine = regexp.MustCompile(`(?m)^LicenseName=(\S+) +Total=(\d+)`)
+var licenseLine = lazyregexp.New(`(?m)^LicenseName=(\S+) +Total=(\d+)`)
 
 func (s slurm) licenses(ctx context.Context) (list []slurmLicense, err error) {
 	out, err := s.run(ctx, "scontrol", "--oneliner", "show", "licenses")

@@ -3,9 +3,9 @@ package seats
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -16,8 +16,8 @@ import (
 // form of a policy rule's feature, as in "cad:VARIANT=pro:VERSION=2027.0:VENDOR=acme".
 
 var (
-	selectorTerm  = regexp.MustCompile(`(?i):(VARIANT|VERSION|VENDOR)=`)
-	trailingCount = regexp.MustCompile(`=\s*\d+\s*$`)
+	selectorTerm  = lazyregexp.New(`(?i):(VARIANT|VERSION|VENDOR)=`)
+	trailingCount = lazyregexp.New(`=\s*\d+\s*$`)
 )
 
 // ErrUnknownTerm is the error for a selector such as "cad:EDITION=pro".

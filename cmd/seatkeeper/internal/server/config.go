@@ -171,7 +171,7 @@ func configShowCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-var configText = template.Must(template.New("config").Parse(`# Configuration of a Seatkeeper node. Check it with: seatkeeper config validate FILE
+const configText = `# Configuration of a Seatkeeper node. Check it with: seatkeeper config validate FILE
 #
 # An environment variable can override each value. Its name is SEATKEEPER_ followed by the key in
 # upper case, such as SEATKEEPER_NAME, SEATKEEPER_DATA_DIR or SEATKEEPER_RAFT_ADVERTISE. To read a
@@ -457,7 +457,7 @@ mirror:
   # larger of the two settings applies.
   headroom_seats: {{.Mirror.HeadroomSeats}}
   headroom_percent: {{.Mirror.Headroom}}
-`))
+`
 
 func ConfigTemplate() (string, error) {
 	c := config.Default()
@@ -465,6 +465,6 @@ func ConfigTemplate() (string, error) {
 	rand.Read(key[:])
 	c.Gossip.Key = base64.StdEncoding.EncodeToString(key[:])
 	var b strings.Builder
-	err := configText.Execute(&b, c)
+	err := template.Must(template.New("config").Parse(configText)).Execute(&b, c)
 	return b.String(), err
 }

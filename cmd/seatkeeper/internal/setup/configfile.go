@@ -14,7 +14,7 @@ var quoting = template.FuncMap{"q": func(value any) (string, error) {
 	return string(text), err
 }}
 
-var nodeTemplate = template.Must(template.New("node").Funcs(quoting).Parse(`# Configuration of a Seatkeeper node. To see all other settings, run: seatkeeper config init -
+const nodeTemplate = `# Configuration of a Seatkeeper node. To see all other settings, run: seatkeeper config init -
 name: {{q .Name}}
 cluster_name: {{q .ClusterName}}
 data_dir: {{q .DataDir}}
@@ -73,9 +73,9 @@ acl:
   required: true
 
 # Use the same settings for access, audit, backups, notify and oidc on all nodes. Only the paths may differ.
-{{.SharedYAML}}`))
+{{.SharedYAML}}`
 
-var adminTemplate = template.Must(template.New("admin").Funcs(quoting).Parse(`# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this
+const adminTemplate = `# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this
 # file secret. Administrative commands find it in /etc/seatkeeper. Elsewhere, set SEATKEEPER_CONFIG to its path.
 client:
   addr: {{q .Addr}}
@@ -83,10 +83,11 @@ client:
   members_from: {{q .MembersFrom}}
   cacert: {{q .CACert}}
   token: {{q .Token}}
-`))
+`
 
 // writeTemplate replaces a file, which only its owner can read.
-func writeTemplate(path string, t *template.Template, data any) error {
+func writeTemplate(path, source string, data any) error {
+	t := template.Must(template.New("config").Funcs(quoting).Parse(source))
 	var text bytes.Buffer
 	if err := t.Execute(&text, data); err != nil {
 		return err

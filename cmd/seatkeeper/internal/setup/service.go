@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 const (
@@ -173,7 +173,7 @@ func (h *host) startCommand() string {
 	return "Start the node with this command, under a process supervisor of your choice:\n\n    seatkeeper server --config " + shellWord(h.configFile()) + "\n"
 }
 
-var plainWord = regexp.MustCompile(`^[\w./-]+$`)
+var plainWord = lazyregexp.New(`^[\w./-]+$`)
 
 func shellWord(text string) string {
 	if plainWord.MatchString(text) {

@@ -2,13 +2,14 @@ package report
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 var (
-	listTotal  = regexp.MustCompile(`^total (\S+) (\d+)$`)
-	listHolder = regexp.MustCompile(`^(\S+) (\S+) (\S+) (\d+)$`)
+	listTotal  = lazyregexp.New(`^total (\S+) (\d+)$`)
+	listHolder = lazyregexp.New(`^(\S+) (\S+) (\S+) (\d+)$`)
 )
 
 const expectedInList = "expected USER HOST FEATURE COUNT, or total FEATURE COUNT"

@@ -3,28 +3,29 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 var (
-	lmDate        = regexp.MustCompile(`^Flexible License Manager status on (.*)`)
-	lmServer      = regexp.MustCompile(`^License server status: (.*)`)
-	lmDaemonUp    = regexp.MustCompile(`^(\S+): UP( |$)`)
-	lmDown        = regexp.MustCompile(`^(\S+|lmgrd is not running): (.*\(-\d+,\d+.*|(license server )?DOWN.*|.* is down.*|Cannot connect.*)$`)
-	lmNoContact   = regexp.MustCompile(`\(-(7|12|15|16|96|97),\d+`) // FlexNet's errors for a lost connection
-	lmFeature     = regexp.MustCompile(`^Users of (\S+): ?(.*)`)
-	lmPart        = regexp.MustCompile(`^Feature ("\S+" v.*?) ?(\(Total of .*)`)
-	lmPartQueue   = regexp.MustCompile(`^\(Total of (\d+) (?:licenses?|users?) queued; Total of (\d+) licenses? reserved\)`)
-	lmTotals      = regexp.MustCompile(`^\(Total of (\d+) licenses? issued; Total of (\d+) (?:floating non-reserved )?licenses? in use\)`)
-	lmTerms       = regexp.MustCompile(`^"(\S+)" v([^ ,]*)(?:, vendor: ([^ ,]+))?(?:, expiry: ([^ ,]+))?`)
-	lmHolder      = regexp.MustCompile(`^(\S+ .+?) (?:\(v([^ )]*)\) )?(\(\S+/\d+ \d+\), start (\S+ [\d/]+ [\d:]+))(.*)`)
-	lmCount       = regexp.MustCompile(`, (\d+) licenses?`)
-	lmQueued      = regexp.MustCompile(`^(\S+ .+?) (?:\(v([^ )]*)\) )?\(\S+/\d+ \d+\),? queued for (\d+) license`)
-	lmReservation = regexp.MustCompile(`^(\d+) RESERVATIONs? for (\S+) (.+?)(?: \(\S+/\d+\).*)?$`)
-	lmTableHeader = regexp.MustCompile(`^Feature Version # ?licenses (Expires Vendor|Vendor Expires)$`)
+	lmDate        = lazyregexp.New(`^Flexible License Manager status on (.*)`)
+	lmServer      = lazyregexp.New(`^License server status: (.*)`)
+	lmDaemonUp    = lazyregexp.New(`^(\S+): UP( |$)`)
+	lmDown        = lazyregexp.New(`^(\S+|lmgrd is not running): (.*\(-\d+,\d+.*|(license server )?DOWN.*|.* is down.*|Cannot connect.*)$`)
+	lmNoContact   = lazyregexp.New(`\(-(7|12|15|16|96|97),\d+`) // FlexNet's errors for a lost connection
+	lmFeature     = lazyregexp.New(`^Users of (\S+): ?(.*)`)
+	lmPart        = lazyregexp.New(`^Feature ("\S+" v.*?) ?(\(Total of .*)`)
+	lmPartQueue   = lazyregexp.New(`^\(Total of (\d+) (?:licenses?|users?) queued; Total of (\d+) licenses? reserved\)`)
+	lmTotals      = lazyregexp.New(`^\(Total of (\d+) licenses? issued; Total of (\d+) (?:floating non-reserved )?licenses? in use\)`)
+	lmTerms       = lazyregexp.New(`^"(\S+)" v([^ ,]*)(?:, vendor: ([^ ,]+))?(?:, expiry: ([^ ,]+))?`)
+	lmHolder      = lazyregexp.New(`^(\S+ .+?) (?:\(v([^ )]*)\) )?(\(\S+/\d+ \d+\), start (\S+ [\d/]+ [\d:]+))(.*)`)
+	lmCount       = lazyregexp.New(`, (\d+) licenses?`)
+	lmQueued      = lazyregexp.New(`^(\S+ .+?) (?:\(v([^ )]*)\) )?\(\S+/\d+ \d+\),? queued for (\d+) license`)
+	lmReservation = lazyregexp.New(`^(\d+) RESERVATIONs? for (\S+) (.+?)(?: \(\S+/\d+\).*)?$`)
+	lmTableHeader = lazyregexp.New(`^Feature Version # ?licenses (Expires Vendor|Vendor Expires)$`)
 )
 
 const (

@@ -1,22 +1,22 @@
 package report
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 var (
-	rlmServer      = regexp.MustCompile(`^rlm status on (\S+)`)
-	rlmStoppedISV  = regexp.MustCompile(`^(\S+) -?\d+ No \d+$`)
-	rlmUnreachable = regexp.MustCompile(`^(Error connecting to "\S+" server|Communications error with license server)`)
-	rlmAttempt     = regexp.MustCompile(`^Connection attempted to host: "(\S*)"`)
-	rlmSection     = regexp.MustCompile(`^(\S+) license (pool|usage) status on (\S+)`)
-	rlmPool        = regexp.MustCompile(`^(\S+) v([^ :,]+)(,.*)?$`)
-	rlmCount       = regexp.MustCompile(`^count: (\d+),(?: # res\w*: (\d+),)? inuse: (\d+)(?:.* exp: ([^ ,]+))?`)
-	rlmHolder      = regexp.MustCompile(`^(\S+) v([^ :,]+)(?:,? pool: \d+)?: (.+?)@([^ @]+) (\d+)/(\d+) (at ([\d/]+ [\d:]+)?.*?\(handle: \w+\))`)
+	rlmServer      = lazyregexp.New(`^rlm status on (\S+)`)
+	rlmStoppedISV  = lazyregexp.New(`^(\S+) -?\d+ No \d+$`)
+	rlmUnreachable = lazyregexp.New(`^(Error connecting to "\S+" server|Communications error with license server)`)
+	rlmAttempt     = lazyregexp.New(`^Connection attempted to host: "(\S*)"`)
+	rlmSection     = lazyregexp.New(`^(\S+) license (pool|usage) status on (\S+)`)
+	rlmPool        = lazyregexp.New(`^(\S+) v([^ :,]+)(,.*)?$`)
+	rlmCount       = lazyregexp.New(`^count: (\d+),(?: # res\w*: (\d+),)? inuse: (\d+)(?:.* exp: ([^ ,]+))?`)
+	rlmHolder      = lazyregexp.New(`^(\S+) v([^ :,]+)(?:,? pool: \d+)?: (.+?)@([^ @]+) (\d+)/(\d+) (at ([\d/]+ [\d:]+)?.*?\(handle: \w+\))`)
 )
 
 // rlmstat parses the output of RLM's rlmstat -a, which lists each vendor's pools and then their holders. In rlmstat's

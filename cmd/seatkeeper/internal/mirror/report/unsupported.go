@@ -2,18 +2,19 @@ package report
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // unsupportedServers lists the license servers whose reports are recognized only to give a clear error.
 var unsupportedServers = []struct {
 	name string
-	line *regexp.Regexp
+	line *lazyregexp.Regexp
 }{
-	{"LM-X", regexp.MustCompile(`^LM-X (End-user Utility|License Server)`)},
-	{"DSLS", regexp.MustCompile(`^(License Administration Tool Version |(admin > ?)?Editor,EditorId,Feature,)`)},
-	{"LS-DYNA", regexp.MustCompile(`^(Using (user specified|default) server \d+@|PROGRAM EXPIRATION CPUS |User Host Program Started )`)},
+	{"LM-X", lazyregexp.New(`^LM-X (End-user Utility|License Server)`)},
+	{"DSLS", lazyregexp.New(`^(License Administration Tool Version |(admin > ?)?Editor,EditorId,Feature,)`)},
+	{"LS-DYNA", lazyregexp.New(`^(Using (user specified|default) server \d+@|PROGRAM EXPIRATION CPUS |User Host Program Started )`)},
 }
 
 const useAList = `use lmstat or rlmstat output, or set mirror.format to list and convert the report to lines of "USER HOST FEATURE COUNT"`

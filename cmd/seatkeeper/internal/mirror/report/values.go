@@ -4,11 +4,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -80,7 +80,7 @@ type expiry struct {
 }
 
 // In a date, the years 0 and 1900 mean that the license never expires.
-var neverExpires = regexp.MustCompile(`(?i)^(permanent|\d+-[a-z]{3}-(0+|1900)$)`)
+var neverExpires = lazyregexp.New(`(?i)^(permanent|\d+-[a-z]{3}-(0+|1900)$)`)
 
 func parseExpiry(s string, zone *time.Location) expiry {
 	if neverExpires.MatchString(s) {

@@ -1,0 +1,72 @@
+package root_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
+)
+
+// This test binary links all commands, so it initializes the same packages as the seatkeeper binary.
+func TestPackageInitializationAllocatesLittle(t *testing.T) {
+	const maxOwn, maxTotal = 700, 9000
+	cmd := exec.Command(os.Args[0], "-test.run=^$")
+	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
+	trace, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, trace)
+	}
+	var own, total int
+	var largest strings.Builder
+	for line := range strings.Lines(string(trace)) {
+		var pkg string
+		var at, took float64
+		var size, allocations int
+		if _, err := fmt.Sscanf(line, "init %s @%f ms, %f ms clock, %d bytes, %d allocs", &pkg, &at, &took, &size, &allocations); err != nil {
+			continue
+		}
+		if strings.HasSuffix(pkg, "test") {
+			continue
+		}
+		total += allocations
+		if strings.HasPrefix(pkg, "github.com/seatkeeper/") && !strings.Contains(pkg, "/proto/") {
+			own += allocations
+		}
+		if allocations >= 50 {
+			largest.WriteString(line)
+		}
+	}
+	if own == 0 || own > maxOwn || total > maxTotal {
+		t.Errorf("initialization makes %d allocations (limit %d), %d of them in Seatkeeper's own code (limit %d). Defer work until its first use:\n%s",
+			total, maxTotal, own, maxOwn, &largest)
+	}
+}
+
+func TestRunBuildsASmallTreeAndBehavesTheSame(t *testing.T) {
+	if cmd, _, _ := root.CommandFor(&cli.App{}, []string{"run"}).Find([]string{"server"}); cmd.Name() == "server" {
+		t.Error("the tree for run contains other commands")
+	}
+	for _, line := range []string{
+		"run", "run --help", "run --version", "run cad", "run status", "run cad solve -x", "run cad --wiat 1m -- true",
+		"run cad --wait 1m --wait 2m -- true", "run cad --json -- true", "run cad --timeout 0s -- true", "run cad -- no-such-program",
+	} {
+		args := strings.Fields(line)
+		execute := func(tree func(*cli.App) *cobra.Command) string {
+			var out strings.Builder
+			a := &cli.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, LookupEnv: clitest.NoEnv}
+			code := a.RunLine(t.Context(), tree(a), args)
+			return fmt.Sprintf("%sexit code %d", &out, code)
+		}
+		got := execute(func(a *cli.App) *cobra.Command { return root.CommandFor(a, args) })
+		if want := execute(root.Command); got != want {
+			t.Errorf("seatkeeper %s:\n%s\nwith the whole tree:\n%s", line, got, want)
+		}
+	}
+}
