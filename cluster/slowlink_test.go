@@ -14,8 +14,17 @@ import (
 // largeLicense is nearly as large as an entry can be.
 const largeLicense = fsm.MaxEntryBytes - 2*entryOverhead
 
+// licenseText returns a text of the given size. Like a real license, it has the signature mark at its end, where the
+// ledger starts to search. Without the mark, each installation would scan the texts of all licenses.
+func licenseText(size int) []byte {
+	const mark = "\n\n" + lease.SignatureMark
+	text := make([]byte, size)
+	copy(text[size-len(mark):], mark)
+	return text
+}
+
 func aLargeLicense(i int) lease.License {
-	return lease.License{ID: fmt.Sprint(i), Vendor: "v", Tenant: lease.DefaultTenant, Text: make([]byte, largeLicense),
+	return lease.License{ID: fmt.Sprint(i), Vendor: "v", Tenant: lease.DefaultTenant, Text: licenseText(largeLicense),
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: 1, Serial: fmt.Sprint(i), Profile: lease.Profiles["ci"]}}}
 }
 
@@ -30,7 +39,7 @@ func install(t *testing.T, n *Node, l lease.License) {
 func fillLog(t *testing.T, n *Node, bytes, size int) {
 	t.Helper()
 	l := aLargeLicense(0)
-	l.Text = l.Text[:size]
+	l.Text = licenseText(size)
 	for written := 0; written < bytes; written += size {
 		install(t, n, l)
 	}
