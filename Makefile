@@ -24,9 +24,14 @@ SLOW_PACKAGES := ./cluster ./cmd/seatkeeper/internal/doctor ./bench ./jepsen/che
 PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) $(E2E) ./tools/check, \
   $(patsubst $(MODULE)/%,./%,$(or $(shell go list -e -find ./...),$(error go list failed))))
 # These packages start no goroutines, so the race detector has nothing to find in them.
-SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./jepsen/checker ./jepsen/model ./jepsen/report,$(PACKAGES)))
+SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./fsm ./fsm/% ./cmd/seatkeeper/internal/mirror/report \
+  ./jepsen/checker ./jepsen/model ./jepsen/report ./tools/%,$(PACKAGES)))
+# The tests in ./deploy start only other programs.
+RACE_PACKAGES = $(filter-out $(SEQUENTIAL_PACKAGES) ./deploy,$(PACKAGES))
 # These tests repeat the same code many times, which takes minutes under the race detector. make test runs them without it.
 STATISTICAL_TESTS := TestPlanAgreesWithErlang|TestPlanPredictsAWorldWithOtherCounts
+# These tests check the simulator's own monitor and search. They run the same code as TestInvariantsHoldUnderFaults.
+SIMULATOR_TESTS := TestSabotageIsFound|TestWaitingInVainIsFound|TestSearchFindsNoViolation
 # The packages whose tests skip cases under -short. test-e2e runs them in full.
 SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin -e 'testing.Short()' -e 'proptest.Test' .))))
 # The tests of $(E2E) that "make test" also runs: one leader kill, and two that start no cluster.
@@ -44,9 +49,13 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 win
 ROOT := $(filter 0,$(shell id -u))
 # -race needs cgo and a C compiler.
 HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>&1 || command -v clang >/dev/null 2>&1 && echo yes)
-# go-runewidth builds its tables at startup, which would add a quarter of a second to every
-# process under the race detector. The detector's default delay at exit would add another second.
-RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest -race -gcflags=github.com/mattn/go-runewidth=-race=false
+# The race detector would make these libraries many times slower without finding anything. go-runewidth builds its tables
+# at startup. SQLite keeps its data outside the Go heap, which the detector ignores. The others do arithmetic on local values.
+UNINSTRUMENTED := github.com/mattn/go-runewidth modernc.org/sqlite/lib \
+  $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...)
+RACE_FLAGS := -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false)
+# By default, the race detector delays the exit of every process by a second.
+RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest $(RACE_FLAGS)
 
 # Without cgo, these targets share the build cache of "make build".
 test test-e2e test-properties test-next-version test-crash-points test-runbook test-procedures test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
@@ -77,12 +86,28 @@ test: ## run the unit and integration tests, and one test that kills the leader 
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector (needs a C compiler)
 	@$(if $(HAVE_CC),,echo 'the race detector needs a C compiler: install gcc or clang' >&2; exit 1)
-	@$(RACE_TEST) -short $(TEST_FLAGS) -skip '^($(STATISTICAL_TESTS))$$' $(filter-out $(SEQUENTIAL_PACKAGES),$(PACKAGES))
+	@$(RACE_TEST) -short $(TEST_FLAGS) -skip '^($(STATISTICAL_TESTS)|$(SIMULATOR_TESTS))$$' $(RACE_PACKAGES)
 
 .PHONY: test-e2e
 test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests (needs npm)
 	@tools/gotest $(TEST_FLAGS) $(SHORTENED)
 	@$(if $(HAVE_CC),$(RACE_TEST),echo 'no C compiler found: running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
+
+# The commits that the upgrade tests build.
+RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgradereleased_test.go)
+
+# "go list -export" compiles packages without linking them.
+.PHONY: precompile
+precompile: ## fill the build cache for test-e2e, test-race and test
+	@CGO_ENABLED=1 go list -export -test $(RACE_FLAGS) $(E2E) >/dev/null
+	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && \
+	for commit in $(RELEASES); do \
+	  mkdir "$$tmp/$$commit"; \
+	  git archive $$commit | tar -x -C "$$tmp/$$commit"; \
+	  CGO_ENABLED=0 go list -C "$$tmp/$$commit" -export ./cmd/seatkeeper >/dev/null; \
+	done
+	@CGO_ENABLED=1 go list -export -test $(RACE_FLAGS) $(RACE_PACKAGES) >/dev/null
+	@CGO_ENABLED=0 go list -export -test $(PACKAGES) >/dev/null
 
 .PHONY: test-properties
 test-properties: ## run the property-based tests on fresh seeds for MINUTES=30 minutes
@@ -110,8 +135,8 @@ NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 
 .PHONY: test-next-version
 test-next-version: ## vet and test the build that the upgrade tests use as the next version (tag nextversion)
-	@go vet -tags hashicorpmetrics,nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper/...
-	@go test -tags hashicorpmetrics,nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
+	@go vet -tags hashicorpmetrics,nextversion ./fsm/... ./cluster ./cluster/storage ./rpc ./cmd/seatkeeper/...
+	@go test -tags hashicorpmetrics,nextversion -vet=off -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
 
 .PHONY: peers-build
 peers-build:
@@ -158,7 +183,7 @@ packages-check: packages ## check that the packages are reproducible and have th
 	@cd bin/packages && sha256sum *.deb *.rpm > ../packages.sha256
 	@$(MAKE) --no-print-directory packages >/dev/null
 	@cd bin/packages && sha256sum --quiet -c ../packages.sha256 && echo "the packages are reproducible"
-	@go test -count=1 -run 'TestPackagesHold' ./deploy
+	@go test -vet=off -count=1 -run 'TestPackagesHold' ./deploy
 
 .PHONY: cleanroot
 cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for install-check and test-runbook (needs root and debootstrap)
@@ -166,7 +191,7 @@ cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for instal
 .PHONY: install-check
 install-check: packages cleanroot ## install, upgrade, remove and purge the packages on a minimal Debian (needs root and debootstrap)
 	@$(if $(ROOT),,echo 'SKIPPING the installation tests, because they need root';) \
-	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/cleanroot.tar) go test -count=1 -timeout 10m -v -run 'Package' ./deploy
+	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/cleanroot.tar) go test -vet=off -count=1 -timeout 10m -v -run 'Package' ./deploy
 
 .PHONY: test-runbook
 test-runbook: packages cleanroot ## run the documented operating procedures on the Debian package under client load (needs root and debootstrap)
@@ -195,7 +220,7 @@ bin/gridengine:
 
 .PHONY: chart-check
 chart-check: image ## validate the Helm chart and the Compose file, and run their documented steps (needs root)
-	@cd tools/chart && go vet . && go test -count=1 .
+	@cd tools/chart && go vet . && go test -vet=off -count=1 .
 
 # The directory that contains kube-apiserver, kube-scheduler, kube-controller-manager and etcd.
 KUBERNETES ?= bin/kubernetes/bin
@@ -209,7 +234,7 @@ bin/kubernetes/bin:
 
 .PHONY: image-check
 image-check: ## check that the container image is reproducible and runs (needs root)
-	@cd tools/image && go vet . && go test -count=1 .
+	@cd tools/image && go vet . && go test -vet=off -count=1 .
 
 .PHONY: image
 image: third-party $(TOOLS)/image ## build container images for amd64 and arm64 in bin/image (does not need Docker)
@@ -251,7 +276,7 @@ $(WEB_TOOLS): tools/web/package-lock.json
 
 .PHONY: check-imports
 check-imports: ## check the import rules, and the links and test names in the documents
-	@go test -count=1 ./tools/check
+	@go test -vet=off -count=1 ./tools/check
 
 # $(call gen-openapi,DIR) writes $(OPENAPI) and $(API_REFERENCE) below DIR. It links the generated Go code.
 gen-openapi = PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.openapi.yaml && \
@@ -295,12 +320,15 @@ test-openapi: $(OPENAPI_TOOLS)/installed ## test the OpenAPI document against a 
 $(OPENAPI_TOOLS)/installed: tools/openapi/test/requirements.txt
 	@python3 -m venv $(@D) && $(@D)/bin/pip install --quiet --disable-pip-version-check -r $< && touch $@
 
+# The results are discarded, so optimization is turned off outside the standard library, which almost halves the time.
+# The Linux builds keep it, because they share the build cache with the packages.
 .PHONY: cross-build
 cross-build: ## compile the binary and the Go SDK for every platform
 	@for p in $(PLATFORMS); do \
 	  echo "build $$p"; \
-	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build -o /dev/null ./cmd/seatkeeper; \
-	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build ./rpc/client; \
+	  flags=(-o /dev/null); \
+	  [ $${p%/*} = linux ] || flags+=('-gcflags=all=-N -l -dwarf=false' -gcflags=std=-dwarf=false -ldflags=-w); \
+	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build "$${flags[@]}" ./cmd/seatkeeper ./rpc/client; \
 	done
 
 include jepsen/jepsen.mk sdk/sdk.mk

@@ -5,7 +5,7 @@
 set -euo pipefail
 deb=$PWD/$1
 export SEATKEEPER_DRILL=1
-drill=(go test -count=1 -v -timeout 10m -run 'TestRunbookDrill$' ./cmd/seatkeeper/e2e)
+drill=(go test -vet=off -count=1 -v -timeout 10m -run 'TestRunbookDrill$' ./cmd/seatkeeper/e2e)
 rm -rf --one-file-system bin/drill
 trap 'rm -rf --one-file-system bin/drill' EXIT
 mkdir -p bin/drill

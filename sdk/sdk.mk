@@ -105,7 +105,7 @@ sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/stat
 SDK_TEST_FLAGS ?= -v
 
 sdk-test: build sdk ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
-	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -count=1 -timeout 20m -parallel 4 $(SDK_TEST_FLAGS) . -platforms '$(CLIENT_PLATFORMS)'
+	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 $(SDK_TEST_FLAGS) . -platforms '$(CLIENT_PLATFORMS)'
 
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
 	@cd sdk/conformance && go test -count=1 -timeout 30m -run TestInstalls -v . -repository 'file://$(CURDIR)'
