@@ -121,6 +121,7 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		}
 		e := n.current.Load()
 		reports := n.askMembers(ctx, upTo)
+		n.lastReports.Store(&reports)
 		n.faults.recordReports(reports)
 		v := n.compareLedgers(reports)
 		for _, r := range reports {

@@ -286,6 +286,11 @@ type Peer struct {
 	// Health is the member's status in gossip: "alive", "left", "failed" or "unknown". Gossip can be wrong, so the
 	// status is only a hint.
 	Health string
+	// Build, LogVersion and Applied come from the last of the regular queries between members, so they can be a few
+	// seconds old. They are zero if the member did not respond.
+	Build      string
+	LogVersion uint32
+	Applied    uint64
 }
 
 // Peers returns the members of the Raft configuration, in order, with additional information from gossip.
@@ -314,6 +319,13 @@ func (n *Node) Peers() []Peer {
 			p.Health = "failed"
 			if n.gossip.HasLeft(p.ID) {
 				p.Health = "left"
+			}
+		}
+		if reports := n.lastReports.Load(); reports != nil {
+			for _, r := range *reports {
+				if r.ID == p.ID && r.err == nil {
+					p.Build, p.LogVersion, p.Applied = r.Build, r.LogVersion, r.Index
+				}
 			}
 		}
 		p.LastAPIAddress = cmp.Or(p.APIAddress, (*n.apiAddresses.Load())[p.ID])

@@ -103,6 +103,7 @@ type Node struct {
 	asker          asker // nil if the transport cannot query other members
 	dates          dates
 	buildReports   atomic.Pointer[[]report]          // members' supported log versions; nil unless an upgrade is in progress
+	lastReports    atomic.Pointer[[]report]          // the responses to the last comparison of the state
 	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
 	dispute        atomic.Pointer[dispute]           // nil until the first digest comparison
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress

@@ -99,7 +99,7 @@ type call struct {
 	size       int // bytes counted against the size limits of the entry and the queue
 	submission *submission
 	at         int       // index among the submission's commands
-	deferrable bool      // the command may be delayed to share an entry with others
+	deferrable bool      // see proposer.deferrable
 	state      callState // guarded by the queue's lock
 	done       bool      // the outcome has been delivered; guarded by the submission's lock
 }
@@ -206,7 +206,7 @@ func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 	if version < fsm.LatestVersion && encoded.Needs() > version {
 		return call{}, &VersionError{What: "this operation", Needs: encoded.Needs(), Cluster: version}
 	}
-	return call{encoded: encoded, size: max(len(encoded), fsm.Weight(cmd)), deferrable: deferrable(cmd)}, nil
+	return call{encoded: encoded, size: max(len(encoded), fsm.Weight(cmd)), deferrable: p.deferrable(cmd)}, nil
 }
 
 // deliver passes the outcomes of commands to their callers. Consecutive commands that were submitted together share one

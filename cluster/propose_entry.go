@@ -49,6 +49,8 @@ type proposer struct {
 	tracer     trace.Tracer                      // nil if tracing is off
 	applies    *applies                          // apply times of recent entries, recorded only when tracing is on
 	over       func()                            // called when an entry starts a new period of leadership in the same term; may be nil
+	// renewsWithin is fsm.FSM.RenewsWithin.
+	renewsWithin func(lease.Command, time.Duration) bool
 
 	// The making semaphore is held while an entry is built and passed to Raft, so that entries stay in queue order. The
 	// semaphore is a channel instead of a mutex because Raft may block for a long time.
@@ -89,7 +91,7 @@ type flight struct {
 // makeEntries proposes one entry at a time until ctx is done. While all makeEntries goroutines are waiting for
 // Raft, new commands accumulate for the next entry.
 func (p *proposer) makeEntries(ctx context.Context) {
-	timer := time.NewTimer(maxGather)
+	timer := time.NewTimer(heartbeatTick)
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		p.queue.yieldToCallers()
@@ -179,9 +181,10 @@ func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 			r.Applied = Applied{Index: out.Index, Term: out.Term, Now: out.Now, Reply: &out.Replies[i]}
 		}
 	}
-	p.queue.beginAnswers(len(batch))
+	urgent := countUrgent(batch)
+	p.queue.beginAnswers(urgent)
 	deliver(batch, answers)
-	p.queue.endEntry(len(batch))
+	p.queue.endEntry(urgent)
 }
 
 // outcomeOf waits for the future and returns the outcome of its entry. outcomeOf can block forever, so never wait

@@ -10,56 +10,47 @@ import (
 // Each log entry costs every node about as much work as 30 commands, so commands are delayed briefly to form larger
 // batches.
 const (
-	// maxGather is how long a heartbeat may wait for other commands. The delay is safe because a client measures
-	// its lease from when it sent the heartbeat, and the shortest TTL is one second.
-	maxGather = 20 * time.Millisecond
-	// A batch is proposed without further delay once it has maxGathered heartbeats or maxGatheredBytes of commands.
-	maxGathered      = 64
+	// heartbeatTick is the shortest time between two log entries that are written only for heartbeats. The delay is
+	// safe because a client measures its lease from when it sent the heartbeat.
+	heartbeatTick = 100 * time.Millisecond
+	// maxDeferred heartbeats do not wait for the tick. A pipeline has no more calls in flight than that, so waiting
+	// heartbeats cannot keep its checkouts out.
+	maxDeferred = 256
+	// expiryMargin is how close a lease must be to the end of its TTL for its heartbeat to skip that delay.
+	expiryMargin = time.Second
+	// A batch is proposed without further delay once it has maxGatheredBytes of commands.
 	maxGatheredBytes = 64 << 10
-	// Heartbeats are batched only under load, when at least gatherThreshold of them arrive within one maxGather period.
-	// At a lower rate, batching saves little.
-	gatherThreshold = 4
-	// Under load, commands other than heartbeats wait up to maxRegroupDelay after a log entry completes. The delay
-	// applies if at least regroupThreshold commands are pending at once. The clients that just received responses are
-	// about to send their next commands, and the delay lets those commands share one entry.
+	// Under load, urgent commands wait up to maxRegroupDelay after a log entry completes. The delay applies if at least
+	// regroupThreshold of them are pending at once. The clients that just received responses are about to send their
+	// next commands, and the delay lets those commands share one entry.
 	maxRegroupDelay  = 2 * time.Millisecond
 	regroupThreshold = 16
+	// maxEntryWait is how long those commands wait for the entry to complete.
+	maxEntryWait = 20 * time.Millisecond
 	// concurrencyWindow is the period over which peak concurrency is measured. A peak is remembered for up to two
 	// windows.
 	concurrencyWindow = 100 * time.Millisecond
 )
 
-// deferrable reports whether a command is a heartbeat. Heartbeats can be delayed because no user is waiting for
-// them.
-func deferrable(cmd lease.Command) bool {
+// deferrable reports whether a command may wait for the next heartbeatTick. That is true for a heartbeat, unless one of
+// its leases is about to expire. All other commands are urgent.
+func (p *proposer) deferrable(cmd lease.Command) bool {
 	switch cmd.(type) {
 	case lease.Renew, lease.RenewMany, lease.RenewAt:
-		return true
+		return !p.renewsWithin(cmd, expiryMargin)
 	}
 	return false
 }
 
-// batching decides how long queued commands wait for more commands before they are proposed as one log entry. The
-// queue's lock guards all fields.
+// batching decides how long urgent commands wait for more of them before they are proposed as one log entry. It ignores
+// deferrable commands, because their callers do not send again soon. The queue's lock guards all fields.
 type batching struct {
-	first  time.Time                  // arrival time of the oldest queued heartbeat
-	newest [gatherThreshold]time.Time // ring buffer of recent heartbeat arrival times; the oldest is at next
-	next   int
-	urgent time.Time // arrival time of the oldest queued call that is not a heartbeat
+	urgent time.Time // arrival time of the oldest queued call
 	over   time.Time // when the last entry completed
 	// The fields most and before hold the peak concurrency of the current and the previous window. The since field is
 	// the start of the current window.
 	most, before int
 	since        time.Time
-}
-
-// recordHeartbeat records the arrival of a heartbeat. The argument named first is true if no other heartbeat is queued.
-func (g *batching) recordHeartbeat(now time.Time, first bool) {
-	if first {
-		g.first = now
-	}
-	g.newest[g.next] = now
-	g.next = (g.next + 1) % gatherThreshold
 }
 
 // recordConcurrency records the number of pending calls, both queued and in flight.
@@ -88,22 +79,16 @@ func (g *batching) recordEntry(taken, inFlight int) {
 	}
 }
 
-// wait returns how much longer the queued commands should wait before they are proposed. The urgent argument counts the
-// queued calls that are not heartbeats. The result is 0 if no entry is in flight and nearly all recent callers have
-// queued a command, because no more commands are expected.
-func (g *batching) wait(now time.Time, waiting, urgent, inFlight int) time.Duration {
+// wait returns how much longer the queued commands should wait before they are proposed. The result is 0 if no entry is
+// in flight and nearly all recent callers have queued a command, because no more commands are expected.
+func (g *batching) wait(now time.Time, queued, inFlight int) time.Duration {
 	concurrency := g.size()
-	if inFlight == 0 && 8*waiting >= 7*concurrency {
-		return 0
-	}
 	var until time.Time
-	switch lonely := now.Sub(g.newest[g.next]) > maxGather; {
-	case urgent == 0 && (lonely || waiting >= maxGathered), urgent > 0 && concurrency < regroupThreshold:
+	switch {
+	case concurrency < regroupThreshold, inFlight == 0 && 8*queued >= 7*concurrency:
 		return 0
-	case urgent == 0:
-		until = g.first.Add(maxGather)
 	case inFlight > 0:
-		until = g.urgent.Add(maxGather)
+		until = g.urgent.Add(maxEntryWait)
 	case g.over.After(g.urgent):
 		until = g.over.Add(maxRegroupDelay)
 	default:

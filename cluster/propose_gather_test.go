@@ -32,15 +32,13 @@ func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 	return took
 }
 
-// expectMany has the proposer believe that many renewals have just come, and that so many
-// calls were on their way at once.
+// expectMany makes the proposer believe that the given number of calls were recently pending at once, and that it has
+// just written an entry with heartbeats.
 func expectMany(p *proposer, concurrency int) {
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
 	now := time.Now()
-	for range gatherThreshold {
-		p.queue.batching.recordHeartbeat(now, false)
-	}
+	p.queue.nextTick = now.Add(heartbeatTick)
 	p.queue.batching.recordConcurrency(now, concurrency)
 }
 
@@ -52,67 +50,79 @@ func every(pause time.Duration, n int) []time.Duration {
 	return list
 }
 
-func TestHeartbeatsThatComeOneByOneShareEntries(t *testing.T) {
+func TestHeartbeatsShareEntriesAtEveryFleetSize(t *testing.T) {
+	const span = 2 * time.Second
+	for _, perSecond := range []int{30, 140, 2800} {
+		for _, commit := range []time.Duration{2 * time.Millisecond, 55 * time.Millisecond} {
+			proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+				r.takes = commit
+				pause := time.Second / time.Duration(perSecond)
+				longest := slices.Max(beats(t, p, every(pause, int(span/pause))...))
+				if longest > heartbeatTick+commit {
+					t.Errorf("%d heartbeats a second, commits of %v: one took %v", perSecond, commit, longest)
+				}
+				if entries := len(r.sent()); entries > 15*int(span.Seconds()) {
+					t.Errorf("%d heartbeats a second, commits of %v: %d entries in %v", perSecond, commit, entries, span)
+				}
+			})
+		}
+	}
+}
+
+func TestARareHeartbeatIsProposedImmediately(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 2 * time.Millisecond
-		const n = 2000
-		for i, took := range beats(t, p, every(400*time.Microsecond, n)...) {
-			if took > maxGather+2*r.takes {
-				t.Fatalf("heartbeat %d was answered after %v", i, took)
-			}
-		}
-		if entries := len(r.sent()); entries > n/10 {
-			t.Errorf("%d heartbeats made %d entries", n, entries)
+		if longest := slices.Max(beats(t, p, every(heartbeatTick, 20)...)); longest != r.takes {
+			t.Errorf("a heartbeat took %v, want %v", longest, r.takes)
 		}
 	})
 }
 
-func TestAHeartbeatThatComesAloneGoesAtOnce(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = 2 * time.Millisecond
-		beats(t, p, every(400*time.Microsecond, 100)...) // a crowd, and then a calm
-		for i, took := range beats(t, p, every(maxGather/2, 20)...) {
-			if i > gatherThreshold && took != r.takes {
-				t.Errorf("heartbeat %d was answered after %v", i, took)
+func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
+	expiring := lease.Renew{Session: lease.SessionRef{Incarnation: 7}}
+	for name, cmd := range map[string]lease.Command{"checkout": lease.Checkout{}, "check-in": lease.CheckIn{}, "heartbeat near expiry": expiring} {
+		proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+			r.takes = 50 * time.Millisecond
+			p.renewsWithin = func(cmd lease.Command, _ time.Duration) bool { return cmd.(lease.Renew).Session == expiring.Session }
+			var fleet sync.WaitGroup
+			defer fleet.Wait()
+			fleet.Go(func() { beats(t, p, every(time.Millisecond, 2000)...) })
+			for range 8 { // the pause moves each command to another phase of the tick
+				time.Sleep(heartbeatTick + 63*time.Millisecond)
+				began := time.Now()
+				if _, err := p.submit(t.Context(), cmd); err != nil || time.Since(began) != r.takes {
+					t.Errorf("a %s took %v, want %v; error: %v", name, time.Since(began), r.takes, err)
+				}
 			}
-		}
-	})
+		})
+	}
 }
 
-// Others than renewals take those that wait along, and wait for nothing.
-func TestACheckoutWaitsForNoHeartbeats(t *testing.T) {
+func TestWaitingHeartbeatsJoinTheEntryOfACheckout(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 2 * time.Millisecond
-		expectMany(p, regroupThreshold-1)
-		before := len(r.sent())
+		expectMany(p, 1)
 		var done sync.WaitGroup
 		done.Go(func() { beats(t, p, every(0, 3)...) })
 		synctest.Wait()
-		if n := len(r.sent()); n != before {
-			t.Errorf("the renewals did not wait: %d entries", n-before)
-		}
-		began := time.Now()
 		if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(began); took != r.takes {
-			t.Errorf("the checkout was answered after %v", took)
-		}
 		done.Wait()
-		if sent := r.sent(); len(sent) != before+1 || sent[before].commands != 4 {
-			t.Errorf("%d entries, the first of %d commands: the renewals should have gone along", len(sent)-before, sent[before].commands)
+		if sent := r.sent(); len(sent) != 1 || sent[0].commands != 4 {
+			t.Errorf("%d entries, the first with %d commands; want one with 4", len(sent), sent[0].commands)
 		}
 	})
 }
 
-func TestEnoughHeartbeatsWaitForNoMore(t *testing.T) {
+func TestManyHeartbeatsDoNotWaitForTheTick(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
-		expectMany(p, 1000)
-		before, began := len(r.sent()), time.Now()
-		beats(t, p, every(10*time.Microsecond, maxGathered)...)
-		if sent := r.sent(); sent[before].commands != maxGathered || sent[before].at.Sub(began) != maxGathered*10*time.Microsecond {
-			t.Errorf("the entry has %d commands and left after %v", sent[before].commands, sent[before].at.Sub(began))
+		expectMany(p, 1)
+		began := time.Now()
+		beats(t, p, every(10*time.Microsecond, maxDeferred)...)
+		if first := r.sent()[0]; first.commands != maxDeferred || first.at.Sub(began) != maxDeferred*10*time.Microsecond {
+			t.Errorf("the entry has %d commands and was proposed after %v", first.commands, first.at.Sub(began))
 		}
 	})
 }
@@ -121,7 +131,7 @@ func TestEnoughHeartbeatsWaitForNoMore(t *testing.T) {
 // all are there, whatever their number, and from regroupThreshold on they share entries.
 func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 	t.Parallel()
-	for name, cmd := range map[string]lease.Command{"heartbeats": lease.Renew{}, "checkouts": lease.Checkout{}} {
+	for name, cmd := range map[string]lease.Command{"check-ins": lease.CheckIn{}, "checkouts": lease.Checkout{}} {
 		for _, clients := range []int{1, 2, 4, 8, 16, 31, 64, 200} {
 			proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 				r.takes = time.Millisecond
@@ -252,7 +262,7 @@ func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 		synctest.Wait()
 		before := len(r.sent())
 		ask(ctx, p, 10*regroupThreshold)
-		time.Sleep(maxGather - time.Microsecond)
+		time.Sleep(maxEntryWait - time.Microsecond)
 		synctest.Wait()
 		if n := len(r.sent()); n != before {
 			t.Errorf("%d entries behind one that was on its way", n-before)
@@ -298,7 +308,7 @@ func TestHeartbeatsWaitNoLongerThanTheyMayBehindAnEntry(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			done.Go(func() { p.submit(ctx, lease.Renew{}) })
 		}
-		time.Sleep(maxGather)
+		time.Sleep(heartbeatTick)
 		if sent := r.sent(); len(sent) != before+2 || sent[before+1].commands != 5 {
 			t.Errorf("%d entries, want that of the ticks and that of the renewals", len(sent)-before)
 		}
@@ -310,18 +320,18 @@ func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
 		r.takes = 2 * time.Millisecond
 		expectMany(p, 1000)
 		before := len(r.sent())
-		ctx, cancel := context.WithTimeout(t.Context(), maxGather/2)
+		ctx, cancel := context.WithTimeout(t.Context(), heartbeatTick/2)
 		defer cancel()
 		if _, err := p.submit(ctx, lease.Renew{}); !errors.Is(err, ErrNotApplied) {
 			t.Errorf("given up: %v", err)
 		}
-		time.Sleep(2 * maxGather)
+		time.Sleep(2 * heartbeatTick)
 		if n := len(r.sent()); n != before {
 			t.Errorf("%d entries of nothing", n-before)
 		}
 		expectMany(p, 1000)
 		began := time.Now()
-		if _, err := p.submit(t.Context(), lease.Renew{}); err != nil || time.Since(began) != maxGather+r.takes {
+		if _, err := p.submit(t.Context(), lease.Renew{}); err != nil || time.Since(began) != heartbeatTick+r.takes {
 			t.Errorf("the next one: %v after %v", err, time.Since(began))
 		}
 	})

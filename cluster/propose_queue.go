@@ -14,12 +14,13 @@ import (
 type queue struct {
 	mu         sync.Mutex
 	calls      []*call
-	live       int // queued calls that are not withdrawn
-	deferrable int // live calls that are heartbeats
-	bytes      int // total size of the live calls
+	live       int       // queued calls that are not withdrawn
+	urgent     int       // live calls that are not deferrable
+	bytes      int       // total size of the live calls
+	nextTick   time.Time // when an entry may be built only for deferrable calls
 	batching   batching
-	inFlight   int // calls in entries that have not completed
-	unanswered int // in-flight calls whose outcome has not been delivered
+	inFlight   int // urgent calls in entries that have not completed
+	unanswered int // urgent in-flight calls whose outcome has not been delivered
 	limit      int
 	over       error         // set when closed
 	wake       chan struct{} // signaled when there may be work; capacity 1
@@ -45,17 +46,16 @@ func (q *queue) push(w *submission) error {
 	for i := range w.calls {
 		c := &w.calls[i]
 		q.calls = append(q.calls, c)
-		switch {
-		case c.deferrable:
-			q.batching.recordHeartbeat(now, q.deferrable == 0)
-			q.deferrable++
-		case q.live == q.deferrable:
-			q.batching.urgent = now
+		if !c.deferrable {
+			if q.urgent == 0 {
+				q.batching.urgent = now
+			}
+			q.urgent++
 		}
 		q.live++
 		q.bytes += c.size
 	}
-	q.batching.recordConcurrency(now, q.live+q.unanswered)
+	q.batching.recordConcurrency(now, q.urgent+q.unanswered)
 	// Wake makeEntries if an entry is due now, or earlier than its timer would fire.
 	wait := q.delay(now)
 	earlier := wait > 0 && (before < 0 || wait < before)
@@ -69,20 +69,33 @@ func (q *queue) push(w *submission) error {
 // result means that the commands must wait until more commands arrive or an entry completes.
 func (q *queue) delay(now time.Time) time.Duration {
 	switch {
-	case q.live == 0 || q.live < min(q.inFlight, fsm.MaxBatch):
-		return -1
-	case q.live >= fsm.MaxBatch || q.bytes >= maxGatheredBytes:
+	case q.live >= fsm.MaxBatch:
 		return 0
+	case q.live == 0 || q.urgent > 0 && q.urgent < q.inFlight:
+		return -1
+	case q.bytes >= maxGatheredBytes || q.live-q.urgent >= maxDeferred:
+		return 0
+	case q.urgent == 0:
+		return max(0, q.nextTick.Sub(now))
 	}
-	return q.batching.wait(now, q.live, q.live-q.deferrable, q.inFlight)
+	return q.batching.wait(now, q.urgent, q.inFlight)
 }
 
 func (q *queue) uncount(c *call) {
 	q.live--
 	q.bytes -= c.size
-	if c.deferrable {
-		q.deferrable--
+	if !c.deferrable {
+		q.urgent--
 	}
+}
+
+func countUrgent(batch []*call) (n int) {
+	for _, c := range batch {
+		if !c.deferrable {
+			n++
+		}
+	}
+	return n
 }
 
 func (q *queue) signal() {
@@ -143,17 +156,18 @@ func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration
 
 // take removes and returns the commands for the next log entry, along with the number of commands left in the queue. If
 // the commands should wait longer, take returns only the remaining delay. While log entries are in flight, a new entry
-// is built only if it would be full or hold at least as many commands as they do. Each entry costs every node a write
-// and an fsync, so sending a small entry alongside a large one only slows both down.
+// is built only if it would be full or hold at least as many urgent commands as they do. Each entry costs every node a
+// write and an fsync, so sending a small entry alongside a large one only slows both down.
 func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	wait = q.delay(time.Now())
+	now := time.Now()
+	wait = q.delay(now)
 	if wait != 0 {
 		return nil, q.live, wait
 	}
-	if q.live > q.deferrable {
-		q.batching.recordEntry(q.live, q.inFlight)
+	if q.urgent > 0 {
+		q.batching.recordEntry(q.urgent, q.inFlight)
 	}
 	bytes, n := 0, 0
 	for _, c := range q.calls {
@@ -175,12 +189,16 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	} else {
 		q.signal()
 	}
-	q.inFlight += len(batch)
-	q.unanswered += len(batch)
+	urgent := countUrgent(batch)
+	if urgent < len(batch) {
+		q.nextTick = now.Add(heartbeatTick)
+	}
+	q.inFlight += urgent
+	q.unanswered += urgent
 	return batch, q.live, 0
 }
 
-// beginAnswers must be called before the outcomes of n commands are delivered. If it were called later, a caller that
+// beginAnswers must be called before the outcomes of n urgent commands are delivered. If it were called later, a caller that
 // immediately sent another command would count as two concurrent callers.
 func (q *queue) beginAnswers(n int) {
 	q.mu.Lock()
@@ -192,7 +210,9 @@ func (q *queue) endEntry(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inFlight -= n
-	q.batching.over = time.Now()
+	if n > 0 {
+		q.batching.over = time.Now()
+	}
 }
 
 // close rejects all queued and future commands with err.
@@ -208,6 +228,6 @@ func (q *queue) close(err error) {
 	}
 	q.calls = nil
 	q.live = 0
-	q.deferrable = 0
+	q.urgent = 0
 	q.bytes = 0
 }

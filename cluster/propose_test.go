@@ -85,7 +85,8 @@ func proposing(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, 
 			epoch: fsm.Epoch{Index: 7, Term: 3}, raft: r, queue: newQueue(maxQueue),
 			clocks:  Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
 			entries: DefaultEntriesInFlight, waiters: &waiting, version: func() uint32 { return fsm.LatestVersion },
-			progress: &progress{}, full: new(atomic.Pointer[fullError]), metrics: m, minLatency: &minLatency{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
+			renewsWithin: func(lease.Command, time.Duration) bool { return false },
+			progress:     &progress{}, full: new(atomic.Pointer[fullError]), metrics: m, minLatency: &minLatency{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		tasks.Go(func() { p.run(ctx) })

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -252,6 +253,13 @@ func (f *FSM) Located(cmd lease.Command) lease.Command {
 		return at
 	}
 	return cmd
+}
+
+// RenewsWithin reports whether a command is a heartbeat for a lease whose TTL ends within the given time.
+func (f *FSM) RenewsWithin(cmd lease.Command, d time.Duration) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.ledger.RenewsWithin(cmd, d)
 }
 
 func (f *FSM) reportStep(l *raft.Log, pb *logv1.Command, r lease.Reply) {

@@ -121,6 +121,32 @@ func (ld *Ledger) Named(c RenewAt) RenewMany {
 	return many
 }
 
+// RenewsWithin reports whether a command is a heartbeat for a lease whose TTL has ended, or ends within the given time.
+func (ld *Ledger) RenewsWithin(cmd Command, d time.Duration) bool {
+	due := func(s *sessionRow) (found bool) {
+		if s == nil {
+			return false
+		}
+		ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
+			found = found || ld.pinAt(slot) == nil && ld.deadlineOf(slot) <= ld.Now().Add(d)
+		})
+		return found
+	}
+	dueByID := func(id SessionID) bool {
+		slot := ld.findSession(id)
+		return slot != 0 && due(ld.sessions.At(slot))
+	}
+	switch c := cmd.(type) {
+	case Renew:
+		return dueByID(c.Session.ID)
+	case RenewMany:
+		return slices.ContainsFunc(c.Sessions, func(x Heartbeat) bool { return dueByID(x.ID) })
+	case RenewAt:
+		return slices.ContainsFunc(c.Sessions, func(x SessionAt) bool { return due(ld.marked(x)) })
+	}
+	return false
+}
+
 // mark returns a fingerprint that tells a session apart from later sessions in the same slot. The fingerprint need not
 // be secret, because the leader has already authenticated the request.
 func (r *sessionRow) mark() uint64 {

@@ -73,3 +73,22 @@ func TestRenewOfNobody(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
 }
+
+func TestRenewsWithinFindsLeasesThatAreAboutToExpire(t *testing.T) {
+	w := newWorld(t, feature("cad", 9))
+	w.must(checkout(1, "cad", 1))
+	w.wait(time.Minute)
+	w.must(checkout(2, "cad", 1))
+	w.wait(time.Minute - time.Second) // the first lease has one second of its TTL left
+
+	both := lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(2)), beat(session(1))}}
+	located, _ := w.Locate(both)
+	for _, cmd := range []lease.Command{lease.Renew{Session: session(1)}, both, located} {
+		w.equal("due within a second", w.RenewsWithin(cmd, time.Second), true)
+		w.equal("due within half a second", w.RenewsWithin(cmd, time.Second/2), false)
+	}
+	w.equal("a later lease is due", w.RenewsWithin(lease.Renew{Session: session(2)}, time.Second), false)
+	w.equal("an unknown session is due", w.RenewsWithin(lease.Renew{Session: session(3)}, time.Hour), false)
+	w.wait(time.Minute)
+	w.equal("due in the grace period", w.RenewsWithin(lease.Renew{Session: session(1)}, 0), true)
+}

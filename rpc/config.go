@@ -22,8 +22,8 @@ import (
 
 // Limits of the API. The Default constants are the defaults of Config fields. The other limits are fixed.
 const (
-	// DefaultConnections is the maximum number of open connections. The limit is meant to bound memory use rather than
-	// the number of clients.
+	// DefaultConnections is the maximum number of open connections if the machine's memory is unknown. The limit is meant
+	// to bound memory use rather than the number of clients.
 	DefaultConnections = 10_000
 	// DefaultRequestTimeout limits one request, not counting the time that it waits for seats. The timeout is long
 	// enough for a leader election or a slow disk.
@@ -55,10 +55,8 @@ const (
 	MaxKill = 10_000
 
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
-	headerTimeout   = 10 * time.Second // time to read the headers of an HTTP request
-	idleTimeout     = 15 * time.Minute // idle time of a connection; longer than a load balancer keeps one for reuse
-	grpcPing        = 30 * time.Second // keepalive interval, to detect half-open gRPC connections
-	grpcPingTimeout = 10 * time.Second
+	headerTimeout   = 10 * time.Second       // time to read the headers of an HTTP request
+	idleTimeout     = 15 * time.Minute       // idle time of a connection; longer than a load balancer keeps one for reuse
 	grpcMinPing     = 5 * time.Second        // clients that ping more often are disconnected
 	streamWindow    = 256 << 10              // flow-control window of a call; fits one chunk of a backup
 	connWindow      = 1 << 20                // flow-control window of a connection; 20 MB/s at a 50 ms RTT

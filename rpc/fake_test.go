@@ -38,6 +38,7 @@ type fakeNode struct {
 	peers    []cluster.Peer
 	fail     error         // what Propose and Read return instead of working
 	hold     chan struct{} // checkouts wait until it is closed
+	holdAll  bool          // all other commands wait there too
 	held     int           // checkouts that wait there
 	refused  func()        // called once, after the next refusal
 	events   []lease.Event
@@ -88,7 +89,7 @@ func testLicense() lease.License {
 
 func (n *fakeNode) Propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
 	n.mu.Lock()
-	if _, ok := cmd.(lease.Checkout); ok && n.hold != nil {
+	if _, ok := cmd.(lease.Checkout); (ok || n.holdAll) && n.hold != nil {
 		hold := n.hold
 		n.held++
 		n.mu.Unlock()

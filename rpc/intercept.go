@@ -40,6 +40,9 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	conn := listener.PeerOf(ctx)
 	conn.Begin()
 	defer conn.End()
+	if wire.Methods[info.FullMethod].AnyCluster {
+		conn.MarkUsedForSeats()
+	}
 	if s.tracing(info.FullMethod) {
 		var span trace.Span
 		ctx, span = s.beginSpan(ctx, info.FullMethod)
@@ -201,8 +204,10 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+extraTime(method, req))
 	defer cancel()
 	a := &admittedCall{Context: ctx, caller: who}
-	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), wire.Methods[method].Class, admission.ClientOf(req, who.IP))
+	row := wire.Methods[method]
+	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), row.Class, admission.ClientOf(req, who.IP))
 	t := &a.ticket
+	t.Slotless = row.Slotless
 	if conn := listener.PeerOf(ctx); conn != nil {
 		defer conn.InFlight.Add(-1)
 		if err := t.CheckConnection(conn.InFlight.Add(1)); err != nil {
@@ -217,7 +222,7 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 		return nil, err
 	}
 	var resp any
-	if wire.Methods[method].Report {
+	if row.Report {
 		resp, err = s.serveReport(a, req, next)
 	} else {
 		resp, err = next(a, req)

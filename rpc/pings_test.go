@@ -7,9 +7,12 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
 
 	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -92,4 +95,47 @@ func TestAHeartbeatComesAndGoesWithoutPings(t *testing.T) {
 			t.Errorf("client %d: %d answers and %d pings of the server, %d pings of the client", i, messages, pings, pingsOut)
 		}
 	}
+}
+
+// memorySocket is an in-memory listener that reports being closed as a real one does.
+type memorySocket struct{ *bufconn.Listener }
+
+func (s memorySocket) Accept() (net.Conn, error) {
+	c, err := s.Listener.Accept()
+	if err != nil {
+		return nil, net.ErrClosed
+	}
+	return c, nil
+}
+
+func TestAConnectionIsNotPingedBetweenHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, err := New(Config{Node: newFakeNode(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		socket := bufconn.Listen(1 << 16)
+		go server.Serve(memorySocket{socket})
+		defer server.Shutdown(t.Context())
+		tap := &tapped{}
+		dial := func(ctx context.Context, _ string) (c net.Conn, err error) {
+			tap.Conn, err = socket.DialContext(ctx)
+			return tap, err
+		}
+		conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := pb.NewSeatsClient(conn).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann"}); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(idleTimeout - time.Second)
+		tap.mu.Lock()
+		defer tap.mu.Unlock()
+		if messages, pings := frames(tap.in.Bytes()); messages == 0 || pings > 0 {
+			t.Errorf("the server sent %d responses and %d pings", messages, pings)
+		}
+	})
 }

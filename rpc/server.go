@@ -161,7 +161,7 @@ func New(cfg Config) (*Server, error) {
 		ConnContext:       listener.WithPeer,
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: MaxStreams, WriteByteTimeout: gateway.WriteTimeout,
-			SendPingTimeout: grpcPing, PingTimeout: grpcPingTimeout, MaxReceiveBufferPerStream: streamWindow},
+			MaxReceiveBufferPerStream: streamWindow},
 		Protocols: new(http.Protocols),
 	}
 	s.http.Protocols.SetHTTP1(true)
@@ -222,8 +222,8 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		// idle connection, and each reply would cost an extra wake-up.
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
-		grpc.KeepaliveParams(keepalive.ServerParameters{
-			MaxConnectionIdle: idleTimeout, Time: grpcPing, Timeout: grpcPingTimeout}),
+		// The server does not ping between heartbeats. TCP detects half-open connections; see listener.Listen.
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
 			MinTime: grpcMinPing, PermitWithoutStream: true}),
 	)...)

@@ -8,10 +8,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -161,15 +163,22 @@ func (h *clusterService) StatusLeader(context.Context, *pb.StatusLeaderRequest) 
 	return &pb.StatusLeaderResponse{Id: epoch.Node, Address: epoch.APIAddress, Epoch: epoch.Index, Term: epoch.Term}, nil
 }
 
-// StatusPeers lists the cluster's members. As in Consul, any node can serve this call.
+// StatusPeers lists the cluster's members. As in Consul, any node can serve this call. Every program makes it regularly
+// to learn the addresses, so programs get only what this node already knows.
 func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersRequest) (*pb.StatusPeersResponse, error) {
+	peers := h.s.cfg.Node.Peers()
 	reported := make(map[string]*pb.NodeStatus)
-	st := h.s.cfg.Node.ReadStale(func(*lease.Ledger) {})
-	for _, n := range h.nodes(ctx, st) {
-		reported[n.GetId()] = n
+	if fromProgram(ctx) {
+		for _, p := range peers {
+			reported[p.ID] = &pb.NodeStatus{AppliedIndex: p.Applied, Version: p.Build, LogVersion: p.LogVersion}
+		}
+	} else {
+		reported = h.s.statusOfPeers(ctx, peers)
 	}
+	self := h.self(h.s.cfg.Node.ReadStale(func(*lease.Ledger) {}))
+	reported[self.GetId()] = self
 	answer := &pb.StatusPeersResponse{}
-	for _, p := range h.s.cfg.Node.Peers() {
+	for _, p := range peers {
 		state := "follower"
 		if p.Leader {
 			state = "leader"
@@ -179,6 +188,12 @@ func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersReque
 			Version: reported[p.ID].GetVersion(), LogVersion: reported[p.ID].GetLogVersion()})
 	}
 	return answer, nil
+}
+
+// fromProgram reports whether a call has a client's access token, or arrived on a connection that is used for seats.
+func fromProgram(ctx context.Context) bool {
+	token := callerOf(ctx).Token
+	return token != nil && token.Role == access.Client || listener.PeerOf(ctx).UsedForSeats()
 }
 
 func (h *clusterService) TransferLeadership(ctx context.Context, r *pb.TransferLeadershipRequest) (*pb.TransferLeadershipResponse, error) {

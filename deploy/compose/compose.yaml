@@ -23,7 +23,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   # Each connection uses a file descriptor.
   ulimits:
-    nofile: 65536
+    nofile: 524288
   configs:
     - source: seatkeeper
       target: /etc/seatkeeper/seatkeeper.yaml

@@ -52,6 +52,10 @@ type Gate struct {
 	all     int // running and queued requests of all tenants
 	tenants map[string]*bucket
 	active  activity[string]
+	// slotless counts each tenant's requests that run without a slot, and allSlotless is their total. The fields above
+	// do not include these requests.
+	slotless    map[string]int
+	allSlotless int
 	// Refused clients of unknown tenants are tracked in a separate table, so that they cannot crowd out the clients of
 	// real tenants.
 	penalties, unknownPenalties penalties
@@ -81,6 +85,7 @@ type clientUsage struct{ requests, running int }
 // New creates a gate. The wait argument limits how long a request stays in its admission queue.
 func New(limits Limits, wait time.Duration, entryTime func() time.Duration, m *metrics.API) *Gate {
 	a := &Gate{wait: wait, entryTime: entryTime, metrics: m, tenants: make(map[string]*bucket),
+		slotless:         make(map[string]int),
 		refusals:         make(map[string]uint64),
 		penalties:        penalties{maxHeld: maxHeld, max: maxPenalties},
 		unknownPenalties: penalties{maxHeld: maxHeld / unknownTenantDivisor, max: maxPenalties / unknownTenantDivisor}}
@@ -359,17 +364,17 @@ func (a *Gate) bucketOf(tenant string) *bucket {
 func (a *Gate) InFlight() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.all + a.penalties.held + a.unknownPenalties.held
+	return a.all + a.allSlotless + a.penalties.held + a.unknownPenalties.held
 }
 
 // Traffic returns how many of a tenant's requests are running or queued, and how many have been refused.
 func (a *Gate) Traffic(tenant string) *pb.TenantTraffic {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t := &pb.TenantTraffic{Overloaded: a.refusals[tenant]}
+	t := &pb.TenantTraffic{Overloaded: a.refusals[tenant], InFlightKeep: uint32(a.slotless[tenant])}
 	if r := a.tenants[tenant]; r != nil {
 		t.InFlight = uint32(r.running[0])
-		t.InFlightKeep = uint32(r.running[1])
+		t.InFlightKeep += uint32(r.running[1])
 		t.Waiting = uint32(r.waiting(0) + r.waiting(1))
 	}
 	return t

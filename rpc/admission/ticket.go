@@ -33,7 +33,10 @@ type Ticket struct {
 	gate   *Gate
 	Tenant string // name of the bucket; UnknownTenants if the tenant has none of its own
 	Class  wire.Class
-	client Client
+	// Slotless is set if the request needs a slot only when there are too many like it; see wire.Method.
+	Slotless    bool
+	client      Client
+	withoutSlot bool // the request is running without a slot
 	// refused counts the client's refusals since it was last admitted.
 	refused    int
 	ranBefore  bool      // the request ran before and is waiting for seats, so it is not delayed as an early retry
@@ -60,6 +63,9 @@ func (t *Ticket) TryEnter() bool {
 	a := t.gate
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.enterSlotless(t) {
+		return true
+	}
 	if _, refused := a.penaltiesOf(t).of[penalized{t.Tenant, t.client}]; refused || a.all >= a.nodeLimit(t.Class) {
 		return false
 	}
@@ -103,6 +109,9 @@ func (t *Ticket) Enter(ctx context.Context) error {
 
 // Leave releases the request's concurrency slot. Calling Leave again has no effect.
 func (t *Ticket) Leave() {
+	if t.withoutSlot {
+		t.gate.leaveSlotless(t)
+	}
 	if t.bucket == nil {
 		return
 	}

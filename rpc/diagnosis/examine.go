@@ -194,9 +194,13 @@ func diskPB(d cluster.DiskTried) *pb.DiskProbe {
 	return p
 }
 
+// SpareFiles is how many file descriptors a node needs in addition to those for client connections. The node uses them for
+// its data files and its connections to peers.
+const SpareFiles = 500
+
 func processLimits(connections int) *pb.ProcessLimits {
 	l := &pb.ProcessLimits{Connections: uint32(connections), Cpus: uint32(runtime.GOMAXPROCS(0))}
-	l.OpenFiles, l.OpenFilesMax = openFileLimits()
+	l.OpenFiles, l.OpenFilesMax = OpenFileLimits()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	l.MemoryBytes = m.Sys

@@ -4,8 +4,8 @@ package diagnosis
 
 import "golang.org/x/sys/unix"
 
-// openFileLimits returns the soft and hard limits on this process's open files, which include connections.
-func openFileLimits() (soft, hard uint64) {
+// OpenFileLimits returns the soft and hard limits on this process's open files, which include connections.
+func OpenFileLimits() (soft, hard uint64) {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) != nil {
 		return 0, 0

@@ -4,6 +4,7 @@ package listener
 
 import (
 	"container/list"
+	"context"
 	"crypto/tls"
 	"errors"
 	"maps"
@@ -65,6 +66,14 @@ type Listener struct {
 	budget   int  // connections that may still be sent elsewhere before the next Rebalance
 	sweeping bool // a sweep is scheduled
 	closed   bool
+}
+
+// Listen opens the socket for a Listener. TCP probes a connection after two silent minutes, and closes it if the other
+// end is gone. That time is longer than the heartbeat interval of every named profile, and shorter than the idle timeout
+// of common firewalls and load balancers.
+func Listen(address string) (net.Listener, error) {
+	config := net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 5 * time.Second, Count: 4}}
+	return config.Listen(context.Background(), "tcp", address)
 }
 
 // New creates a Listener that takes ownership of socket.

@@ -27,6 +27,7 @@ type Peer struct {
 
 	conn         *trackedConn
 	node         atomic.Bool  // see MarkNode; set only while Listener.mu is held
+	seats        atomic.Bool  // see MarkUsedForSeats
 	calls        atomic.Int64 // requests and streams of any kind
 	unserved     atomic.Int64 // age of the connection when a series of calls that need the leader began to fail, or 0
 	lastUnserved atomic.Int64 // age of the connection at the last such failure
@@ -45,6 +46,16 @@ func (p *Peer) End() {
 		p.calls.Add(-1)
 	}
 }
+
+// MarkUsedForSeats records that the connection has carried a call that requests, renews or releases seats.
+func (p *Peer) MarkUsedForSeats() {
+	if p != nil && !p.seats.Load() {
+		p.seats.Store(true)
+	}
+}
+
+// UsedForSeats reports whether MarkUsedForSeats has been called.
+func (p *Peer) UsedForSeats() bool { return p != nil && p.seats.Load() }
 
 // Leaving reports whether an HTTP/1 connection should be closed after the current response.
 func (p *Peer) Leaving() bool { return p != nil && (p.conn.transient || p.conn.leaving.Load()) }

@@ -81,6 +81,9 @@ storage:
   # If empty, the default storage class is used. Local SSDs are best, because every commit waits for a disk write.
   className: ""
 
+# The memory limit decides how many programs stay connected: about 9,000 with 1Gi, and 100,000 with 8Gi.
+# Each connection also needs an open file. A pod cannot set that limit, but a node raises its own to the
+# container runtime's hard limit, which is 524,288 or more by default in containerd and CRI-O.
 resources:
   requests:
     cpu: 250m

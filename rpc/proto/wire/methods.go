@@ -11,6 +11,9 @@ import (
 type Method struct {
 	// Class is the method's priority in admission control.
 	Class Class
+	// Slotless marks a method that every running program calls, and that waits at most for its commit. Such a call
+	// normally needs no concurrency slot, so that the commit time does not limit the number of programs.
+	Slotless bool
 	// Report marks a method that reads the usage history, and may therefore take up to ReportTimeout.
 	Report bool
 	// RequestsSeats marks a method that asks for new seats, as a program does when it starts. The SDK does not ask a
@@ -30,10 +33,10 @@ type Method struct {
 // lowest priority and is never repeated. TestEveryMethodHasARowAndRoles fails if a row is missing.
 var Methods = map[string]Method{
 	pb.Seats_Checkout_FullMethodName:   {Class: Asking, safety: ifSequenced, RequestsSeats: true, AnyCluster: true},
-	pb.Seats_Renew_FullMethodName:      {Class: Keeping, safety: idempotent, AnyCluster: true},
-	pb.Seats_RenewBatch_FullMethodName: {Class: Keeping, safety: idempotent},
+	pb.Seats_Renew_FullMethodName:      {Class: Keeping, Slotless: true, safety: idempotent, AnyCluster: true},
+	pb.Seats_RenewBatch_FullMethodName: {Class: Keeping, Slotless: true, safety: idempotent},
 	pb.Seats_Pipeline_FullMethodName:   {Class: Keeping, safety: once}, // each call on the stream has the row of its own method
-	pb.Seats_Checkin_FullMethodName:    {Class: Keeping, safety: checkinSafety, AnyCluster: true},
+	pb.Seats_Checkin_FullMethodName:    {Class: Keeping, Slotless: true, safety: checkinSafety, AnyCluster: true},
 	pb.Seats_Preview_FullMethodName:    {Class: Reading, safety: readOnly, RequestsSeats: true, Dashboard: "POST /v1/preview"},
 	pb.Seats_Verify_FullMethodName:     {Class: Keeping, safety: readOnly, AnyCluster: true},
 
@@ -55,7 +58,7 @@ var Methods = map[string]Method{
 
 	pb.Cluster_Status_FullMethodName:             {Class: Keeping, safety: readOnly},
 	pb.Cluster_StatusLeader_FullMethodName:       {Class: Keeping, safety: readOnly},
-	pb.Cluster_StatusPeers_FullMethodName:        {Class: Keeping, safety: readOnly},
+	pb.Cluster_StatusPeers_FullMethodName:        {Class: Keeping, Slotless: true, safety: readOnly},
 	pb.Cluster_Leases_FullMethodName:             {Class: Reading, safety: readOnly, Dashboard: "GET /v1/leases"},
 	pb.Cluster_Usage_FullMethodName:              {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/usage"},
 	pb.Cluster_Kill_FullMethodName:               {Class: Keeping, safety: killSafety, Dashboard: "POST /v1/kill"},

@@ -141,7 +141,7 @@ type Limits struct {
 	InFlightPerClient     int `yaml:"in_flight_per_client"`
 	InFlightPerConnection int `yaml:"in_flight_per_connection"`
 	InFlight              int `yaml:"in_flight"`
-	Connections           int `yaml:"connections"`
+	Connections           int `yaml:"connections"` // 0 derives the limit from the memory and the file limit
 	Waiting               int `yaml:"waiting"`
 	Pipelines             int `yaml:"pipelines"`
 }
@@ -218,7 +218,7 @@ func Default() Config {
 			InFlightPerTenant: admission.DefaultInFlight, InFlightShared: admission.DefaultInFlightShared,
 			InFlightBesideQuiet: admission.DefaultInFlightBesideQuiet, InFlightStrangers: admission.DefaultInFlightStrangers,
 			InFlightPerClient:     admission.DefaultClientInFlight,
-			InFlightPerConnection: admission.DefaultConnInFlight, InFlight: admission.DefaultMaxInFlight, Connections: rpc.DefaultConnections,
+			InFlightPerConnection: admission.DefaultConnInFlight, InFlight: admission.DefaultMaxInFlight,
 			Waiting: rpc.DefaultWaiters, Pipelines: rpc.DefaultPipelines,
 		},
 		Snapshots: Snapshots{Entries: cluster.DefaultSnapshotThreshold, Bytes: cluster.DefaultSnapshotBytes},
@@ -291,7 +291,8 @@ func (c *Config) Validate() []Problem {
 	}
 	c.Agent.validate(bad)
 	for _, f := range fieldsOf("limits.", reflect.ValueOf(c.Limits)) {
-		if f.Value.CanInt() && f.Value.Int() < 1 {
+		automatic := f.Key == "limits.connections" && c.Limits.Connections == 0
+		if f.Value.CanInt() && f.Value.Int() < 1 && !automatic {
 			bad(f.Key, "%d is out of range: must be at least 1", f.Value.Int())
 		}
 	}

@@ -42,9 +42,6 @@ const (
 	// Doctor warns if a follower has not heard from the leader for longer than silentWarn. The threshold is many times
 	// the default election timeout.
 	silentWarn = 2 * time.Second
-	// spareFiles is how many file descriptors a node needs in addition to those for client connections. The node uses
-	// them for its data files and its connections to peers.
-	spareFiles = 500
 )
 
 // spaceWarn is the free disk space below which doctor warns. By default, a node treats its disk as nearly full at half

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -68,9 +69,9 @@ func sizeText(n uint64) string {
 // nodes.
 func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 	if l := w.Limits; l.GetOpenFiles() > 0 {
-		if need := uint64(l.Connections) + spareFiles; l.OpenFiles < need {
+		if need := uint64(l.Connections) + diagnosis.SpareFiles; l.OpenFiles < need {
 			d.warn("limits", w.Name, fmt.Sprintf("%s can open %d files, but its %d connections need %d", w.Name, l.OpenFiles, l.Connections, need),
-				"set LimitNOFILE= in the systemd unit, as the packaged unit does, or lower limits.connections")
+				"raise the limit on open files (LimitNOFILE= in a systemd unit), or remove limits.connections so that the node chooses a value that fits")
 		} else {
 			d.ok("limits", w.Name, "%s can open %d files, enough for %d connections", w.Name, l.OpenFiles, l.Connections)
 		}

@@ -15,14 +15,19 @@ const (
 	// several times a second under load. A larger ballast would let a flood of requests use more memory (see
 	// TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
 	ballastBytes = 128 << 20
+	// The ballast is allocated in pieces, because the runtime clears a whole allocation if any part of it was used before.
+	ballastPiece = 1 << 20
 )
 
 // tuneCollector configures the garbage collector, unless GOGC or GOMEMLIMIT is set. The caller must keep a reference to
 // the returned ballast.
-func tuneCollector() (ballast []byte) {
+func tuneCollector() (ballast [][]byte) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil
 	}
 	debug.SetGCPercent(gcPercent)
-	return make([]byte, ballastBytes)
+	for range ballastBytes / ballastPiece {
+		ballast = append(ballast, make([]byte, ballastPiece))
+	}
+	return ballast
 }

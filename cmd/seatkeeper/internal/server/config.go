@@ -318,8 +318,8 @@ access:
 # certificates. Set this to true to let it start without them.
 insecure: {{.Insecure}}
 
-# Limits on concurrent requests to this node. Heartbeats and check-ins have a separate allowance of
-# the same size. All keys that start with in_flight are reloaded on SIGHUP.
+# Limits on concurrent requests to this node. Heartbeats and check-ins have a separate, much larger
+# allowance. All keys that start with in_flight are reloaded on SIGHUP.
 limits:
   # Concurrent requests per tenant. A limited number of further requests wait, and the rest get
   # HTTP status 429 with a Retry-After header.
@@ -339,6 +339,7 @@ limits:
   # The combined limit for all tenants.
   in_flight: {{.Limits.InFlight}}
   # The limit for open connections. It bounds memory. Further clients reconnect for each heartbeat.
+  # With 0, the node derives the limit from its memory and its limit on open files.
   connections: {{.Limits.Connections}}
   # The limit for checkouts that are waiting for a seat (wait_ms).
   waiting: {{.Limits.Waiting}}

@@ -134,7 +134,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	running.Store(l)
 	served := rpc.Config{
 		Node: node, Version: cli.BuildVersion(), TrustedKeys: l.TrustedKeys,
-		Limits: inFlight(&l.Limits), Connections: l.Limits.Connections, Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
+		Limits: inFlight(&l.Limits), Connections: connectionLimit(l.Limits.Connections, log), Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
 		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // allows four round trips on a new connection
 		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
@@ -270,7 +270,7 @@ func newRegistry() (*prometheus.Registry, error) {
 }
 
 func listenAPI(address string) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+	l, err := apilistener.Listen(address)
 	switch {
 	case err == nil:
 		return l, nil

@@ -411,7 +411,8 @@ type ClusterClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 	// StatusLeader returns the current leader. Any node can serve it.
 	StatusLeader(ctx context.Context, in *StatusLeaderRequest, opts ...grpc.CallOption) (*StatusLeaderResponse, error)
-	// StatusPeers lists the members of the cluster. Any node can serve it.
+	// StatusPeers lists the members of the cluster. Any node can serve it. For a program that uses seats, the node does not
+	// query the other members, so their `applied_index`, `version` and `log_version` can be a few seconds old.
 	StatusPeers(ctx context.Context, in *StatusPeersRequest, opts ...grpc.CallOption) (*StatusPeersResponse, error)
 	// Leases lists the current leases.
 	Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
@@ -598,7 +599,8 @@ type ClusterServer interface {
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	// StatusLeader returns the current leader. Any node can serve it.
 	StatusLeader(context.Context, *StatusLeaderRequest) (*StatusLeaderResponse, error)
-	// StatusPeers lists the members of the cluster. Any node can serve it.
+	// StatusPeers lists the members of the cluster. Any node can serve it. For a program that uses seats, the node does not
+	// query the other members, so their `applied_index`, `version` and `log_version` can be a few seconds old.
 	StatusPeers(context.Context, *StatusPeersRequest) (*StatusPeersResponse, error)
 	// Leases lists the current leases.
 	Leases(context.Context, *LeasesRequest) (*LeasesResponse, error)

@@ -1,0 +1,73 @@
+package admission
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
+)
+
+// heartbeats admits as many heartbeats of a tenant as can run immediately.
+func (d door) heartbeats(tenant string) (running []*Ticket) {
+	for {
+		tk := d.ticket(tenant, wire.Keeping, "program")
+		tk.Slotless = true
+		if !tk.TryEnter() {
+			return running
+		}
+		running = append(running, tk)
+	}
+}
+
+func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
+	limits := someLimits
+	limits.InFlightOf = map[string]int{"small": 2}
+	for tenant, want := range map[string]int{"usual": 32*60 + 60, "small": 32*2 + 2, UnknownTenants: limits.InFlightStrangers} {
+		atDoor(t, limits, func(d door) {
+			running := d.heartbeats(tenant)
+			if len(running) != want || int(d.Traffic(tenant).InFlightKeep) != want {
+				t.Errorf("tenant %q runs %d heartbeats and reports %d, want %d", tenant, len(running), d.Traffic(tenant).InFlightKeep, want)
+			}
+			leaveAll(running)
+			if d.InFlight() != 0 || len(d.slotless) != 0 {
+				t.Errorf("%d requests of %d tenants are still counted", d.InFlight(), len(d.slotless))
+			}
+		})
+	}
+}
+
+func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
+	limits := someLimits
+	limits.MaxInFlight = 200
+	atDoor(t, limits, func(d door) {
+		flood := d.heartbeats("flood")
+		defer leaveAll(flood)
+		if want := 200 + 60; len(flood) != want {
+			t.Errorf("%d heartbeats run, want %d", len(flood), want)
+		}
+		other := d.heartbeats("other")
+		defer leaveAll(other)
+		if len(other) != limits.InFlightShared {
+			t.Errorf("another tenant runs %d heartbeats, want %d", len(other), limits.InFlightShared)
+		}
+		leaveAll(d.inside("other", wire.Asking, 1))
+	})
+}
+
+func TestHeartbeatsDoNotReduceTheSlotsOfAnotherTenant(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		heartbeat := d.ticket("fleet", wire.Keeping, "program")
+		heartbeat.Slotless = true
+		if !heartbeat.TryEnter() {
+			t.Fatal("the heartbeat was not admitted")
+		}
+		defer heartbeat.Leave()
+		for i := range 60 {
+			checkout := d.ticket("lab", wire.Asking, strconv.Itoa(i))
+			if !checkout.TryEnter() {
+				t.Fatalf("only %d checkouts run", i)
+			}
+			defer checkout.Leave()
+		}
+	})
+}
