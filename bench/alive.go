@@ -17,9 +17,9 @@ const (
 	ValueAlive = "cores of the leader, heartbeats of all leases, batched"
 	// heartbeatEvery is the heartbeat interval, which is a third of the default profile's TTL.
 	heartbeatEvery = 40 * time.Second
-	// aliveClients is the number of clients that send the heartbeats. These clients model a few agents or one
-	// gateway.
-	aliveClients = 8
+	// aliveClients is the number of clients that send the heartbeats. Each has one message in flight, so there
+	// must be enough of them to sustain the rate while heartbeats wait for a shared log entry.
+	aliveClients = 128
 )
 
 // alive measures the leader's CPU use while all sessions are renewed at the default profile's rate. Like an agent, the

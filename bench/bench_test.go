@@ -339,16 +339,19 @@ func TestMetricsAreRead(t *testing.T) {
 // The page of the comparison is another module, which knows the reports by their names only.
 func TestThePageLooksForNamesThatReportsHave(t *testing.T) {
 	var text string
-	for _, file := range []string{"figures.go", "page.go", "fleetpage.go"} {
+	for _, file := range []string{"figures.go", "page.go", "fleetpage.go", "sitepage.go"} {
 		part, err := os.ReadFile("../jepsen/peers/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		text += string(part)
 	}
-	names := []string{ValueAloneSum, RowFailover, LeaderCores(RowHeartbeat(FormUnary), 64), ValueAloneRatio, ValueAlive, ValueKills, ValueGrowth, ValueExpiry,
+	names := []string{ValueAloneSum, RowFailover, ValueAloneRatio, ValueAlive, ValueKills, ValueGrowth, ValueExpiry,
 		ValueRestart, ValueHeap, ValueRSS, ValueSnapshot, ValueSixtyMean, ServedClients(StylePolite),
-		ValueAllRenewed, ValueKillElections, ValueStormElections, ValueStormGranted, ValueStormRefused, ValueStormFailed, ValueLostSeat}
+		ValueAllRenewed, ValueKillElections, ValueStormElections, ValueStormGranted, ValueStormRefused, ValueStormFailed, ValueLostSeat,
+		ValueNoSeat, ValueOpen, ValueDrained, ValueOpenAfterKill, ValueDrainedAfterKill, ValueElections,
+		RowSite, RowSiteFrozen, RowSecondBeats, RowSecondCycles, ValueSiteFailed, ValueSiteExpired,
+		SiteCores(""), SiteEntries(""), strings.Replace(RowSiteStep(1), "1", "%g", 1)}
 	for _, style := range Styles {
 		names = append(names, RowQuiet(style))
 		if QuietRatio(style) != "p99, "+RowQuiet(style)+" / alone" || QuietRefused(style) != "refused or failed, "+RowQuiet(style) {

@@ -10,6 +10,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
+// renewers is the number of concurrent heartbeats that renew the sessions before they expire. It is large, so that the
+// sessions share a few log entries and their leases expire together.
+const renewers = 1024
+
 // expire lets many leases expire at once and measures the effect on other clients.
 func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 	f := &filler{t: t, per: MaxPerSession}
@@ -17,7 +21,7 @@ func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 	if err != nil {
 		return err
 	}
-	w, err := t.Dial(ctx, connsFor(fillers))
+	w, err := t.Dial(ctx, connsFor(renewers))
 	if err != nil {
 		return err
 	}
@@ -58,7 +62,7 @@ func renewAll(ctx context.Context, w *Wire, holders []*holder) error {
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	var next atomic.Int64
-	for range fillers {
+	for range renewers {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < len(holders) && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
 				holders[i].w = w

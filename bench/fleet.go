@@ -41,6 +41,11 @@ const (
 	ValueStormFailed    = "storm connection errors"
 	ValueNoSeat         = "programs that got no seat"
 	ValueLostSeat       = "programs that lost their seat"
+
+	ValueOpen             = "open connections of the leader"
+	ValueDrained          = "connections drained at the limit"
+	ValueOpenAfterKill    = "open connections of the new leader"
+	ValueDrainedAfterKill = "connections drained at the limit by the surviving nodes"
 )
 
 // oneSourceAddress is the number of programs that can connect from one address without a shortage of ports.
@@ -202,6 +207,7 @@ func (f *fleetRun) holders(ctx context.Context) error {
 		if err != nil {
 			f.r.Notes = append(f.r.Notes, "the cost per program is unknown: "+err.Error())
 		}
+		f.connections(ctx, f.t.Addresses, ValueOpen, ValueDrained)
 	}
 	if f.Has(PhaseReconnect) {
 		return f.reconnect(ctx, holders)
@@ -248,10 +254,30 @@ func (f *fleetRun) reconnect(ctx context.Context, holders int) error {
 	}
 	f.r.Notes = append(f.r.Notes, "a holder renews when its next heartbeat is due, so the renewals after the leader kill are spread over one heartbeat interval (a third of the TTL)")
 	countElections()
+	survivors := slices.DeleteFunc(slices.Clone(f.t.Addresses), func(a string) bool { return a == leader })
+	f.connections(ctx, survivors, ValueOpenAfterKill, ValueDrainedAfterKill)
 	if err := f.exitHolders(load.RowExit, holders); err != nil {
 		return err
 	}
 	return f.restart(ctx, leader)
+}
+
+// connections reports the leader's open connections, and how many connections the given nodes have drained because
+// they had too many.
+func (f *fleetRun) connections(ctx context.Context, nodes []string, openName, drainedName string) {
+	var drained float64
+	for _, a := range nodes {
+		s, err := f.t.scrape(ctx, a)
+		if err != nil {
+			f.r.Notes = append(f.r.Notes, fmt.Sprintf("the number of %s is unknown: %v", drainedName, err))
+			return
+		}
+		drained += s[metricDrained]
+		if a == f.wire.Leader() {
+			f.r.Add(openName, s[metricConns], "connections")
+		}
+	}
+	f.r.Add(drainedName, drained, "connections")
 }
 
 // restart starts a node and waits until it has rejoined the cluster.

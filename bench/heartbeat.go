@@ -94,7 +94,7 @@ func (b Heartbeat) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if b.PerMessage < 1 || b.PerMessage > MaxPerMessage || b.Window < 1 {
 		return fmt.Errorf("invalid batch size (%d) or window (%d): use 1 to %d sessions per message and a window of 1 or more", b.PerMessage, b.Window, MaxPerMessage)
 	}
-	p, err := openPool(ctx, t, b.Need())
+	p, err := openPool(ctx, t, 0, b.Need())
 	defer p.close(ctx)
 	if err != nil {
 		return err
@@ -178,9 +178,10 @@ type pool struct {
 	byTenant [][]*holder
 }
 
-// openPool opens at least n sessions with one lease each, spread evenly over the tenants. The pool is returned even on
-// error, so that the caller can close it.
-func openPool(ctx context.Context, t *Target, n int) (*pool, error) {
+// openPool opens at least n sessions with one lease each, spread evenly over the tenants. The users are numbered from
+// first, because sessions of the same user would share a seat. The pool is returned even on error, so that the caller can
+// close it.
+func openPool(ctx context.Context, t *Target, first, n int) (*pool, error) {
 	p := &pool{}
 	w, err := t.Dial(ctx, connsFor(openers))
 	if err != nil {
@@ -192,7 +193,7 @@ func openPool(ctx context.Context, t *Target, n int) (*pool, error) {
 	for k, tenant := range t.Tenants {
 		list := make([]*holder, per)
 		for i := range list {
-			list[i] = w.newHolder(k*per+i, 1, t.Feature)
+			list[i] = w.newHolder(first+k*per+i, 1, t.Feature)
 			list[i].tenant = tenant
 		}
 		p.byTenant = append(p.byTenant, list)

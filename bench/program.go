@@ -185,6 +185,8 @@ func (p *sdkProgram) checkout(ctx context.Context, i int, feature string) error 
 
 func (p *sdkProgram) Remaining() time.Duration { return p.lease.Remaining() }
 
+func (p *sdkProgram) UntilHeartbeat() time.Duration { return p.lease.Session().UntilHeartbeat() }
+
 func (p *sdkProgram) Lost() error {
 	reason := p.lease.Reason()
 	if c := p.lost.Load(); c != nil {

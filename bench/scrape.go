@@ -112,6 +112,7 @@ const (
 	metricDiskFree  = "seatkeeper_cluster_disk_free_ratio"
 	metricHeap      = "go_memstats_heap_alloc_bytes"
 	metricConns     = "seatkeeper_rpc_connections"
+	metricDrained   = `seatkeeper_rpc_connections_drained_total{reason="limit"}`
 	metricRefused   = "seatkeeper_rpc_refused_total"
 	metricRenewed   = "seatkeeper_rpc_heartbeats_total"
 	// The metric that metricOverloaded names has the labels "class" and "limit".

@@ -32,7 +32,7 @@ type Target struct {
 	Token string
 	// ProgramToken, if not empty, replaces Token for the simulated programs of the Fleet benchmark.
 	ProgramToken string
-	// TLS is nil if the cluster does not use TLS. Only the Fleet benchmark supports TLS.
+	// TLS is nil if the cluster does not use TLS. Only the Fleet and Site benchmarks support TLS.
 	TLS *TLSFiles
 	// DataDir is a directory on the servers' disk. If DataDir is empty, the disk is not measured.
 	DataDir string
@@ -46,6 +46,10 @@ type Target struct {
 	PID func(address string) int
 	// Progress, if not nil, is called at the start of every step.
 	Progress Progress
+	// SetRoundTrip sets the delay of Raft messages, and ClientToken creates an access token with the client role. Only
+	// the Site benchmark needs them.
+	SetRoundTrip func(time.Duration) error
+	ClientToken  func(ctx context.Context, tenant string) (string, error)
 }
 
 // Peer is a process that responds to Raft messages immediately, without doing any work.

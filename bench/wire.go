@@ -107,8 +107,9 @@ func (t *Target) connect(address string) (*grpc.ClientConn, error) {
 		// a mostly idle connection.
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil))), // the same codec as the SDK
-		// Reconnect quickly, because a killed node is back within a second or two.
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: time.Second,
+		// Reconnect quickly, because a killed node is back within a second or two. Do not give up on a slow handshake,
+		// because many connections that keep starting over would overload the node.
+		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: callBound,
 			Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2, MaxDelay: 200 * time.Millisecond}})}
 	return grpc.NewClient("passthrough:///"+address, opts...)
 }

@@ -117,6 +117,7 @@ func (f *Fleet) run(name string, o order, measured time.Duration) (Row, error) {
 		}
 	}
 	failures, example := map[string]int64{}, ""
+	var longestDelay time.Duration
 	for _, p := range f.processes {
 		var got outcome
 		if err := p.outcomes.Decode(&got); err != nil {
@@ -125,10 +126,14 @@ func (f *Fleet) run(name string, o order, measured time.Duration) (Row, error) {
 		for _, d := range got.Latencies {
 			sample.Note(d)
 		}
+		longestDelay = max(longestDelay, got.LongestDelay)
 		for reason, n := range got.Errors {
 			failures[reason] += n
 			example = got.Example
 		}
+	}
+	if longestDelay > 0 {
+		f.report.Add(ValueLongestDelay, longestDelay.Seconds(), "s")
 	}
 	row := sample.Row(name, o.Count)
 	row.Rate, row.WarmupSeconds = o.Rate, o.Warmup.Seconds()
@@ -158,6 +163,9 @@ const (
 	RowHold   = "program start, fixed rate"
 	RowExit   = "last renewal and exit"
 )
+
+// ValueLongestDelay names the value that Renewals reports for programs that implement Scheduled.
+const ValueLongestDelay = "longest delay of a heartbeat after it was due"
 
 // HoldFor lets the programs hold their seats for the duration d. HoldFor then reports the cluster's resource use per
 // program, after subtracting the use of the idle cluster.

@@ -38,6 +38,8 @@ func (p *scriptedProgram) Remaining() time.Duration {
 	return time.Until(p.deadline)
 }
 
+func (p *scriptedProgram) UntilHeartbeat() time.Duration { return -time.Hour }
+
 func (p *scriptedProgram) Lost() error {
 	if p.kind == "lost" {
 		return &Reasoned{Reason: "lost", Err: errors.New("revoked")}
@@ -99,6 +101,9 @@ func TestFleetAccountsForEveryProgram(t *testing.T) {
 			t.Errorf("%s: %d succeeded and %v failed (%v), want %d and %v", step.name, row.Count, row.Errors, err, step.count, step.errors)
 		}
 	}
+	if delay, _ := f.report.Find(ValueLongestDelay); delay.Value < time.Hour.Seconds() {
+		t.Errorf("the longest delay is %v s, but the heartbeats were overdue by an hour", delay.Value)
+	}
 }
 
 func TestFleetReportsWhyALoadProcessExited(t *testing.T) {
@@ -109,13 +114,13 @@ func TestFleetReportsWhyALoadProcessExited(t *testing.T) {
 }
 
 func TestCostPerProgramIsTheDifferenceFromIdle(t *testing.T) {
-	idle := Interval{nodes: []nodeUse{{0.25, 50e6, 5}, {0.25, 60e6, 5}}}
-	busy := Interval{nodes: []nodeUse{{0.5, 60e6, 5}, {0.75, 90e6, 1005}}}
+	idle := Interval{nodes: []nodeUse{{0.25, 50e6, 5}, {0.25, 60e6, 5}}, kernel: kernelUse{100e6, 10}}
+	busy := Interval{nodes: []nodeUse{{0.5, 60e6, 5}, {0.75, 90e6, 1005}}, kernel: kernelUse{108e6, 2010}}
 	r := &Report{}
 	busy.reportCost(r, idle, 1, 1000)
 	for name, want := range map[string]float64{
 		MemoryPerProgram(Leader): 30_000, MemoryPerProgram("follower 1"): 10_000, MemoryPerProgram(AllNodes): 40_000,
-		CPUPerProgram(Leader): 500, CPUPerProgram(AllNodes): 750, ConnectionsPerProgram(AllNodes): 1,
+		CPUPerProgram(Leader): 500, CPUPerProgram(AllNodes): 750, ConnectionsPerProgram(AllNodes): 1, ValueSocketMemory: 4000,
 	} {
 		if got, _ := r.Find(name); got.Value != want {
 			t.Errorf("%s: %v, want %v", name, got.Value, want)

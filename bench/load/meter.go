@@ -74,11 +74,14 @@ func (m *Meter) Error(reason string) {
 }
 
 func (m *Meter) ended(now time.Time, err error) {
-	if !m.measured(now) {
-		return
+	if m.measured(now) {
+		m.record(now.Sub(m.start), err)
 	}
+}
+
+func (m *Meter) record(took time.Duration, err error) {
 	if err == nil {
-		note(m.whole, now.Sub(m.start))
+		note(m.whole, took)
 		m.count += m.units
 		return
 	}

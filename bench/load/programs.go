@@ -12,10 +12,10 @@ import (
 
 const (
 	// pollRenewals is how often a load process checks which programs have renewed their seats.
-	pollRenewals = 500 * time.Millisecond
+	pollRenewals = 100 * time.Millisecond
 	// exitAtOnce is how many simulated programs in one process exit at the same time. exitTime limits how long all
 	// programs together may take to exit.
-	exitAtOnce, exitTime = 16, 3 * time.Minute
+	exitAtOnce, exitTime = 64, 3 * time.Minute
 )
 
 // Program is a simulated program that holds one seat and renews its lease in the background. Each Program has a
@@ -29,6 +29,12 @@ type Program interface {
 	Confirm(ctx context.Context) error
 	// Exit releases the seat and closes the connection.
 	Exit(ctx context.Context)
+}
+
+// Scheduled is implemented by a Program that knows when it will send its next heartbeat.
+type Scheduled interface {
+	// UntilHeartbeat returns the time until the next heartbeat is due. The result is negative if it is overdue.
+	UntilHeartbeat() time.Duration
 }
 
 // System starts simulated programs that use the system under test. The methods of System, Program and Caller must time
@@ -67,6 +73,8 @@ type outcome struct {
 	Errors    map[string]int64
 	// Example is the message of one of the errors.
 	Example string
+	// LongestDelay is the longest time from when a heartbeat was due until it had succeeded.
+	LongestDelay time.Duration
 }
 
 func (o *outcome) note(took time.Duration, err error) {
@@ -204,8 +212,11 @@ func (p *programs) renewals(ctx context.Context, o order, result *outcome) {
 	began := time.Now()
 	// Overestimate the old deadline by reading the clock after Remaining. The loop below underestimates the new
 	// deadline by reading the clock first, so a delay between the two calls is never mistaken for a renewal.
-	waiting := map[Program]time.Time{}
+	waiting, due := map[Program]time.Time{}, map[Program]time.Time{}
 	for _, h := range p.holders {
+		if s, ok := h.(Scheduled); ok {
+			due[h] = time.Now().Add(s.UntilHeartbeat())
+		}
 		remaining := h.Remaining()
 		waiting[h] = time.Now().Add(remaining + pollRenewals)
 	}
@@ -216,6 +227,9 @@ func (p *programs) renewals(ctx context.Context, o order, result *outcome) {
 				result.note(0, err)
 			} else if remaining := h.Remaining(); remaining > 0 && now.Add(remaining).After(deadline) {
 				result.note(now.Sub(began), nil)
+				if at, ok := due[h]; ok {
+					result.LongestDelay = max(result.LongestDelay, now.Sub(at))
+				}
 			} else {
 				continue
 			}

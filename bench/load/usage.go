@@ -25,7 +25,13 @@ type Interval struct {
 	nodes []nodeUse
 	// loopback is the traffic on the loopback interface in bytes per second, or 0 if it is unknown.
 	loopback float64
+	// kernel is sampled at the start of the period.
+	kernel kernelUse
 }
+
+// kernelUse holds the size of the kernel's data structures in bytes, and the number of TCP sockets. Both are 0 if they
+// are unknown.
+type kernelUse struct{ memory, sockets float64 }
 
 // nodeUse holds a node's mean CPU use during a period, and the node's memory use and connection count at the end of the
 // period.
@@ -33,6 +39,7 @@ type nodeUse struct{ cores, memory, connections float64 }
 
 // Watch measures the cluster for the duration d.
 func (c Cluster) Watch(ctx context.Context, d time.Duration) (Interval, error) {
+	kernel := sampleKernel() // first, because listing a process's sockets also uses kernel memory
 	before, err := c.sample(ctx)
 	if err != nil {
 		return Interval{}, err
@@ -42,7 +49,7 @@ func (c Cluster) Watch(ctx context.Context, d time.Duration) (Interval, error) {
 		return Interval{}, ctx.Err()
 	}
 	seconds := time.Since(began).Seconds()
-	in := Interval{loopback: (loopbackBytes() - sent) / seconds}
+	in := Interval{loopback: (loopbackBytes() - sent) / seconds, kernel: kernel}
 	after, err := c.sample(ctx)
 	for i, u := range after {
 		in.nodes = append(in.nodes, nodeUse{(u.CPU - before[i].CPU).Seconds() / seconds, u.Memory, float64(u.Connections)})
@@ -99,6 +106,12 @@ func CPUPerProgram(node string) string { return "CPU per program, " + node }
 // ConnectionsPerProgram names the report value for the connections that each program keeps open to a node.
 func ConnectionsPerProgram(node string) string { return "connections per program, " + node }
 
+// ValueSocketMemory names the report value for the kernel memory that each TCP socket adds on this machine.
+const ValueSocketMemory = "kernel memory per socket"
+
+// ValueLeaderCores names the report value for the leader's total CPU use while the programs hold their seats.
+const ValueLeaderCores = "cores of the leader while the programs hold seats"
+
 // reportCost adds the cluster's resource use per program to r, after subtracting the use of the idle cluster.
 func (in Interval) reportCost(r *Report, idle Interval, leader int, programs int64) {
 	perProgram := func(name string, added nodeUse) {
@@ -121,4 +134,6 @@ func (in Interval) reportCost(r *Report, idle Interval, leader int, programs int
 		perProgram(name, added)
 	}
 	perProgram(AllNodes, all)
+	r.Add(ValueLeaderCores, in.nodes[leader].cores, "cores")
+	r.Add(ValueSocketMemory, (in.kernel.memory-idle.kernel.memory)/(in.kernel.sockets-idle.kernel.sockets), "bytes")
 }

@@ -45,6 +45,26 @@ func loopbackBytes() (n float64) {
 	return n
 }
 
+// sampleKernel returns the kernel's slab memory and the number of TCP sockets in this network namespace.
+func sampleKernel() (k kernelUse) {
+	_, _ = fmt.Sscanf(procField("/proc/meminfo", "Slab"), "%f kB", &k.memory)
+	k.memory *= 1024
+	_, _ = fmt.Sscanf(procField("/proc/self/net/sockstat", "TCP"), "inuse %f", &k.sockets)
+	return k
+}
+
+// Freeze stops a process with SIGSTOP until resume is called.
+func Freeze(pid int) (resume func() error, err error) {
+	if pid < 1 {
+		return nil, fmt.Errorf("%d is not a valid process ID", pid)
+	}
+	return func() error { return unix.Kill(pid, unix.SIGCONT) }, unix.Kill(pid, unix.SIGSTOP)
+}
+
+// NodeHost returns the loopback address of node i. Each node has its own address, because clients resume a TLS session
+// only with the host that issued it. With a shared address, they would skip handshakes that a real site needs.
+func NodeHost(i int) string { return fmt.Sprintf("127.0.0.%d", 11+i) }
+
 // LoopbackDialer returns a dialer for program i that connects from one of 64 loopback addresses. A single source
 // address has only about 28,000 ports, and finding a free one becomes slow when half of them are in use.
 func LoopbackDialer(i int) *net.Dialer {

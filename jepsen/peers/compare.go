@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -75,16 +76,23 @@ func compare(ctx context.Context, args []string) error {
 		return err
 	}
 	all := saved{}
-	if *resume {
-		*from = *keep
-	}
-	if *from != "" {
-		if err := all.read(*from); err != nil {
-			return err
+	measuring := *from == "" || *resume
+	switch {
+	case *resume:
+		err = all.read(*keep)
+	case *from != "":
+		err = all.read(*from)
+	default:
+		_ = all.read(*keep) // keep the results of the other sections, if there are any
+		for _, s := range chosen {
+			delete(all, s.name)
 		}
 	}
-	for _, s := range chosen {
-		if *from == "" || *resume {
+	if err != nil {
+		return err
+	}
+	complete := func(s section) error {
+		if measuring {
 			if all[s.name] == nil {
 				all[s.name] = &results{Quick: *quick, Single: map[string][]*load.Report{}}
 			}
@@ -94,13 +102,25 @@ func compare(ctx context.Context, args []string) error {
 			}
 		}
 		if all[s.name] == nil {
-			return fmt.Errorf("%s has no results for the section %s; choose its sections with -sections", *from, s.name)
+			return fmt.Errorf("%s has no results for it; choose the sections with -sections", *from)
 		}
-		// Write each section to the page immediately, so that a later failure does not lose the section.
-		if err := publish(s, all[s.name], *out, *plots); err != nil {
-			return err
+		return publish(s, all[s.name], *out, *plots)
+	}
+	var failed []string
+	for _, s := range chosen {
+		err := complete(s)
+		if ctx.Err() != nil {
+			return errors.Join(ctx.Err(), err)
+		}
+		if err != nil {
+			c.progress("the section %s failed: %v", s.name, err)
+			failed = append(failed, s.name)
+			continue
 		}
 		fmt.Printf("Wrote the section %s of %s\n", s.name, *out)
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("these sections failed and keep their old text: %s; use -resume to repeat only the missing measurements", strings.Join(failed, ", "))
 	}
 	return nil
 }
@@ -138,8 +158,11 @@ func (c *comparison) run(ctx context.Context, s section, keep func() error) erro
 		}
 		c.progress("%s: %s", s.name, each.name)
 		report, err := c.measure(ctx, each.args)
-		if err != nil {
+		if report == nil {
 			return err
+		}
+		if err != nil {
+			c.progress("warning: %v", err) // the page shows the refused requests and lost seats
 		}
 		r.Single[each.name] = append(r.Single[each.name], report)
 		if err := keep(); err != nil {
@@ -192,7 +215,8 @@ func (c *comparison) progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%6s  %s\n", time.Since(c.began).Round(time.Second), fmt.Sprintf(format, args...))
 }
 
-// measure runs one command and reads its report.
+// measure runs one command and reads its report. If the command prints a report and then fails, for example because a
+// program lost its seat, measure returns both the report and the error.
 func (c *comparison) measure(ctx context.Context, args []string) (*load.Report, error) {
 	line := strings.Join(append([]string{filepath.Base(args[0])}, args[1:]...), " ")
 	if !slices.Contains(c.results.Commands, line) {
@@ -208,17 +232,17 @@ func (c *comparison) measure(ctx context.Context, args []string) (*load.Report, 
 	began := time.Now()
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", line, err, strings.TrimSpace(stderr.String()))
+	out, failure := cmd.Output()
+	if failure != nil {
+		failure = fmt.Errorf("%s: %w: %s", line, failure, strings.TrimSpace(stderr.String()))
 	}
 	c.results.Took += time.Since(began)
 	r := &load.Report{}
 	if err := json.Unmarshal(out, r); err != nil {
-		return nil, fmt.Errorf("%s: %w", line, err)
+		return nil, cmp.Or(failure, fmt.Errorf("%s: %w", line, err))
 	}
 	if r.Schema != load.Schema {
-		return nil, errors.New(line + ": the report has the unsupported schema " + r.Schema)
+		return nil, cmp.Or(failure, errors.New(line+": the report has the unsupported schema "+r.Schema))
 	}
 	if args[0] == c.seatkeeper {
 		if before := c.results.Version; before != "" && before != r.Version {
@@ -226,5 +250,5 @@ func (c *comparison) measure(ctx context.Context, args []string) (*load.Report, 
 		}
 		c.results.Version = r.Version
 	}
-	return r, nil
+	return r, failure
 }

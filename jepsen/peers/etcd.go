@@ -47,7 +47,7 @@ func etcdMember(ctx context.Context, args []string) error {
 	cfg.Name, cfg.Dir, cfg.InitialCluster, cfg.LogLevel = *name, *dir, *cluster, "error"
 	clientURL, peerURL := url.URL{Scheme: scheme(*certs), Host: *client}, url.URL{Scheme: scheme(*certs), Host: *peer}
 	if *certs != "" {
-		cfg.ClientTLSInfo, cfg.PeerTLSInfo = memberTLS(*certs), memberTLS(*certs)
+		cfg.ClientTLSInfo, cfg.PeerTLSInfo = memberTLS(*certs, *name), memberTLS(*certs, *name)
 		cfg.ClientTLSInfo.TrustedCAFile = "" // otherwise etcd requires client certificates
 		// etcd recommends a separate port for HTTP. If HTTP and gRPC share a TLS port, etcd serves gRPC more slowly.
 		cfg.ListenClientHttpUrls = []url.URL{{Scheme: "https", Host: *web}}
@@ -67,6 +67,8 @@ func etcdMember(ctx context.Context, args []string) error {
 	}
 }
 
+func memberName(i int) string { return fmt.Sprintf("m%d", i+1) }
+
 func scheme(certs string) string {
 	if certs == "" {
 		return "http"
@@ -77,18 +79,18 @@ func scheme(certs string) string {
 // startMembers starts three etcd servers with their data in dir. The certs argument is the directory of the TLS
 // certificates, or empty to disable TLS.
 func startMembers(ctx context.Context, dir, certs string) (*etcd, error) {
-	addresses, err := freeAddresses(3 * members)
-	if err != nil {
-		return nil, err
-	}
-	e := &etcd{endpoints: addresses[:members], certs: certs}
-	peers, web := addresses[members:2*members], addresses[2*members:]
-	var initial []string
-	for i, p := range peers {
-		initial = append(initial, fmt.Sprintf("m%d=%s://%s", i+1, scheme(certs), p))
+	e := &etcd{certs: certs}
+	var peers, web, initial []string
+	for i := range members {
+		free, err := freeAddresses(load.NodeHost(i), 3)
+		if err != nil {
+			return nil, err
+		}
+		e.endpoints, peers, web = append(e.endpoints, free[0]), append(peers, free[1]), append(web, free[2])
+		initial = append(initial, fmt.Sprintf("%s=%s://%s", memberName(i), scheme(certs), peers[i]))
 	}
 	for i := range members {
-		name := fmt.Sprintf("m%d", i+1)
+		name := memberName(i)
 		p, err := self(dir, name, "etcd-member", "-name", name, "-dir", filepath.Join(dir, name), "-certs", certs,
 			"-client", e.endpoints[i], "-http", web[i], "-peer", peers[i], "-cluster", strings.Join(initial, ","))
 		if err != nil {

@@ -10,7 +10,6 @@ import (
 // package bench checks that the reports contain them.
 const (
 	rowFailover       = "failover"
-	valueSteadyCores  = "cores of the leader, heartbeat unary, 64 clients"
 	valueAloneRatio   = "checkout alone / bare steps (medians)"
 	valueAloneSum     = "the bare steps, each in a loop of its own (sum of medians)"
 	valueAlive        = "cores of the leader, heartbeats of all leases, batched"
@@ -148,6 +147,5 @@ func (r *results) growthFigures() []figure {
 		{"Resident memory of the largest node (GB)", value(valueRSS, 1e9)},
 		{"Pause of the state machine for a snapshot (ms)", value(valueSnapshot, 1)},
 		{"Leader CPU for the batched heartbeats of all sessions (cores)", value(valueAlive, 1)},
-		{fmt.Sprintf("Leader CPU for the unary heartbeats of %.0f sessions (cores)", r.setting("steady", "sessions")), r.single("steady", valueSteadyCores, 1)},
 	}
 }

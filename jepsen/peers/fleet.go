@@ -150,7 +150,7 @@ func dialEtcd(certs string, endpoints ...string) (*clientv3.Client, error) {
 		Logger: zap.NewNop()} // otherwise each failed attempt is logged while the members start
 	if certs != "" {
 		var err error
-		if cfg.TLS, err = (transport.TLSInfo{TrustedCAFile: memberTLS(certs).TrustedCAFile}).ClientConfig(); err != nil {
+		if cfg.TLS, err = (transport.TLSInfo{TrustedCAFile: caFile(certs)}).ClientConfig(); err != nil {
 			return nil, err
 		}
 	}

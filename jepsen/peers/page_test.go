@@ -124,19 +124,62 @@ func fleetReport(starts, bytes, micros float64) *load.Report {
 	return r
 }
 
-func TestFleetSectionComparesAndDerivesSizing(t *testing.T) {
+func TestFleetSectionComparesWithEtcd(t *testing.T) {
 	r := &results{Rounds: []map[string]*load.Report{{runFleet: fleetReport(900, 30_000, 8), runEtcdFleet: fleetReport(600, 60_000, 4)}}}
 	text := string(page(saved{"fleet": r}, "", "bench"))
 	for _, want := range []string{
 		"| Maximum program starts per second | 900 | 600 | 1.50 |",
 		"| Memory per program, leader (KB) | 30.0 | 60.0 | 0.50 |",
-		"| 10000 | 350 | 0.08 |",
-		"| Storm: elections | unknown |",
+		"| Elections | unknown |",
 		"could not create a network namespace",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("want %q in\n%s", want, text)
 		}
+	}
+}
+
+func TestSizingSaysWhichRowsAreExtrapolated(t *testing.T) {
+	site := &load.Report{Settings: map[string]string{"rate": fullPlan.siteRate}}
+	site.Add(coresOfRow+rowSite, 0.35, "cores")
+	for rate := range strings.SplitSeq(fullPlan.siteSteps, ",") {
+		site.Add(coresOfRow+strings.Replace(rowStepFormat, "%g", rate, 1), 0.14, "cores")
+	}
+	fleet := fleetReport(0, 36_000, 0)
+	fleet.Settings = map[string]string{"profile": "default"}
+	fleet.Rows = append(fleet.Rows, load.Row{Name: load.RowHold, Count: 15_000})
+	fleet.Add(load.ValueSocketMemory, 4000, "bytes")
+	fleet.Add(load.ValueLeaderCores, 0.21, "cores")
+	r := &results{Single: map[string][]*load.Report{runSite: {site}, runLargeFleet: {fleet}}}
+	text := string(page(saved{"site": r}, "", "bench"))
+	for want, times := range map[string]int{
+		"| `default` | 15000 | 420 | 0.21 | 500 | measured with separate programs | 650 | measured |": 1,
+		"| `lan` | 10000 | 1120 | 0.14 | 125 | measured at this rate | 450 | extrapolated |":          1,
+		"| `default` | 100000 | 2800 | 0.35 | 125 | measured at this rate | 4050 | extrapolated |":    1,
+		"| `ci` | 100000 | 16800 | 2.10 | 125 | extrapolated | 4050 | extrapolated |":                 1,
+		"| measured at this rate |": 6,
+		"%!":                        0,
+	} {
+		if strings.Count(text, want) != times {
+			t.Errorf("want %q %d times in\n%s", want, times, text)
+		}
+	}
+}
+
+func TestAFailedSectionDoesNotLoseTheOthers(t *testing.T) {
+	dir := t.TempDir()
+	binary, out := filepath.Join(dir, "seatkeeper"), filepath.Join(dir, "page.md")
+	script := `#!/bin/sh
+[ "$2" = million ] || exit 1
+echo '{"schema": "` + load.Schema + `", "settings": {"leases": "77"}}'
+`
+	if err := os.WriteFile(binary, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	err := compare(t.Context(), []string{"-seatkeeper", binary, "-sections", "failover,leases", "-out", out, "-plots", dir, "-keep", filepath.Join(dir, "results.json")})
+	text, _ := os.ReadFile(out)
+	if err == nil || !strings.Contains(err.Error(), "failover") || !strings.Contains(string(text), "77 leases are active") {
+		t.Errorf("got %v and\n%s\nwant an error for the failover section, and the leases section on the page", err, text)
 	}
 }
 

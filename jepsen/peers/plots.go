@@ -1,165 +1,127 @@
 package main
 
 import (
+	"bytes"
 	"errors"
-	"image/color"
-	"math"
+	"fmt"
+	"html"
 	"os"
 	"path/filepath"
-	"strconv"
-
-	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/plotter"
-	"gonum.org/v1/plot/vg"
-	"gonum.org/v1/plot/vg/draw"
-	"gonum.org/v1/plot/vg/vgsvg"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-const plotWidth, plotHeight = 8 * vg.Inch, 4 * vg.Inch
+// The dimensions of a chart, in pixels. The labels are to the left of the bars, and the values are to the right.
+const (
+	chartWidth, margin    = 820, 16
+	barsLeft, longestBar  = 370, 370
+	lineHeight, barHeight = 22, 16
+	baseline, textGap     = 13, 8
+)
 
-// colours is a palette for readers with color blindness (Okabe and Ito).
-var colours = []color.Color{
-	color.RGBA{0, 114, 178, 255}, color.RGBA{213, 94, 0, 255}, color.RGBA{230, 159, 0, 255},
-	color.RGBA{0, 158, 115, 255}, color.RGBA{204, 121, 167, 255}, color.RGBA{86, 180, 233, 255},
-	color.RGBA{90, 90, 90, 255}, color.RGBA{240, 228, 66, 255},
-	color.RGBA{170, 170, 170, 255},
+const ourColor, otherColor = "#0072b2", "#999999"
+
+// panel is a group of bars that share a linear scale.
+type panel struct {
+	title string
+	bars  []bar
 }
 
-// line is one line of a plot. A line holds the measurements and their positions on the x axis.
-type line struct {
-	title string
-	at    []int
-	y     []spread
+// bar shows the median of a measurement.
+type bar struct {
+	label string
+	got   spread
+	// other is true for a system other than Seatkeeper.
+	other bool
+}
+
+// drawChart writes an SVG file with labeled horizontal bars.
+func drawChart(file string, panels []panel) error {
+	var body bytes.Buffer
+	y := margin
+	text := func(x int, attributes, content string) {
+		fmt.Fprintf(&body, "<text x=\"%d\" y=\"%d\"%s>%s</text>\n", x, y+baseline, attributes, html.EscapeString(content))
+	}
+	for _, p := range panels {
+		most := 0.0
+		for _, b := range p.bars {
+			most = max(most, b.got.median())
+		}
+		if most == 0 {
+			continue
+		}
+		text(margin, ` font-weight="bold"`, p.title)
+		y += lineHeight
+		for _, b := range p.bars {
+			if len(b.got) == 0 {
+				continue
+			}
+			color := ourColor
+			if b.other {
+				color = otherColor
+			}
+			length := max(1, int(b.got.median()/most*longestBar))
+			text(barsLeft-textGap, ` text-anchor="end"`, b.label)
+			fmt.Fprintf(&body, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"%d\" fill=\"%s\"/>\n", barsLeft, y, length, barHeight, color)
+			text(barsLeft+length+textGap, "", short(b.got.median()))
+			y += lineHeight
+		}
+		y += margin
+	}
+	const frame = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" font-family="sans-serif" font-size="13">
+<rect width="%[1]d" height="%[2]d" fill="white"/>
+%[3]s</svg>
+`
+	return os.WriteFile(file, fmt.Appendf(nil, frame, chartWidth, y, &body), 0o644)
+}
+
+func drawFleet(r *results, dir string) error {
+	var programs, idle []panel
+	for _, row := range r.programRows() {
+		programs = append(programs, panel{row.what, []bar{{"Seatkeeper", row.of(runFleet), false}, {"etcd", row.of(runEtcdFleet), true}}})
+	}
+	for _, row := range r.idleRows() {
+		idle = append(idle, panel{row.what, []bar{
+			{"Seatkeeper, election timeout 200 ms (default)", row.of(runFleet), false},
+			{"Seatkeeper, election timeout 1 s", row.of(runEqualTimeout), false},
+			{"etcd, election timeout 1 s (default)", row.of(runEtcdFleet), true}}})
+	}
+	return errors.Join(drawChart(filepath.Join(dir, "programs.svg"), programs), drawChart(filepath.Join(dir, "idle.svg"), idle))
 }
 
 func drawThroughput(r *results, dir string) error {
-	for _, each := range []struct {
-		file, title, y string
-		list           []series
-		f              field
-	}{
-		{"cycles.svg", "Durable checkout and check-in", "cycles/s", cycles, perSecond},
-		{"latency.svg", "p99 cycle latency", "ms", cycles, func(r load.Row) float64 { return r.Latency.P99 / 1000 }},
-		{"heartbeats.svg", "Heartbeats", "sessions renewed/s", heartbeats, perSecond},
-	} {
-		clients := r.clients(each.list...)
-		var names []string
-		for _, n := range clients {
-			names = append(names, strconv.Itoa(n))
-		}
-		var lines []line
-		for _, s := range each.list {
-			l := line{title: s.title}
-			for i, n := range clients {
-				if v := r.of(s, n, each.f); len(v) > 0 && v.median() > 0 {
-					l.at, l.y = append(l.at, i), append(l.y, v)
-				}
-			}
-			lines = append(lines, l)
-		}
-		if err := drawLines(filepath.Join(dir, each.file), each.title, "clients", each.y, names, lines); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(
+		drawChart(filepath.Join(dir, "cycles.svg"), r.byClients("Cycles per second", cycles, perSecond, 1)),
+		drawChart(filepath.Join(dir, "latency.svg"), r.byClients("p99 cycle latency (ms)", cycles, p99, 1e-3)),
+		drawChart(filepath.Join(dir, "heartbeats.svg"), r.byClients("Sessions renewed per second", heartbeats, perSecond, 1)))
 }
 
-// drawSurge plots the latency of the low-traffic tenant under each kind of competing load.
+// byClients returns one panel for each number of clients.
+func (r *results) byClients(title string, list []series, f field, scale float64) (panels []panel) {
+	for _, n := range r.clients(list...) {
+		p := panel{title: title + ", " + count(n)}
+		for _, s := range list {
+			p.bars = append(p.bars, bar{s.title, r.of(s, n, f).scaled(scale), !strings.HasPrefix(s.title, "Seatkeeper")})
+		}
+		panels = append(panels, p)
+	}
+	return panels
+}
+
+// drawSurge draws the latency of the low-traffic tenant under each kind of competing load.
 func drawSurge(r *results, dir string) error {
-	reports := r.Single["surge"]
-	if len(reports) == 0 {
-		return nil
-	}
-	var lines []line
-	for _, each := range []struct{ row, title string }{
-		{"quiet tenant alone", "no competing load"},
-		{"quiet tenant beside polite ones", "SDK clients, which honor Retry-After"},
-		{"quiet tenant beside rude ones", "clients that retry immediately"},
-		{"quiet tenant beside streamed ones", "clients that retry immediately on shared streams"},
-	} {
-		l := line{title: each.title}
-		for i, f := range []field{p50, p90, p95, p99, func(row load.Row) float64 { return row.Latency.Max }} {
-			if ms := r.singleRow("surge", each.row, f, 1000); ms.median() > 0 {
-				l.at, l.y = append(l.at, i), append(l.y, ms)
-			}
+	latency := func(title string, f func(load.Row) float64) panel {
+		p := panel{title: title + " cycle latency of the quiet tenant (ms)"}
+		for _, each := range []struct{ row, label string }{
+			{"quiet tenant alone", "No competing load"},
+			{"quiet tenant beside polite ones", "SDK clients, which honor Retry-After"},
+			{"quiet tenant beside rude ones", "Clients that retry immediately"},
+			{"quiet tenant beside streamed ones", "Clients that retry immediately on shared streams"},
+		} {
+			p.bars = append(p.bars, bar{label: each.label, got: r.singleRow("surge", each.row, f, 1000)})
 		}
-		if len(l.at) > 0 {
-			lines = append(lines, l)
-		}
+		return p
 	}
-	return drawLines(filepath.Join(dir, "surge.svg"), "Latency of a quiet tenant under competing load", "percentile of cycle latency", "ms",
-		[]string{"p50", "p90", "p95", "p99", "max"}, lines)
+	return drawChart(filepath.Join(dir, "surge.svg"), []panel{latency("Median", p50), latency("p99", p99)})
 }
-
-// drawLines draws one plot. The y axis is logarithmic, because the rates differ by orders of magnitude.
-func drawLines(file, title, xTitle, yTitle string, names []string, lines []line) error {
-	p := plot.New()
-	p.Title.Padding = vg.Points(6)
-	p.Title.Text, p.X.Label.Text, p.Y.Label.Text = title, xTitle, yTitle
-	p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
-	p.NominalX(names...)
-	p.X.Min, p.X.Max = -0.3, float64(len(names))-0.7
-	// Put the legend on the left, so that its text still fits if the SVG viewer uses a wider font.
-	p.Legend.Top, p.Legend.Left = false, true
-	p.Legend.XOffs, p.Legend.Padding = vg.Points(4), vg.Points(2)
-	grid := plotter.NewGrid()
-	grid.Vertical.Color = nil
-	grid.Horizontal.Color = color.Gray{190}
-	p.Add(grid)
-	least := math.Inf(1)
-	for i, l := range lines {
-		if len(l.at) == 0 {
-			continue
-		}
-		points := &spreadPoints{}
-		for k, at := range l.at {
-			// Offset the lines slightly, so that their error bars do not overlap.
-			points.add(float64(at)+0.03*(float64(i)-float64(len(lines)-1)/2), l.y[k])
-			least = min(least, points.low(k))
-		}
-		drawn, dots, err := plotter.NewLinePoints(points)
-		if err != nil {
-			return err
-		}
-		whiskers, err := plotter.NewYErrorBars(points)
-		if err != nil {
-			return err
-		}
-		c := colours[i%len(colours)]
-		drawn.Color, dots.Color, whiskers.Color = c, c, c
-		drawn.Width, dots.Shape, dots.Radius = vg.Points(1.5), draw.CircleGlyph{}, vg.Points(3)
-		p.Add(drawn, dots, whiskers)
-		p.Legend.Add(l.title, drawn, dots)
-	}
-	// Leave room for the legend below the lines.
-	p.Y.Min = least / math.Pow(2, 1+float64(len(lines)))
-	canvas := vgsvg.New(plotWidth, plotHeight)
-	const margin = 8
-	p.Draw(draw.Crop(draw.New(canvas), margin, -margin, margin, -margin))
-	f, err := os.Create(file)
-	if err != nil {
-		return err
-	}
-	_, err = canvas.WriteTo(f)
-	return errors.Join(err, f.Close())
-}
-
-// spreadPoints holds medians, with error bars from the minimum to the maximum.
-type spreadPoints struct {
-	plotter.XYs
-	plotter.YErrors
-}
-
-func (s *spreadPoints) add(x float64, y spread) {
-	m := y.median()
-	low, high := m, m
-	for _, v := range y {
-		low, high = min(low, v), max(high, v)
-	}
-	s.XYs = append(s.XYs, plotter.XY{X: x, Y: m})
-	s.YErrors = append(s.YErrors, struct{ Low, High float64 }{m - low, high - m})
-}
-
-func (s *spreadPoints) low(i int) float64 { return s.XYs[i].Y - s.YErrors[i].Low }

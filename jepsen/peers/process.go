@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"syscall"
 	"time"
 )
@@ -103,16 +102,16 @@ func waitReady(ctx context.Context, list []*process, check func(context.Context)
 	}
 }
 
-// freeAddresses returns n loopback addresses with unused ports.
-func freeAddresses(n int) ([]string, error) {
+// freeAddresses returns n addresses of a host, with unused ports.
+func freeAddresses(host string, n int) ([]string, error) {
 	var list []string
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 		if err != nil {
 			return nil, err
 		}
 		defer l.Close() // keep all listeners open until the end, so that the ports differ
-		list = append(list, net.JoinHostPort("127.0.0.1", strconv.Itoa(l.Addr().(*net.TCPAddr).Port)))
+		list = append(list, l.Addr().String())
 	}
 	return list, nil
 }

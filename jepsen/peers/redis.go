@@ -39,7 +39,7 @@ func startRedis(ctx context.Context, o options) (*peer, error) {
 	if err != nil {
 		return nil, err
 	}
-	free, err := freeAddresses(1)
+	free, err := freeAddresses("127.0.0.1", 1)
 	if err != nil {
 		return nil, err
 	}

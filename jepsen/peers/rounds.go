@@ -66,9 +66,9 @@ type field func(load.Row) float64
 
 func perSecond(r load.Row) float64 { return r.PerSecond }
 func p50(r load.Row) float64       { return r.Latency.P50 }
-func p90(r load.Row) float64       { return r.Latency.P90 }
 func p95(r load.Row) float64       { return r.Latency.P95 }
 func p99(r load.Row) float64       { return r.Latency.P99 }
+func longest(r load.Row) float64   { return r.Latency.Max }
 
 // series identifies a row in a benchmark's report, and gives the row a title for tables and plots.
 type series struct {
@@ -169,7 +169,7 @@ var (
 	redisOne   = series{"Redis, appendfsync always", runRedis, "cycle"}
 	cycles     = []series{sdk, ours, etcdEach, etcdOnce, etcdAll, redisOne}
 	beatsOurs  = []series{{"Seatkeeper, unary", runHeartbeat, "heartbeat unary"}, {"Seatkeeper, streams", runHeartbeat, "heartbeat stream"}, {"Seatkeeper, 100 sessions per message", runHeartbeat, "heartbeat batch"}, {"Seatkeeper, streams of 100 sessions per message", runHeartbeat, "heartbeat stream-batch"}}
-	beatsEtcd  = []series{{"etcd KeepAlive, unary, NOT replicated", runEtcd, "heartbeat unary"}, {"etcd KeepAlive, unary, all members, NOT replicated", runEtcd, "heartbeat unary, all members"}, {"etcd KeepAlive, streams, NOT replicated", runEtcd, "heartbeat stream"}}
+	beatsEtcd  = []series{{"etcd KeepAlive, unary, not replicated", runEtcd, "heartbeat unary"}, {"etcd KeepAlive, unary, all members, not replicated", runEtcd, "heartbeat unary, all members"}, {"etcd KeepAlive, streams, not replicated", runEtcd, "heartbeat stream"}}
 	heartbeats = slices.Concat(beatsOurs, beatsEtcd)
 )
 

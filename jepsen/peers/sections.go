@@ -34,7 +34,8 @@ type command struct {
 
 // sections lists the sections in the order of the page.
 var sections = []section{
-	{"fleet", (*comparison).fleet, (*markdown).fleet, nil},
+	{"site", (*comparison).site, (*markdown).site, nil},
+	{"fleet", (*comparison).fleet, (*markdown).fleet, drawFleet},
 	{"throughput", (*comparison).throughput, (*markdown).throughput, drawThroughput},
 	{"failover", (*comparison).failover, (*markdown).failover, nil},
 	{"fairness", (*comparison).fairness, (*markdown).fairness, drawSurge},
@@ -59,15 +60,22 @@ func chooseSections(list string) ([]section, error) {
 	return slices.DeleteFunc(slices.Clone(sections), func(s section) bool { return !slices.Contains(names, s.name) }), nil
 }
 
+// Names of the benchmarks of the site section.
+const (
+	runSite       = "site"
+	runLargeFleet = "large fleet"
+)
+
 // Names of the benchmarks that run in each round.
 const (
-	runFleet     = "fleet"
-	runEtcdFleet = "etcd, fleet"
-	runCycle     = "cycle"
-	runSDK       = "cycle, Go SDK"
-	runHeartbeat = "heartbeat"
-	runEtcd      = "etcd"
-	runRedis     = "redis"
+	runEqualTimeout = "idle, election timeout of etcd"
+	runFleet        = "fleet"
+	runEtcdFleet    = "etcd, fleet"
+	runCycle        = "cycle"
+	runSDK          = "cycle, Go SDK"
+	runHeartbeat    = "heartbeat"
+	runEtcd         = "etcd"
+	runRedis        = "redis"
 )
 
 // plan holds the sizes and durations of the benchmarks.
@@ -81,32 +89,50 @@ type plan struct {
 	singleTime         string // for each step of the Seatkeeper-only benchmarks
 	surgeTime          string // for each step of the surge benchmark
 
-	kills, leases, fall        string
-	steadyRate, steadySessions string
-	expiryLife                 string
+	kills, leases, fall string
+	expiryLife          string
 
 	programs, startRate                   string
 	idleTime, holdTime, startTime         string
-	reconnectProfile                      string
 	stormHolders, stormCallers, stormTime string
+
+	// siteSteps lists the heartbeat rates that the page needs, apart from siteRate. See smallSiteRate and profiles.
+	siteSessions, siteRate, siteTime, freezeTime string
+	siteSteps, stepTime                          string
+	largePrograms, largeRate, largeProfile       string
 }
 
 var (
-	// In a full run, the simulated programs start over 36 s, which is the mean heartbeat interval of the default
-	// profile. The programs' heartbeats are therefore spread evenly while CPU use is measured.
+	// In a full run, the simulated programs start over a multiple of 36 s, which is the mean heartbeat interval of the
+	// default profile. The programs' heartbeats are therefore spread evenly while CPU use is measured. The start rates
+	// are low enough for a slow machine with two cores.
 	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "4s", warmup: "1s", beatTime: "3s", beatWarm: "1s", probe: "1500ms",
-		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", steadySessions: "100000", steadyRate: "2500", singleTime: "10s", surgeTime: "10s", expiryLife: "30s",
-		programs: "5000", startRate: "140", idleTime: "20s", holdTime: "40s", startTime: "5s", reconnectProfile: "default",
-		stormHolders: "500", stormCallers: "3000", stormTime: "45s"}
+		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", singleTime: "10s", surgeTime: "10s", expiryLife: "30s",
+		programs: "5000", startRate: "70", idleTime: "20s", holdTime: "40s", startTime: "5s",
+		stormHolders: "500", stormCallers: "3000", stormTime: "45s",
+		siteSessions: "100000", siteRate: "2800", siteTime: "5m", freezeTime: "1m", siteSteps: "112,140,280,1120,1680", stepTime: "15s",
+		largePrograms: "15000", largeRate: "52", largeProfile: "default"}
 	quickPlan = plan{rounds: 2, clients: "1,64", beatCount: "64", duration: "1500ms", warmup: "500ms", beatTime: "1500ms", beatWarm: "500ms", probe: "500ms",
-		sessions: "2000", kills: "5", leases: "50000", fall: "10000", steadySessions: "5000", steadyRate: "125", singleTime: "2s", surgeTime: "1s", expiryLife: "10s",
-		programs: "200", startRate: "100", idleTime: "2s", holdTime: "2s", startTime: "1500ms", reconnectProfile: "ci",
-		stormHolders: "50", stormCallers: "100", stormTime: "2s"}
+		sessions: "2000", kills: "5", leases: "50000", fall: "10000", singleTime: "2s", surgeTime: "1s", expiryLife: "10s",
+		programs: "200", startRate: "100", idleTime: "2s", holdTime: "2s", startTime: "1500ms",
+		stormHolders: "50", stormCallers: "100", stormTime: "2s",
+		siteSessions: "500", siteRate: "280", siteTime: "4s", freezeTime: "1s", siteSteps: "112,140", stepTime: "1s",
+		largePrograms: "200", largeRate: "100", largeProfile: "ci"}
 )
 
 // ours returns the command line of one of Seatkeeper's benchmarks.
 func (c *comparison) ours(bench string, args ...string) []string {
 	return append([]string{c.seatkeeper, "bench", bench, "-o", "json"}, args...)
+}
+
+func (c *comparison) site() schedule {
+	p := c.plan
+	return schedule{isolated: true, single: []command{
+		{runSite, c.ours("site", "--sessions", p.siteSessions, "--rate", p.siteRate, "--duration", p.siteTime, "--round-trip", "50ms",
+			"--freeze", p.freezeTime, "--steps", p.siteSteps, "--step-duration", p.stepTime)},
+		{runLargeFleet, c.ours("fleet", "--phases", "hold,reconnect", "--programs", p.largePrograms, "--rate", p.largeRate,
+			"--idle", "2s", "--hold", p.holdTime, "--profile", p.largeProfile)},
+	}}
 }
 
 func (c *comparison) fleet() schedule {
@@ -115,11 +141,11 @@ func (c *comparison) fleet() schedule {
 	return schedule{isolated: true,
 		single: []command{
 			{"storm", c.ours("fleet", "--phases", "storm", "--storm-holders", p.stormHolders, "--storm-callers", p.stormCallers, "--storm-duration", p.stormTime)},
-			{"reconnect", c.ours("fleet", "--phases", "reconnect", "--programs", p.programs, "--rate", p.startRate, "--profile", p.reconnectProfile)},
 		},
 		round: []command{
 			{runFleet, append(c.ours("fleet", "--phases", "hold,start"), shape...)},
 			{runEtcdFleet, append([]string{c.self, "fleet"}, shape...)},
+			{runEqualTimeout, c.ours("fleet", "--phases", "hold", "--raft-timeout", "1s", "--idle", p.idleTime, "--programs", "1", "--hold", "1s")},
 		}}
 }
 
@@ -145,21 +171,18 @@ func (c *comparison) failover() schedule {
 	return schedule{single: []command{{"failover", c.ours("failover", "--kills", c.plan.kills)}}}
 }
 
-// repeats is how often the fairness and leases benchmarks run. The benchmarks are repeated because a single p99 latency
-// depends on few samples and is noisy on a shared machine.
-const repeats = 3
-
+// fairness repeats its benchmark for each round, because a single p99 latency depends on few samples.
 func (c *comparison) fairness() schedule {
 	p := c.plan
 	return schedule{single: slices.Repeat([]command{
 		{"surge", c.ours("surge", "--duration", p.surgeTime, "--warmup", p.warmup, "--server-cpus", "0", "--client-cpus", "1")},
-	}, repeats)}
+	}, p.rounds)}
 }
 
+// leases runs its benchmark once less than there are rounds, because filling the cluster takes minutes.
 func (c *comparison) leases() schedule {
 	p := c.plan
 	return schedule{single: slices.Repeat([]command{
-		{"steady", c.ours("heartbeat", "--form", "unary", "--clients", "64", "--sessions", p.steadySessions, "--rate", p.steadyRate, "--duration", p.singleTime, "--warmup", p.warmup)},
 		{"million", c.ours("million", "--leases", p.leases, "--expiring", p.fall, "--duration", p.singleTime, "--warmup", p.warmup, "--lifespan", p.expiryLife)},
-	}, repeats)}
+	}, max(1, p.rounds-1))}
 }

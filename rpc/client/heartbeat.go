@@ -116,6 +116,14 @@ func (s *Session) announce(beating bool) time.Duration {
 	return delay
 }
 
+// UntilHeartbeat returns the time until the next heartbeat of a session that holds a lease is due. The result is
+// negative while that heartbeat is in flight.
+func (s *Session) UntilHeartbeat() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.nextBeat.Sub(s.c.now())
+}
+
 func (s *Session) beatDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

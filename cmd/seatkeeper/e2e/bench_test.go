@@ -96,9 +96,21 @@ func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
 			t.Errorf("%s: nothing succeeded: %+v", name, row)
 		}
 	}
-	for _, name := range []string{bench.ValueKillElections, load.ValueIdleMemory, load.ValueIdleCPU, load.ConnectionsPerProgram(load.AllNodes)} {
+	for _, name := range []string{bench.ValueKillElections, bench.ValueOpen, bench.ValueOpenAfterKill, load.ValueLongestDelay,
+		load.ValueIdleMemory, load.ValueIdleCPU, load.ConnectionsPerProgram(load.AllNodes)} {
 		if v, _ := r.Find(name); v.Value <= 0 {
 			t.Errorf("%s: %v, want a positive value", name, v.Value)
+		}
+	}
+}
+
+func TestBenchSiteDelaysTheNodesAndServesBothTenants(t *testing.T) {
+	inFull(t)
+	r := benchReport(t, "site", "--sessions", "20", "--rate", "40", "--duration", "1s", "--freeze", "0", "--round-trip", "20ms",
+		"--steps", "20", "--step-duration", "500ms")
+	for name, want := range map[string]int64{bench.RowSiteStep(20): 10, bench.RowSite: 40, bench.RowSecondBeats: 28, bench.RowSecondCycles: 2} {
+		if row, _ := r.Row(name, 0); row.Count != want || row.Latency.Min < 20_000 {
+			t.Errorf("%s: %+v, want %d requests that each waited for a round trip", name, row, want)
 		}
 	}
 }
@@ -145,6 +157,8 @@ func TestBenchRefusesWhatItCannotDo(t *testing.T) {
 		"reconnect with --addr":        {"bench", "fleet", "--phases", "reconnect", "--addr", "127.0.0.1:1"},
 		"a server setting with --addr": {"bench", "fleet", "--connections", "5", "--addr", "127.0.0.1:1"},
 		"reconnect with one node":      {"bench", "fleet", "--nodes", "1"},
+		"a freeze beyond the run":      {"bench", "site", "--duration", "1s"},
+		"a site with --addr":           {"bench", "site", "--addr", "127.0.0.1:1"},
 		"an unknown phase":             {"bench", "fleet", "--phases", "drizzle"},
 		"an unknown profile":           {"bench", "fleet", "--profile", "moon"},
 		"no programs":                  {"bench", "fleet", "--programs", "0"},

@@ -27,6 +27,7 @@ type benchNeeds struct {
 	own     bool           // the benchmark kills servers, so it must start a new cluster
 	million *bench.Million // if set, also license the features that "bench million" uses
 	secure  bool           // the benchmark supports TLS, so a new cluster gets TLS and access tokens
+	delayed bool           // Raft messages pass through relays that can delay them
 	profile lease.Profile  // the feature's lease profile; zero means the default
 	// verdict is an optional check of the benchmark's results. If the check returns an error, the command fails.
 	verdict func(*load.Report) error
@@ -44,7 +45,7 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 	for i := range max(needs.tenants, bench.TenantsFor(needs.clients), 1) {
 		t.Tenants = append(t.Tenants, fmt.Sprintf("tenant-%d", i+1))
 	}
-	d, err := startBench(ctx, f, needs.secure)
+	d, err := startBench(ctx, f, needs)
 	if d != nil {
 		end = d.Stop
 	}
@@ -53,17 +54,21 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 	}
 	t.Addresses, t.DataDir, t.Nodes = config.SplitList(d.Address()), d.Dir, benchNodes{d}
 	t.PID = benchNodes{d}.pid
+	if needs.delayed {
+		t.SetRoundTrip = d.relays.setRoundTrip
+	}
 	if err := d.installTenants(ctx, t, needs); err != nil || !needs.secure {
 		return t, end, err
 	}
 	t.TLS, t.Token = &bench.TLSFiles{CACert: d.caCert}, d.token
+	t.ClientToken = d.clientToken
 	t.ProgramToken, err = d.clientToken(ctx, t.Tenants[0])
 	return t, end, err
 }
 
 func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, error) {
 	if needs.own {
-		return nil, cli.Usagef("this benchmark kills servers, so it cannot use --addr; omit the flag and it starts its own cluster")
+		return nil, cli.Usagef("this benchmark stops servers, so it cannot use --addr; omit the flag and it starts its own cluster")
 	}
 	t := &bench.Target{Feature: f.feature, Tenants: f.tenants, Token: a.Cfg.Client.Token}
 	if len(t.Tenants) == 0 {
@@ -84,7 +89,7 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 
 // startBench starts the servers for a benchmark. Even on error, startBench may return a cluster that the caller must
 // stop.
-func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error) {
+func startBench(ctx context.Context, f benchFlags, needs benchNeeds) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -101,7 +106,11 @@ func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error
 			return nil, err
 		}
 	}
-	d, err := NewCluster(cmp.Or(f.binary, binary), dir, f.nodes, port)
+	host := sharedHost
+	if needs.secure {
+		host = load.NodeHost
+	}
+	d, err := newCluster(cmp.Or(f.binary, binary), dir, f.nodes, port, host)
 	if err != nil {
 		if temporary {
 			os.RemoveAll(dir)
@@ -115,15 +124,20 @@ func startBench(ctx context.Context, f benchFlags, secure bool) (*Cluster, error
 	if err := d.checkPorts(); err != nil {
 		return d, err
 	}
-	if secure {
+	if needs.secure {
 		if err := d.secure(); err != nil {
+			return d, err
+		}
+	}
+	if needs.delayed {
+		if err := d.startRelays(); err != nil {
 			return d, err
 		}
 	}
 	if err := d.Start(); err != nil {
 		return d, err
 	}
-	if secure {
+	if needs.secure {
 		if err := d.bootstrapACL(ctx); err != nil {
 			return d, err
 		}

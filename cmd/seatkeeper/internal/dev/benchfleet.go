@@ -23,6 +23,7 @@ import (
 type fleetFlags struct {
 	connections     int
 	profile, binary string
+	raftTimeout     time.Duration
 }
 
 func benchFleetCommand(a *cli.App, f *benchFlags) *cobra.Command {
@@ -33,7 +34,8 @@ func benchFleetCommand(a *cli.App, f *benchFlags) *cobra.Command {
 		Short: "Measure many separate programs, each with its own TLS connection",
 		Long: `Simulate a site where every seat belongs to a separate program. Each program has its own
 Go SDK client, and therefore its own connection. Without --addr, the command starts a
-cluster with TLS, access tokens and otherwise default settings.
+cluster with TLS, access tokens and otherwise default settings. Each node has its own
+certificate and, on Linux, its own loopback address.
 
 The selected phases run in this order:
 
@@ -70,6 +72,7 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 	p.IntVar(&b.StormCallers, "storm-callers", 3000, "number of concurrent callers in the storm")
 	p.DurationVar(&b.StormDuration, "storm-duration", 45*time.Second, "duration of the storm")
 	p.IntVar(&own.connections, "connections", 0, "limits.connections of the servers (default: the server's default)")
+	p.DurationVar(&own.raftTimeout, "raft-timeout", 0, "raft.timeout of the servers (default: the server's default)")
 	p.StringVar(&own.profile, "profile", "default", "lease profile of the seats: "+strings.Join(license.ProfileNames(), ", "))
 	p.StringVar(&own.binary, "server-binary", "", "binary to run the servers with (default: this one)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -106,7 +109,7 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 
 // fleetOnRunning configures "bench fleet" to run against an existing cluster.
 func fleetOnRunning(cmd *cobra.Command, b *bench.Fleet) error {
-	for _, name := range []string{"connections", "profile", "server-binary"} {
+	for _, name := range []string{"connections", "raft-timeout", "profile", "server-binary"} {
 		if cmd.Flags().Changed(name) {
 			return cli.Usagef("--%s configures the servers that the benchmark starts, so it cannot be combined with --addr", name)
 		}
@@ -132,6 +135,12 @@ func (own fleetFlags) apply(cmd *cobra.Command, f *benchFlags, b *bench.Fleet) e
 			return cli.Usagef("--connections %d: must be 1 or more", own.connections)
 		}
 		f.settings = []string{fmt.Sprintf("SEATKEEPER_LIMITS_CONNECTIONS=%d", own.connections)}
+	}
+	if cmd.Flags().Changed("raft-timeout") {
+		if own.raftTimeout <= 0 {
+			return cli.Usagef("--raft-timeout %s: must be positive", own.raftTimeout)
+		}
+		f.settings = append(f.settings, "SEATKEEPER_RAFT_TIMEOUT="+own.raftTimeout.String())
 	}
 	if cmd.Flags().Changed("server-binary") {
 		var err error

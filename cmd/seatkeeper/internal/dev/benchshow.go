@@ -74,7 +74,7 @@ func valueText(v load.Value) string {
 		return fmt.Sprintf("%.0f bytes", v.Value)
 	case "bytes/s":
 		return fmt.Sprintf("%.0f bytes/s", v.Value)
-	case "clients", "times", "requests", "connections":
+	case "clients", "times", "requests", "connections", "leases":
 		return fmt.Sprintf("%.0f", v.Value)
 	}
 	return fmt.Sprintf("%.2f %s", v.Value, v.Unit)

@@ -38,6 +38,8 @@ type Cluster struct {
 	// caCert and token are the CA certificate's path and the admin token. Both fields are empty unless the cluster uses
 	// TLS and authentication.
 	caCert, token string
+	// relays is nil unless the nodes reach each other through relays.
+	relays *relays
 }
 
 // devVendor is the fictional vendor that signs the sample license.
@@ -80,6 +82,14 @@ const (
 // NewCluster writes the config files for a cluster of n nodes. The first node's API uses the given port. If no
 // directory is given, the cluster uses a temporary directory. Data from an earlier run in the same directory is kept.
 func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
+	return newCluster(binary, dir, n, port, sharedHost)
+}
+
+// sharedHost gives every node the same loopback address.
+func sharedHost(int) string { return "127.0.0.1" }
+
+// newCluster is like NewCluster, but node i listens on host(i).
+func newCluster(binary, dir string, n, port int, host func(i int) string) (*Cluster, error) {
 	if n < 1 || n > maxDevNodes {
 		return nil, cli.Usagef("--nodes %d: must be between 1 and %d", n, maxDevNodes)
 	}
@@ -94,7 +104,7 @@ func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
 		}
 		d.Dir, d.temporary = tmp, true
 	}
-	err := d.prepare(binary, n, port)
+	err := d.prepare(binary, n, port, host)
 	if err != nil {
 		d.removeTemporary()
 		return nil, err
@@ -102,7 +112,7 @@ func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
 	return d, nil
 }
 
-func (d *Cluster) prepare(binary string, n, port int) error {
+func (d *Cluster) prepare(binary string, n, port int, host func(i int) string) error {
 	abs, err := filepath.Abs(d.Dir)
 	if err != nil {
 		return err
@@ -126,8 +136,8 @@ func (d *Cluster) prepare(binary string, n, port int) error {
 	if err != nil {
 		return err
 	}
-	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
 	for i := range n {
+		address := func(p int) string { return net.JoinHostPort(host(i), strconv.Itoa(p)) }
 		name := fmt.Sprintf("node-%d", i+1)
 		p := port + PortsPerNode*i
 		d.Nodes = append(d.Nodes, &Node{
@@ -319,6 +329,9 @@ func (d *Cluster) Stop() error {
 			}
 			<-n.Exited
 		}
+	}
+	if d.relays != nil {
+		d.relays.stop()
 	}
 	return d.removeTemporary()
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,7 +39,12 @@ func (d *Cluster) secure() error {
 		return err
 	}
 	for _, n := range d.Nodes {
-		certPEM, keyPEM, err := certs.MintCert(ca, caKey, certs.Kind{Name: n.Name, Peer: config.Default().TLS.PeerName}, certLife, time.Now())
+		host, _, err := net.SplitHostPort(n.API)
+		if err != nil {
+			return err
+		}
+		kind := certs.Kind{Name: n.Name, Hosts: []string{host}, Peer: config.Default().TLS.PeerName}
+		certPEM, keyPEM, err := certs.MintCert(ca, caKey, kind, certLife, time.Now())
 		if err != nil {
 			return err
 		}
