@@ -291,10 +291,12 @@ func (c *Config) Validate() []Problem {
 	}
 	c.Agent.validate(bad)
 	for _, f := range fieldsOf("limits.", reflect.ValueOf(c.Limits)) {
-		automatic := f.Key == "limits.connections" && c.Limits.Connections == 0
-		if f.Value.CanInt() && f.Value.Int() < 1 && !automatic {
+		if f.Value.CanInt() && f.Value.Int() < 1 && f.Key != "limits.connections" {
 			bad(f.Key, "%d is out of range: must be at least 1", f.Value.Int())
 		}
+	}
+	if n := c.Limits.Connections; n < 0 {
+		bad("limits.connections", "%d is out of range: use 1 or more, or 0 to derive the limit from the node's memory", n)
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(c.Limits.InFlightOf)) {
 		if n := c.Limits.InFlightOf[tenant]; n < 1 {

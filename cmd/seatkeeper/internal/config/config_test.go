@@ -197,6 +197,8 @@ func TestNumbersHaveLimits(t *testing.T) {
 	}{
 		{"limits.in_flight_per_tenant", func(c *config.Config) { c.Limits.InFlightPerTenant = 0 }, false},
 		{"limits.in_flight_per_tenant", func(c *config.Config) { c.Limits.InFlightPerTenant = 1 }, true},
+		{"limits.connections", func(c *config.Config) { c.Limits.Connections = 0 }, true},
+		{"limits.connections", func(c *config.Config) { c.Limits.Connections = -1 }, false},
 		{"limits.in_flight_of.acme", func(c *config.Config) { c.Limits.InFlightOf = map[string]int{"acme": 1} }, true},
 		{"limits.in_flight_of.acme", func(c *config.Config) { c.Limits.InFlightOf = map[string]int{"acme": 0, "umbra": 1} }, false},
 		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = config.MinRaftTimeout.String() }, true},

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -69,11 +71,15 @@ func sizeText(n uint64) string {
 // nodes.
 func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 	if l := w.Limits; l.GetOpenFiles() > 0 {
-		if need := uint64(l.Connections) + diagnosis.SpareFiles; l.OpenFiles < need {
-			d.warn("limits", w.Name, fmt.Sprintf("%s can open %d files, but its %d connections need %d", w.Name, l.OpenFiles, l.Connections, need),
-				"raise the limit on open files (LimitNOFILE= in a systemd unit), or remove limits.connections so that the node chooses a value that fits")
-		} else {
-			d.ok("limits", w.Name, "%s can open %d files, enough for %d connections", w.Name, l.OpenFiles, l.Connections)
+		const raise = "raise the limit on open files, for example with LimitNOFILE=524288 in the systemd unit"
+		connections := cli.Plural(l.Connections, "connection")
+		switch need := uint64(l.Connections) + diagnosis.SpareFiles; {
+		case l.OpenFiles < need:
+			d.warn("limits", w.Name, fmt.Sprintf("%s can open %d files, but needs %d for %s", w.Name, l.OpenFiles, need, connections), raise)
+		case l.OpenFiles == need && l.Connections < rpc.DefaultConnections:
+			d.warn("limits", w.Name, fmt.Sprintf("%s can open %d files, which limits it to %s", w.Name, l.OpenFiles, connections), raise)
+		default:
+			d.ok("limits", w.Name, "%s can open %d files, enough for its limit of %s", w.Name, l.OpenFiles, connections)
 		}
 	}
 	for _, c := range w.Certificates {

@@ -25,12 +25,21 @@ const unknownMemory = math.MaxInt64
 
 // connectionLimit returns and logs the limit on API connections. A configured value of 0 selects the default.
 func connectionLimit(configured int, log hclog.Logger) int {
-	limit, source := configured, "limits.connections"
-	if configured == 0 {
-		files, _ := diagnosis.OpenFileLimits()
-		limit, source = defaultConnections(usableMemory(), files)
+	memory := usableMemory()
+	files, _ := diagnosis.OpenFileLimits()
+	fitting, scarce := defaultConnections(memory, files)
+	limit, source := fitting, scarce
+	if configured != 0 {
+		limit, source = configured, "limits.connections"
 	}
-	log.Info("connection limit", "connections", limit, "set_by", source)
+	fields := []any{"connections", limit, "set_by", source, "open_files", files}
+	if memory != unknownMemory {
+		fields = append(fields, "memory_mib", memory>>20)
+	}
+	log.Info("connection limit", fields...)
+	if limit > fitting {
+		log.Warn("limits.connections is higher than this node can hold; lower it, or remove it to get the default", "default", fitting, "set_by", scarce)
+	}
 	return limit
 }
 

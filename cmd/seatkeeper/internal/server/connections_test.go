@@ -40,4 +40,7 @@ func TestTheConnectionLimitIsLoggedWithItsSource(t *testing.T) {
 	if limit := connectionLimit(70_000, log); limit != 70_000 || !strings.Contains(out.String(), "connections=70000 set_by=limits.connections") {
 		t.Errorf("with a configured value, the limit is %d, and the log has %q", limit, out.String())
 	}
+	if warnings := strings.Count(out.String(), "higher than this node can hold"); warnings != 1 {
+		t.Errorf("%d warnings, want one for the configured value: %s", warnings, out.String())
+	}
 }

@@ -1187,7 +1187,7 @@ type ProcessLimits struct {
 	OpenFiles uint64 `protobuf:"varint,1,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
 	// The hard limit on open files. 0 if it is unknown or does not apply.
 	OpenFilesMax uint64 `protobuf:"varint,2,opt,name=open_files_max,json=openFilesMax,proto3" json:"open_files_max,omitempty"`
-	// The node's `limits.connections` setting.
+	// The node's connection limit, which is either `limits.connections` or derived from its memory and open files.
 	Connections uint32 `protobuf:"varint,3,opt,name=connections,proto3" json:"connections,omitempty"`
 	// The number of CPUs that the process may use.
 	Cpus uint32 `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`
