@@ -49,10 +49,10 @@ const (
 	// DefaultEntriesInFlight lets one entry be written to disk while the next is sent. A higher value would only
 	// make batches smaller.
 	DefaultEntriesInFlight = 2
-	// DefaultMaxQueue is how many commands may wait to be proposed. A full queue fills 16 log entries, which leaves
+	// DefaultMaxQueue is how many commands may wait to be proposed. A full queue fills 24 log entries, which leaves
 	// room for checkouts beside all the heartbeats that the API admits. In a longer queue, clients would time out before
 	// their commands were proposed.
-	DefaultMaxQueue = 16 * fsm.MaxBatch
+	DefaultMaxQueue = 24 * fsm.MaxBatch
 	// DefaultTick is how often the leader looks for expired leases, and how often it advances cluster time when the
 	// cluster is idle.
 	DefaultTick = time.Second

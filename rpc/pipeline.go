@@ -33,9 +33,9 @@ const (
 	// eight full heartbeat batches, which use 1 MiB of memory.
 	pipeSessions = 8 * lease.MaxRenewMany
 	// maxStreamedRenewals limits the heartbeats and check-ins that are in flight on all streams together. The limit is
-	// a quarter of the queue for Raft proposals. Heartbeats and check-ins over this limit wait instead of being
+	// a sixth of the queue for Raft proposals. Heartbeats and check-ins over this limit wait instead of being
 	// refused, because they request no new seats. Checkouts are limited by admission control instead.
-	maxStreamedRenewals = cluster.DefaultMaxQueue / 4
+	maxStreamedRenewals = cluster.DefaultMaxQueue / 6
 	// connPipelines limits the Pipeline streams on one connection. The limit is generous, because the clients on a
 	// connection normally share one stream.
 	connPipelines = 64

@@ -1,9 +1,12 @@
 package admission
 
-// SlotlessFactor times a tenant's limit is how many of its heartbeats and check-ins may wait for their commits without a
-// concurrency slot. By default, that is enough for 10,000 heartbeats a second with 50 ms between the nodes, and one
-// tenant can use less than half of the node's allowance.
-const SlotlessFactor = 32
+// slotlessFactor times a tenant's limit is how many of its heartbeats and check-ins may wait for their commits without a
+// concurrency slot. By default, that lets the heartbeats of 100,000 programs wait for more than a second.
+const slotlessFactor = 64
+
+// nodeSlotlessFactor times the node's limit is the same allowance for all tenants together. By default, one tenant can use
+// less than half of it.
+const nodeSlotlessFactor = 2
 
 // enterSlotless admits a request without a slot, unless its tenant or the node has too many such requests. It reports
 // whether it did. The request does not make its tenant active, because it uses no CPU time while it waits. The caller
@@ -13,7 +16,7 @@ func (a *Gate) enterSlotless(t *Ticket) bool {
 		return false
 	}
 	limits := a.limits.Load()
-	if a.allSlotless >= limits.MaxInFlight || a.slotless[t.Tenant]/SlotlessFactor >= limits.of(t.Tenant) {
+	if a.allSlotless/nodeSlotlessFactor >= limits.MaxInFlight || a.slotless[t.Tenant]/slotlessFactor >= limits.of(t.Tenant) {
 		return false
 	}
 	a.countSlotless(t.Tenant, 1)

@@ -22,7 +22,7 @@ func (d door) heartbeats(tenant string) (running []*Ticket) {
 func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 	limits := someLimits
 	limits.InFlightOf = map[string]int{"small": 2}
-	for tenant, want := range map[string]int{"usual": 32*60 + 60, "small": 32*2 + 2, UnknownTenants: limits.InFlightStrangers} {
+	for tenant, want := range map[string]int{"usual": 64*60 + 60, "small": 64*2 + 2, UnknownTenants: limits.InFlightStrangers} {
 		atDoor(t, limits, func(d door) {
 			running := d.heartbeats(tenant)
 			if len(running) != want || int(d.Traffic(tenant).InFlightKeep) != want {
@@ -42,7 +42,7 @@ func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
 	atDoor(t, limits, func(d door) {
 		flood := d.heartbeats("flood")
 		defer leaveAll(flood)
-		if want := 200 + 60; len(flood) != want {
+		if want := 2*200 + 60; len(flood) != want {
 			t.Errorf("%d heartbeats run, want %d", len(flood), want)
 		}
 		other := d.heartbeats("other")
