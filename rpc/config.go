@@ -60,7 +60,7 @@ const (
 	grpcMinPing     = 5 * time.Second        // clients that ping more often are disconnected
 	streamWindow    = 256 << 10              // flow-control window of a call; fits one chunk of a backup
 	connWindow      = 1 << 20                // flow-control window of a connection; 20 MB/s at a 50 ms RTT
-	streamWorkers   = 128                    // reusable handler goroutines; enough for two tenants at their limit
+	streamWorkers   = 512                    // reusable handler goroutines; enough for the heartbeats of a large site
 	peerDialBound   = time.Second            // short, so that a client soon tries elsewhere if the leader is down
 	peerRetry       = 500 * time.Millisecond // reconnect interval; one attempt fits within peerDialBound
 	peerPing        = 10 * time.Second       // keepalive interval between nodes; the shortest that gRPC allows
