@@ -148,7 +148,9 @@ func (f Fleet) Run(ctx context.Context, t *Target, r *load.Report) error {
 	var err error
 	run.programs, err = load.StartFleet(r, most, func() *exec.Cmd { return f.Command(ctx) }, ProgramSettings{
 		Addresses: t.Addresses, TLS: t.TLS, Token: cmp.Or(t.ProgramToken, t.Token), Tenant: t.Tenants[0], Feature: t.Feature,
-		SpreadSources: t.Nodes != nil && most > oneSourceAddress})
+		SpreadSources: t.Nodes != nil && most > oneSourceAddress,
+		// Real programs reconnect on their own machines. Here they would take the CPU time that the nodes need to keep a leader.
+		GiveWay: f.Has(PhaseReconnect)})
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,9 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -59,19 +61,27 @@ type ProgramSettings struct {
 	Token, Tenant, Feature string
 	// SpreadSources makes the programs connect from several loopback addresses.
 	SpreadSources bool
+	// GiveWay lets the programs use only the CPU time that other processes leave idle.
+	GiveWay bool
 }
 
 // sdkPrograms implements load.System and load.Caller with the Go SDK.
 type sdkPrograms struct {
 	ProgramSettings
-	scheme string
-	http   *http.Client
+	scheme  string
+	http    *http.Client
+	dialing sync.Mutex
 }
 
 // OpenPrograms returns the load.System that starts the simulated Seatkeeper programs of the Fleet benchmark.
 func OpenPrograms(s ProgramSettings) (load.System, error) {
+	if s.GiveWay {
+		if err := load.GiveWay(); err != nil {
+			return nil, fmt.Errorf("cannot lower the priority of the programs: %w", err)
+		}
+	}
 	transport := &http.Transport{DisableKeepAlives: true}
-	p := &sdkPrograms{s, "http://", &http.Client{Transport: transport, Timeout: client.DefaultCallTimeout}}
+	p := &sdkPrograms{ProgramSettings: s, scheme: "http://", http: &http.Client{Transport: transport, Timeout: client.DefaultCallTimeout}}
 	if s.TLS == nil {
 		return p, nil
 	}
@@ -93,10 +103,8 @@ func (p *sdkPrograms) Start(ctx context.Context, i int) (load.Program, error) {
 		cfg.CACert, cfg.ClientCert, cfg.ClientKey = p.TLS.CACert, p.TLS.ClientCert, p.TLS.ClientKey
 		cfg.Addresses = []string{connection.String{Addresses: cfg.Addresses, Trust: p.TLS.Trust}.Encode()}
 	}
-	if p.SpreadSources {
-		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return load.LoopbackDialer(i).DialContext(ctx, "tcp", address)
-		}
+	if p.SpreadSources || p.GiveWay {
+		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) { return p.dial(ctx, i, address) }
 	}
 	c, err := client.New(cfg)
 	if err != nil {
@@ -108,6 +116,21 @@ func (p *sdkPrograms) Start(ctx context.Context, i int) (load.Program, error) {
 		return nil, sdkReason(err)
 	}
 	return program, nil
+}
+
+// dial opens a connection for program i, after the work that is already runnable in this process. Thousands of programs
+// share the process. If they all connected at once, each would wait seconds for a CPU, time out and connect again.
+func (p *sdkPrograms) dial(ctx context.Context, i int, address string) (net.Conn, error) {
+	p.dialing.Lock()
+	runtime.Gosched()
+	p.dialing.Unlock()
+	dialer := &net.Dialer{}
+	if p.SpreadSources {
+		dialer = load.LoopbackDialer(i)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callBound) // the wait above is not the network's fault
+	defer cancel()
+	return dialer.DialContext(ctx, "tcp", address)
 }
 
 // Request checks out a seat over a new HTTP connection, as a job script with curl does. The seat is never checked in.

@@ -12,7 +12,9 @@ import (
 
 const (
 	// pollRenewals is how often a load process checks which programs have renewed their seats.
-	pollRenewals = 100 * time.Millisecond
+	// With many programs, it instead waits pollPerProgram for each, so that the checks use little CPU time.
+	pollRenewals   = 100 * time.Millisecond
+	pollPerProgram = 125 * time.Microsecond
 	// exitAtOnce is how many simulated programs in one process exit at the same time. exitTime limits how long all
 	// programs together may take to exit.
 	exitAtOnce, exitTime = 64, 3 * time.Minute
@@ -220,7 +222,7 @@ func (p *programs) renewals(ctx context.Context, o order, result *outcome) {
 		remaining := h.Remaining()
 		waiting[h] = time.Now().Add(remaining + pollRenewals)
 	}
-	for len(waiting) > 0 && time.Since(began) < o.Duration && Sleep(ctx, pollRenewals) {
+	for len(waiting) > 0 && time.Since(began) < o.Duration && Sleep(ctx, max(pollRenewals, time.Duration(len(waiting))*pollPerProgram)) {
 		for h, deadline := range waiting {
 			now := time.Now()
 			if err := h.Lost(); err != nil {

@@ -110,7 +110,11 @@ func (m *markdown) largeFleet(r *results) {
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
 the nodes use default settings. The leader is then killed. A program reconnects when its next heartbeat is due, so the last renewal comes about
-one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.`,
+one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
+
+Real programs have their own machines. The simulated ones therefore run at idle CPU priority, and take turns to connect while the CPUs are busy.
+The delay of a heartbeat includes that wait. Without these measures, the programs time out on a slow two-core machine while they wait for a CPU,
+their retries starve the nodes, and most seats expire.`,
 		r.setting(runLargeFleet, "programs"), r.setting(runLargeFleet, "rate"))
 	value := func(name string) spread { return r.single(runLargeFleet, name, 1) }
 	m.results(

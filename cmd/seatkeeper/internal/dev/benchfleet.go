@@ -42,6 +42,7 @@ The selected phases run in this order:
   hold       Measure the idle cluster, start --programs at --rate per second, and report
              the memory, connections and CPU that each program costs each node.
   reconnect  Kill the leader, and wait until each of those programs has renewed its seat.
+             On Linux, selecting this phase gives the programs idle CPU priority.
   start      Start and end programs as fast as possible, --clients at a time.
   storm      While --storm-holders programs hold seats, --storm-callers repeatedly open a
              new HTTPS connection to the leader and check out a seat. They neither resume
