@@ -243,5 +243,8 @@ func reasonOf(err error) *load.Reasoned {
 	if st.Code() == codes.Unavailable {
 		return &load.Reasoned{Reason: notLeader, Pause: askLeader, Err: err}
 	}
+	if st.Code() == codes.Unknown { // a pipeline closed before the response arrived
+		return &load.Reasoned{Reason: unknownOutcome, Err: err}
+	}
 	return &load.Reasoned{Reason: transportReason + st.Code().String(), Err: err}
 }

@@ -111,7 +111,7 @@ var (
 		programs: "5000", startRate: "70", idleTime: "20s", holdTime: "40s", startTime: "5s",
 		stormHolders: "500", stormCallers: "3000", stormTime: "45s",
 		siteSessions: "100000", siteRate: "2800", siteTime: "5m", freezeTime: "1m", siteSteps: "112,140,280,1120,1680", stepTime: "15s",
-		largePrograms: "15000", largeRate: "104", largeProfile: "default"}
+		largePrograms: "15000", largeRate: "69.4", largeProfile: "default"}
 	quickPlan = plan{rounds: 2, clients: "1,64", beatCount: "64", duration: "1500ms", warmup: "500ms", beatTime: "1500ms", beatWarm: "500ms", probe: "500ms",
 		sessions: "2000", kills: "5", leases: "50000", fall: "10000", singleTime: "2s", surgeTime: "1s", expiryLife: "10s",
 		programs: "200", startRate: "100", idleTime: "2s", holdTime: "2s", startTime: "1500ms",

@@ -109,7 +109,7 @@ func (m *markdown) largeFleet(r *results) {
 ### A large fleet and a leader kill
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
-the nodes use default settings. The leader is then killed. A program reconnects when its next heartbeat is due, so the last renewal comes about
+the nodes use default settings. The leader is then killed. A program reconnects when its next heartbeat is due, so the last renewal comes at least
 one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
 
 Real programs have their own machines. The simulated ones therefore run at idle CPU priority, and take turns to connect while the CPUs are busy.
