@@ -49,6 +49,8 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 win
 ROOT := $(filter 0,$(shell id -u))
 # -race needs cgo and a C compiler.
 HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>&1 || command -v clang >/dev/null 2>&1 && echo yes)
+# RACE= runs test-e2e without the race detector.
+RACE ?= $(HAVE_CC)
 # The race detector would make these libraries many times slower without finding anything. go-runewidth builds its tables
 # at startup. SQLite keeps its data outside the Go heap, which the detector ignores. The others do arithmetic on local values.
 UNINSTRUMENTED := github.com/mattn/go-runewidth modernc.org/sqlite/lib \
@@ -89,9 +91,9 @@ test-race: ## run the tests of the concurrent packages with the race detector (n
 	@$(RACE_TEST) -short $(TEST_FLAGS) -skip '^($(STATISTICAL_TESTS)|$(SIMULATOR_TESTS))$$' $(RACE_PACKAGES)
 
 .PHONY: test-e2e
-test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests (needs npm)
+test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests; RACE= turns off the race detector (needs npm)
 	@tools/gotest $(TEST_FLAGS) $(SHORTENED)
-	@$(if $(HAVE_CC),$(RACE_TEST),echo 'no C compiler found: running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
+	@$(if $(RACE),$(RACE_TEST),echo 'running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
 
 # The commits that the upgrade tests build.
 RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgradereleased_test.go)
@@ -99,7 +101,6 @@ RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgradereleased_test.go)
 # "go list -export" compiles packages without linking them.
 .PHONY: precompile
 precompile: ## fill the build cache for test-e2e, test-race and test
-	@CGO_ENABLED=1 go list -export -test $(RACE_FLAGS) $(E2E) >/dev/null
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && \
 	for commit in $(RELEASES); do \
 	  mkdir "$$tmp/$$commit"; \
