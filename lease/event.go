@@ -49,11 +49,13 @@ type Event struct {
 	Lease            Ref
 	Tenant           string
 	Feature, Version string
-	Count            int
-	Session          SessionID
-	Principal        Principal
-	Release          Release // set in Ended events
-	Reason           Reason  // set in Denied events, and in Dequeued events if the request got no seats
+	// Variant is the edition of the seats. For a request that was denied or had to wait, it is the requested one, if any.
+	Variant   string
+	Count     int
+	Session   SessionID
+	Principal Principal
+	Release   Release // set in Ended events
+	Reason    Reason  // set in Denied events, and in Dequeued events if the request got no seats
 	// Rule is the policy rule that caused a Denied event, or nil. It must not be modified.
 	Rule *Rule
 	// Final is true in a Denied event if retrying cannot help.
@@ -132,7 +134,7 @@ func (ld *Ledger) leaseEvent(k EventKind, slot leaseSlot) Event {
 	return Event{
 		InstanceID: ld.owner(l.Session).instance(), Wait: ld.requestedWait(slot),
 		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: l.Granted, StartDate: l.Since,
-		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
+		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Variant: p.Variant,
 		Count: int(l.Count), Session: s.ID, Principal: ld.holderOf(slot), Vendor: p.Vendor, Charge: uint32(l.Charge),
 		External: ld.sourceOf(ld.charges.At(l.Charge).Pool),
 	}
@@ -157,6 +159,7 @@ type UsageRecord struct {
 	// InstanceID identifies the workload, and Wait is how long its request was willing to wait in the queue.
 	InstanceID string
 	Wait       time.Duration
+	Variant    string
 }
 
 // SeatMillis returns the usage of the record, in seats × milliseconds of cluster time.
@@ -170,7 +173,7 @@ func (e Event) Usage() UsageRecord {
 		Lease: e.Lease.ID, Tenant: e.Tenant, Feature: e.Feature, Version: e.Version, Count: e.Count,
 		Session: e.Session, Principal: e.Principal, Start: e.Start, End: e.At,
 		StartDate: e.StartDate, EndDate: e.Date, Reason: e.Release, Vendor: e.Vendor, Charge: e.Charge,
-		InstanceID: e.InstanceID, Wait: e.Wait,
+		InstanceID: e.InstanceID, Wait: e.Wait, Variant: e.Variant,
 	}
 }
 

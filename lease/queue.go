@@ -419,7 +419,7 @@ func (ld *Ledger) entryEvent(k EventKind, slot entrySlot, reason Reason) Event {
 	it := p.Items[min(p.Short, len(p.Items)-1)]
 	return Event{
 		Kind: k, At: ld.Now(), Date: ld.Calendar(), Start: p.Joined, StartDate: p.JoinedDate, Tenant: ld.owner(p.session()).tenant(),
-		Feature: it.Feature, Version: it.Version, Count: it.Count,
+		Feature: it.Feature, Version: it.Version, Variant: it.Accept.Variant, Count: it.Count,
 		Session: ld.sessions.At(p.session()).ID, Principal: ld.principalOf(p.session()), Reason: reason, Final: k == Denied,
 		Vendor: ld.deniedVendor(ld.owner(p.session()).tenant(), it), Ticket: p.Ticket,
 		InstanceID: ld.owner(p.session()).instance(), Wait: p.wait(), Capped: p.Cap != 0,

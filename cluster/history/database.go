@@ -18,11 +18,12 @@ import (
 //go:embed schema.sql
 var schema string
 
-// denialRules has the policy rules that caused denials. It is a table of its own, so that a node can be downgraded to a
-// release that does not know it.
-const denialRules = `CREATE TABLE IF NOT EXISTS denial_rules (
+// laterColumns has the policy rules that caused denials, and the editions of pools. They are in tables of their own, so that
+// a node can be downgraded to a release that does not know them.
+const laterColumns = `CREATE TABLE IF NOT EXISTS denial_rules (
   date INTEGER, log_index INTEGER, event INTEGER, rule TEXT, PRIMARY KEY (date, log_index, event)
-) WITHOUT ROWID`
+) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS pool_variants (id INTEGER PRIMARY KEY, variant TEXT)`
 
 // schemaVersion is stored as SQLite's user_version.
 const schemaVersion = 1
@@ -143,7 +144,7 @@ func prepare(c *conn) (state, error) {
 			return state{}, err
 		}
 	}
-	if err := c.run(denialRules); err != nil {
+	if err := c.run(laterColumns); err != nil {
 		return state{}, err
 	}
 	return loadState(c)

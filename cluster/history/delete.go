@@ -65,5 +65,6 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
 	return errors.Join(
 		u.run("DELETE FROM "+recordTables[stream]+" WHERE date < ?", date),
 		u.run("DELETE FROM pools WHERE stream = ? AND used_until <= ?", int64(stream), labelsBefore),
+		u.run("DELETE FROM pool_variants WHERE id NOT IN (SELECT id FROM pools)"),
 		u.run("DELETE FROM holders WHERE stream = ? AND used_until <= ?", int64(stream), date))
 }

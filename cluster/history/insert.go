@@ -154,6 +154,11 @@ func (u *update) labels(stream hv1.Stream, date int64, p *hv1.Pool, h *hv1.Holde
 
 func (u *update) poolID(stream hv1.Stream, date int64, p *hv1.Pool) (int64, error) {
 	id := u.idOf(stream, p)
+	if p.GetVariant() != "" && u.stored[id].until <= lease.Date(date) {
+		if err := u.run("INSERT OR IGNORE INTO pool_variants VALUES (?,?)", id, p.Variant); err != nil {
+			return 0, err
+		}
+	}
 	return id, u.keepLabel("pools", stream, id, date, func() []any {
 		return []any{p.GetTenant(), p.GetVendor(), p.GetFeature(), p.GetVersion(), p.GetLicense(), p.GetPaidBy(), p.GetPaidByVersion(),
 			p.GetMirror(), p.GetServer(), p.GetPolled()}

@@ -16,9 +16,9 @@ type converter struct {
 }
 
 type poolKey struct {
-	tenant, vendor, feature, version, license, paidBy, paidByVersion string
-	external                                                         lease.ExternalSource
-	polled                                                           bool
+	tenant, vendor, feature, version, variant, license, paidBy, paidByVersion string
+	external                                                                  lease.ExternalSource
+	polled                                                                    bool
 }
 
 type holderKey struct {
@@ -35,7 +35,7 @@ func (c *converter) pool(k poolKey) *hv1.Pool {
 		if c.pools == nil || len(c.pools) >= maxCached {
 			c.pools = map[poolKey]*hv1.Pool{}
 		}
-		c.pools[k] = &hv1.Pool{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, License: k.license,
+		c.pools[k] = &hv1.Pool{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, Variant: k.variant, License: k.license,
 			PaidBy: k.paidBy, PaidByVersion: k.paidByVersion, Mirror: k.external.Mirror, Server: k.external.Server, Polled: k.polled}
 	}
 	return c.pools[k]
@@ -43,7 +43,7 @@ func (c *converter) pool(k poolKey) *hv1.Pool {
 
 func (c *converter) poolOf(e *lease.Event) *hv1.Pool {
 	polled := e.External.Mirror != "" && e.InstanceID == lease.MirrorProjectPrefix+e.External.Mirror
-	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Licence, e.Payment.Feature, e.Payment.Version, e.External, polled})
+	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Variant, e.Licence, e.Payment.Feature, e.Payment.Version, e.External, polled})
 }
 
 func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holder {

@@ -137,7 +137,8 @@ func label[T any](s *scanner, cache map[int64]*T, id int64, query string, decode
 }
 
 func (s *scanner) pool(id int64) (*hv1.Pool, error) {
-	return label(s, s.pools, id, "SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version, mirror, server, polled FROM pools WHERE id = ?",
+	return label(s, s.pools, id, `SELECT tenant, vendor, feature, version, license, paid_by, paid_by_version, mirror, server, polled, variant
+		FROM pools LEFT JOIN pool_variants USING (id) WHERE id = ?`,
 		func(r row) *hv1.Pool {
 			return &hv1.Pool{
 				Tenant:        r.text(0),
@@ -150,6 +151,7 @@ func (s *scanner) pool(id int64) (*hv1.Pool, error) {
 				Mirror:        r.text(7),
 				Server:        r.text(8),
 				Polled:        r.bool(9),
+				Variant:       r.text(10),
 			}
 		})
 }

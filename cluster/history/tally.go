@@ -202,18 +202,18 @@ func (t *tally) targets(u poolUse, h *hv1.Holder, versions bool) (list []target)
 
 // addCapacities sets the licensed seats of the timelines. The records must be in order of time and begin at midnight.
 func (t *tally) addCapacities() func(*hv1.Capacity) error {
-	versions := map[*series]map[string]int{}
+	pools := map[*series]map[[4]string]int{}
 	return func(c *hv1.Capacity) error {
 		for _, s := range t.seriesOf(poolUse{pool: c.Pool}) {
 			if s.part != hv1.Part_PART_TIMELINE || s.scope != EachFeature {
 				continue
 			}
-			if versions[s] == nil {
-				versions[s] = map[string]int{}
+			if pools[s] == nil {
+				pools[s] = map[[4]string]int{}
 			}
-			versions[s][c.Pool.Version] = int(c.Seats)
+			pools[s][[4]string{c.Pool.Mirror, c.Pool.Server, c.Pool.Version, c.Pool.Variant}] = int(c.Seats)
 			total := 0
-			for _, seats := range versions[s] {
+			for _, seats := range pools[s] {
 				total = lease.AddSeats(total, seats)
 			}
 			t.cellOf(s, "").line.setCapacity(max(lease.Date(c.Date), t.from()), int64(total))

@@ -227,7 +227,7 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 	}
 	for _, x := range e.capacities {
 		for _, c := range x.list {
-			pool := convert.pool(poolKey{tenant: c.Tenant, vendor: c.Vendor, feature: c.Feature, version: c.Version})
+			pool := convert.pool(poolKey{tenant: c.Tenant, vendor: c.Vendor, feature: c.Feature, version: c.Version, variant: c.Variant, external: c.Source})
 			if err := u.addCapacity(&hv1.Capacity{Date: int64(x.at.Date), Index: x.at.Index, Pool: pool, Seats: int64(c.Seats)}); err != nil {
 				return err
 			}

@@ -1927,8 +1927,16 @@ type PlanRequest struct {
 	Price float64 `protobuf:"fixed64,7,opt,name=price,proto3" json:"price,omitempty"`
 	// The percentage of refused requests that the recommendation must stay below. It must be less than 100. 0 means 1%.
 	TargetPercent float64 `protobuf:"fixed64,8,opt,name=target_percent,json=targetPercent,proto3" json:"target_percent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only the feature of this vendor.
+	Vendor string `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// Only the feature on this third-party license server, such as "27000@lic1" or "lic1".
+	Server string `protobuf:"bytes,10,opt,name=server,proto3" json:"server,omitempty"`
+	// Up to 100 users whose requests are left out.
+	ExcludeUsers []string `protobuf:"bytes,11,rep,name=exclude_users,json=excludeUsers,proto3" json:"exclude_users,omitempty"`
+	// Up to 100 periods that are left out.
+	ExcludePeriods []*ExcludedPeriod `protobuf:"bytes,12,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PlanRequest) Reset() {
@@ -2017,6 +2025,89 @@ func (x *PlanRequest) GetTargetPercent() float64 {
 	return 0
 }
 
+func (x *PlanRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetExcludeUsers() []string {
+	if x != nil {
+		return x.ExcludeUsers
+	}
+	return nil
+}
+
+func (x *PlanRequest) GetExcludePeriods() []*ExcludedPeriod {
+	if x != nil {
+		return x.ExcludePeriods
+	}
+	return nil
+}
+
+// ExcludedPeriod is a period that a recommendation leaves out.
+type ExcludedPeriod struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start of the period (RFC 3339). Required.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The end of the period (RFC 3339), which is not a part of it. Required.
+	To            string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExcludedPeriod) Reset() {
+	*x = ExcludedPeriod{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExcludedPeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExcludedPeriod) ProtoMessage() {}
+
+func (x *ExcludedPeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExcludedPeriod.ProtoReflect.Descriptor instead.
+func (*ExcludedPeriod) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ExcludedPeriod) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ExcludedPeriod) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 // PlanOutcome is the result of serving the recorded demand with one seat count.
 type PlanOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2054,7 +2145,7 @@ type PlanOutcome struct {
 
 func (x *PlanOutcome) Reset() {
 	*x = PlanOutcome{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2157,7 @@ func (x *PlanOutcome) String() string {
 func (*PlanOutcome) ProtoMessage() {}
 
 func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2170,7 @@ func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanOutcome.ProtoReflect.Descriptor instead.
 func (*PlanOutcome) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlanOutcome) GetSeats() int32 {
@@ -2180,7 +2271,7 @@ type PlanResponse struct {
 	Done bool `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
 	// The number of seat counts that have been simulated so far.
 	Replayed uint32 `protobuf:"varint,2,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// The start of the part of the time range that was replayed (RFC 3339).
+	// The start of the part of the time range that was replayed for the `outcomes` (RFC 3339).
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	// The end of the part of the time range that was replayed (RFC 3339).
 	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
@@ -2191,7 +2282,8 @@ type PlanResponse struct {
 	// The number of seats that are licensed now.
 	Licensed int32 `protobuf:"varint,7,opt,name=licensed,proto3" json:"licensed,omitempty"`
 	// The smallest seat count that refuses less than `target_percent` of all requests and of the interactive users'
-	// requests. 0 if there is no such count, or if `requests` is 0.
+	// requests, over the whole time range. It is the sum of the feature's rows in the renewal report, unless the request
+	// has a `policy` or a `target_percent`. 0 if the feature was not used.
 	Recommended int32 `protobuf:"varint,8,opt,name=recommended,proto3" json:"recommended,omitempty"`
 	// The refusals and waits that actually happened.
 	Recorded *PlanOutcome `protobuf:"bytes,9,opt,name=recorded,proto3" json:"recorded,omitempty"`
@@ -2219,14 +2311,24 @@ type PlanResponse struct {
 	TrueDenials uint32 `protobuf:"varint,19,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
 	// True if the refusals and the recommended counts are lower bounds, because the denials at a third-party license server
 	// are unknown for a part of the time range.
-	LowerBound    bool `protobuf:"varint,20,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
+	LowerBound bool `protobuf:"varint,20,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
+	// The recommended count if all attempts that follow each other closely from one user and host were retries. It equals
+	// `recommended` if that makes no difference.
+	RecommendedLow int32 `protobuf:"varint,21,opt,name=recommended_low,json=recommendedLow,proto3" json:"recommended_low,omitempty"`
+	// The days of the time range for which the feature has data. With several servers, it is the lowest number.
+	ObservedDays float64 `protobuf:"fixed64,22,opt,name=observed_days,json=observedDays,proto3" json:"observed_days,omitempty"`
+	// Why the renewal report gives no recommendation for the feature. If set, the counts describe only the observed time,
+	// and are no basis for a renewal.
+	NoRecommendation string `protobuf:"bytes,23,opt,name=no_recommendation,json=noRecommendation,proto3" json:"no_recommendation,omitempty"`
+	// Reasons to check the recommendation before acting on it, as in the renewal report.
+	Warnings      []string `protobuf:"bytes,24,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2340,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2353,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlanResponse) GetDone() bool {
@@ -2394,6 +2496,34 @@ func (x *PlanResponse) GetLowerBound() bool {
 	return false
 }
 
+func (x *PlanResponse) GetRecommendedLow() int32 {
+	if x != nil {
+		return x.RecommendedLow
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetObservedDays() float64 {
+	if x != nil {
+		return x.ObservedDays
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetNoRecommendation() string {
+	if x != nil {
+		return x.NoRecommendation
+	}
+	return ""
+}
+
+func (x *PlanResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // RenewalRequest is the request for `History.Renewal`.
 type RenewalRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2411,14 +2541,20 @@ type RenewalRequest struct {
 	// Empty means that the response has no `costs`.
 	CostBy string `protobuf:"bytes,6,opt,name=cost_by,json=costBy,proto3" json:"cost_by,omitempty"`
 	// The IANA time zone of the months, such as "Europe/Berlin". Empty means UTC.
-	Zone          string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Zone string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Only the pools of this third-party license server, such as "27000@lic1" or "lic1".
+	Server string `protobuf:"bytes,8,opt,name=server,proto3" json:"server,omitempty"`
+	// Up to 100 users whose use and requests are left out. Cannot be combined with `cost_by`.
+	ExcludeUsers []string `protobuf:"bytes,9,rep,name=exclude_users,json=excludeUsers,proto3" json:"exclude_users,omitempty"`
+	// Up to 100 periods that are left out. Cannot be combined with `cost_by`.
+	ExcludePeriods []*ExcludedPeriod `protobuf:"bytes,10,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RenewalRequest) Reset() {
 	*x = RenewalRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2566,7 @@ func (x *RenewalRequest) String() string {
 func (*RenewalRequest) ProtoMessage() {}
 
 func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2579,7 @@ func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalRequest.ProtoReflect.Descriptor instead.
 func (*RenewalRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewalRequest) GetTenant() string {
@@ -2495,15 +2631,36 @@ func (x *RenewalRequest) GetZone() string {
 	return ""
 }
 
-// RenewalPool compares one licensed pool with its use. If only one version of a feature is licensed, its row includes
-// the use of earlier versions.
+func (x *RenewalRequest) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *RenewalRequest) GetExcludeUsers() []string {
+	if x != nil {
+		return x.ExcludeUsers
+	}
+	return nil
+}
+
+func (x *RenewalRequest) GetExcludePeriods() []*ExcludedPeriod {
+	if x != nil {
+		return x.ExcludePeriods
+	}
+	return nil
+}
+
+// RenewalPool compares one pool, package or product on one server with its use. If only one version of a feature is
+// licensed, its row includes the use of earlier versions.
 type RenewalPool struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The pool's tenant.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The vendor that issued the license.
 	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// The name of the feature.
+	// The name of the feature, package or product.
 	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
 	// The licensed version.
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
@@ -2513,7 +2670,7 @@ type RenewalPool struct {
 	Uncounted bool `protobuf:"varint,6,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
 	// When the first of the seats expire, or when the last ones expired (RFC 3339). Empty if no seat expires.
 	Expiry string `protobuf:"bytes,7,opt,name=expiry,proto3" json:"expiry,omitempty"`
-	// The feature whose license tokens or suite seats pay for this one, if any. That feature's row has the recommendation.
+	// The license tokens, suite, package or product that pays for this feature, if any. Its row has the recommendation.
 	PaidBy string `protobuf:"bytes,8,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
 	// The highest number of seats in use at once.
 	Peak int32 `protobuf:"varint,9,opt,name=peak,proto3" json:"peak,omitempty"`
@@ -2529,7 +2686,7 @@ type RenewalPool struct {
 	// The last time within the time range at which a seat was in use (RFC 3339). Empty if the pool was not used.
 	LastUse string `protobuf:"bytes,14,opt,name=last_use,json=lastUse,proto3" json:"last_use,omitempty"`
 	// The estimated number of seats that would have served 99% of the requests immediately. Absent if another pool pays
-	// for this one, or if the time range has no data.
+	// for this one, or if `no_recommendation` is set.
 	Recommended *int32 `protobuf:"varint,15,opt,name=recommended,proto3,oneof" json:"recommended,omitempty"`
 	// The number of leases that began within the time range.
 	Checkouts uint32 `protobuf:"varint,16,opt,name=checkouts,proto3" json:"checkouts,omitempty"`
@@ -2539,22 +2696,45 @@ type RenewalPool struct {
 	Price *float64 `protobuf:"fixed64,18,opt,name=price,proto3,oneof" json:"price,omitempty"`
 	// `seats` multiplied by `price`.
 	AnnualCost *float64 `protobuf:"fixed64,19,opt,name=annual_cost,json=annualCost,proto3,oneof" json:"annual_cost,omitempty"`
-	// How much less the recommended seats would cost each year. Negative if more seats are recommended.
+	// How much less `recommended_high` seats would cost each year. Negative if more seats are recommended. Absent if the
+	// row has `warnings`.
 	AnnualSaving *float64 `protobuf:"fixed64,20,opt,name=annual_saving,json=annualSaving,proto3,oneof" json:"annual_saving,omitempty"`
-	// True if the feature appears only in an imported debug log, which does not state the number of seats.
+	// True if the feature appears only in an imported debug log, and no product states its number of seats.
 	SeatsUnknown bool `protobuf:"varint,21,opt,name=seats_unknown,json=seatsUnknown,proto3" json:"seats_unknown,omitempty"`
 	// True if `expiry` is empty because a third-party license server does not state it.
 	ExpiryUnknown bool `protobuf:"varint,22,opt,name=expiry_unknown,json=expiryUnknown,proto3" json:"expiry_unknown,omitempty"`
 	// True if `denials` and `recommended` are lower bounds, because the denials at a third-party license server are unknown
 	// for a part of the time range.
-	LowerBound    bool `protobuf:"varint,23,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
+	LowerBound bool `protobuf:"varint,23,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
+	// The third-party license server that has the seats. Empty for Seatkeeper's own seats, or if the server has no name.
+	Server string `protobuf:"bytes,24,opt,name=server,proto3" json:"server,omitempty"`
+	// The edition of the feature, if it has one.
+	Variant string `protobuf:"bytes,25,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The days of the time range for which the row has data.
+	ObservedDays float64 `protobuf:"fixed64,26,opt,name=observed_days,json=observedDays,proto3" json:"observed_days,omitempty"`
+	// The lowest number of seats that the records may call for. It is below `recommended` if attempts that look like parallel
+	// jobs may have been retries. Present if `recommended` is.
+	RecommendedLow *int32 `protobuf:"varint,27,opt,name=recommended_low,json=recommendedLow,proto3,oneof" json:"recommended_low,omitempty"`
+	// The highest number of seats that the records may call for. It is above `recommended` if attempts that look like retries
+	// may have been separate jobs. Present if `recommended` is.
+	RecommendedHigh *int32 `protobuf:"varint,28,opt,name=recommended_high,json=recommendedHigh,proto3,oneof" json:"recommended_high,omitempty"`
+	// The number of requests that waited in the queue for a free seat.
+	Waits uint32 `protobuf:"varint,29,opt,name=waits,proto3" json:"waits,omitempty"`
+	// The total time that those requests waited, in hours.
+	HoursWaited float64 `protobuf:"fixed64,30,opt,name=hours_waited,json=hoursWaited,proto3" json:"hours_waited,omitempty"`
+	// Why the row has no recommendation, such as too few observed days. Empty if it has one, or if `paid_by` is set.
+	NoRecommendation string `protobuf:"bytes,31,opt,name=no_recommendation,json=noRecommendation,proto3" json:"no_recommendation,omitempty"`
+	// Reasons to check the recommendation before acting on it.
+	Warnings []string `protobuf:"bytes,32,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The features of a package or product. Empty for a pool.
+	Features      []string `protobuf:"bytes,33,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewalPool) Reset() {
 	*x = RenewalPool{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2746,7 @@ func (x *RenewalPool) String() string {
 func (*RenewalPool) ProtoMessage() {}
 
 func (x *RenewalPool) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2759,7 @@ func (x *RenewalPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalPool.ProtoReflect.Descriptor instead.
 func (*RenewalPool) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewalPool) GetTenant() string {
@@ -2743,6 +2923,76 @@ func (x *RenewalPool) GetLowerBound() bool {
 	return false
 }
 
+func (x *RenewalPool) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetObservedDays() float64 {
+	if x != nil {
+		return x.ObservedDays
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetRecommendedLow() int32 {
+	if x != nil && x.RecommendedLow != nil {
+		return *x.RecommendedLow
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetRecommendedHigh() int32 {
+	if x != nil && x.RecommendedHigh != nil {
+		return *x.RecommendedHigh
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetWaits() uint32 {
+	if x != nil {
+		return x.Waits
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetHoursWaited() float64 {
+	if x != nil {
+		return x.HoursWaited
+	}
+	return 0
+}
+
+func (x *RenewalPool) GetNoRecommendation() string {
+	if x != nil {
+		return x.NoRecommendation
+	}
+	return ""
+}
+
+func (x *RenewalPool) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RenewalPool) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
 // divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
 type RenewalCost struct {
@@ -2763,7 +3013,7 @@ type RenewalCost struct {
 
 func (x *RenewalCost) Reset() {
 	*x = RenewalCost{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +3025,7 @@ func (x *RenewalCost) String() string {
 func (*RenewalCost) ProtoMessage() {}
 
 func (x *RenewalCost) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +3038,7 @@ func (x *RenewalCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalCost.ProtoReflect.Descriptor instead.
 func (*RenewalCost) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewalCost) GetMonth() string {
@@ -2833,8 +3083,8 @@ type RenewalResponse struct {
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// The end of the time range (RFC 3339).
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// One row for each pool that is licensed now or was used within the time range, sorted by tenant, feature, vendor and
-	// version.
+	// One row for each pool that is licensed now or was used within the time range, and for each package and product. The
+	// rows are sorted by tenant, feature, vendor, server and version.
 	Pools []*RenewalPool `protobuf:"bytes,3,rep,name=pools,proto3" json:"pools,omitempty"`
 	// The costs, sorted by month, tenant and descending cost.
 	Costs []*RenewalCost `protobuf:"bytes,4,rep,name=costs,proto3" json:"costs,omitempty"`
@@ -2850,7 +3100,7 @@ type RenewalResponse struct {
 
 func (x *RenewalResponse) Reset() {
 	*x = RenewalResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +3112,7 @@ func (x *RenewalResponse) String() string {
 func (*RenewalResponse) ProtoMessage() {}
 
 func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +3125,7 @@ func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalResponse.ProtoReflect.Descriptor instead.
 func (*RenewalResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RenewalResponse) GetFrom() string {
@@ -3101,7 +3351,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x0fHeatmapResponse\x120\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1a.seatkeeper.v1.HeatmapCellR\x05cells\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xe5\x01\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\x82\x03\n" +
 	"\vPlanRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3110,7 +3360,15 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x05seats\x18\x05 \x03(\x05R\x05seats\x12-\n" +
 	"\x06policy\x18\x06 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x14\n" +
 	"\x05price\x18\a \x01(\x01R\x05price\x12%\n" +
-	"\x0etarget_percent\x18\b \x01(\x01R\rtargetPercent\"\xe5\x03\n" +
+	"\x0etarget_percent\x18\b \x01(\x01R\rtargetPercent\x12\x16\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06server\x18\n" +
+	" \x01(\tR\x06server\x12#\n" +
+	"\rexclude_users\x18\v \x03(\tR\fexcludeUsers\x12F\n" +
+	"\x0fexclude_periods\x18\f \x03(\v2\x1d.seatkeeper.v1.ExcludedPeriodR\x0eexcludePeriods\"4\n" +
+	"\x0eExcludedPeriod\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"\xe5\x03\n" +
 	"\vPlanOutcome\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\rR\arefused\x12'\n" +
@@ -3126,7 +3384,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\vcost_change\x18\v \x01(\x01R\n" +
 	"costChange\x129\n" +
 	"\x19user_days_refused_percent\x18\f \x01(\x01R\x16userDaysRefusedPercent\x12>\n" +
-	"\x1binteractive_refused_percent\x18\r \x01(\x01R\x19interactiveRefusedPercent\"\xc3\x05\n" +
+	"\x1binteractive_refused_percent\x18\r \x01(\x01R\x19interactiveRefusedPercent\"\xda\x06\n" +
 	"\fPlanResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x1a\n" +
 	"\breplayed\x18\x02 \x01(\rR\breplayed\x12\x12\n" +
@@ -3149,7 +3407,11 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x11ambiguous_retries\x18\x12 \x01(\rR\x10ambiguousRetries\x12!\n" +
 	"\ftrue_denials\x18\x13 \x01(\rR\vtrueDenials\x12\x1f\n" +
 	"\vlower_bound\x18\x14 \x01(\bR\n" +
-	"lowerBound\"\xab\x01\n" +
+	"lowerBound\x12'\n" +
+	"\x0frecommended_low\x18\x15 \x01(\x05R\x0erecommendedLow\x12#\n" +
+	"\robserved_days\x18\x16 \x01(\x01R\fobservedDays\x12+\n" +
+	"\x11no_recommendation\x18\x17 \x01(\tR\x10noRecommendation\x12\x1a\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\xb0\x02\n" +
 	"\x0eRenewalRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3157,7 +3419,11 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x17\n" +
 	"\acost_by\x18\x06 \x01(\tR\x06costBy\x12\x12\n" +
-	"\x04zone\x18\a \x01(\tR\x04zone\"\x86\x06\n" +
+	"\x04zone\x18\a \x01(\tR\x04zone\x12\x16\n" +
+	"\x06server\x18\b \x01(\tR\x06server\x12#\n" +
+	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12F\n" +
+	"\x0fexclude_periods\x18\n" +
+	" \x03(\v2\x1d.seatkeeper.v1.ExcludedPeriodR\x0eexcludePeriods\"\x82\t\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3185,12 +3451,24 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\rseats_unknown\x18\x15 \x01(\bR\fseatsUnknown\x12%\n" +
 	"\x0eexpiry_unknown\x18\x16 \x01(\bR\rexpiryUnknown\x12\x1f\n" +
 	"\vlower_bound\x18\x17 \x01(\bR\n" +
-	"lowerBoundB\x14\n" +
+	"lowerBound\x12\x16\n" +
+	"\x06server\x18\x18 \x01(\tR\x06server\x12\x18\n" +
+	"\avariant\x18\x19 \x01(\tR\avariant\x12#\n" +
+	"\robserved_days\x18\x1a \x01(\x01R\fobservedDays\x12,\n" +
+	"\x0frecommended_low\x18\x1b \x01(\x05H\x05R\x0erecommendedLow\x88\x01\x01\x12.\n" +
+	"\x10recommended_high\x18\x1c \x01(\x05H\x06R\x0frecommendedHigh\x88\x01\x01\x12\x14\n" +
+	"\x05waits\x18\x1d \x01(\rR\x05waits\x12!\n" +
+	"\fhours_waited\x18\x1e \x01(\x01R\vhoursWaited\x12+\n" +
+	"\x11no_recommendation\x18\x1f \x01(\tR\x10noRecommendation\x12\x1a\n" +
+	"\bwarnings\x18  \x03(\tR\bwarnings\x12\x1a\n" +
+	"\bfeatures\x18! \x03(\tR\bfeaturesB\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +
 	"\f_annual_costB\x10\n" +
-	"\x0e_annual_saving\"y\n" +
+	"\x0e_annual_savingB\x12\n" +
+	"\x10_recommended_lowB\x13\n" +
+	"\x11_recommended_high\"y\n" +
 	"\vRenewalCost\x12\x14\n" +
 	"\x05month\x18\x01 \x01(\tR\x05month\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
@@ -3225,7 +3503,7 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*Coverage)(nil),            // 0: seatkeeper.v1.Coverage
 	(*ExternalGap)(nil),         // 1: seatkeeper.v1.ExternalGap
@@ -3245,13 +3523,14 @@ var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*HeatmapCell)(nil),         // 15: seatkeeper.v1.HeatmapCell
 	(*HeatmapResponse)(nil),     // 16: seatkeeper.v1.HeatmapResponse
 	(*PlanRequest)(nil),         // 17: seatkeeper.v1.PlanRequest
-	(*PlanOutcome)(nil),         // 18: seatkeeper.v1.PlanOutcome
-	(*PlanResponse)(nil),        // 19: seatkeeper.v1.PlanResponse
-	(*RenewalRequest)(nil),      // 20: seatkeeper.v1.RenewalRequest
-	(*RenewalPool)(nil),         // 21: seatkeeper.v1.RenewalPool
-	(*RenewalCost)(nil),         // 22: seatkeeper.v1.RenewalCost
-	(*RenewalResponse)(nil),     // 23: seatkeeper.v1.RenewalResponse
-	(*Policy)(nil),              // 24: seatkeeper.v1.Policy
+	(*ExcludedPeriod)(nil),      // 18: seatkeeper.v1.ExcludedPeriod
+	(*PlanOutcome)(nil),         // 19: seatkeeper.v1.PlanOutcome
+	(*PlanResponse)(nil),        // 20: seatkeeper.v1.PlanResponse
+	(*RenewalRequest)(nil),      // 21: seatkeeper.v1.RenewalRequest
+	(*RenewalPool)(nil),         // 22: seatkeeper.v1.RenewalPool
+	(*RenewalCost)(nil),         // 23: seatkeeper.v1.RenewalCost
+	(*RenewalResponse)(nil),     // 24: seatkeeper.v1.RenewalResponse
+	(*Policy)(nil),              // 25: seatkeeper.v1.Policy
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
@@ -3268,30 +3547,32 @@ var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	0,  // 11: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	15, // 12: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
 	0,  // 13: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	24, // 14: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
-	18, // 15: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
-	18, // 16: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
-	0,  // 17: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	21, // 18: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
-	22, // 19: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
-	0,  // 20: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	3,  // 21: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	8,  // 22: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	11, // 23: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	14, // 24: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	17, // 25: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	20, // 26: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
-	5,  // 27: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	10, // 28: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	13, // 29: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	16, // 30: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	19, // 31: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	23, // 32: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
-	27, // [27:33] is the sub-list for method output_type
-	21, // [21:27] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	25, // 14: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	18, // 15: seatkeeper.v1.PlanRequest.exclude_periods:type_name -> seatkeeper.v1.ExcludedPeriod
+	19, // 16: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
+	19, // 17: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
+	0,  // 18: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	18, // 19: seatkeeper.v1.RenewalRequest.exclude_periods:type_name -> seatkeeper.v1.ExcludedPeriod
+	22, // 20: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	23, // 21: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	0,  // 22: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	3,  // 23: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	8,  // 24: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	11, // 25: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	14, // 26: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	17, // 27: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	21, // 28: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	5,  // 29: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	10, // 30: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	13, // 31: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	16, // 32: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	20, // 33: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	24, // 34: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	29, // [29:35] is the sub-list for method output_type
+	23, // [23:29] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -3303,14 +3584,14 @@ func file_seatkeeper_v1_usage_proto_init() {
 	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[5].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[21].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -576,7 +576,9 @@ type Pool struct {
 	Mirror string `protobuf:"bytes,8,opt,name=mirror,proto3" json:"mirror,omitempty"`
 	Server string `protobuf:"bytes,9,opt,name=server,proto3" json:"server,omitempty"`
 	// True if a lease stands for a checkout in the mirror's report, and false if Seatkeeper granted it.
-	Polled        bool `protobuf:"varint,10,opt,name=polled,proto3" json:"polled,omitempty"`
+	Polled bool `protobuf:"varint,10,opt,name=polled,proto3" json:"polled,omitempty"`
+	// The edition. In a denial, it is the requested one, if any.
+	Variant       string `protobuf:"bytes,11,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -679,6 +681,13 @@ func (x *Pool) GetPolled() bool {
 		return x.Polled
 	}
 	return false
+}
+
+func (x *Pool) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
 }
 
 // Holder is a client, with what the policy said about it at the time.
@@ -1364,10 +1373,14 @@ type Summary struct {
 	Day   int64                  `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"`
 	Part  Part                   `protobuf:"varint,2,opt,name=part,proto3,enum=seatkeeper.history.v1.Part" json:"part,omitempty"`
 	// A measure of how many records were lacking. A summary replaces another if its value is lower.
-	Lacking       int64      `protobuf:"varint,3,opt,name=lacking,proto3" json:"lacking,omitempty"`
-	Gaps          []*Gap     `protobuf:"bytes,4,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	Series        []*Series  `protobuf:"bytes,5,rep,name=series,proto3" json:"series,omitempty"`
-	Pollings      []*Polling `protobuf:"bytes,6,rep,name=pollings,proto3" json:"pollings,omitempty"`
+	Lacking  int64      `protobuf:"varint,3,opt,name=lacking,proto3" json:"lacking,omitempty"`
+	Gaps     []*Gap     `protobuf:"bytes,4,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Series   []*Series  `protobuf:"bytes,5,rep,name=series,proto3" json:"series,omitempty"`
+	Pollings []*Polling `protobuf:"bytes,6,rep,name=pollings,proto3" json:"pollings,omitempty"`
+	// The use of each pool, in the part PART_FEATURE. It is not a part of its own, because earlier releases refuse more parts.
+	Pools []*PoolUse `protobuf:"bytes,7,rep,name=pools,proto3" json:"pools,omitempty"`
+	// True in the part PART_UNSPECIFIED if the summary was made by a release that computes the use of each pool.
+	HasPools      bool `protobuf:"varint,8,opt,name=has_pools,json=hasPools,proto3" json:"has_pools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1444,6 +1457,214 @@ func (x *Summary) GetPollings() []*Polling {
 	return nil
 }
 
+func (x *Summary) GetPools() []*PoolUse {
+	if x != nil {
+		return x.Pools
+	}
+	return nil
+}
+
+func (x *Summary) GetHasPools() bool {
+	if x != nil {
+		return x.HasPools
+	}
+	return false
+}
+
+// PoolUse is the use of a feature on one server, as the renewal report needs it.
+type PoolUse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant, vendor, feature, mirror, server, version and variant.
+	Pool *Pool `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	// What the figures are the total of. A feature that has one pool has one entry, which is the total of all three.
+	OfPool    bool `protobuf:"varint,2,opt,name=of_pool,json=ofPool,proto3" json:"of_pool,omitempty"`
+	OfEdition bool `protobuf:"varint,3,opt,name=of_edition,json=ofEdition,proto3" json:"of_edition,omitempty"`
+	OfServer  bool `protobuf:"varint,4,opt,name=of_server,json=ofServer,proto3" json:"of_server,omitempty"`
+	// Only the capacity, the levels, the time at capacity and the last use.
+	Timeline *Timeline `protobuf:"bytes,5,opt,name=timeline,proto3" json:"timeline,omitempty"`
+	// The key is empty.
+	Total *Total `protobuf:"bytes,6,opt,name=total,proto3" json:"total,omitempty"`
+	// The users who held a seat, and the shortages of each user who had any.
+	Users     []string `protobuf:"bytes,7,rep,name=users,proto3" json:"users,omitempty"`
+	Shortages []*Total `protobuf:"bytes,8,rep,name=shortages,proto3" json:"shortages,omitempty"`
+	// The waits in the queue that ended, and their milliseconds.
+	Waits  int64 `protobuf:"varint,9,opt,name=waits,proto3" json:"waits,omitempty"`
+	Waited int64 `protobuf:"varint,10,opt,name=waited,proto3" json:"waited,omitempty"`
+	// The seats that the requests needed: for the likely reading of ambiguous attempts, and then for the lowest and the
+	// highest reading unless they are the same.
+	Needs         []*Needs `protobuf:"bytes,11,rep,name=needs,proto3" json:"needs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PoolUse) Reset() {
+	*x = PoolUse{}
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PoolUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PoolUse) ProtoMessage() {}
+
+func (x *PoolUse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PoolUse.ProtoReflect.Descriptor instead.
+func (*PoolUse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PoolUse) GetPool() *Pool {
+	if x != nil {
+		return x.Pool
+	}
+	return nil
+}
+
+func (x *PoolUse) GetOfPool() bool {
+	if x != nil {
+		return x.OfPool
+	}
+	return false
+}
+
+func (x *PoolUse) GetOfEdition() bool {
+	if x != nil {
+		return x.OfEdition
+	}
+	return false
+}
+
+func (x *PoolUse) GetOfServer() bool {
+	if x != nil {
+		return x.OfServer
+	}
+	return false
+}
+
+func (x *PoolUse) GetTimeline() *Timeline {
+	if x != nil {
+		return x.Timeline
+	}
+	return nil
+}
+
+func (x *PoolUse) GetTotal() *Total {
+	if x != nil {
+		return x.Total
+	}
+	return nil
+}
+
+func (x *PoolUse) GetUsers() []string {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *PoolUse) GetShortages() []*Total {
+	if x != nil {
+		return x.Shortages
+	}
+	return nil
+}
+
+func (x *PoolUse) GetWaits() int64 {
+	if x != nil {
+		return x.Waits
+	}
+	return 0
+}
+
+func (x *PoolUse) GetWaited() int64 {
+	if x != nil {
+		return x.Waited
+	}
+	return 0
+}
+
+func (x *PoolUse) GetNeeds() []*Needs {
+	if x != nil {
+		return x.Needs
+	}
+	return nil
+}
+
+// Needs counts the requests of interactive users and of batch accounts by the number of seats that they needed.
+type Needs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seats         []int64                `protobuf:"varint,1,rep,packed,name=seats,proto3" json:"seats,omitempty"`
+	Interactive   []int64                `protobuf:"varint,2,rep,packed,name=interactive,proto3" json:"interactive,omitempty"`
+	Batch         []int64                `protobuf:"varint,3,rep,packed,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Needs) Reset() {
+	*x = Needs{}
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Needs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Needs) ProtoMessage() {}
+
+func (x *Needs) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Needs.ProtoReflect.Descriptor instead.
+func (*Needs) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Needs) GetSeats() []int64 {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
+func (x *Needs) GetInteractive() []int64 {
+	if x != nil {
+		return x.Interactive
+	}
+	return nil
+}
+
+func (x *Needs) GetBatch() []int64 {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
 // Gap is a period without records.
 type Gap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1457,7 +1678,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1690,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1703,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Gap) GetFrom() int64 {
@@ -1522,7 +1743,7 @@ type Series struct {
 
 func (x *Series) Reset() {
 	*x = Series{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1755,7 @@ func (x *Series) String() string {
 func (*Series) ProtoMessage() {}
 
 func (x *Series) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1768,7 @@ func (x *Series) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Series.ProtoReflect.Descriptor instead.
 func (*Series) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Series) GetTenant() string {
@@ -1614,7 +1835,7 @@ type Total struct {
 
 func (x *Total) Reset() {
 	*x = Total{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1847,7 @@ func (x *Total) String() string {
 func (*Total) ProtoMessage() {}
 
 func (x *Total) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1860,7 @@ func (x *Total) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Total.ProtoReflect.Descriptor instead.
 func (*Total) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Total) GetKey() string {
@@ -1738,7 +1959,7 @@ type Timeline struct {
 
 func (x *Timeline) Reset() {
 	*x = Timeline{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1971,7 @@ func (x *Timeline) String() string {
 func (*Timeline) ProtoMessage() {}
 
 func (x *Timeline) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1984,7 @@ func (x *Timeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timeline.ProtoReflect.Descriptor instead.
 func (*Timeline) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Timeline) GetPeaks() []int64 {
@@ -1875,7 +2096,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2108,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2121,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Step) GetDate() int64 {
@@ -1954,7 +2175,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\vafter_index\x18\x02 \x01(\x03R\n" +
 	"afterIndex\x12!\n" +
 	"\fthrough_date\x18\x03 \x01(\x03R\vthroughDate\x12#\n" +
-	"\rthrough_index\x18\x04 \x01(\x03R\fthroughIndex\"\x8d\x02\n" +
+	"\rthrough_index\x18\x04 \x01(\x03R\fthroughIndex\"\xa7\x02\n" +
 	"\x04Pool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -1966,7 +2187,8 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x06mirror\x18\b \x01(\tR\x06mirror\x12\x16\n" +
 	"\x06server\x18\t \x01(\tR\x06server\x12\x16\n" +
 	"\x06polled\x18\n" +
-	" \x01(\bR\x06polled\"\xf5\x01\n" +
+	" \x01(\bR\x06polled\x12\x18\n" +
+	"\avariant\x18\v \x01(\tR\avariant\"\xf5\x01\n" +
 	"\x06Holder\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -2034,14 +2256,34 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x06Outage\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\x03R\x03end\"\x89\x02\n" +
+	"\x03end\x18\x03 \x01(\x03R\x03end\"\xdc\x02\n" +
 	"\aSummary\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12/\n" +
 	"\x04part\x18\x02 \x01(\x0e2\x1b.seatkeeper.history.v1.PartR\x04part\x12\x18\n" +
 	"\alacking\x18\x03 \x01(\x03R\alacking\x12.\n" +
 	"\x04gaps\x18\x04 \x03(\v2\x1a.seatkeeper.history.v1.GapR\x04gaps\x125\n" +
 	"\x06series\x18\x05 \x03(\v2\x1d.seatkeeper.history.v1.SeriesR\x06series\x12:\n" +
-	"\bpollings\x18\x06 \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\"`\n" +
+	"\bpollings\x18\x06 \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\x124\n" +
+	"\x05pools\x18\a \x03(\v2\x1e.seatkeeper.history.v1.PoolUseR\x05pools\x12\x1b\n" +
+	"\thas_pools\x18\b \x01(\bR\bhasPools\"\xb4\x03\n" +
+	"\aPoolUse\x12/\n" +
+	"\x04pool\x18\x01 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x04pool\x12\x17\n" +
+	"\aof_pool\x18\x02 \x01(\bR\x06ofPool\x12\x1d\n" +
+	"\n" +
+	"of_edition\x18\x03 \x01(\bR\tofEdition\x12\x1b\n" +
+	"\tof_server\x18\x04 \x01(\bR\bofServer\x12;\n" +
+	"\btimeline\x18\x05 \x01(\v2\x1f.seatkeeper.history.v1.TimelineR\btimeline\x122\n" +
+	"\x05total\x18\x06 \x01(\v2\x1c.seatkeeper.history.v1.TotalR\x05total\x12\x14\n" +
+	"\x05users\x18\a \x03(\tR\x05users\x12:\n" +
+	"\tshortages\x18\b \x03(\v2\x1c.seatkeeper.history.v1.TotalR\tshortages\x12\x14\n" +
+	"\x05waits\x18\t \x01(\x03R\x05waits\x12\x16\n" +
+	"\x06waited\x18\n" +
+	" \x01(\x03R\x06waited\x122\n" +
+	"\x05needs\x18\v \x03(\v2\x1c.seatkeeper.history.v1.NeedsR\x05needs\"U\n" +
+	"\x05Needs\x12\x14\n" +
+	"\x05seats\x18\x01 \x03(\x03R\x05seats\x12 \n" +
+	"\vinteractive\x18\x02 \x03(\x03R\vinteractive\x12\x14\n" +
+	"\x05batch\x18\x03 \x03(\x03R\x05batch\"`\n" +
 	"\x03Gap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x03R\x02to\x125\n" +
@@ -2121,7 +2363,7 @@ func file_seatkeeper_history_v1_history_proto_rawDescGZIP() []byte {
 }
 
 var file_seatkeeper_history_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_seatkeeper_history_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_seatkeeper_history_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_seatkeeper_history_v1_history_proto_goTypes = []any{
 	(Stream)(0),       // 0: seatkeeper.history.v1.Stream
 	(Ending)(0),       // 1: seatkeeper.history.v1.Ending
@@ -2138,11 +2380,13 @@ var file_seatkeeper_history_v1_history_proto_goTypes = []any{
 	(*Polling)(nil),   // 12: seatkeeper.history.v1.Polling
 	(*Outage)(nil),    // 13: seatkeeper.history.v1.Outage
 	(*Summary)(nil),   // 14: seatkeeper.history.v1.Summary
-	(*Gap)(nil),       // 15: seatkeeper.history.v1.Gap
-	(*Series)(nil),    // 16: seatkeeper.history.v1.Series
-	(*Total)(nil),     // 17: seatkeeper.history.v1.Total
-	(*Timeline)(nil),  // 18: seatkeeper.history.v1.Timeline
-	(*Step)(nil),      // 19: seatkeeper.history.v1.Step
+	(*PoolUse)(nil),   // 15: seatkeeper.history.v1.PoolUse
+	(*Needs)(nil),     // 16: seatkeeper.history.v1.Needs
+	(*Gap)(nil),       // 17: seatkeeper.history.v1.Gap
+	(*Series)(nil),    // 18: seatkeeper.history.v1.Series
+	(*Total)(nil),     // 19: seatkeeper.history.v1.Total
+	(*Timeline)(nil),  // 20: seatkeeper.history.v1.Timeline
+	(*Step)(nil),      // 21: seatkeeper.history.v1.Step
 }
 var file_seatkeeper_history_v1_history_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.history.v1.Chunk.stream:type_name -> seatkeeper.history.v1.Stream
@@ -2164,18 +2408,24 @@ var file_seatkeeper_history_v1_history_proto_depIdxs = []int32{
 	7,  // 16: seatkeeper.history.v1.Polling.source:type_name -> seatkeeper.history.v1.Pool
 	2,  // 17: seatkeeper.history.v1.Polling.state:type_name -> seatkeeper.history.v1.PollingState
 	3,  // 18: seatkeeper.history.v1.Summary.part:type_name -> seatkeeper.history.v1.Part
-	15, // 19: seatkeeper.history.v1.Summary.gaps:type_name -> seatkeeper.history.v1.Gap
-	16, // 20: seatkeeper.history.v1.Summary.series:type_name -> seatkeeper.history.v1.Series
+	17, // 19: seatkeeper.history.v1.Summary.gaps:type_name -> seatkeeper.history.v1.Gap
+	18, // 20: seatkeeper.history.v1.Summary.series:type_name -> seatkeeper.history.v1.Series
 	12, // 21: seatkeeper.history.v1.Summary.pollings:type_name -> seatkeeper.history.v1.Polling
-	0,  // 22: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
-	17, // 23: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
-	18, // 24: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
-	19, // 25: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	15, // 22: seatkeeper.history.v1.Summary.pools:type_name -> seatkeeper.history.v1.PoolUse
+	7,  // 23: seatkeeper.history.v1.PoolUse.pool:type_name -> seatkeeper.history.v1.Pool
+	20, // 24: seatkeeper.history.v1.PoolUse.timeline:type_name -> seatkeeper.history.v1.Timeline
+	19, // 25: seatkeeper.history.v1.PoolUse.total:type_name -> seatkeeper.history.v1.Total
+	19, // 26: seatkeeper.history.v1.PoolUse.shortages:type_name -> seatkeeper.history.v1.Total
+	16, // 27: seatkeeper.history.v1.PoolUse.needs:type_name -> seatkeeper.history.v1.Needs
+	0,  // 28: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
+	19, // 29: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
+	20, // 30: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
+	21, // 31: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_history_v1_history_proto_init() }
@@ -2189,7 +2439,7 @@ func file_seatkeeper_history_v1_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_history_v1_history_proto_rawDesc), len(file_seatkeeper_history_v1_history_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
