@@ -92,7 +92,7 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 	if err != nil {
 		return nil, importError(err)
 	}
-	response.Source = &pb.DebugLogSource{Vendor: source.Vendor, Mirror: source.Mirror, Server: source.Server, Host: source.Host}
+	response.Source = sourceMessage(source)
 	response.EarliestMs = int64(state.Earliest)
 	response.NowMs = int64(status.Calendar)
 	response.StartedMs = int64(state.Started)

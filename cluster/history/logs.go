@@ -95,6 +95,10 @@ func (l *Log) message(to lease.Date) *hv1.Log {
 	}
 }
 
+// isProbe reports whether a denial is a log's request for a feature that the server lacks. Many programs ask for such features
+// whenever they start, so a probe is listed as a retry, and is not a part of any usage total.
+func isProbe(d *hv1.Denial) bool { return d.Index < 0 && lease.Reason(d.Reason) == lease.NoFeature }
+
 // logs is a list of imports, sorted by ID. Its methods return new lists, so a list can be shared.
 type logs []Log
 
@@ -163,9 +167,19 @@ func (list logs) held(stream hv1.Stream) (all Ranges) {
 // lacking returns the parts of a range for which the database lacks a stream's records of any of the logs.
 func (list logs) lacking(stream hv1.Stream, r Range) (all Ranges) {
 	for i := range list {
-		all = all.union(list[i].Held[stream].Lacking(r.within(list[i].period())))
+		all = all.union(list.lackingOf(&list[i], stream, r))
 	}
 	return all
+}
+
+// lackingOf is like lacking, for one of the logs. The records that a later import has replaced are not needed.
+func (list logs) lackingOf(l *Log, stream hv1.Stream, r Range) Ranges {
+	lacking := l.Held[stream].Lacking(r.within(l.period()))
+	if len(lacking) == 0 {
+		return nil
+	}
+	i, _ := list.search(l.ID)
+	return lacking.without(list[i+1:].overlapping(l.From, l.To).of(l.Source).periods())
 }
 
 // winning returns the parts of a log's period that no later import has replaced.

@@ -74,9 +74,11 @@ func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error)
 	return id, err
 }
 
+// An import's ID is the date at which it was started, followed by randomBits random bits.
+const randomBits = 16
+
 // nextID returns an ID that is higher than all known ones. Its random part keeps two leaders from choosing the same ID.
 func (list logs) nextID(now lease.Date) int64 {
-	const randomBits = 16
 	date := int64(now)
 	if len(list) > 0 {
 		date = max(date, list[len(list)-1].ID>>randomBits+1)
@@ -91,9 +93,6 @@ func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
 		e.Tenant, e.Vendor = l.Tenant, l.Vendor
 		var err error
 		if e.Kind != lease.Ended {
-			if e.Reason == lease.NoFeature {
-				e.Vendor = "" // as in Seatkeeper's own denials
-			}
 			err = u.addDenial(convert.denial(&e, Position{e.Date, -l.ID}, 0, policies))
 		} else {
 			at := Position{e.Date, -l.ID}

@@ -224,6 +224,9 @@ func (t *tally) addCapacities() func(*hv1.Capacity) error {
 
 // addDenial counts a denied attempt, which must have its verdict, or a wait in the queue.
 func (t *tally) addDenial(d *hv1.Denial) {
+	if isProbe(d) {
+		return
+	}
 	waited := d.Queued != 0
 	short := usage.LacksSeats(lease.Reason(d.Reason))
 	denied := d.Reason != "" && lease.Reason(d.Reason) != lease.Left

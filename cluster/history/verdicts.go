@@ -55,7 +55,7 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	var failed error
 	demand := usage.NewDemand(func(d *hv1.Denial, v usage.Verdict) {
 		if date := lease.Date(d.Date); from <= date && date < to && failed == nil {
-			d.Retry = v.Retry
+			d.Retry = v.Retry || isProbe(d)
 			d.Served = int64(v.Served)
 			failed = visit(d)
 		}

@@ -105,6 +105,8 @@ var Rules = map[string]Rule{
 	pb.DebugLogs_DebugLogState_FullMethodName:  {Roles: mirrors},
 	pb.DebugLogs_DebugLogAppend_FullMethodName: {Roles: mirrors},
 	pb.DebugLogs_DebugLogSync_FullMethodName:   {Roles: mirrors},
+	pb.DebugLogs_DebugLogList_FullMethodName:   {Roles: []access.Role{access.Mirror, access.Viewer, access.Operator}},
+	pb.DebugLogs_DebugLogRemove_FullMethodName: {Roles: operators},
 
 	pb.Trust_TrustedKeyList_FullMethodName:   {Roles: stateReaders, Wide: true}, // the keys name the vendors of all tenants
 	pb.Trust_TrustedKeyAdd_FullMethodName:    {Roles: adminsOnly, Wide: true},

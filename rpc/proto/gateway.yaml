@@ -27,6 +27,8 @@ http:
     - {selector: seatkeeper.v1.DebugLogs.DebugLogState, post: /v1/debug-logs/state, body: "*"}
     - {selector: seatkeeper.v1.DebugLogs.DebugLogAppend, post: /v1/debug-logs/append, body: "*"}
     - {selector: seatkeeper.v1.DebugLogs.DebugLogSync, post: /v1/debug-logs/sync, body: "*"}
+    - {selector: seatkeeper.v1.DebugLogs.DebugLogList, get: /v1/debug-logs}
+    - {selector: seatkeeper.v1.DebugLogs.DebugLogRemove, post: /v1/debug-logs/remove, body: "*"}
     - {selector: seatkeeper.v1.Prices.PriceList, get: /v1/prices}
     - {selector: seatkeeper.v1.Prices.PriceSet, post: /v1/prices, body: "*"}
     - {selector: seatkeeper.v1.History.Plan, post: /v1/plan, body: "*"}

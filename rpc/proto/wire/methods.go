@@ -93,6 +93,8 @@ var Methods = map[string]Method{
 	pb.DebugLogs_DebugLogState_FullMethodName:  {Class: Reading, safety: readOnly},
 	pb.DebugLogs_DebugLogAppend_FullMethodName: {Class: Asking, safety: debugLogAppendSafety},
 	pb.DebugLogs_DebugLogSync_FullMethodName:   {Class: Reading, safety: readOnly},
+	pb.DebugLogs_DebugLogList_FullMethodName:   {Class: Reading, safety: readOnly, Dashboard: "GET /v1/debug-logs"},
+	pb.DebugLogs_DebugLogRemove_FullMethodName: {Class: Asking, safety: refusedIfRepeated},
 
 	pb.Trust_TrustedKeyList_FullMethodName:   {Class: Reading, safety: readOnly},
 	pb.Trust_TrustedKeyAdd_FullMethodName:    {Class: Keeping, safety: trustedKeyAddSafety},

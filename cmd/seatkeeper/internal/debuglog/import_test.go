@@ -119,7 +119,7 @@ const queueLog = ` 8:00:00 (lmgrd) TIMESTAMP 2/10/2025
 func TestQueuesAndPartialCheckins(t *testing.T) {
 	s := newSite(t, march)
 	s.want("2", s.load(Options{}, queueLog).Vendors[0].Waits)
-	s.wantSums("", "cad 4 180m 4 0/0, probe 0 0m 0 1/1")
+	s.wantSums("", "cad 4 180m 4 0/0")
 	// Two requests had to wait while four seats were in use. A feature without a pool has unknown seats.
 	pools := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{})).Pools
 	s.want("1 cad true true 4 5", len(pools), pools[0].Feature, pools[0].SeatsUnknown, pools[0].ExpiryUnknown, pools[0].Peak, pools[0].GetRecommended())

@@ -166,7 +166,10 @@ type DebugLogCheckout struct {
 	// When the seats were checked in. 0 if they are still in use at the end of the period.
 	EndMs int64 `protobuf:"varint,6,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`
 	// Why the checkout ended, such as "timeout". Empty means "normal".
-	Reason        string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Checkouts of one import that overlap in time and have the same number share their seats. 0 means that the seats are
+	// not shared. The highest number is 262,143.
+	SharedSeat    uint32 `protobuf:"varint,8,opt,name=shared_seat,json=sharedSeat,proto3" json:"shared_seat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,6 +251,13 @@ func (x *DebugLogCheckout) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *DebugLogCheckout) GetSharedSeat() uint32 {
+	if x != nil {
+		return x.SharedSeat
+	}
+	return 0
 }
 
 // DebugLogDenial is a denied attempt, or the end of a wait in the queue.
@@ -432,7 +442,11 @@ type DebugLogStateResponse struct {
 	// The checkouts that were open at `resume_ms`.
 	Open []*DebugLogCheckout `protobuf:"bytes,7,rep,name=open,proto3" json:"open,omitempty"`
 	// The import that ends at `resume_ms`, if it can be continued. Otherwise 0.
-	ImportId      int64 `protobuf:"varint,8,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	ImportId int64 `protobuf:"varint,8,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	// True if the cluster stores the `shared_seat` of a checkout. Earlier releases ignore that field.
+	StoresSharedSeats bool `protobuf:"varint,9,opt,name=stores_shared_seats,json=storesSharedSeats,proto3" json:"stores_shared_seats,omitempty"`
+	// True if the tenant's policy defines no groups of users, so that the imported records will have none.
+	NoGroups      bool `protobuf:"varint,10,opt,name=no_groups,json=noGroups,proto3" json:"no_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +535,20 @@ func (x *DebugLogStateResponse) GetImportId() int64 {
 		return x.ImportId
 	}
 	return 0
+}
+
+func (x *DebugLogStateResponse) GetStoresSharedSeats() bool {
+	if x != nil {
+		return x.StoresSharedSeats
+	}
+	return false
+}
+
+func (x *DebugLogStateResponse) GetNoGroups() bool {
+	if x != nil {
+		return x.NoGroups
+	}
+	return false
 }
 
 // DebugLogAppendRequest is the request for `DebugLogs.DebugLogAppend`. It has at most 1,000 checkouts and denials. To send
@@ -772,6 +800,310 @@ func (x *DebugLogSyncResponse) GetUnreachable() []string {
 	return nil
 }
 
+// DebugLogImport is one continuous period of one vendor daemon's log. A gap in the log starts another import, and so does a
+// change of leader.
+type DebugLogImport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the import. Where imports of one vendor daemon overlap, reports use the one with the highest ID.
+	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The tenant.
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor daemon.
+	Source *DebugLogSource `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
+	// The start of the period.
+	FromMs int64 `protobuf:"varint,4,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
+	// The end of the period, which is not a part of it.
+	ToMs int64 `protobuf:"varint,5,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
+	// When the import was started.
+	ImportedMs int64 `protobuf:"varint,6,opt,name=imported_ms,json=importedMs,proto3" json:"imported_ms,omitempty"`
+	// True if the leader lacks records of the import that have neither expired nor been imported again.
+	Missing       bool `protobuf:"varint,7,opt,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DebugLogImport) Reset() {
+	*x = DebugLogImport{}
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DebugLogImport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DebugLogImport) ProtoMessage() {}
+
+func (x *DebugLogImport) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DebugLogImport.ProtoReflect.Descriptor instead.
+func (*DebugLogImport) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_debuglogs_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DebugLogImport) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *DebugLogImport) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *DebugLogImport) GetSource() *DebugLogSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *DebugLogImport) GetFromMs() int64 {
+	if x != nil {
+		return x.FromMs
+	}
+	return 0
+}
+
+func (x *DebugLogImport) GetToMs() int64 {
+	if x != nil {
+		return x.ToMs
+	}
+	return 0
+}
+
+func (x *DebugLogImport) GetImportedMs() int64 {
+	if x != nil {
+		return x.ImportedMs
+	}
+	return 0
+}
+
+func (x *DebugLogImport) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+// DebugLogListRequest is the request for `DebugLogs.DebugLogList`.
+type DebugLogListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means all tenants that the caller may see.
+	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DebugLogListRequest) Reset() {
+	*x = DebugLogListRequest{}
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DebugLogListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DebugLogListRequest) ProtoMessage() {}
+
+func (x *DebugLogListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DebugLogListRequest.ProtoReflect.Descriptor instead.
+func (*DebugLogListRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_debuglogs_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DebugLogListRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+// DebugLogListResponse is the response from `DebugLogs.DebugLogList`.
+type DebugLogListResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The imports, sorted by ID.
+	Imports       []*DebugLogImport `protobuf:"bytes,1,rep,name=imports,proto3" json:"imports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DebugLogListResponse) Reset() {
+	*x = DebugLogListResponse{}
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DebugLogListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DebugLogListResponse) ProtoMessage() {}
+
+func (x *DebugLogListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DebugLogListResponse.ProtoReflect.Descriptor instead.
+func (*DebugLogListResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_debuglogs_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DebugLogListResponse) GetImports() []*DebugLogImport {
+	if x != nil {
+		return x.Imports
+	}
+	return nil
+}
+
+// DebugLogRemoveRequest is the request for `DebugLogs.DebugLogRemove`.
+type DebugLogRemoveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The IDs of 1 to 256 imports. If one of them is unknown, none is removed. Required.
+	Ids           []int64 `protobuf:"varint,2,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DebugLogRemoveRequest) Reset() {
+	*x = DebugLogRemoveRequest{}
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DebugLogRemoveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DebugLogRemoveRequest) ProtoMessage() {}
+
+func (x *DebugLogRemoveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DebugLogRemoveRequest.ProtoReflect.Descriptor instead.
+func (*DebugLogRemoveRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_debuglogs_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *DebugLogRemoveRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *DebugLogRemoveRequest) GetIds() []int64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+// DebugLogRemoveResponse is the response from `DebugLogs.DebugLogRemove`.
+type DebugLogRemoveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The imports that were removed.
+	Removed []*DebugLogImport `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"`
+	// The daily summaries before this time may still include the imports, because the records from which they were computed
+	// have been deleted. 0 if the imports have no such days.
+	SummariesKeptUntilMs int64 `protobuf:"varint,2,opt,name=summaries_kept_until_ms,json=summariesKeptUntilMs,proto3" json:"summaries_kept_until_ms,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *DebugLogRemoveResponse) Reset() {
+	*x = DebugLogRemoveResponse{}
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DebugLogRemoveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DebugLogRemoveResponse) ProtoMessage() {}
+
+func (x *DebugLogRemoveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_debuglogs_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DebugLogRemoveResponse.ProtoReflect.Descriptor instead.
+func (*DebugLogRemoveResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_debuglogs_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *DebugLogRemoveResponse) GetRemoved() []*DebugLogImport {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *DebugLogRemoveResponse) GetSummariesKeptUntilMs() int64 {
+	if x != nil {
+		return x.SummariesKeptUntilMs
+	}
+	return 0
+}
+
 var File_seatkeeper_v1_debuglogs_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
@@ -784,7 +1116,7 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x04host\x18\x04 \x01(\tR\x04host\">\n" +
 	"\x0eDebugLogPeriod\x12\x17\n" +
 	"\afrom_ms\x18\x01 \x01(\x03R\x06fromMs\x12\x13\n" +
-	"\x05to_ms\x18\x02 \x01(\x03R\x04toMs\"\xb4\x01\n" +
+	"\x05to_ms\x18\x02 \x01(\x03R\x04toMs\"\xd5\x01\n" +
 	"\x10DebugLogCheckout\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -792,7 +1124,9 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x05count\x18\x04 \x01(\x05R\x05count\x12\x19\n" +
 	"\bstart_ms\x18\x05 \x01(\x03R\astartMs\x12\x15\n" +
 	"\x06end_ms\x18\x06 \x01(\x03R\x05endMs\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"\xb6\x01\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
+	"\vshared_seat\x18\b \x01(\rR\n" +
+	"sharedSeat\"\xb6\x01\n" +
 	"\x0eDebugLogDenial\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -804,7 +1138,7 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x14DebugLogStateRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x125\n" +
 	"\x06source\x18\x02 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x12\x1b\n" +
-	"\tresume_ms\x18\x03 \x01(\x03R\bresumeMs\"\xce\x02\n" +
+	"\tresume_ms\x18\x03 \x01(\x03R\bresumeMs\"\x9b\x03\n" +
 	"\x15DebugLogStateResponse\x125\n" +
 	"\x06source\x18\x01 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x129\n" +
 	"\bimported\x18\x02 \x03(\v2\x1d.seatkeeper.v1.DebugLogPeriodR\bimported\x12\x1f\n" +
@@ -815,7 +1149,10 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"started_ms\x18\x05 \x01(\x03R\tstartedMs\x12\x1a\n" +
 	"\blicensed\x18\x06 \x01(\bR\blicensed\x123\n" +
 	"\x04open\x18\a \x03(\v2\x1f.seatkeeper.v1.DebugLogCheckoutR\x04open\x12\x1b\n" +
-	"\timport_id\x18\b \x01(\x03R\bimportId\"\xa9\x02\n" +
+	"\timport_id\x18\b \x01(\x03R\bimportId\x12.\n" +
+	"\x13stores_shared_seats\x18\t \x01(\bR\x11storesSharedSeats\x12\x1b\n" +
+	"\tno_groups\x18\n" +
+	" \x01(\bR\bnoGroups\"\xa9\x02\n" +
 	"\x15DebugLogAppendRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x125\n" +
 	"\x06source\x18\x02 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x12\x1b\n" +
@@ -830,11 +1167,32 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"T\n" +
 	"\x14DebugLogSyncResponse\x12\x1a\n" +
 	"\bfetching\x18\x01 \x03(\tR\bfetching\x12 \n" +
-	"\vunreachable\x18\x02 \x03(\tR\vunreachable2\x9f\x02\n" +
+	"\vunreachable\x18\x02 \x03(\tR\vunreachable\"\xd8\x01\n" +
+	"\x0eDebugLogImport\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x125\n" +
+	"\x06source\x18\x03 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x12\x17\n" +
+	"\afrom_ms\x18\x04 \x01(\x03R\x06fromMs\x12\x13\n" +
+	"\x05to_ms\x18\x05 \x01(\x03R\x04toMs\x12\x1f\n" +
+	"\vimported_ms\x18\x06 \x01(\x03R\n" +
+	"importedMs\x12\x18\n" +
+	"\amissing\x18\a \x01(\bR\amissing\"-\n" +
+	"\x13DebugLogListRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"O\n" +
+	"\x14DebugLogListResponse\x127\n" +
+	"\aimports\x18\x01 \x03(\v2\x1d.seatkeeper.v1.DebugLogImportR\aimports\"A\n" +
+	"\x15DebugLogRemoveRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\x03R\x03ids\"\x88\x01\n" +
+	"\x16DebugLogRemoveResponse\x127\n" +
+	"\aremoved\x18\x01 \x03(\v2\x1d.seatkeeper.v1.DebugLogImportR\aremoved\x125\n" +
+	"\x17summaries_kept_until_ms\x18\x02 \x01(\x03R\x14summariesKeptUntilMs2\xd7\x03\n" +
 	"\tDebugLogs\x12Z\n" +
 	"\rDebugLogState\x12#.seatkeeper.v1.DebugLogStateRequest\x1a$.seatkeeper.v1.DebugLogStateResponse\x12]\n" +
 	"\x0eDebugLogAppend\x12$.seatkeeper.v1.DebugLogAppendRequest\x1a%.seatkeeper.v1.DebugLogAppendResponse\x12W\n" +
-	"\fDebugLogSync\x12\".seatkeeper.v1.DebugLogSyncRequest\x1a#.seatkeeper.v1.DebugLogSyncResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\fDebugLogSync\x12\".seatkeeper.v1.DebugLogSyncRequest\x1a#.seatkeeper.v1.DebugLogSyncResponse\x12W\n" +
+	"\fDebugLogList\x12\".seatkeeper.v1.DebugLogListRequest\x1a#.seatkeeper.v1.DebugLogListResponse\x12]\n" +
+	"\x0eDebugLogRemove\x12$.seatkeeper.v1.DebugLogRemoveRequest\x1a%.seatkeeper.v1.DebugLogRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_debuglogs_proto_rawDescOnce sync.Once
@@ -848,7 +1206,7 @@ func file_seatkeeper_v1_debuglogs_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_debuglogs_proto_rawDescData
 }
 
-var file_seatkeeper_v1_debuglogs_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_seatkeeper_v1_debuglogs_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_seatkeeper_v1_debuglogs_proto_goTypes = []any{
 	(*DebugLogSource)(nil),         // 0: seatkeeper.v1.DebugLogSource
 	(*DebugLogPeriod)(nil),         // 1: seatkeeper.v1.DebugLogPeriod
@@ -860,6 +1218,11 @@ var file_seatkeeper_v1_debuglogs_proto_goTypes = []any{
 	(*DebugLogAppendResponse)(nil), // 7: seatkeeper.v1.DebugLogAppendResponse
 	(*DebugLogSyncRequest)(nil),    // 8: seatkeeper.v1.DebugLogSyncRequest
 	(*DebugLogSyncResponse)(nil),   // 9: seatkeeper.v1.DebugLogSyncResponse
+	(*DebugLogImport)(nil),         // 10: seatkeeper.v1.DebugLogImport
+	(*DebugLogListRequest)(nil),    // 11: seatkeeper.v1.DebugLogListRequest
+	(*DebugLogListResponse)(nil),   // 12: seatkeeper.v1.DebugLogListResponse
+	(*DebugLogRemoveRequest)(nil),  // 13: seatkeeper.v1.DebugLogRemoveRequest
+	(*DebugLogRemoveResponse)(nil), // 14: seatkeeper.v1.DebugLogRemoveResponse
 }
 var file_seatkeeper_v1_debuglogs_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.v1.DebugLogStateRequest.source:type_name -> seatkeeper.v1.DebugLogSource
@@ -869,17 +1232,24 @@ var file_seatkeeper_v1_debuglogs_proto_depIdxs = []int32{
 	0,  // 4: seatkeeper.v1.DebugLogAppendRequest.source:type_name -> seatkeeper.v1.DebugLogSource
 	2,  // 5: seatkeeper.v1.DebugLogAppendRequest.checkouts:type_name -> seatkeeper.v1.DebugLogCheckout
 	3,  // 6: seatkeeper.v1.DebugLogAppendRequest.denials:type_name -> seatkeeper.v1.DebugLogDenial
-	4,  // 7: seatkeeper.v1.DebugLogs.DebugLogState:input_type -> seatkeeper.v1.DebugLogStateRequest
-	6,  // 8: seatkeeper.v1.DebugLogs.DebugLogAppend:input_type -> seatkeeper.v1.DebugLogAppendRequest
-	8,  // 9: seatkeeper.v1.DebugLogs.DebugLogSync:input_type -> seatkeeper.v1.DebugLogSyncRequest
-	5,  // 10: seatkeeper.v1.DebugLogs.DebugLogState:output_type -> seatkeeper.v1.DebugLogStateResponse
-	7,  // 11: seatkeeper.v1.DebugLogs.DebugLogAppend:output_type -> seatkeeper.v1.DebugLogAppendResponse
-	9,  // 12: seatkeeper.v1.DebugLogs.DebugLogSync:output_type -> seatkeeper.v1.DebugLogSyncResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	0,  // 7: seatkeeper.v1.DebugLogImport.source:type_name -> seatkeeper.v1.DebugLogSource
+	10, // 8: seatkeeper.v1.DebugLogListResponse.imports:type_name -> seatkeeper.v1.DebugLogImport
+	10, // 9: seatkeeper.v1.DebugLogRemoveResponse.removed:type_name -> seatkeeper.v1.DebugLogImport
+	4,  // 10: seatkeeper.v1.DebugLogs.DebugLogState:input_type -> seatkeeper.v1.DebugLogStateRequest
+	6,  // 11: seatkeeper.v1.DebugLogs.DebugLogAppend:input_type -> seatkeeper.v1.DebugLogAppendRequest
+	8,  // 12: seatkeeper.v1.DebugLogs.DebugLogSync:input_type -> seatkeeper.v1.DebugLogSyncRequest
+	11, // 13: seatkeeper.v1.DebugLogs.DebugLogList:input_type -> seatkeeper.v1.DebugLogListRequest
+	13, // 14: seatkeeper.v1.DebugLogs.DebugLogRemove:input_type -> seatkeeper.v1.DebugLogRemoveRequest
+	5,  // 15: seatkeeper.v1.DebugLogs.DebugLogState:output_type -> seatkeeper.v1.DebugLogStateResponse
+	7,  // 16: seatkeeper.v1.DebugLogs.DebugLogAppend:output_type -> seatkeeper.v1.DebugLogAppendResponse
+	9,  // 17: seatkeeper.v1.DebugLogs.DebugLogSync:output_type -> seatkeeper.v1.DebugLogSyncResponse
+	12, // 18: seatkeeper.v1.DebugLogs.DebugLogList:output_type -> seatkeeper.v1.DebugLogListResponse
+	14, // 19: seatkeeper.v1.DebugLogs.DebugLogRemove:output_type -> seatkeeper.v1.DebugLogRemoveResponse
+	15, // [15:20] is the sub-list for method output_type
+	10, // [10:15] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_debuglogs_proto_init() }
@@ -893,7 +1263,7 @@ func file_seatkeeper_v1_debuglogs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_debuglogs_proto_rawDesc), len(file_seatkeeper_v1_debuglogs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

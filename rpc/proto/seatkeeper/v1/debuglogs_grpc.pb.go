@@ -22,6 +22,8 @@ const (
 	DebugLogs_DebugLogState_FullMethodName  = "/seatkeeper.v1.DebugLogs/DebugLogState"
 	DebugLogs_DebugLogAppend_FullMethodName = "/seatkeeper.v1.DebugLogs/DebugLogAppend"
 	DebugLogs_DebugLogSync_FullMethodName   = "/seatkeeper.v1.DebugLogs/DebugLogSync"
+	DebugLogs_DebugLogList_FullMethodName   = "/seatkeeper.v1.DebugLogs/DebugLogList"
+	DebugLogs_DebugLogRemove_FullMethodName = "/seatkeeper.v1.DebugLogs/DebugLogRemove"
 )
 
 // DebugLogsClient is the client API for DebugLogs service.
@@ -39,6 +41,11 @@ type DebugLogsClient interface {
 	DebugLogAppend(ctx context.Context, in *DebugLogAppendRequest, opts ...grpc.CallOption) (*DebugLogAppendResponse, error)
 	// DebugLogSync writes the imported records to the leader's disk, and lists the nodes that have not fetched them yet.
 	DebugLogSync(ctx context.Context, in *DebugLogSyncRequest, opts ...grpc.CallOption) (*DebugLogSyncResponse, error)
+	// DebugLogList lists the imports of debug logs.
+	DebugLogList(ctx context.Context, in *DebugLogListRequest, opts ...grpc.CallOption) (*DebugLogListResponse, error)
+	// DebugLogRemove removes imports from the usage history of all nodes. Reports then use the earlier imports and the
+	// mirrored usage that these imports had replaced.
+	DebugLogRemove(ctx context.Context, in *DebugLogRemoveRequest, opts ...grpc.CallOption) (*DebugLogRemoveResponse, error)
 }
 
 type debugLogsClient struct {
@@ -79,6 +86,26 @@ func (c *debugLogsClient) DebugLogSync(ctx context.Context, in *DebugLogSyncRequ
 	return out, nil
 }
 
+func (c *debugLogsClient) DebugLogList(ctx context.Context, in *DebugLogListRequest, opts ...grpc.CallOption) (*DebugLogListResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DebugLogListResponse)
+	err := c.cc.Invoke(ctx, DebugLogs_DebugLogList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *debugLogsClient) DebugLogRemove(ctx context.Context, in *DebugLogRemoveRequest, opts ...grpc.CallOption) (*DebugLogRemoveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DebugLogRemoveResponse)
+	err := c.cc.Invoke(ctx, DebugLogs_DebugLogRemove_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DebugLogsServer is the server API for DebugLogs service.
 // All implementations must embed UnimplementedDebugLogsServer
 // for forward compatibility.
@@ -94,6 +121,11 @@ type DebugLogsServer interface {
 	DebugLogAppend(context.Context, *DebugLogAppendRequest) (*DebugLogAppendResponse, error)
 	// DebugLogSync writes the imported records to the leader's disk, and lists the nodes that have not fetched them yet.
 	DebugLogSync(context.Context, *DebugLogSyncRequest) (*DebugLogSyncResponse, error)
+	// DebugLogList lists the imports of debug logs.
+	DebugLogList(context.Context, *DebugLogListRequest) (*DebugLogListResponse, error)
+	// DebugLogRemove removes imports from the usage history of all nodes. Reports then use the earlier imports and the
+	// mirrored usage that these imports had replaced.
+	DebugLogRemove(context.Context, *DebugLogRemoveRequest) (*DebugLogRemoveResponse, error)
 	mustEmbedUnimplementedDebugLogsServer()
 }
 
@@ -112,6 +144,12 @@ func (UnimplementedDebugLogsServer) DebugLogAppend(context.Context, *DebugLogApp
 }
 func (UnimplementedDebugLogsServer) DebugLogSync(context.Context, *DebugLogSyncRequest) (*DebugLogSyncResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DebugLogSync not implemented")
+}
+func (UnimplementedDebugLogsServer) DebugLogList(context.Context, *DebugLogListRequest) (*DebugLogListResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DebugLogList not implemented")
+}
+func (UnimplementedDebugLogsServer) DebugLogRemove(context.Context, *DebugLogRemoveRequest) (*DebugLogRemoveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DebugLogRemove not implemented")
 }
 func (UnimplementedDebugLogsServer) mustEmbedUnimplementedDebugLogsServer() {}
 func (UnimplementedDebugLogsServer) testEmbeddedByValue()                   {}
@@ -188,6 +226,42 @@ func _DebugLogs_DebugLogSync_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DebugLogs_DebugLogList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DebugLogListRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DebugLogsServer).DebugLogList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DebugLogs_DebugLogList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DebugLogsServer).DebugLogList(ctx, req.(*DebugLogListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _DebugLogs_DebugLogRemove_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DebugLogRemoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DebugLogsServer).DebugLogRemove(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DebugLogs_DebugLogRemove_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DebugLogsServer).DebugLogRemove(ctx, req.(*DebugLogRemoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // DebugLogs_ServiceDesc is the grpc.ServiceDesc for DebugLogs service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -206,6 +280,14 @@ var DebugLogs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DebugLogSync",
 			Handler:    _DebugLogs_DebugLogSync_Handler,
+		},
+		{
+			MethodName: "DebugLogList",
+			Handler:    _DebugLogs_DebugLogList_Handler,
+		},
+		{
+			MethodName: "DebugLogRemove",
+			Handler:    _DebugLogs_DebugLogRemove_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
