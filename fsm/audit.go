@@ -77,6 +77,7 @@ type AuditCommand struct {
 	Borrow      *AuditBorrow    `json:"borrow,omitempty"`
 	Result      *AuditResult    `json:"result,omitempty"`
 	// DateMS is the date of a dispute_date or confirm_date command, or the date of a jump that a tick accepts.
+	// For set_prices and set_products, it is the start date that the administrator entered.
 	DateMS int64 `json:"date_ms,string,omitempty"`
 	// Note is the key of a note that was set or removed.
 	Note string `json:"note,omitempty"`
@@ -84,7 +85,9 @@ type AuditCommand struct {
 	VendorKey string `json:"vendor_key,omitempty"`
 	// Prices lists the changes of a set_prices command.
 	Prices []AuditPrice `json:"prices,omitempty"`
-	Mirror *AuditMirror `json:"mirror,omitempty"`
+	// Products lists the changes of a set_products command.
+	Products []AuditProduct `json:"products,omitempty"`
+	Mirror   *AuditMirror   `json:"mirror,omitempty"`
 	// Access is the ID of an access token that was created or revoked. For a new token, the role follows the ID.
 	// For a join, Access describes the new node. For retire_node and admit_node, it is the server ID.
 	Access string `json:"access,omitempty"`
@@ -348,6 +351,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return auditTrust(c)
 	case lease.SetPrices:
 		return auditPrices(c)
+	case lease.SetProducts:
+		return auditProducts(c)
 	case lease.SetClusterKey:
 		return AuditCommand{Kind: "set_cluster_key"}
 	case lease.Fence:

@@ -233,7 +233,9 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	case lease.TrustKey:
 		pb.Kind = &logv1.Command_TrustKey{TrustKey: toTrustKey(c)}
 	case lease.SetPrices:
-		pb.Kind = &logv1.Command_SetPrices{SetPrices: toSetPrices(c)}
+		pb.Kind = toSetPrices(c).Kind
+	case lease.SetProducts:
+		pb.Kind = &logv1.Command_SetProducts{SetProducts: toSetProducts(c)}
 	case lease.SetClusterKey:
 		pb.Kind = &logv1.Command_SetClusterKey{SetClusterKey: toClusterKey(c.Seed)}
 	case lease.RemoveLicense:
@@ -371,6 +373,10 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return fromTrustKey(k.TrustKey)
 	case *logv1.Command_SetPrices:
 		return fromSetPrices(k.SetPrices)
+	case *logv1.Command_SetPricesV6:
+		return fromSetPrices(k.SetPricesV6)
+	case *logv1.Command_SetProducts:
+		return fromSetProducts(k.SetProducts)
 	case *logv1.Command_SetClusterKey:
 		return lease.SetClusterKey{Seed: fromClusterKey(k.SetClusterKey)}
 	case *logv1.Command_RemoveLicence:

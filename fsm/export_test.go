@@ -58,7 +58,7 @@ func EveryCommand() []lease.Command {
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &JoinNode{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
 		&lease.ClaimMirror{}, &lease.UpdateMirror{}, &lease.RemoveMirror{}, &lease.ReserveForMirror{}, &lease.TrustKey{},
-		&lease.DisputeDate{}, &lease.ConfirmDate{}, &lease.FenceLostGrants{}, &RetireNode{},
+		&lease.DisputeDate{}, &lease.ConfirmDate{}, &lease.FenceLostGrants{}, &RetireNode{}, &lease.SetProducts{},
 	} {
 		v := reflect.ValueOf(c).Elem()
 		Fill(v, &n)
@@ -74,6 +74,14 @@ func EveryCommand() []lease.Command {
 			}
 			install.Licence.Final, install.Licence.Revoked, install.Licence.Partition = false, false, 0
 			out = append(out, *install)
+		}
+		if prices, ok := c.(*lease.SetPrices); ok { // and as before log version 6
+			prices.From = 0
+			prices.Changes = slices.Clone(prices.Changes)
+			for i := range prices.Changes {
+				prices.Changes[i].Variant = ""
+			}
+			out = append(out, *prices)
 		}
 		if checkout, ok := c.(*lease.Checkout); ok { // and as before log version 6
 			checkout.UserVerified = false

@@ -333,6 +333,8 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 		load.TrustedKey(k.TrustedKey.GetKey())
 	case *logv1.SnapshotRecord_Price:
 		load.Price(fromPriceRecord(k.Price))
+	case *logv1.SnapshotRecord_Product:
+		load.Product(fromProductRecord(k.Product))
 	case *logv1.SnapshotRecord_Fence:
 		load.Fence(fromFence(k.Fence))
 	case *logv1.SnapshotRecord_ClusterKey:

@@ -155,6 +155,7 @@ func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
 	seen := map[string]bool{"record end": true, "record stirred": true} // see TestASnapshotKeepsAPartlyServedQueue
 	seen["record partitioned_license"] = true                           // no release has written one yet
+	seen["record product"] = true                                       // likewise
 	for _, file := range files {
 		for _, line := range readRecording(t, file) {
 			if text, ok := strings.CutPrefix(line, "snapshot "); ok {

@@ -150,6 +150,9 @@ func (s *snapshot) write(out io.Writer) error {
 	for _, p := range f.Prices() {
 		w.put(priceRecord(p))
 	}
+	for _, p := range f.Products() {
+		w.put(productRecord(p))
+	}
 	writeMirrors(w, f)
 	f.Pools(func(slot uint32, p *lease.PoolRecord) bool { return writePool(w, slot, p) })
 	var session sessionMessage

@@ -77,6 +77,8 @@ var since = map[protowire.Number]uint32{
 	192: 6, // confirm_date
 	193: 6, // fence_lost_grants
 	200: 6, // retire_node
+	210: 6, // set_prices_v6
+	211: 6, // set_products
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

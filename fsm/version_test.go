@@ -62,7 +62,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 		switch c := cmd.(type) {
 		case fsm.JoinNode, lease.CancelWaiter, lease.LiftFence, lease.SetPrices, lease.TrustKey, lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
 			want = 5
-		case lease.DisputeDate, lease.ConfirmDate, lease.FenceLostGrants, fsm.RetireNode:
+		case lease.DisputeDate, lease.ConfirmDate, lease.FenceLostGrants, fsm.RetireNode, lease.SetProducts:
 			want = 6
 		case fsm.CreateToken:
 			if c.Token.Role == access.Mirror {
@@ -77,6 +77,9 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			want = fsm.AcceptVersion
 		}
 		if c, ok := cmd.(lease.Checkout); ok && c.UserVerified {
+			want = 6
+		}
+		if c, ok := cmd.(lease.SetPrices); ok && c.From != 0 {
 			want = 6
 		}
 		if got := e.Needs(); got != want {

@@ -104,8 +104,9 @@ func (ld *Ledger) jumpToUndo(date Date) int {
 	return found
 }
 
-// correctDates moves the dates on which leases, queue entries and bookings began.
+// correctDates moves the dates on which leases, queue entries, bookings and prices began.
 func (ld *Ledger) correctDates(r Rewind) {
+	ld.correctTimelines(r)
 	for slot, l := range ld.eachLease {
 		if l.Since > r.Kept {
 			ld.leases.Edit(ld.gen, slot).Since = r.Correct(l.Since)

@@ -71,6 +71,7 @@
 //	event, alarms      facts for the usage history, and conditions that need an operator
 //	refusal            the reasons why a command is refused
 //	note, price        replicated data that has no effect on licensing
+//	product            what the customer bought, for reports
 //	versions, v[45]_*  the table of rule changes by log version, and the rules that versions 5 and 6 replaced
 //	deprecated         the names of earlier releases
 //

@@ -186,6 +186,8 @@ func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {
 		return ld.trustKey(c)
 	case SetPrices:
 		return ld.setPrices(c)
+	case SetProducts:
+		return ld.setProducts(c)
 	case ClaimMirror:
 		return ld.claimMirror(index, c)
 	case UpdateMirror:

@@ -288,12 +288,30 @@ func (l *Loader) Note(n NoteRecord) {
 	l.ledger.notes = append(l.ledger.notes, &n)
 }
 
-// Price adds a price. Prices must be added in sorted order.
+// Price adds a price. Prices must be added in sorted order. If the price has no history, Cents becomes its oldest value.
 func (l *Loader) Price(p Price) {
 	if last := len(l.ledger.prices) - 1; last >= 0 && comparePrices(l.ledger.prices[last], p) >= 0 {
 		l.fail("the price of %q is out of order", p.Feature)
 	}
+	if len(p.History) == 0 {
+		p.History = Timeline{{Value: p.Cents}}
+	}
+	if !p.History.sorted() {
+		l.fail("the dates of the price of %q are out of order", p.Feature)
+	}
+	p.Cents = 0
 	l.ledger.prices = append(l.ledger.prices, &p)
+}
+
+// Product adds a product. Products must be added in sorted order.
+func (l *Loader) Product(p Product) {
+	if last := len(l.ledger.products) - 1; last >= 0 && l.ledger.products[last].Compare(&p) >= 0 {
+		l.fail("the product %q is out of order", p.Name)
+	}
+	if !p.Seats.sorted() || !p.Price.sorted() {
+		l.fail("the dates of the product %q are out of order", p.Name)
+	}
+	l.ledger.products = append(l.ledger.products, &p)
 }
 
 // The following checks verify that records refer only to records that exist, so that reindex and Check can

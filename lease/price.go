@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Limits of prices. Every snapshot contains all prices, and these limits keep their total size below 15 MiB.
+// Limits of prices. Every snapshot contains all prices, and these limits keep their total size below 20 MiB,
+// without their dates.
 const (
 	// MaxPrice is in whole currency units. It leaves room to multiply a price in cents by millions of seats.
 	MaxPrice = 10_000_000_000
@@ -16,9 +17,10 @@ const (
 	MaxPriceChanges = 512
 )
 
-// PriceKey says which seats a price applies to. An empty Version means every version that has no price of its own.
+// PriceKey says which seats a price applies to. An empty Version or Variant means every version or variant that has
+// no price of its own.
 type PriceKey struct {
-	Vendor, Feature, Version string
+	Vendor, Feature, Version, Variant string
 }
 
 // Price is what one seat or license token costs for one year. Prices have no effect on licensing. A price is independent
@@ -26,10 +28,12 @@ type PriceKey struct {
 type Price struct {
 	Tenant string
 	PriceKey
-	Cents int64
+	// Cents is the current price. Queries derive it from History.
+	Cents   int64
+	History Timeline
 }
 
-// PriceChange sets one price, or removes it. Removing a price that does not exist has no effect.
+// PriceChange sets one price, or removes it with its history. Removing a price that does not exist has no effect.
 type PriceChange struct {
 	PriceKey
 	Cents  int64
@@ -40,16 +44,19 @@ type PriceChange struct {
 type SetPrices struct {
 	Tenant  string
 	Changes []PriceChange
-	By      string
+	// From is the date from which the prices apply. They replace all entries from that date on. If From is 0, the prices
+	// take effect now, and future entries remain.
+	From Date
+	By   string
 }
 
 func (SetPrices) isCommand() {}
 
-// Compare orders keys by vendor, feature and version. Versions are compared as numbers, so 2.0 and 2 are the same key.
+// Compare orders keys by vendor, feature, version and variant. Versions are compared as numbers, so 2.0 and 2 are the same key.
 func (k PriceKey) Compare(other PriceKey) int {
 	return cmp.Or(cmp.Compare(k.Vendor, other.Vendor), cmp.Compare(k.Feature, other.Feature),
 		cmp.Compare(min(len(k.Version), 1), min(len(other.Version), 1)), // CompareVersions treats "" like "0"
-		CompareVersions(k.Version, other.Version))
+		CompareVersions(k.Version, other.Version), cmp.Compare(k.Variant, other.Variant))
 }
 
 func comparePrices(x *Price, y Price) int {
@@ -63,14 +70,14 @@ func (c SetPrices) Check() *Refusal {
 	}
 	keys := make([]PriceKey, len(c.Changes))
 	for i, x := range c.Changes {
-		if refusal := cmp.Or(checkName("vendor", x.Vendor, false), checkName("feature", x.Feature, false)); refusal != nil {
+		if refusal := cmp.Or(checkName("vendor", x.Vendor, false), checkName("feature", x.Feature, false), checkName("variant", x.Variant, true)); refusal != nil {
 			return refusal
 		}
 		if err := CheckVersion(x.Version); err != nil {
 			return refuse(Invalid, "the price of %s has an invalid version: %v", x.Feature, err)
 		}
-		if x.Cents < 0 || x.Cents > 100*MaxPrice {
-			return refuse(Invalid, "the price of %s must be between 0 and %d", x.Feature, int64(MaxPrice))
+		if refusal := checkCents(x.Feature, x.Cents); refusal != nil {
+			return refusal
 		}
 		keys[i] = x.PriceKey
 	}
@@ -80,7 +87,14 @@ func (c SetPrices) Check() *Refusal {
 			return refuse(Invalid, "the request changes the same price of %s twice", keys[i].Feature)
 		}
 	}
-	return checkName("tenant", c.Tenant, false)
+	return cmp.Or(checkName("tenant", c.Tenant, false), checkDate("the start date", c.From))
+}
+
+func checkCents(name string, cents int64) *Refusal {
+	if !between(cents, 0, 100*MaxPrice) {
+		return refuse(Invalid, "the price of %s must be between 0 and %d", name, int64(MaxPrice))
+	}
+	return nil
 }
 
 func (ld *Ledger) setPrices(c SetPrices) Reply {
@@ -90,8 +104,17 @@ func (ld *Ledger) setPrices(c SetPrices) Reply {
 	from, to := ld.priceRange(c.Tenant)
 	own := slices.Clone(ld.prices[from:to])
 	for _, x := range c.Changes {
-		price := Price{c.Tenant, x.PriceKey, x.Cents}
-		switch at, found := slices.BinarySearchFunc(own, price, comparePrices); {
+		price := Price{Tenant: c.Tenant, PriceKey: x.PriceKey}
+		at, found := slices.BinarySearchFunc(own, price, comparePrices)
+		if found {
+			price.History = own[at].History
+		}
+		if ld.applies(pricesHaveDates) {
+			price.History = price.History.with(x.Cents, c.From, ld.Calendar())
+		} else {
+			price.History = Timeline{{Value: x.Cents}}
+		}
+		switch {
 		case found && x.Remove:
 			own = slices.Delete(own, at, at+1)
 		case found:
@@ -103,7 +126,11 @@ func (ld *Ledger) setPrices(c SetPrices) Reply {
 	if len(own) > MaxPrices || len(ld.prices)-(to-from)+len(own) > MaxAllPrices {
 		return Reply{Refusal: refuse(Invalid, "the limit of %d prices per tenant or %d per cluster has been reached; remove a price first", MaxPrices, MaxAllPrices)}
 	}
-	ld.prices = slices.Concat(ld.prices[:from], own, ld.prices[to:])
+	all := slices.Concat(ld.prices[:from], own, ld.prices[to:])
+	if refusal := checkTimelines(all, ld.products); refusal != nil {
+		return Reply{Refusal: refusal}
+	}
+	ld.prices = all
 	return Reply{}
 }
 
@@ -116,7 +143,7 @@ func (ld *Ledger) priceRange(tenant string) (from, to int) {
 }
 
 // Prices returns the prices of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
-// feature and version.
+// feature, version and variant.
 func (ld *Ledger) Prices(tenant string) []Price {
 	from := 0
 	to := len(ld.prices)
@@ -125,17 +152,45 @@ func (ld *Ledger) Prices(tenant string) []Price {
 	}
 	list := make([]Price, to-from)
 	for i, p := range ld.prices[from:to] {
-		list[i] = *p
+		list[i] = *p.on(ld.Calendar())
 	}
 	return list
 }
 
-// PriceOf returns the price of one seat for one year. If the version has no price of its own, PriceOf returns the
+// on returns a copy whose Cents is the price on a date.
+func (p Price) on(date Date) *Price {
+	entry, _ := p.History.Before(date + 1)
+	p.Cents = entry.Value
+	return &p
+}
+
+// PriceOf returns the current price of one seat for one year. If the version has no price of its own, PriceOf returns the
 // feature's price without a version.
 func (ld *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
-	for _, v := range []string{version, ""} {
-		if at, found := slices.BinarySearchFunc(ld.prices, Price{Tenant: tenant, PriceKey: PriceKey{vendor, feature, v}}, comparePrices); found {
-			return ld.prices[at].Cents, true
+	return ld.PriceBefore(tenant, PriceKey{Vendor: vendor, Feature: feature, Version: version}, ld.Calendar()+1)
+}
+
+// PriceBefore returns the yearly price of a seat that was in force just before a date. The most specific price wins:
+// that for the version and variant, then the variant, then the version, then neither. The oldest price also applies to
+// all earlier time. A more specific price that was added on a later day applies only from its own date, so that it does
+// not change a closed month.
+func (ld *Ledger) PriceBefore(tenant string, key PriceKey, date Date) (cents int64, ok bool) {
+	var candidates []Timeline
+	oldest := lastDate
+	for _, variant := range []string{key.Variant, ""} {
+		for _, version := range []string{key.Version, ""} {
+			wanted := Price{Tenant: tenant, PriceKey: PriceKey{key.Vendor, key.Feature, version, variant}}
+			if at, found := slices.BinarySearchFunc(ld.prices, wanted, comparePrices); found {
+				history := ld.prices[at].History
+				candidates = append(candidates, history)
+				oldest = min(oldest, history[0].From)
+			}
+		}
+	}
+	for _, history := range candidates {
+		if start := history[0].From; start < date || sameDay(start, oldest) {
+			entry, _ := history.Before(date)
+			return entry.Value, true
 		}
 	}
 	return 0, false

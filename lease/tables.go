@@ -121,8 +121,10 @@ type tables struct {
 	policies []*Policy
 	// trustedKeys is sorted. Every change replaces the slice.
 	trustedKeys []string
-	// prices is sorted by tenant, vendor, feature and version. Every change replaces the slice.
+	// prices is sorted by tenant, vendor, feature, version and variant. Every change replaces the slice.
 	prices []*Price
+	// products is sorted by tenant, vendor, server and name. Every change replaces the slice.
+	products []*Product
 	// mirrors is sorted by tenant and name. Every change replaces the slice.
 	mirrors           []*MirrorRecord
 	externalPools     table.Rows[externalPoolSlot, *ExternalPoolRecord]

@@ -233,6 +233,11 @@ const (
 	jumpsCanBeUndone ruleChange = 6
 	// fencesStopResumption keeps a restarted program from resuming a session whose check-ins the cluster may have lost.
 	fencesStopResumption ruleChange = 6
+
+	// Log version 6: reports.
+
+	// pricesHaveDates keeps the earlier values of a price. Before log version 6, a new price replaced the old one.
+	pricesHaveDates ruleChange = 6
 )
 
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a

@@ -167,8 +167,17 @@ func (v *View) Notes() []*NoteRecord { return v.t.notes }
 // Policies returns all policies, sorted by tenant.
 func (v *View) Policies() []*Policy { return v.t.policies }
 
-// Prices returns all prices, sorted by tenant, vendor, feature and version.
-func (v *View) Prices() []*Price { return v.t.prices }
+// Prices returns all prices, sorted by tenant, vendor, feature, version and variant.
+func (v *View) Prices() []*Price {
+	list := make([]*Price, len(v.t.prices))
+	for i, p := range v.t.prices {
+		list[i] = p.on(v.t.Header.Calendar)
+	}
+	return list
+}
+
+// Products returns all products, sorted by tenant, vendor, server and name.
+func (v *View) Products() []*Product { return v.t.products }
 
 // AllPolicies returns the policies of the view.
 func (v *View) AllPolicies() Policies { return Policies{v.t.policies} }

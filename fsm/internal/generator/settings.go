@@ -11,8 +11,31 @@ import (
 )
 
 func (g *Generator) setPrices(t *tenant) lease.Command {
-	key := lease.PriceKey{Vendor: "acme", Feature: proptest.Pick(g.r, g.features...), Version: proptest.Pick(g.r, "", "2")}
-	return lease.SetPrices{Tenant: t.name, Changes: []lease.PriceChange{{PriceKey: key, Cents: 100 * int64(g.r.Between(1, 99)), Remove: g.r.OneIn(4)}}, By: "root"}
+	key := lease.PriceKey{Vendor: "acme", Feature: proptest.Pick(g.r, g.features...), Version: proptest.Pick(g.r, "", "2"), Variant: proptest.Pick(g.r, "", "", "pro")}
+	change := lease.PriceChange{PriceKey: key, Cents: 100 * int64(g.r.Between(1, 99)), Remove: g.r.OneIn(4)}
+	return lease.SetPrices{Tenant: t.name, Changes: []lease.PriceChange{change}, From: g.optionalDay(), By: "root"}
+}
+
+func (g *Generator) setProducts(t *tenant) lease.Command {
+	change := lease.ProductChange{
+		Vendor:   "acme",
+		Server:   proptest.Pick(g.r, "", "lic1"),
+		Name:     proptest.Pick(g.r, "Design Suite", "Viewer"),
+		Features: []string{proptest.Pick(g.r, g.features...), proptest.Pick(g.r, g.features...)},
+		Renewal:  g.optionalDay(),
+		Seats:    proptest.Pick(g.r, new(int64(g.r.Between(0, 9))), nil),
+		Cents:    proptest.Pick(g.r, new(100*int64(g.r.Between(0, 99))), nil),
+		Remove:   g.r.OneIn(4),
+	}
+	return lease.SetProducts{Tenant: t.name, Changes: []lease.ProductChange{change}, From: g.optionalDay(), By: "root"}
+}
+
+// optionalDay returns a date near the start of the program, or 0.
+func (g *Generator) optionalDay() lease.Date {
+	if !g.r.OneIn(3) {
+		return 0
+	}
+	return Launch + lease.Date(g.r.Between(0, 80)-40)*24*60*60*1000
 }
 
 func (g *Generator) setNote(t *tenant) lease.Command {

@@ -73,6 +73,7 @@ var stepKinds = []stepKind{
 
 	// settings.go
 	{weight: 2, request: (*Generator).setPrices},
+	{weight: 2, request: (*Generator).setProducts},
 	{weight: 1, request: (*Generator).setNote},
 	{weight: 4, run: (*Generator).changeKeys},
 	{weight: 5, run: (*Generator).changeAccess},

@@ -235,6 +235,8 @@ type Command struct {
 	//	*Command_ConfirmDate
 	//	*Command_FenceLostGrants
 	//	*Command_RetireNode
+	//	*Command_SetPricesV6
+	//	*Command_SetProducts
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -781,6 +783,24 @@ func (x *Command) GetRetireNode() *RetireNode {
 	return nil
 }
 
+func (x *Command) GetSetPricesV6() *SetPrices {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetPricesV6); ok {
+			return x.SetPricesV6
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetProducts() *SetProducts {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetProducts); ok {
+			return x.SetProducts
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1017,6 +1037,15 @@ type Command_RetireNode struct {
 	RetireNode *RetireNode `protobuf:"bytes,200,opt,name=retire_node,json=retireNode,proto3,oneof"`
 }
 
+type Command_SetPricesV6 struct {
+	// Sets prices that have a start date or a variant.
+	SetPricesV6 *SetPrices `protobuf:"bytes,210,opt,name=set_prices_v6,json=setPricesV6,proto3,oneof"`
+}
+
+type Command_SetProducts struct {
+	SetProducts *SetProducts `protobuf:"bytes,211,opt,name=set_products,json=setProducts,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -1128,6 +1157,10 @@ func (*Command_ConfirmDate) isCommand_Kind() {}
 func (*Command_FenceLostGrants) isCommand_Kind() {}
 
 func (*Command_RetireNode) isCommand_Kind() {}
+
+func (*Command_SetPricesV6) isCommand_Kind() {}
+
+func (*Command_SetProducts) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4889,6 +4922,7 @@ type SetPrices struct {
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Changes       []*PriceChange         `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	From          int64                  `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4944,6 +4978,13 @@ func (x *SetPrices) GetBy() string {
 	return ""
 }
 
+func (x *SetPrices) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
 type PriceChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Vendor        string                 `protobuf:"bytes,1,opt,name=vendor,proto3" json:"vendor,omitempty"`
@@ -4951,6 +4992,7 @@ type PriceChange struct {
 	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	Cents         int64                  `protobuf:"varint,4,opt,name=cents,proto3" json:"cents,omitempty"`
 	Remove        bool                   `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
+	Variant       string                 `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5020,6 +5062,182 @@ func (x *PriceChange) GetRemove() bool {
 	return false
 }
 
+func (x *PriceChange) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+// SetProducts adds, updates or removes products of one tenant.
+type SetProducts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Changes       []*ProductChange       `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	From          int64                  `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetProducts) Reset() {
+	*x = SetProducts{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetProducts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetProducts) ProtoMessage() {}
+
+func (x *SetProducts) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetProducts.ProtoReflect.Descriptor instead.
+func (*SetProducts) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *SetProducts) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *SetProducts) GetChanges() []*ProductChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *SetProducts) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *SetProducts) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+type ProductChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Vendor        string                 `protobuf:"bytes,1,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Features      []string               `protobuf:"bytes,4,rep,name=features,proto3" json:"features,omitempty"`
+	Renewal       int64                  `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`
+	Seats         *int64                 `protobuf:"varint,6,opt,name=seats,proto3,oneof" json:"seats,omitempty"`
+	Cents         *int64                 `protobuf:"varint,7,opt,name=cents,proto3,oneof" json:"cents,omitempty"`
+	Remove        bool                   `protobuf:"varint,8,opt,name=remove,proto3" json:"remove,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductChange) Reset() {
+	*x = ProductChange{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductChange) ProtoMessage() {}
+
+func (x *ProductChange) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductChange.ProtoReflect.Descriptor instead.
+func (*ProductChange) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *ProductChange) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ProductChange) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ProductChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProductChange) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+func (x *ProductChange) GetRenewal() int64 {
+	if x != nil {
+		return x.Renewal
+	}
+	return 0
+}
+
+func (x *ProductChange) GetSeats() int64 {
+	if x != nil && x.Seats != nil {
+		return *x.Seats
+	}
+	return 0
+}
+
+func (x *ProductChange) GetCents() int64 {
+	if x != nil && x.Cents != nil {
+		return *x.Cents
+	}
+	return 0
+}
+
+func (x *ProductChange) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
 var File_seatkeeper_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
@@ -5037,7 +5255,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xf0\x1d\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xfb\x1e\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5101,7 +5319,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
 	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
 	"\vretire_node\x18\xc8\x01 \x01(\v2\x1d.seatkeeper.log.v1.RetireNodeH\x00R\n" +
-	"retireNodeB\x06\n" +
+	"retireNode\x12C\n" +
+	"\rset_prices_v6\x18\xd2\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\vsetPricesV6\x12D\n" +
+	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProductsB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -5399,17 +5619,35 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\bTrustKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06remove\x18\x02 \x01(\bR\x06remove\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"m\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\x81\x01\n" +
 	"\tSetPrices\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x128\n" +
 	"\achanges\x18\x02 \x03(\v2\x1e.seatkeeper.log.v1.PriceChangeR\achanges\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\x87\x01\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\"\xa1\x01\n" +
 	"\vPriceChange\x12\x16\n" +
 	"\x06vendor\x18\x01 \x01(\tR\x06vendor\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x14\n" +
 	"\x05cents\x18\x04 \x01(\x03R\x05cents\x12\x16\n" +
-	"\x06remove\x18\x05 \x01(\bR\x06removeBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
+	"\x06remove\x18\x05 \x01(\bR\x06remove\x12\x18\n" +
+	"\avariant\x18\x06 \x01(\tR\avariant\"\x85\x01\n" +
+	"\vSetProducts\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12:\n" +
+	"\achanges\x18\x02 \x03(\v2 .seatkeeper.log.v1.ProductChangeR\achanges\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\"\xeb\x01\n" +
+	"\rProductChange\x12\x16\n" +
+	"\x06vendor\x18\x01 \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06server\x18\x02 \x01(\tR\x06server\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1a\n" +
+	"\bfeatures\x18\x04 \x03(\tR\bfeatures\x12\x18\n" +
+	"\arenewal\x18\x05 \x01(\x03R\arenewal\x12\x19\n" +
+	"\x05seats\x18\x06 \x01(\x03H\x00R\x05seats\x88\x01\x01\x12\x19\n" +
+	"\x05cents\x18\a \x01(\x03H\x01R\x05cents\x88\x01\x01\x12\x16\n" +
+	"\x06remove\x18\b \x01(\bR\x06removeB\b\n" +
+	"\x06_seatsB\b\n" +
+	"\x06_centsBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
 
 var (
 	file_seatkeeper_log_v1_log_proto_rawDescOnce sync.Once
@@ -5423,7 +5661,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -5484,10 +5722,12 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*TrustKey)(nil),         // 56: seatkeeper.log.v1.TrustKey
 	(*SetPrices)(nil),        // 57: seatkeeper.log.v1.SetPrices
 	(*PriceChange)(nil),      // 58: seatkeeper.log.v1.PriceChange
-	(*ClaimMirror)(nil),      // 59: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 60: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 61: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 62: seatkeeper.log.v1.ReserveForMirror
+	(*SetProducts)(nil),      // 59: seatkeeper.log.v1.SetProducts
+	(*ProductChange)(nil),    // 60: seatkeeper.log.v1.ProductChange
+	(*ClaimMirror)(nil),      // 61: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 62: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 63: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 64: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -5532,10 +5772,10 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	54, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
 	55, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
 	57, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	59, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	60, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	61, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	62, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	61, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	62, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	63, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	64, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	47, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
 	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
@@ -5548,42 +5788,45 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	28, // 55: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
 	27, // 56: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
 	49, // 57: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	3,  // 58: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 59: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 60: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 61: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 62: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 63: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 64: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 65: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 66: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 67: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 68: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 69: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 70: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 71: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 72: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 73: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 74: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 75: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 76: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 77: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 78: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 79: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 80: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 81: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 82: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 83: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 84: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 85: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51, // 86: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53, // 87: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // 88: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	57, // 58: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	59, // 59: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	3,  // 60: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 61: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 62: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 63: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 64: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 65: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 66: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 67: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 68: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31, // 69: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 70: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 71: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 72: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 73: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 74: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32, // 75: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33, // 76: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 77: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34, // 78: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37, // 79: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38, // 80: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39, // 81: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 82: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 83: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 84: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 85: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 86: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42, // 87: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51, // 88: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53, // 89: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58, // 90: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	60, // 91: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5649,14 +5892,17 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ConfirmDate)(nil),
 		(*Command_FenceLostGrants)(nil),
 		(*Command_RetireNode)(nil),
+		(*Command_SetPricesV6)(nil),
+		(*Command_SetProducts)(nil),
 	}
+	file_seatkeeper_log_v1_log_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

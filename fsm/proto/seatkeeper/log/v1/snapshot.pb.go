@@ -24,7 +24,7 @@ const (
 // SnapshotRecord is one record of a snapshot. A snapshot consists of an eight-byte magic string, a sequence of
 // records that are each preceded by their length (a varint), and a checksum.
 //
-// The records appear in this order: header, cluster key, trusted keys, licenses, cutoffs, policies, notes, prices, mirrors, external
+// The records appear in this order: header, cluster key, trusted keys, licenses, cutoffs, policies, notes, prices, products, mirrors, external
 // pools, external checkouts, pools (each followed by its seats), sessions, share groups, leases, pins, borrow keys (the current
 // signing key last), overdrawn seats, draws, queue entries, bookings, fences, access tokens, staged chunks of a backup
 // being restored, and the end record.
@@ -61,6 +61,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Cutoff
 	//	*SnapshotRecord_TrustedKey
 	//	*SnapshotRecord_PartitionedLicense
+	//	*SnapshotRecord_Product
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -364,6 +365,15 @@ func (x *SnapshotRecord) GetPartitionedLicense() *PartitionedLicense {
 	return nil
 }
 
+func (x *SnapshotRecord) GetProduct() *ProductRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Product); ok {
+			return x.Product
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -484,6 +494,10 @@ type SnapshotRecord_PartitionedLicense struct {
 	PartitionedLicense *PartitionedLicense `protobuf:"bytes,180,opt,name=partitioned_license,json=partitionedLicense,proto3,oneof"`
 }
 
+type SnapshotRecord_Product struct {
+	Product *ProductRecord `protobuf:"bytes,211,opt,name=product,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -541,6 +555,8 @@ func (*SnapshotRecord_Cutoff) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_TrustedKey) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_PartitionedLicense) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Product) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -3315,12 +3331,15 @@ func (x *TrustedKeyRecord) GetKey() string {
 }
 
 type PriceRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Vendor        string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Feature       string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
-	Cents         int64                  `protobuf:"varint,5,opt,name=cents,proto3" json:"cents,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Vendor  string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Feature string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	Version string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
+	// A price without a date, as log version 5 stores it. It is used only if the history is empty.
+	Cents         int64         `protobuf:"varint,5,opt,name=cents,proto3" json:"cents,omitempty"`
+	Variant       string        `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
+	History       []*DatedValue `protobuf:"bytes,7,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3390,6 +3409,180 @@ func (x *PriceRecord) GetCents() int64 {
 	return 0
 }
 
+func (x *PriceRecord) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *PriceRecord) GetHistory() []*DatedValue {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+type DatedValue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          int64                  `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	Value         int64                  `protobuf:"varint,2,opt,name=value,proto3" json:"value,omitempty"`
+	Explicit      bool                   `protobuf:"varint,3,opt,name=explicit,proto3" json:"explicit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DatedValue) Reset() {
+	*x = DatedValue{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DatedValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DatedValue) ProtoMessage() {}
+
+func (x *DatedValue) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DatedValue.ProtoReflect.Descriptor instead.
+func (*DatedValue) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *DatedValue) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *DatedValue) GetValue() int64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
+func (x *DatedValue) GetExplicit() bool {
+	if x != nil {
+		return x.Explicit
+	}
+	return false
+}
+
+type ProductRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Vendor        string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Server        string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Features      []string               `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	Renewal       int64                  `protobuf:"varint,6,opt,name=renewal,proto3" json:"renewal,omitempty"`
+	Seats         []*DatedValue          `protobuf:"bytes,7,rep,name=seats,proto3" json:"seats,omitempty"`
+	Price         []*DatedValue          `protobuf:"bytes,8,rep,name=price,proto3" json:"price,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRecord) Reset() {
+	*x = ProductRecord{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRecord) ProtoMessage() {}
+
+func (x *ProductRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRecord.ProtoReflect.Descriptor instead.
+func (*ProductRecord) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ProductRecord) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ProductRecord) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ProductRecord) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ProductRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProductRecord) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+func (x *ProductRecord) GetRenewal() int64 {
+	if x != nil {
+		return x.Renewal
+	}
+	return 0
+}
+
+func (x *ProductRecord) GetSeats() []*DatedValue {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
+func (x *ProductRecord) GetPrice() []*DatedValue {
+	if x != nil {
+		return x.Price
+	}
+	return nil
+}
+
 // CutoffRecord says that a vendor has withdrawn what it issued before a date.
 type CutoffRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3406,7 +3599,7 @@ type CutoffRecord struct {
 
 func (x *CutoffRecord) Reset() {
 	*x = CutoffRecord{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3611,7 @@ func (x *CutoffRecord) String() string {
 func (*CutoffRecord) ProtoMessage() {}
 
 func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3624,7 @@ func (x *CutoffRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutoffRecord.ProtoReflect.Descriptor instead.
 func (*CutoffRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CutoffRecord) GetTenant() string {
@@ -3487,7 +3680,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\x90\x0e\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xcf\x0e\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -3521,7 +3714,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x06cutoff\x18\x9d\x01 \x01(\v2\x1f.seatkeeper.log.v1.CutoffRecordH\x00R\x06cutoff\x12G\n" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
 	"trustedKey\x12Y\n" +
-	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicenseB\x06\n" +
+	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicense\x12=\n" +
+	"\aproduct\x18\xd3\x01 \x01(\v2 .seatkeeper.log.v1.ProductRecordH\x00R\aproductB\x06\n" +
 	"\x04kind\"\xed\b\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -3798,13 +3992,29 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\vSnapshotEnd\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\"$\n" +
 	"\x10TrustedKeyRecord\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\"\x87\x01\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\xda\x01\n" +
 	"\vPriceRecord\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x14\n" +
-	"\x05cents\x18\x05 \x01(\x03R\x05cents\"\xac\x01\n" +
+	"\x05cents\x18\x05 \x01(\x03R\x05cents\x12\x18\n" +
+	"\avariant\x18\x06 \x01(\tR\avariant\x127\n" +
+	"\ahistory\x18\a \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\ahistory\"R\n" +
+	"\n" +
+	"DatedValue\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value\x12\x1a\n" +
+	"\bexplicit\x18\x03 \x01(\bR\bexplicit\"\x8b\x02\n" +
+	"\rProductRecord\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06server\x18\x03 \x01(\tR\x06server\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1a\n" +
+	"\bfeatures\x18\x05 \x03(\tR\bfeatures\x12\x18\n" +
+	"\arenewal\x18\x06 \x01(\x03R\arenewal\x123\n" +
+	"\x05seats\x18\a \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\x05seats\x123\n" +
+	"\x05price\x18\b \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\x05price\"\xac\x01\n" +
 	"\fCutoffRecord\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x12\n" +
@@ -3826,7 +4036,7 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),       // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),       // 1: seatkeeper.log.v1.SnapshotHeader
@@ -3858,86 +4068,92 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotEnd)(nil),          // 27: seatkeeper.log.v1.SnapshotEnd
 	(*TrustedKeyRecord)(nil),     // 28: seatkeeper.log.v1.TrustedKeyRecord
 	(*PriceRecord)(nil),          // 29: seatkeeper.log.v1.PriceRecord
-	(*CutoffRecord)(nil),         // 30: seatkeeper.log.v1.CutoffRecord
-	(*Licence)(nil),              // 31: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),          // 32: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),           // 33: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),               // 34: seatkeeper.log.v1.Policy
-	(*Token)(nil),                // 35: seatkeeper.log.v1.Token
-	(*Note)(nil),                 // 36: seatkeeper.log.v1.Note
-	(*MirrorRecord)(nil),         // 37: seatkeeper.log.v1.MirrorRecord
-	(*ExternalPoolRecord)(nil),   // 38: seatkeeper.log.v1.ExternalPoolRecord
-	(*ExternalHolderRecord)(nil), // 39: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 40: seatkeeper.log.v1.Terms
-	(*PolicyRule)(nil),           // 41: seatkeeper.log.v1.PolicyRule
-	(*Ref)(nil),                  // 42: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 43: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 44: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 45: seatkeeper.log.v1.Job
+	(*DatedValue)(nil),           // 30: seatkeeper.log.v1.DatedValue
+	(*ProductRecord)(nil),        // 31: seatkeeper.log.v1.ProductRecord
+	(*CutoffRecord)(nil),         // 32: seatkeeper.log.v1.CutoffRecord
+	(*Licence)(nil),              // 33: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),          // 34: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),           // 35: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),               // 36: seatkeeper.log.v1.Policy
+	(*Token)(nil),                // 37: seatkeeper.log.v1.Token
+	(*Note)(nil),                 // 38: seatkeeper.log.v1.Note
+	(*MirrorRecord)(nil),         // 39: seatkeeper.log.v1.MirrorRecord
+	(*ExternalPoolRecord)(nil),   // 40: seatkeeper.log.v1.ExternalPoolRecord
+	(*ExternalHolderRecord)(nil), // 41: seatkeeper.log.v1.ExternalHolderRecord
+	(*Terms)(nil),                // 42: seatkeeper.log.v1.Terms
+	(*PolicyRule)(nil),           // 43: seatkeeper.log.v1.PolicyRule
+	(*Ref)(nil),                  // 44: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 45: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 46: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 47: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	31, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	33, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
 	4,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
 	8,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
 	13, // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
 	14, // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
 	15, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
 	27, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	32, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	33, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	34, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	35, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
 	19, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
 	16, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	34, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	36, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
 	21, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
 	22, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
 	23, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
 	25, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
 	17, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
 	18, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	35, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	36, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	37, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	38, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
 	26, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
 	29, // 22: seatkeeper.log.v1.SnapshotRecord.price:type_name -> seatkeeper.log.v1.PriceRecord
-	37, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
-	38, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
-	39, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
-	30, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
+	39, // 23: seatkeeper.log.v1.SnapshotRecord.mirror:type_name -> seatkeeper.log.v1.MirrorRecord
+	40, // 24: seatkeeper.log.v1.SnapshotRecord.external_pool:type_name -> seatkeeper.log.v1.ExternalPoolRecord
+	41, // 25: seatkeeper.log.v1.SnapshotRecord.external_holder:type_name -> seatkeeper.log.v1.ExternalHolderRecord
+	32, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
 	28, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
 	6,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
-	3,  // 29: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
-	2,  // 30: seatkeeper.log.v1.SnapshotHeader.spans:type_name -> seatkeeper.log.v1.Span
-	40, // 31: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	5,  // 32: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
-	31, // 33: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
-	7,  // 34: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
-	41, // 35: seatkeeper.log.v1.Refusal.rule:type_name -> seatkeeper.log.v1.PolicyRule
-	42, // 36: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	42, // 37: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	9,  // 38: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	42, // 39: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	11, // 40: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	10, // 41: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	20, // 42: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	43, // 43: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	12, // 44: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	10, // 45: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	42, // 46: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	43, // 47: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	44, // 48: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	9,  // 49: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	44, // 50: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	45, // 51: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	43, // 52: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 53: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	24, // 54: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	45, // 55: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	44, // 56: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	31, // 29: seatkeeper.log.v1.SnapshotRecord.product:type_name -> seatkeeper.log.v1.ProductRecord
+	3,  // 30: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
+	2,  // 31: seatkeeper.log.v1.SnapshotHeader.spans:type_name -> seatkeeper.log.v1.Span
+	42, // 32: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	5,  // 33: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
+	33, // 34: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
+	7,  // 35: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
+	43, // 36: seatkeeper.log.v1.Refusal.rule:type_name -> seatkeeper.log.v1.PolicyRule
+	44, // 37: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	44, // 38: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	9,  // 39: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	44, // 40: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	11, // 41: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	10, // 42: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	20, // 43: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	45, // 44: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	12, // 45: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	10, // 46: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	44, // 47: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	45, // 48: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	46, // 49: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	9,  // 50: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	46, // 51: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	47, // 52: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	45, // 53: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	45, // 54: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	24, // 55: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	47, // 56: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	46, // 57: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	30, // 58: seatkeeper.log.v1.PriceRecord.history:type_name -> seatkeeper.log.v1.DatedValue
+	30, // 59: seatkeeper.log.v1.ProductRecord.seats:type_name -> seatkeeper.log.v1.DatedValue
+	30, // 60: seatkeeper.log.v1.ProductRecord.price:type_name -> seatkeeper.log.v1.DatedValue
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -3977,6 +4193,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Cutoff)(nil),
 		(*SnapshotRecord_TrustedKey)(nil),
 		(*SnapshotRecord_PartitionedLicense)(nil),
+		(*SnapshotRecord_Product)(nil),
 	}
 	file_seatkeeper_log_v1_snapshot_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
@@ -3985,7 +4202,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

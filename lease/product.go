@@ -1,0 +1,230 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Limits of products. A command that has all products of a tenant fits in one log entry. Without their dates, the
+// products of all tenants add at most 7 MiB to a snapshot.
+const (
+	// MaxProducts is the limit for one tenant and for one command. MaxAllProducts is the limit for all tenants together.
+	MaxProducts    = 2048
+	MaxAllProducts = 8 * MaxProducts
+	// MaxProductBytes limits the names in the products of one tenant, and in one command. MaxAllProductBytes is the
+	// limit for all tenants together.
+	MaxProductBytes    = 384 << 10
+	MaxAllProductBytes = 8 * MaxProductBytes
+)
+
+// Product is something that the customer bought, as the administrator entered it. One seat of a product is one seat of
+// each of its features. Products have no effect on licensing.
+type Product struct {
+	// Server is optional, and tells apart purchases on two servers.
+	Tenant, Vendor, Server, Name string
+	// Features is sorted. A feature belongs to at most one product with the same tenant, vendor and server.
+	Features []string
+	// Renewal is the start of the renewal day in UTC, or 0 if it is unknown.
+	Renewal Date
+	// Seats and Price are empty if they were never entered. Price is in cents per seat and year.
+	Seats, Price Timeline
+}
+
+// SeatsBefore returns the seats that the customer had just before a date. The result is false if no seats were entered.
+func (p *Product) SeatsBefore(date Date) (seats int, ok bool) {
+	entry, ok := p.Seats.Before(date)
+	return int(entry.Value), ok
+}
+
+// PriceBefore returns the yearly price of a seat that was in force just before a date. The result is false if no price
+// was entered.
+func (p *Product) PriceBefore(date Date) (cents int64, ok bool) {
+	entry, ok := p.Price.Before(date)
+	return entry.Value, ok
+}
+
+// Compare orders products by tenant, vendor, server and name, which together identify a product.
+func (p *Product) Compare(other *Product) int {
+	return cmp.Or(cmp.Compare(p.Tenant, other.Tenant), cmp.Compare(p.Vendor, other.Vendor),
+		cmp.Compare(p.Server, other.Server), cmp.Compare(p.Name, other.Name))
+}
+
+// nameBytes returns what a product counts toward MaxProductBytes. That includes the encoding of each feature.
+func (p *Product) nameBytes() int {
+	n := len(p.Vendor) + len(p.Server) + len(p.Name)
+	for _, feature := range p.Features {
+		n += len(feature) + 3
+	}
+	return n
+}
+
+// ProductChange adds, updates or removes one product. Removing a product that does not exist has no effect.
+type ProductChange struct {
+	Vendor, Server, Name string
+	Features             []string
+	// A Renewal of 0, and Seats or Cents of nil, leave the stored value unchanged.
+	Renewal Date
+	Seats   *int64
+	Cents   *int64
+	Remove  bool
+}
+
+func (x ProductChange) product(tenant string) *Product {
+	features := slices.Compact(slices.Sorted(slices.Values(x.Features)))
+	return &Product{Tenant: tenant, Vendor: x.Vendor, Server: x.Server, Name: x.Name, Features: features, Renewal: x.Renewal}
+}
+
+// Check refuses a change that is malformed.
+func (x ProductChange) Check() *Refusal {
+	refusal := cmp.Or(checkName("product name", x.Name, false), checkName("vendor", x.Vendor, false),
+		checkName("server", x.Server, true), checkDate("the renewal date", x.Renewal))
+	for _, feature := range x.Features {
+		refusal = cmp.Or(refusal, checkName("feature", feature, false))
+	}
+	switch {
+	case refusal != nil:
+		return refusal
+	case len(x.Features) == 0 && !x.Remove:
+		return refuse(Invalid, "the product %s has no features", x.Name)
+	case x.Seats != nil && !between(*x.Seats, 0, MaxSeats):
+		return refuse(Invalid, "the seats of %s must be between 0 and %d", x.Name, MaxSeats)
+	case x.Cents != nil:
+		return checkCents(x.Name, *x.Cents)
+	}
+	return nil
+}
+
+// SetProducts changes products of one tenant. Either all changes are made or none is.
+type SetProducts struct {
+	Tenant  string
+	Changes []ProductChange
+	// From has the same meaning as in SetPrices, and applies to seats and prices.
+	From Date
+	By   string
+}
+
+func (SetProducts) isCommand() {}
+
+// Check refuses a command that is malformed or exceeds the limits.
+func (c SetProducts) Check() *Refusal {
+	if len(c.Changes) == 0 || len(c.Changes) > MaxProducts {
+		return refuse(Invalid, "a request must set or remove 1 to %d products", MaxProducts)
+	}
+	products := make([]*Product, len(c.Changes))
+	for i, x := range c.Changes {
+		if refusal := x.Check(); refusal != nil {
+			return refusal
+		}
+		products[i] = &Product{Vendor: x.Vendor, Server: x.Server, Name: x.Name, Features: x.Features}
+	}
+	slices.SortFunc(products, (*Product).Compare)
+	for i := 1; i < len(products); i++ {
+		if products[i].Compare(products[i-1]) == 0 {
+			return refuse(Invalid, "the request changes the product %s twice", products[i].Name)
+		}
+	}
+	return cmp.Or(checkProductSize("request", products, MaxProducts, MaxProductBytes),
+		checkName("tenant", c.Tenant, false), checkDate("the start date", c.From))
+}
+
+func checkProductSize(scope string, products []*Product, maxCount, maxBytes int) *Refusal {
+	if len(products) > maxCount {
+		return refuse(Invalid, "the limit of %d products per %s has been reached; remove a product first", maxCount, scope)
+	}
+	bytes := 0
+	for _, p := range products {
+		bytes += p.nameBytes()
+	}
+	if bytes > maxBytes {
+		return refuse(Invalid, "the names of products and their features exceed the limit of %d KiB per %s; remove a product first", maxBytes>>10, scope)
+	}
+	return nil
+}
+
+// checkFeatureOwners refuses the products of one tenant if two products of a server have the same feature.
+func checkFeatureOwners(products []*Product) *Refusal {
+	owners := map[[3]string]string{}
+	for _, p := range products {
+		for _, feature := range p.Features {
+			key := [3]string{p.Vendor, p.Server, feature}
+			if owner, taken := owners[key]; taken {
+				return refuse(Invalid, "the feature %s cannot belong to both %q and %q; remove it from one of these products", feature, owner, p.Name)
+			}
+			owners[key] = p.Name
+		}
+	}
+	return nil
+}
+
+func (ld *Ledger) setProducts(c SetProducts) Reply {
+	all, refusal := ld.productsAfter(c)
+	if refusal == nil {
+		ld.products = all
+	}
+	return Reply{Refusal: refusal}
+}
+
+// TryProducts returns the products that the command's tenant would have after the command. It changes nothing.
+func (ld *Ledger) TryProducts(c SetProducts) ([]Product, *Refusal) {
+	all, refusal := ld.productsAfter(c)
+	return copyProducts(all, c.Tenant), refusal
+}
+
+// productsAfter returns the products of all tenants after a command.
+func (ld *Ledger) productsAfter(c SetProducts) ([]*Product, *Refusal) {
+	if refusal := c.Check(); refusal != nil {
+		return nil, refusal
+	}
+	from, to := productRange(ld.products, c.Tenant)
+	own := slices.Clone(ld.products[from:to])
+	for _, x := range c.Changes {
+		p := x.product(c.Tenant)
+		at, found := slices.BinarySearchFunc(own, p, (*Product).Compare)
+		if found {
+			p.Renewal = cmp.Or(p.Renewal, own[at].Renewal)
+			p.Seats = own[at].Seats
+			p.Price = own[at].Price
+			own = slices.Delete(own, at, at+1)
+		}
+		if x.Seats != nil {
+			p.Seats = p.Seats.with(*x.Seats, c.From, ld.Calendar())
+		}
+		if x.Cents != nil {
+			p.Price = p.Price.with(*x.Cents, c.From, ld.Calendar())
+		}
+		if !x.Remove {
+			own = slices.Insert(own, at, p)
+		}
+	}
+	all := slices.Concat(ld.products[:from], own, ld.products[to:])
+	refusal := cmp.Or(checkProductSize("tenant", own, MaxProducts, MaxProductBytes),
+		checkProductSize("cluster", all, MaxAllProducts, MaxAllProductBytes), checkFeatureOwners(own), checkTimelines(ld.prices, all))
+	if refusal != nil {
+		return nil, refusal
+	}
+	return all, nil
+}
+
+// productRange returns the part of a sorted list that belongs to a tenant.
+func productRange(products []*Product, tenant string) (from, to int) {
+	from, _ = slices.BinarySearchFunc(products, &Product{Tenant: tenant}, (*Product).Compare)
+	for to = from; to < len(products) && products[to].Tenant == tenant; to++ {
+	}
+	return from, to
+}
+
+// Products returns the products of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
+// server and name. Later commands do not affect the result. The caller must not modify the slices in a product.
+func (ld *Ledger) Products(tenant string) []Product { return copyProducts(ld.products, tenant) }
+
+func copyProducts(products []*Product, tenant string) []Product {
+	if tenant != "" {
+		from, to := productRange(products, tenant)
+		products = products[from:to]
+	}
+	list := make([]Product, len(products))
+	for i, p := range products {
+		list[i] = *p
+	}
+	return list
+}
