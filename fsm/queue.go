@@ -168,9 +168,13 @@ func bookingRecord(slot uint32, r *lease.BookingRecord) *logv1.SnapshotRecord {
 	x := &logv1.BookingRecord{
 		Slot: slot, Number: r.Number, Tenant: r.Tenant, Id: r.ID, Only: toPrincipal(r.Only), By: r.By,
 		Made: int64(r.Made), MadeDate: int64(r.MadeDate), Until: int64(r.Until), Job: toJob(r.Job), LastUsed: int64(r.LastUsed),
+		Wait: int64(r.Wait),
+	}
+	if r.Holder != (lease.Principal{}) {
+		x.Holder = toPrincipal(r.Holder)
 	}
 	for _, l := range r.Lines {
-		x.Lines = append(x.Lines, &logv1.BookedLineRecord{Item: toItem(l.Item), Pool: l.Pool, Used: int64(l.Used), Payer: l.Payer})
+		x.Lines = append(x.Lines, &logv1.BookedLineRecord{Item: toItem(l.Item), Pool: l.Pool, Used: int64(l.Used), Payer: l.Payer, Initial: int64(l.Initial)})
 	}
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Booking{Booking: x}}
 }
@@ -179,21 +183,22 @@ func fromBooking(x *logv1.BookingRecord) lease.BookingRecord {
 	r := lease.BookingRecord{
 		Number: x.Number, Tenant: x.Tenant, ID: x.Id, Only: FromPrincipal(x.Only), By: x.By,
 		Made: lease.Time(x.Made), MadeDate: lease.Date(x.MadeDate), Until: lease.Time(x.Until), Job: fromJob(x.Job), LastUsed: lease.Time(x.LastUsed),
+		Holder: FromPrincipal(x.Holder), Wait: time.Duration(x.Wait),
 	}
 	for _, l := range x.Lines {
-		r.Lines = append(r.Lines, lease.BookedLine{Item: fromItem(l.Item), Pool: l.Pool, Used: int(l.Used), Payer: l.Payer})
+		r.Lines = append(r.Lines, lease.BookedLine{Item: fromItem(l.Item), Pool: l.Pool, Used: int(l.Used), Payer: l.Payer, Initial: int(l.Initial)})
 	}
 	return r
 }
 
 func bookedLeaseRecord(slot uint32, x lease.BookedLease) *logv1.SnapshotRecord {
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_BookedLease{BookedLease: &logv1.BookedLeaseRecord{
-		Slot: slot, Booking: x.Booking, Number: x.Number, Line: x.Line, Seats: x.Seats,
+		Slot: slot, Booking: x.Booking, Number: x.Number, Line: x.Line, Seats: x.Seats, Ended: int64(x.Ended), InTokens: x.InTokens,
 	}}}
 }
 
 func fromBookedLease(x *logv1.BookedLeaseRecord) lease.BookedLease {
-	return lease.BookedLease{Booking: x.Booking, Number: x.Number, Line: x.Line, Seats: x.Seats}
+	return lease.BookedLease{Booking: x.Booking, Number: x.Number, Line: x.Line, Seats: x.Seats, Ended: lease.Date(x.Ended), InTokens: x.InTokens}
 }
 
 func toRefusedItems(list []lease.Refused) (out []*logv1.RefusedRecord) {

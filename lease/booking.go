@@ -80,6 +80,9 @@ type BookingRecord struct {
 	MadeDate Date
 	Until    Time
 	Lines    []BookedLine
+	// Holder is the client that the usage history charges, and Wait is how long the request was willing to wait.
+	Holder Principal
+	Wait   time.Duration
 }
 
 // BookedLine holds the booked seats of one feature. Item.Count is the number of seats booked in the pool, and Used is
@@ -90,6 +93,8 @@ type BookedLine struct {
 	Used int
 	// Payer is the pool that holds the booked license tokens for this feature, or 0 if the feature costs no tokens.
 	Payer uint32
+	// Initial is the number of seats before the booking shrank. It is 0 if the booking was made before log version 6.
+	Initial int
 }
 
 func (l *BookedLine) pool() poolSlot  { return poolSlot(l.Pool) }
@@ -113,6 +118,9 @@ type BookedLease struct {
 	Booking     uint32 // the booking's slot
 	Number      uint64 // the booking's serial number, or 0; no longer matches the slot once the booking has ended
 	Line, Seats uint32
+	// Ended is set for the usage history when the booking ends. InTokens then says whether Seats counts license tokens.
+	Ended    Date
+	InTokens bool
 }
 
 func (x BookedLease) booking() bookingSlot { return bookingSlot(x.Booking) }
@@ -169,9 +177,12 @@ func (ld *Ledger) makeBooking(c MakeBooking) Reply {
 	req := ld.newBookingRequest(&c)
 	lines, refusal := ld.planBookingReclaiming(&req)
 	if refusal != nil {
+		if refusal.Reason != Overloaded && ld.applies(bookingsAreRecorded) {
+			ld.recordDenial(&req, c.Items[min(len(lines), len(c.Items)-1)], refusal)
+		}
 		return Reply{Refusal: refusal}
 	}
-	x := ld.showBooking(ld.addBooking(&c, lines))
+	x := ld.showBooking(ld.addBooking(&c, lines, 0))
 	return Reply{Booking: &x}
 }
 
@@ -191,7 +202,7 @@ func (c MakeBooking) key() bookingKey { return bookingKey{c.Tenant, c.ID} }
 func (ld *Ledger) liveBooking(k bookingKey) bookingSlot {
 	slot := ld.booking.byID[k]
 	if slot != 0 && ld.bookingAt(slot).Until <= ld.Now() {
-		ld.endBooking(slot)
+		ld.endBooking(slot, ReleasedTimeout)
 		return 0
 	}
 	return slot
@@ -222,12 +233,16 @@ func unknownBooking(id string) *Refusal {
 	return refuse(BookingUnknown, "booking %q does not exist; it may have expired or been cancelled", id)
 }
 
-func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine) (slot bookingSlot) {
+func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine, wait time.Duration) (slot bookingSlot) {
 	ld.Bookings++
-	slot = ld.storeBooking(&BookingRecord{
+	record := &BookingRecord{
 		Number: ld.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By,
 		Made: ld.Now(), MadeDate: ld.Calendar(), Until: ld.Now().Add(c.For), Lines: lines,
-	})
+	}
+	if ld.applies(bookingsAreRecorded) {
+		record.startRecording(wait)
+	}
+	slot = ld.storeBooking(record)
 	if !ld.queue.empty() {
 		who := ld.match(c.Tenant, c.booker())
 		own := func(x *QueueRecord) bool { return x.Books == c.ID }
@@ -306,7 +321,7 @@ func (ld *Ledger) cancelBooking(c CancelBooking) Reply {
 	}
 	x := ld.showBooking(slot)
 	ld.endJobLeases(ld.bookingAt(slot).Number)
-	ld.endBooking(slot)
+	ld.endBooking(slot, ReleasedNormal)
 	return Reply{Booking: &x}
 }
 
@@ -319,13 +334,14 @@ func (ld *Ledger) expireBooking(c ExpireBooking) Reply {
 	case x.Until > ld.Now():
 		return Reply{Refusal: refuse(Fenced, "booking %s has not expired yet", x.ID)}
 	}
-	ld.endBooking(slot)
+	ld.endBooking(slot, ReleasedTimeout)
 	return Reply{}
 }
 
 // endBooking removes a booking and frees the seats that its job has not checked out.
-func (ld *Ledger) endBooking(slot bookingSlot) {
+func (ld *Ledger) endBooking(slot bookingSlot, why Release) {
 	x := ld.bookingAt(slot)
+	ld.recordEnd(x, why)
 	delete(ld.booking.byID, bookingKey{x.Tenant, x.ID})
 	ld.booking.due.Remove(slot)
 	ld.booking.ofTenant.remove(x.Tenant, slot)
@@ -366,7 +382,7 @@ func (ld *Ledger) endNextBooking() (pools []poolSlot) {
 			pools = append(pools, l.payer())
 		}
 	}
-	ld.endBooking(slot)
+	ld.endBooking(slot, ReleasedTimeout)
 	return pools
 }
 
@@ -467,6 +483,7 @@ func (ld *Ledger) lineOf(r *BookingRecord, it Item) (int, *Refusal) {
 
 // replaceBooking stores a booking whose counts or pools have changed.
 func (ld *Ledger) replaceBooking(slot bookingSlot, record *BookingRecord) {
+	ld.recordChanges(ld.bookingAt(slot), record)
 	ld.freeBookedSeats(ld.bookingAt(slot))
 	*ld.bookings.Edit(ld.gen, slot) = record
 	for k := range record.Lines {

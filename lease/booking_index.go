@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
@@ -16,6 +17,8 @@ type bookingIndex struct {
 	kept  map[poolSlot]int // by pool: booked seats that are not checked out
 	// ofTenant holds the slots of each tenant's bookings.
 	ofTenant slotsByTenant[bookingSlot]
+	// leases holds the leases that have seats of each booking, by the booking's number. The booking may have ended.
+	leases map[uint64]map[leaseSlot]bool
 	// digest is the sum of the hashes of all entries in all bookings.
 	digest uint64
 }
@@ -37,8 +40,30 @@ func (x *bookingIndex) booked(pool poolSlot) int {
 	return x.kept[pool]
 }
 
+// leasesOf returns the leases that have seats of the booking with a given number, in slot order.
+func (x *bookingIndex) leasesOf(number uint64) []leaseSlot {
+	return slices.Sorted(maps.Keys(x.leases[number]))
+}
+
+func (x *bookingIndex) addLease(number uint64, slot leaseSlot) {
+	if x.leases[number] == nil {
+		x.leases[number] = map[leaseSlot]bool{}
+	}
+	x.leases[number][slot] = true
+}
+
+func (x *bookingIndex) removeLease(number uint64, slot leaseSlot) {
+	delete(x.leases[number], slot)
+	if len(x.leases[number]) == 0 {
+		delete(x.leases, number)
+	}
+}
+
 func newBookingIndex() bookingIndex {
-	return bookingIndex{byID: map[bookingKey]bookingSlot{}, kept: map[poolSlot]int{}, ofTenant: slotsByTenant[bookingSlot]{}}
+	return bookingIndex{
+		byID: map[bookingKey]bookingSlot{}, kept: map[poolSlot]int{}, ofTenant: slotsByTenant[bookingSlot]{},
+		leases: map[uint64]map[leaseSlot]bool{},
+	}
 }
 
 // bookingKey identifies a booking.
@@ -88,6 +113,9 @@ func (ld *Ledger) reindexBookings() {
 		}
 		return true
 	})
+	for slot, x := range ld.eachBookedLease {
+		ld.booking.addLease(x.Number, slot)
+	}
 }
 
 func (ld *Ledger) checkBookings() (err error) {
@@ -98,6 +126,10 @@ func (ld *Ledger) checkBookings() (err error) {
 		}
 		if l := ld.leases.At(i); l == nil || l.free() || x.Seats < 1 || int(x.Seats) > max(int(l.Count), ld.costOf(i)) {
 			err = fmt.Errorf("slot %d has booked seats and no lease", i)
+			return false
+		}
+		if !ld.booking.leases[x.Number][i] {
+			err = fmt.Errorf("slot %d is missing from the leases of its booking", i)
 			return false
 		}
 		if used[x.Number] == nil {

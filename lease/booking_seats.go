@@ -228,7 +228,10 @@ func (ld *Ledger) bookedOfCharge(charge chargeSlot) (largest BookedLease) {
 
 // useBooked records that a lease uses booked seats. Call useBooked before adding the lease to its charge.
 func (ld *Ledger) useBooked(lease leaseSlot, charge chargeSlot, x BookedLease) {
+	x.Ended = 0 // a lease that shares the seats of an ended booking was never counted by it
+	x.InTokens = false
 	*ld.bookedLeases.Edit(ld.gen, lease) = x
+	ld.booking.addLease(x.Number, lease)
 	ld.moveBooked(x, max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
 }
 
@@ -240,6 +243,7 @@ func (ld *Ledger) returnBooked(lease leaseSlot, charge chargeSlot) {
 		return
 	}
 	*ld.bookedLeases.Edit(ld.gen, lease) = BookedLease{}
+	ld.booking.removeLease(x.Number, lease)
 	ld.moveBooked(x, -max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
 	if line := ld.bookedLine(x); line != nil && ld.applies(bookingsFollowLicenses) { // the booking may have moved to another pool
 		ld.markForService(line.pool())
@@ -279,13 +283,12 @@ func (ld *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 	if own == 0 {
 		return nil
 	}
-	ld.bookedLeases.All(func(slot leaseSlot, _ *BookedLease) bool {
-		if ld.bookedPart(slot).booking() == own && ld.pinAt(slot) == nil && ld.killRefused(slot) == nil {
+	for _, slot := range ld.booking.leasesOf(ld.bookingAt(own).Number) {
+		if ld.pinAt(slot) == nil && ld.killRefused(slot) == nil {
 			l := ld.leases.At(slot)
 			refs = append(refs, Ref{l.id(slot), l.Token})
 		}
-		return true
-	})
+	}
 	return refs
 }
 
@@ -306,12 +309,9 @@ func (ld *Ledger) BookingWait(c Checkout) time.Duration {
 		return 0
 	}
 	end := ld.Now()
-	ld.bookedLeases.All(func(slot leaseSlot, _ *BookedLease) bool {
-		if x := ld.bookedPart(slot); x.booking() == booking {
-			end = max(end, ld.leaseDue(slot))
-		}
-		return true
-	})
+	for _, slot := range ld.booking.leasesOf(ld.bookingAt(booking).Number) {
+		end = max(end, ld.leaseDue(slot))
+	}
 	return end.Sub(ld.Now())
 }
 
@@ -372,6 +372,7 @@ func (ld *Ledger) moveLine(slot bookingSlot, k int) {
 	ld.markAfterReturn(line.payer())
 	line.moveTo(ld.poolForLine(&record, *line))
 	ld.postBookedLine(&record, line, 1)
+	ld.recordChanges(ld.bookingAt(slot), &record)
 	*ld.bookings.Edit(ld.gen, slot) = &record
 }
 

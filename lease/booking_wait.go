@@ -101,7 +101,11 @@ func (ld *Ledger) bookOrWait(c *HoldBooking, entry entrySlot) Reply {
 	req.Wait = min(c.Wait, MaxBookingWait)
 	lines, refusal := ld.planBookingReclaiming(&req)
 	if refusal == nil {
-		shown := ld.showBooking(ld.addBooking(&c.MakeBooking, lines))
+		wait := req.Wait
+		if entry != 0 {
+			wait = ld.entryAt(entry).wait()
+		}
+		shown := ld.showBooking(ld.addBooking(&c.MakeBooking, lines, wait))
 		ld.endBookingEntry(entry, "")
 		return Reply{Booking: &shown}
 	}
@@ -176,7 +180,7 @@ func (ld *Ledger) serveBooking(entry entrySlot, req *request) bool {
 	if refusal != nil {
 		return ld.refuseEntry(entry, req, ld.whyBookingWaits(req, len(lines), refusal))
 	}
-	ld.addBooking(req.books, lines)
+	ld.addBooking(req.books, lines, ld.entryAt(entry).wait())
 	ld.endBookingEntry(entry, "")
 	return true
 }

@@ -104,7 +104,7 @@ func (ld *Ledger) jumpToUndo(date Date) int {
 	return found
 }
 
-// correctDates moves the dates on which leases, queue entries, bookings and prices began.
+// correctDates moves the dates on which leases, queue entries, bookings and prices began, and on which bookings ended.
 func (ld *Ledger) correctDates(r Rewind) {
 	ld.correctTimelines(r)
 	for slot, l := range ld.eachLease {
@@ -121,6 +121,11 @@ func (ld *Ledger) correctDates(r Rewind) {
 		x := *old
 		x.MadeDate = r.Correct(x.MadeDate)
 		*ld.bookings.Edit(ld.gen, slot) = &x
+	}
+	for slot, x := range ld.eachBookedLease {
+		if x.Ended > r.Kept {
+			ld.bookedLeases.Edit(ld.gen, slot).Ended = r.Correct(x.Ended)
+		}
 	}
 }
 

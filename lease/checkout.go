@@ -197,6 +197,7 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	ld.chargeSeats(charge, p.seats)
 	if p.booked.Seats != 0 {
 		ld.useBooked(slot, charge, p.booked)
+		ld.completeHolder(p.booked, who.Principal)
 	}
 	ld.addMember(charge, slot)
 	l := ld.leases.Edit(ld.gen, slot)

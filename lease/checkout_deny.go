@@ -65,8 +65,13 @@ func (ld *Ledger) recordDenial(req *request, item Item, refusal *Refusal) {
 			reason = StaleReport
 		}
 	}
+	booking := ""
+	if req.books != nil {
+		booking = ld.recordedBooking(req.books.ID)
+	}
 	ld.events = append(ld.events, Event{
-		Kind: Denied, At: ld.Now(), Date: ld.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
+		Booking: booking,
+		Kind:    Denied, At: ld.Now(), Date: ld.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
 		Feature: item.Feature, Version: item.Version, Variant: item.Accept.Variant, Count: item.Count, Vendor: ld.deniedVendor(req.Tenant, item),
 		Reason: reason, Rule: refusal.Rule, Final: refusal.Final, InstanceID: req.InstanceID, Wait: min(req.Wait, MaxWait), Payment: ld.lackingPayment(req.Tenant, item),
 		External: ld.sourceOfFeature(req.Tenant, item.Feature),

@@ -21,6 +21,11 @@ const (
 	// got its seats, the same log entry also has a Granted event.
 	Queued
 	Dequeued
+	// BookingChanged and BookingEnded describe one item of a booking as it was until now. A booking changes if it shrinks,
+	// moves to another pool or learns who its job is. These events exist only for the usage history. A booking is not a
+	// lease, so it has no Granted and no Ended event.
+	BookingChanged
+	BookingEnded
 )
 
 func (k EventKind) String() string {
@@ -35,6 +40,10 @@ func (k EventKind) String() string {
 		return "queued"
 	case Dequeued:
 		return "dequeued"
+	case BookingChanged:
+		return "booking_changed"
+	case BookingEnded:
+		return "booking_ended"
 	}
 	return "unknown"
 }
@@ -70,6 +79,8 @@ type Event struct {
 	Ticket uint64
 	// InstanceID identifies the workload, if the client sent an ID.
 	InstanceID string
+	// Booking is the ID of the booking whose seats, wait or denial the event describes. It is empty for the job's checkouts.
+	Booking string
 	// Wait is how long the request was willing to wait in the queue. A lease from before log version 5 has no wait.
 	Wait time.Duration
 	// Capped is true in a Dequeued event if the request was waiting for a limit in the policy, and not for free seats.
@@ -86,6 +97,8 @@ type Event struct {
 	// Payment is what the lease costs. For a request that was denied or had to wait, it is set only if the license tokens
 	// or suite seats were the limit.
 	Payment Payment
+	// Deducted is the part of the seats and of the payment that does not count as used.
+	Deducted Deduction
 }
 
 // Payment describes the license tokens or suite seats that pay for a lease. They come from the lease's vendor.
@@ -195,6 +208,7 @@ func (ld *Ledger) LiveUsage(tenant string) []UsageRecord {
 func (ld *Ledger) usageEvent(slot leaseSlot, draw drawSlot) Event {
 	e := ld.leaseEvent(Ended, slot)
 	e.Shareable = ld.charges.At(chargeSlot(e.Charge)).Shared
+	e.Deducted = ld.deductionOf(slot)
 	if draw != 0 {
 		payer := ld.pools.At(ld.draws.At(draw).Pool)
 		e.Payment = Payment{Feature: payer.Feature, Version: payer.Version, Count: int32(ld.costOf(slot))}
@@ -224,8 +238,8 @@ func (ld *Ledger) lackingPayment(tenant string, it Item) Payment {
 	return Payment{}
 }
 
-// LiveLeases yields an Ended event for each live lease, as if the lease ended now. The events have no release reason,
-// license or overdraft. Each event is valid only until yield returns.
+// LiveLeases yields an Ended event for each live lease and a BookingEnded event for each item of a live booking, as if they
+// ended now. The events have no release reason, license or overdraft. Each event is valid only until yield returns.
 func (v *View) LiveLeases(yield func(*Event) bool) {
 	ld := v.withoutIndexes()
 	drawOf := map[chargeSlot]drawSlot{}
@@ -242,13 +256,29 @@ func (v *View) LiveLeases(yield func(*Event) bool) {
 		}
 	}
 	var e Event
-	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
-		e = ld.usageEvent(slot, drawOf[l.Charge])
-		if p := ld.pools.At(ld.poolAt(slot)); len(licensed) > 0 && p.canMirror() {
+	yieldIn := func(pool poolSlot) bool {
+		if p := ld.pools.At(pool); len(licensed) > 0 && p.canMirror() {
 			e.External = licensed[p.feature()]
 		}
 		return yield(&e)
-	})
+	}
+	for slot, l := range ld.eachLease {
+		e = ld.usageEvent(slot, drawOf[l.Charge])
+		if !yieldIn(ld.poolAt(slot)) {
+			return
+		}
+	}
+	for _, r := range ld.eachBooking {
+		if !r.recorded() {
+			continue
+		}
+		for k, line := range r.Lines {
+			e = ld.bookingEvent(BookingEnded, r, k)
+			if !yieldIn(line.pool()) {
+				return
+			}
+		}
+	}
 }
 
 func (ld *Ledger) noteRecounted(tenant string) {

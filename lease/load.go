@@ -433,6 +433,7 @@ func (l *Loader) checkBookings() {
 		for _, x := range r.Lines {
 			p, payer := ld.pools.At(x.pool()), ld.pools.At(x.payer())
 			validItem := checkItem(x.Item) == nil && between(x.Used, 0, x.Item.Count)
+			validItem = validItem && (x.Initial == 0 && !r.recorded() || between(x.Initial, x.Item.Count, MaxCount))
 			if p == nil || p.Feature == "" || !validItem {
 				l.fail("booking %d has an invalid item", i)
 				continue

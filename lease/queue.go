@@ -422,7 +422,7 @@ func (ld *Ledger) entryEvent(k EventKind, slot entrySlot, reason Reason) Event {
 		Feature: it.Feature, Version: it.Version, Variant: it.Accept.Variant, Count: it.Count,
 		Session: ld.sessions.At(p.session()).ID, Principal: ld.principalOf(p.session()), Reason: reason, Final: k == Denied,
 		Vendor: ld.deniedVendor(ld.owner(p.session()).tenant(), it), Ticket: p.Ticket,
-		InstanceID: ld.owner(p.session()).instance(), Wait: p.wait(), Capped: p.Cap != 0,
+		InstanceID: ld.owner(p.session()).instance(), Wait: p.wait(), Capped: p.Cap != 0, Booking: ld.recordedBooking(p.Books),
 		Payment: ld.lackingPayment(ld.owner(p.session()).tenant(), it), External: ld.sourceOfFeature(ld.owner(p.session()).tenant(), it.Feature),
 	}
 }

@@ -97,14 +97,19 @@ func (ld *Ledger) Recover(fence time.Duration) { ld.resume(NewLedger(), false, m
 
 // restoreBookings updates the bookings in a restored backup. If the cluster still has its state from just before the
 // restore, the bookings of that state replace the backup's bookings. Otherwise each booking's expiry is shifted by the
-// change in cluster time, so that no booking expires early.
+// change in cluster time, so that no booking expires early. It emits no events, because the cluster has already reported
+// these changes.
 func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
+	events := ld.events
 	ld.eachBooking(func(slot bookingSlot, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.find(bookingKey{r.Tenant, r.ID})); {
 		case !known:
 			ld.setBookingEnd(slot, r.Until+moved)
 		case now == nil || now.Number != r.Number:
-			ld.endBooking(slot)
+			ld.endBooking(slot, ReleasedNormal)
+			for _, lease := range ld.booking.leasesOf(r.Number) {
+				ld.bookedLeases.Edit(ld.gen, lease).Ended = later.bookedLease(lease).Ended
+			}
 		case ld.applies(restoreKeepsShrunkBookings):
 			ld.updateBooking(slot, later, now)
 		default:
@@ -115,6 +120,7 @@ func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 	if known {
 		ld.copyBookings(later)
 	}
+	ld.events = events
 	ld.rebook()
 }
 
@@ -155,7 +161,8 @@ func (ld *Ledger) copyBookings(later *Ledger) {
 	for _, r := range missing {
 		r.Lines = slices.Clone(r.Lines)
 		for k, l := range r.Lines {
-			r.Lines[k] = BookedLine{Item: l.Item, Pool: uint32(ld.samePool(later, l.pool())), Payer: uint32(ld.samePool(later, l.payer()))}
+			r.Lines[k].Used = 0
+			r.Lines[k].moveTo(ld.samePool(later, l.pool()), ld.samePool(later, l.payer()))
 		}
 		ld.storeBooking(&r)
 	}
@@ -228,8 +235,8 @@ func (ld *Ledger) reopened(slot sessionSlot, later *Ledger, at sessionSlot) bool
 	return differs && was.Leases == 0
 }
 
-// endMissing runs on the ledger that a restore replaces. It ends all queue entries, and all leases that are missing
-// from the restored ledger. Ending these leases ensures that their usage is recorded.
+// endMissing runs on the ledger that a restore replaces. It ends all queue entries, and all leases and bookings that are
+// missing from the restored ledger. Ending them ensures that their usage is recorded.
 func (ld *Ledger) endMissing(next *Ledger) {
 	ld.endAllEntries()
 	var gone []leaseSlot
@@ -241,6 +248,12 @@ func (ld *Ledger) endMissing(next *Ledger) {
 	})
 	for _, slot := range gone {
 		ld.release(slot, ReleasedByAdmin)
+	}
+	for _, r := range ld.eachBooking {
+		kept := next.bookingAt(next.booking.find(bookingKey{r.Tenant, r.ID}))
+		if kept == nil || kept.Number != r.Number || kept.Made != r.Made {
+			ld.recordEnd(r, ReleasedByAdmin)
+		}
 	}
 }
 

@@ -219,6 +219,8 @@ const (
 	// seatsFollowTheirFamily puts a booking that moves, and a checkout that a mirror reports, in a pool that continues its
 	// own.
 	seatsFollowTheirFamily ruleChange = 6
+	// bookingsAreRecorded emits events for the seats that bookings hold, and for every refused booking.
+	bookingsAreRecorded ruleChange = 6
 
 	// Log version 6: access.
 

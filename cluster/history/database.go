@@ -18,12 +18,16 @@ import (
 //go:embed schema.sql
 var schema string
 
-// laterColumns has the policy rules that caused denials, and the editions of pools. They are in tables of their own, so that
-// a node can be downgraded to a release that does not know them.
+// laterColumns has the policy rules that caused denials, the editions of pools, and the columns of leases that concern
+// bookings. They are in tables of their own, so that a node can be downgraded to a release that does not know them.
 const laterColumns = `CREATE TABLE IF NOT EXISTS denial_rules (
   date INTEGER, log_index INTEGER, event INTEGER, rule TEXT, PRIMARY KEY (date, log_index, event)
 ) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS pool_variants (id INTEGER PRIMARY KEY, variant TEXT)`
+CREATE TABLE IF NOT EXISTS pool_variants (id INTEGER PRIMARY KEY, variant TEXT);
+CREATE TABLE IF NOT EXISTS booked_leases (
+  date INTEGER, log_index INTEGER, id INTEGER, booking INTEGER, deducted INTEGER, deducted_drawn INTEGER, deducted_until INTEGER,
+  PRIMARY KEY (date, log_index, id)
+) WITHOUT ROWID`
 
 // schemaVersion is stored as SQLite's user_version.
 const schemaVersion = 1

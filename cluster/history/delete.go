@@ -58,7 +58,7 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
 	} else {
 		labelsBefore = DayOf(date) // the rest of the day needs the capacities from its start
 		if err := errors.Join(u.run("DELETE FROM capacities WHERE date < ?", labelsBefore), u.run("DELETE FROM pollings WHERE date < ?", labelsBefore),
-			u.run("DELETE FROM outages WHERE until < ?", date)); err != nil {
+			u.run("DELETE FROM outages WHERE until < ?", date), u.run("DELETE FROM booked_leases WHERE date < ?", date)); err != nil {
 			return err
 		}
 	}

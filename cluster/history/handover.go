@@ -99,7 +99,7 @@ func (r *Reader) leasesAround(log *Log) (map[checkoutKey][]*hv1.Lease, error) {
 	latest := map[uint64]*hv1.Lease{}
 	until := log.To + logLag
 	add := func(l *hv1.Lease) error {
-		if l.Pool.Mirror != "" && lease.Date(l.Start) < until && log.mayBe(sourceOf(l.Pool)) {
+		if l.Pool.Mirror != "" && !l.Booking && lease.Date(l.Start) < until && log.mayBe(sourceOf(l.Pool)) {
 			latest[l.Id] = l
 		}
 		return nil

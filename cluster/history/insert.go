@@ -29,6 +29,9 @@ func (u *update) addLease(l *hv1.Lease) error {
 	if err != nil {
 		return err
 	}
+	if err := u.addBooked(l); err != nil {
+		return err
+	}
 	u.leases = append(u.leases, l.Date, l.Index, int64(l.Id), int64(l.Ending), pool, holder, l.Start, l.Duration, int64(l.Reason), int64(l.Count),
 		int64(l.SharedSeat), int64(l.SharedPayment), int64(l.Drawn), l.Overdraft, l.Wait, slices.Clone(l.Session), orNull(l.InstanceId))
 	if len(u.leases) < leasesPerInsert*leaseValues {

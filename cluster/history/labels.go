@@ -71,13 +71,15 @@ func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holde
 	return h
 }
 
-// lease fills in the record of an Ended event. The record shares memory with the event.
+// lease fills in the record of an event that ends a lease, a booking or a part of one. The record shares memory with the event.
 func (c *converter) lease(l *hv1.Lease, e *lease.Event, at Position, ending hv1.Ending, policies lease.Policies) *hv1.Lease {
 	*l = hv1.Lease{
 		Date: int64(at.Date), Index: at.Index, Id: uint64(e.Lease.ID), Ending: ending, Pool: c.poolOf(e), Holder: c.holderOf(e, policies),
 		Start: int64(e.StartDate), Count: int32(e.Count), SharedPayment: e.Payment.Draw, Drawn: e.Payment.Count, Overdraft: e.Overdraft,
-		Wait: e.Wait.Milliseconds(), Session: e.Session[:], InstanceId: e.InstanceID,
+		Wait: e.Wait.Milliseconds(), Booking: e.Booking != "",
+		Deducted: e.Deducted.Seats, DeductedDrawn: e.Deducted.Tokens, DeductedUntil: int64(e.Deducted.Until),
 	}
+	l.Session, l.InstanceId = requesterOf(e)
 	if e.Shareable {
 		l.SharedSeat = e.Charge
 	}
@@ -99,8 +101,9 @@ const (
 func (c *converter) denial(e *lease.Event, at Position, event int, policies lease.Policies) *hv1.Denial {
 	d := &hv1.Denial{
 		Date: int64(at.Date), Index: at.Index, Event: int64(event), Pool: c.poolOf(e), Holder: c.holderOf(e, policies), Count: int32(e.Count),
-		Drawn: e.Payment.Count, Reason: string(e.Reason), Final: e.Final, Wait: e.Wait.Milliseconds(), Session: e.Session[:], InstanceId: e.InstanceID,
+		Drawn: e.Payment.Count, Reason: string(e.Reason), Final: e.Final, Wait: e.Wait.Milliseconds(),
 	}
+	d.Session, d.InstanceId = requesterOf(e)
 	if e.Kind == lease.Dequeued {
 		d.Queued = int64(e.StartDate)
 		d.Capped = e.Capped

@@ -55,9 +55,19 @@ func (r *Reader) days(l *Listing, stream hv1.Stream, number string) (list []wher
 	return list
 }
 
-// Leases visits the leases that ended in a period, until visit returns false. A filter for a pool of license tokens or
-// a suite matches the leases that it paid for.
+// Leases visits the granted requests that ended in a period, until visit returns false. These are the bookings, and the
+// leases without the seats that bookings provided; see visitRequests. A filter for a pool of license tokens or a suite
+// matches the records that it paid for.
 func (r *Reader) Leases(l Listing, visit func(*hv1.Lease) bool) error {
+	return r.ended(l, func(x *hv1.Lease) bool { return visitRequests(x, visit) })
+}
+
+// Checkouts is like Leases, but visits the leases as programs checked them out, and no bookings.
+func (r *Reader) Checkouts(l Listing, visit func(*hv1.Lease) bool) error {
+	return r.ended(l, func(x *hv1.Lease) bool { return x.Booking || visit(x) })
+}
+
+func (r *Reader) ended(l Listing, visit func(*hv1.Lease) bool) error {
 	more := true
 	for _, w := range r.days(&l, Usage, "id") {
 		err := r.leases(leaseColumns, w.and("ending = 0"), !l.OldestFirst, func(x *hv1.Lease) error {
@@ -76,8 +86,8 @@ func (r *Reader) Leases(l Listing, visit func(*hv1.Lease) bool) error {
 	return nil
 }
 
-// LiveLeases visits the live leases that match a filter, as records that end now. It leaves out those whose checkouts have
-// already ended according to a debug log.
+// LiveLeases is like Leases, but visits the live bookings and leases that match a filter, as records that end now. It leaves
+// out the leases whose checkouts have already ended according to a debug log.
 func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) error {
 	m, err := r.maskOf(r.at.Date)
 	if err != nil {
@@ -91,7 +101,7 @@ func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) error {
 			continue
 		}
 		event := *e
-		if l := r.convert.lease(&hv1.Lease{}, &event, r.at, cut, r.view.Ledger.AllPolicies()); f.matchesHolder(l.Holder) && !visit(l) {
+		if l := r.convert.lease(&hv1.Lease{}, &event, r.at, cut, r.view.Ledger.AllPolicies()); f.matchesHolder(l.Holder) && !visitRequests(l, visit) {
 			break
 		}
 	}

@@ -24,6 +24,9 @@ func (s *Store) observeRewind(b *lease.Ledger, events []lease.Event) []lease.Eve
 		if x := &events[i]; x.StartDate > b.Calendar() {
 			x.StartDate = b.Rewind.Correct(x.StartDate)
 		}
+		if x := &events[i]; x.Deducted.Until > b.Calendar() {
+			x.Deducted.Until = b.Rewind.Correct(x.Deducted.Until)
+		}
 	}
 	return events
 }
@@ -37,6 +40,8 @@ func (u *update) moveRecords(e *entry, convert *converter) error {
 		return err
 	}
 	err = errors.Join(u.flushLeases(), u.forgetDaysAfter(r),
+		u.run("DELETE FROM booked_leases WHERE date >= ? AND log_index = ?", r.Kept, int64(lastIndex)),
+		u.run("UPDATE booked_leases SET date = "+corrected("date")+", deducted_until = "+corrected("deducted_until")+ownRecords, r.Kept, r.Shift),
 		u.run("DELETE FROM leases WHERE date >= ? AND ending = ? AND log_index >= 0", r.Kept, int64(midnight)),
 		u.run("DELETE FROM capacities WHERE date > ? AND log_index = 0", r.Kept),
 		u.run("DELETE FROM pollings WHERE date > ? AND log_index = 0", r.Kept),
@@ -98,21 +103,26 @@ func (u *update) restoreMidnight(day lease.Date, e *entry, outages Ranges, conve
 	if len(outages.Lacking(Dates(day-Day, day))) == 0 {
 		return err // the cluster was down all day
 	}
+	// The first record of a lease after the midnight describes it as it was at the midnight.
+	const later = " WHERE date >= ?1 AND start < ?1 AND ending != ?3 AND log_index >= 0 ORDER BY date, log_index"
+	args := []any{day, int64(lastIndex), int64(midnight)}
+	err = errors.Join(err, u.run(`INSERT OR IGNORE INTO booked_leases
+		SELECT ?1 - 1, ?2, id, booking, deducted, deducted_drawn, deducted_until
+		FROM booked_leases JOIN leases USING (date, log_index, id)`+later, args...))
 	err = errors.Join(err, u.run(`INSERT OR IGNORE INTO leases
 		SELECT ?1 - 1, ?2, id, ?3, pool, holder, start, 0, 0, count, shared_seat, shared_payment, drawn, overdraft, wait, session, instance_id
-		FROM leases WHERE date >= ?1 AND start < ?1 AND ending = ?4 AND log_index >= 0`, day, int64(lastIndex), int64(midnight), int64(ended)))
+		FROM leases`+later, args...))
 	var l hv1.Lease
-	add := func(x *lease.Event) {
-		if x.StartDate < day && err == nil {
-			err = u.addLease(convert.lease(&l, x, Before(day), midnight, e.policies))
+	add := func(x *lease.Event, _ hv1.Ending) error {
+		if x.StartDate >= day {
+			return nil
 		}
+		return u.addLease(convert.lease(&l, x, Before(day), midnight, e.policies))
 	}
+	err = errors.Join(err, eachEnd(e.events, add))
 	for x := range e.live.LiveLeases {
-		add(x)
-	}
-	for i := range e.events {
-		if e.events[i].Kind == lease.Ended {
-			add(&e.events[i])
+		if err == nil {
+			err = add(x, midnight)
 		}
 	}
 	return err
@@ -127,7 +137,7 @@ func (u *update) restate(table, column string, day lease.Date) error {
 // then fetches the corrected records from its peers.
 func (u *update) dropWrongDates(r lease.Rewind) error {
 	err := errors.Join(u.flushLeases(), u.forgetDaysAfter(r))
-	for _, table := range []string{"leases", "denials", "denial_rules", "capacities", "pollings"} {
+	for _, table := range []string{"leases", "booked_leases", "denials", "denial_rules", "capacities", "pollings"} {
 		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE date >= ? AND log_index >= 0", r.Kept))
 	}
 	if u.Started > r.Kept {

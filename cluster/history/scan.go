@@ -187,22 +187,24 @@ func orderBy(last string, newestFirst bool) string {
 
 // The columns of a lease that are needed to add up usage, and all of its columns.
 const (
-	usageColumns = "date, log_index, id, pool, holder, start, count, shared_seat, shared_payment, drawn, ending"
+	usageColumns = "date, log_index, id, pool, holder, start, count, shared_seat, shared_payment, drawn, ending, " +
+		"booking, deducted, deducted_drawn, deducted_until"
 	leaseColumns = usageColumns + ", duration, reason, overdraft, wait, session, instance_id"
 )
 
 // leases visits lease records in order. The callback may keep them.
 func (s *scanner) leases(columns string, w where, newestFirst bool, visit func(*hv1.Lease) error) error {
-	return s.eachRecord("SELECT "+columns+" FROM leases WHERE "+w.text+orderBy("id", newestFirst), w.args, func(r row) (err error) {
+	return s.eachRecord("SELECT "+columns+" FROM leases LEFT JOIN booked_leases USING (date, log_index, id) WHERE "+w.text+orderBy("id", newestFirst), w.args, func(r row) (err error) {
 		l := &hv1.Lease{Date: r.int(0), Index: r.int(1), Id: uint64(r.int(2)), Start: r.int(5), Count: int32(r.int(6)),
-			SharedSeat: uint32(r.int(7)), SharedPayment: uint32(r.int(8)), Drawn: int32(r.int(9)), Ending: hv1.Ending(r.int(10))}
+			SharedSeat: uint32(r.int(7)), SharedPayment: uint32(r.int(8)), Drawn: int32(r.int(9)), Ending: hv1.Ending(r.int(10)),
+			Booking: r.bool(11), Deducted: int32(r.int(12)), DeductedDrawn: int32(r.int(13)), DeductedUntil: r.int(14)}
 		if columns == leaseColumns {
-			l.Duration = r.int(11)
-			l.Reason = uint32(r.int(12))
-			l.Overdraft = r.bool(13)
-			l.Wait = r.int(14)
-			l.Session = r.bytes(15)
-			l.InstanceId = r.text(16)
+			l.Duration = r.int(15)
+			l.Reason = uint32(r.int(16))
+			l.Overdraft = r.bool(17)
+			l.Wait = r.int(18)
+			l.Session = r.bytes(19)
+			l.InstanceId = r.text(20)
 		}
 		if l.Pool, l.Holder, err = s.labelsOf(r.int(3), r.int(4)); err != nil {
 			return err

@@ -2,6 +2,7 @@ package history
 
 import (
 	"container/heap"
+	"slices"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -11,7 +12,7 @@ import (
 type span struct {
 	*hv1.Lease
 	from, until lease.Date
-	continued   bool // a debug log has the grant
+	continued   bool // a debug log, a booking or an earlier record has the grant
 }
 
 // granted reports whether the span begins with the grant of its lease.
@@ -24,8 +25,8 @@ type spanQuery struct {
 	// where narrows the records, and live narrows the live leases in the same way.
 	where func(where) where
 	live  func(*hv1.Lease) bool
-	// jobs keeps the leases that Seatkeeper granted from a mirrored pool, even where a log has the same checkouts. Only those
-	// leases have the session that serves a denial.
+	// jobs keeps the leases that Seatkeeper granted from a mirrored pool, even where a log has the same checkouts, and the
+	// leases whose seats a booking counts. Only those leases have the session that serves a denial.
 	jobs bool
 	// unserved is the periods that only the records of a log count in.
 	unserved Ranges
@@ -46,7 +47,7 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 	if err != nil {
 		return err
 	}
-	// A span that the mask has shortened waits until it is next in the order of ends.
+	// A span that the mask or a booking has shortened waits until it is next in the order of ends.
 	var shortened starts[span]
 	var failed error
 	visitSince := func(date lease.Date) {
@@ -65,12 +66,20 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 		for _, c := range cuts[l.Id] {
 			if c.Compare(at) < 0 && l.Index >= 0 {
 				s.from = max(s.from, c.Date)
+				s.continued = true
 			}
 		}
 		if s.from >= q.to {
 			return nil
 		}
 		parts, whole := m.partsOf(s, &q)
+		if hasDeduction(l) && (l.Booking || !q.jobs) {
+			if whole {
+				parts = []span{s}
+			}
+			parts = deduct(parts)
+			whole = false
+		}
 		if whole && at.Date >= q.day+Day-1 && len(m.logs) > 0 { // a log's midnight records sort among the last millisecond's
 			parts = []span{s}
 		} else if whole {
@@ -95,8 +104,7 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 			if !q.live(l) {
 				continue
 			}
-			session := e.Session
-			l.Session = session[:] // the event is reused
+			l.Session = slices.Clone(l.Session) // the event is reused
 			if err := visitRecord(l); err != nil {
 				return err
 			}

@@ -335,7 +335,8 @@ func CheckChunk(c *Chunk) error {
 		return p.Source == nil || !validDate(p.Date) || p.State < notPolled || p.State > stale
 	}
 	badLease := func(l *hv1.Lease) bool {
-		return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start)
+		return l.Pool == nil || l.Holder == nil || l.Count < 1 || l.Drawn < 0 || !validDate(l.Date, l.Start, l.DeductedUntil) ||
+			l.Deducted < 0 || l.Deducted > l.Count || l.DeductedDrawn < 0 || l.DeductedDrawn > l.Drawn
 	}
 	badDenial := func(d *hv1.Denial) bool { return d.Pool == nil || d.Holder == nil || !validDate(d.Date) }
 	badCapacity := func(x *hv1.Capacity) bool { return x.Pool == nil || !validDate(x.Date) }

@@ -11,7 +11,7 @@ CREATE VIEW ended_leases AS SELECT
   iif(h.ignore_case, h.project_key, h.project) AS project, h.groups AS user_groups, h.host_groups, l.instance_id,
   nullif(l.shared_seat, 0) AS shared_seat, nullif(p.paid_by, '') AS paid_by, l.drawn, l.overdraft, l.wait / 1000.0 AS wait_seconds
 FROM leases l JOIN pools p ON p.id = l.pool JOIN holders h ON h.id = l.holder LEFT JOIN end_reasons r ON r.id = l.reason
-WHERE l.ending = 0;
+WHERE l.ending = 0 AND NOT EXISTS (SELECT 1 FROM booked_leases b WHERE (b.date, b.log_index, b.id) = (l.date, l.log_index, l.id) AND b.booking);
 
 CREATE VIEW denied_attempts AS SELECT
   strftime('%Y-%m-%dT%H:%M:%fZ', d.date / 1000.0, 'unixepoch') AS time, d.date AS time_ms, d.reason,

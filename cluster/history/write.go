@@ -247,19 +247,15 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 		}
 		return u.addLease(convert.lease(&l, x, e.covers.Through, ending, e.policies))
 	}
-	if e.live != nil {
-		for x := range e.live.LiveLeases {
-			regrouped := e.regrouped != nil && x.StartDate < x.Date && !proto.Equal(convert.holderOf(x, e.policies), convert.holderOf(x, *e.regrouped))
-			if err := add(x, cut, regrouped); err != nil {
-				return err
-			}
-		}
+	// The events come first, because they describe a booking as it was before the entry changed it.
+	err := eachEnd(e.events, func(x *lease.Event, ending hv1.Ending) error { return add(x, ending, true) })
+	if err != nil || e.live == nil {
+		return err
 	}
-	for i := range e.events {
-		if x := &e.events[i]; x.Kind == lease.Ended {
-			if err := add(x, ended, true); err != nil {
-				return err
-			}
+	for x := range e.live.LiveLeases {
+		regrouped := e.regrouped != nil && x.StartDate < x.Date && !proto.Equal(convert.holderOf(x, e.policies), convert.holderOf(x, *e.regrouped))
+		if err := add(x, cut, regrouped); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -14,6 +14,8 @@ type listing struct {
 	queue    []lease.QueueEntry
 	// seatMillis is the usage that each pool has counted for its ended leases.
 	seatMillis map[lease.PoolKey]uint64
+	// live has the events with which the usage history describes the live leases and bookings.
+	live map[lease.ID]lease.Event
 }
 
 type listedLease struct {
@@ -34,6 +36,12 @@ func listingOf(ledger *lease.Ledger) *listing {
 		byID: map[lease.ID]*listedLease{}, sessions: map[lease.SessionID]lease.SessionRecord{}, seatMillis: map[lease.PoolKey]uint64{},
 	}
 	records := ledger.Freeze()
+	v.live = map[lease.ID]lease.Event{}
+	for e := range records.LiveLeases {
+		_, taken := v.live[e.Lease.ID]
+		require(!taken, "two live leases or bookings have the ID %v", e.Lease.ID)
+		v.live[e.Lease.ID] = *e
+	}
 	for _, session := range records.Sessions {
 		v.sessions[session.ID] = *session
 	}
@@ -121,6 +129,10 @@ func (k *listingChecker) afterCommand(s result, ledger *lease.Ledger) {
 
 	// listing_usage_test.go
 	k.usage.check(c)
+
+	// listing_bookings_test.go
+	c.checkBookingEvents()
+	c.checkDescribedSeats()
 
 	// listing_previews_test.go
 	k.previews.compare(c)

@@ -19,7 +19,7 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 	p.Version = req.GetVersion()
 	answer := &pb.UsageResponse{OldestFirst: p.OldestFirst}
 	return answer, s.read(ctx, s.pageSlots, func(r reader) error {
-		if err := r.Leases(p.Listing, func(l *hv1.Lease) bool { return p.add(history.LeaseKey(l), usagePB(l)) }); err != nil {
+		if err := r.Checkouts(p.Listing, func(l *hv1.Lease) bool { return p.add(history.LeaseKey(l), usagePB(l)) }); err != nil {
 			return err
 		}
 		c, err := r.RecordCoverage(&p.Filter, p.From, p.To, history.Usage)

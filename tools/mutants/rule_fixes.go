@@ -335,7 +335,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "restore-revives", what: "a restore revives cancelled bookings",
-		edits: []edit{{"lease/restore.go", "ld.endBooking(slot)", ""}},
+		edits: []edit{{"lease/restore.go", "ld.endBooking(slot, ReleasedNormal)", ""}},
 		tests: []test{invariant("mixture")},
 	},
 	{

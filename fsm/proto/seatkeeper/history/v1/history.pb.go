@@ -84,7 +84,7 @@ const (
 	Ending_ENDING_UNSPECIFIED Ending = 0
 	// The day ended and the lease continued. The record's date is the last millisecond of the day.
 	Ending_ENDING_MIDNIGHT Ending = 1
-	// The lease continued, but its holder's groups changed or a backup was taken.
+	// The lease continued, but its holder's groups changed or a backup was taken. A booking is also cut when it changes.
 	Ending_ENDING_CUT Ending = 2
 )
 
@@ -821,9 +821,16 @@ type Lease struct {
 	Drawn     int32 `protobuf:"varint,13,opt,name=drawn,proto3" json:"drawn,omitempty"`
 	Overdraft bool  `protobuf:"varint,14,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
 	// How long the request was willing to wait, in milliseconds.
-	Wait          int64  `protobuf:"varint,15,opt,name=wait,proto3" json:"wait,omitempty"`
-	Session       []byte `protobuf:"bytes,16,opt,name=session,proto3" json:"session,omitempty"`
-	InstanceId    string `protobuf:"bytes,17,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Wait       int64  `protobuf:"varint,15,opt,name=wait,proto3" json:"wait,omitempty"`
+	Session    []byte `protobuf:"bytes,16,opt,name=session,proto3" json:"session,omitempty"`
+	InstanceId string `protobuf:"bytes,17,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// True if the record stands for one item of a booking. Its count is then the number of seats that were first booked.
+	Booking bool `protobuf:"varint,18,opt,name=booking,proto3" json:"booking,omitempty"`
+	// The parts of count and drawn that are not in use. In a booking, they are the seats that the job has given up. In a lease,
+	// they are the seats that its booking counts. If that booking has ended, they apply only until the given date.
+	Deducted      int32 `protobuf:"varint,19,opt,name=deducted,proto3" json:"deducted,omitempty"`
+	DeductedDrawn int32 `protobuf:"varint,20,opt,name=deducted_drawn,json=deductedDrawn,proto3" json:"deducted_drawn,omitempty"`
+	DeductedUntil int64 `protobuf:"varint,21,opt,name=deducted_until,json=deductedUntil,proto3" json:"deducted_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -975,6 +982,34 @@ func (x *Lease) GetInstanceId() string {
 		return x.InstanceId
 	}
 	return ""
+}
+
+func (x *Lease) GetBooking() bool {
+	if x != nil {
+		return x.Booking
+	}
+	return false
+}
+
+func (x *Lease) GetDeducted() int32 {
+	if x != nil {
+		return x.Deducted
+	}
+	return 0
+}
+
+func (x *Lease) GetDeductedDrawn() int32 {
+	if x != nil {
+		return x.DeductedDrawn
+	}
+	return 0
+}
+
+func (x *Lease) GetDeductedUntil() int64 {
+	if x != nil {
+		return x.DeductedUntil
+	}
+	return 0
 }
 
 // Denial is a denied attempt, or the end of a wait in the queue.
@@ -2200,7 +2235,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\vhost_groups\x18\b \x03(\tR\n" +
 	"hostGroups\x12\x1f\n" +
 	"\vignore_case\x18\t \x01(\bR\n" +
-	"ignoreCase\"\x8b\x04\n" +
+	"ignoreCase\"\x8f\x05\n" +
 	"\x05Lease\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x0e\n" +
@@ -2221,7 +2256,11 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04wait\x18\x0f \x01(\x03R\x04wait\x12\x18\n" +
 	"\asession\x18\x10 \x01(\fR\asession\x12\x1f\n" +
 	"\vinstance_id\x18\x11 \x01(\tR\n" +
-	"instanceId\"\xe5\x03\n" +
+	"instanceId\x12\x18\n" +
+	"\abooking\x18\x12 \x01(\bR\abooking\x12\x1a\n" +
+	"\bdeducted\x18\x13 \x01(\x05R\bdeducted\x12%\n" +
+	"\x0ededucted_drawn\x18\x14 \x01(\x05R\rdeductedDrawn\x12%\n" +
+	"\x0ededucted_until\x18\x15 \x01(\x03R\rdeductedUntil\"\xe5\x03\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x14\n" +

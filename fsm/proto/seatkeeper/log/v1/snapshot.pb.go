@@ -2898,8 +2898,11 @@ type BookingRecord struct {
 	Until    int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
 	Lines    []*BookedLineRecord    `protobuf:"bytes,10,rep,name=lines,proto3" json:"lines,omitempty"`
 	// This field and the next were added in log version 5.
-	Job           *Job  `protobuf:"bytes,11,opt,name=job,proto3" json:"job,omitempty"`
-	LastUsed      int64 `protobuf:"varint,12,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
+	Job      *Job  `protobuf:"bytes,11,opt,name=job,proto3" json:"job,omitempty"`
+	LastUsed int64 `protobuf:"varint,12,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
+	// This field and the next were added in log version 6.
+	Holder        *Principal `protobuf:"bytes,13,opt,name=holder,proto3" json:"holder,omitempty"`
+	Wait          int64      `protobuf:"varint,14,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3018,13 +3021,29 @@ func (x *BookingRecord) GetLastUsed() int64 {
 	return 0
 }
 
+func (x *BookingRecord) GetHolder() *Principal {
+	if x != nil {
+		return x.Holder
+	}
+	return nil
+}
+
+func (x *BookingRecord) GetWait() int64 {
+	if x != nil {
+		return x.Wait
+	}
+	return 0
+}
+
 type BookedLineRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Item  *Item                  `protobuf:"bytes,1,opt,name=item,proto3" json:"item,omitempty"`
 	Pool  uint32                 `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
 	Used  int64                  `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
 	// The pool in which the item's license tokens are booked, or 0 if the item costs no tokens.
-	Payer         uint32 `protobuf:"varint,180,opt,name=payer,proto3" json:"payer,omitempty"`
+	Payer uint32 `protobuf:"varint,180,opt,name=payer,proto3" json:"payer,omitempty"`
+	// The number of seats before the booking shrank. Added in log version 6.
+	Initial       int64 `protobuf:"varint,4,opt,name=initial,proto3" json:"initial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3087,14 +3106,24 @@ func (x *BookedLineRecord) GetPayer() uint32 {
 	return 0
 }
 
+func (x *BookedLineRecord) GetInitial() int64 {
+	if x != nil {
+		return x.Initial
+	}
+	return 0
+}
+
 // BookedLeaseRecord records which seats of a lease come from a booking.
 type BookedLeaseRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Booking       uint32                 `protobuf:"varint,2,opt,name=booking,proto3" json:"booking,omitempty"`
-	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	Line          uint32                 `protobuf:"varint,4,opt,name=line,proto3" json:"line,omitempty"`
-	Seats         uint32                 `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Slot    uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Booking uint32                 `protobuf:"varint,2,opt,name=booking,proto3" json:"booking,omitempty"`
+	Number  uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	Line    uint32                 `protobuf:"varint,4,opt,name=line,proto3" json:"line,omitempty"`
+	Seats   uint32                 `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
+	// Set when the booking ends. Added in log version 6.
+	Ended         int64 `protobuf:"varint,6,opt,name=ended,proto3" json:"ended,omitempty"`
+	InTokens      bool  `protobuf:"varint,7,opt,name=in_tokens,json=inTokens,proto3" json:"in_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3162,6 +3191,20 @@ func (x *BookedLeaseRecord) GetSeats() uint32 {
 		return x.Seats
 	}
 	return 0
+}
+
+func (x *BookedLeaseRecord) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
+func (x *BookedLeaseRecord) GetInTokens() bool {
+	if x != nil {
+		return x.InTokens
+	}
+	return false
 }
 
 // FenceRecord is the fence that blocks checkouts of one feature after a restore.
@@ -3957,7 +4000,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x03job\x18\x13 \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\x120\n" +
 	"\x04only\x18\x14 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x04only\"%\n" +
 	"\rStirredRecord\x12\x14\n" +
-	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xee\x02\n" +
+	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xb8\x03\n" +
 	"\rBookingRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
@@ -3971,18 +4014,23 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05lines\x18\n" +
 	" \x03(\v2#.seatkeeper.log.v1.BookedLineRecordR\x05lines\x12(\n" +
 	"\x03job\x18\v \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\x12\x1b\n" +
-	"\tlast_used\x18\f \x01(\x03R\blastUsed\"~\n" +
+	"\tlast_used\x18\f \x01(\x03R\blastUsed\x124\n" +
+	"\x06holder\x18\r \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x06holder\x12\x12\n" +
+	"\x04wait\x18\x0e \x01(\x03R\x04wait\"\x98\x01\n" +
 	"\x10BookedLineRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x03R\x04used\x12\x15\n" +
-	"\x05payer\x18\xb4\x01 \x01(\rR\x05payer\"\x83\x01\n" +
+	"\x05payer\x18\xb4\x01 \x01(\rR\x05payer\x12\x18\n" +
+	"\ainitial\x18\x04 \x01(\x03R\ainitial\"\xb6\x01\n" +
 	"\x11BookedLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x18\n" +
 	"\abooking\x18\x02 \x01(\rR\abooking\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04line\x18\x04 \x01(\rR\x04line\x12\x14\n" +
-	"\x05seats\x18\x05 \x01(\rR\x05seats\"}\n" +
+	"\x05seats\x18\x05 \x01(\rR\x05seats\x12\x14\n" +
+	"\x05ended\x18\x06 \x01(\x03R\x05ended\x12\x1b\n" +
+	"\tin_tokens\x18\a \x01(\bR\binTokens\"}\n" +
 	"\vFenceRecord\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x14\n" +
@@ -4145,15 +4193,16 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	45, // 54: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
 	24, // 55: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
 	47, // 56: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	46, // 57: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	30, // 58: seatkeeper.log.v1.PriceRecord.history:type_name -> seatkeeper.log.v1.DatedValue
-	30, // 59: seatkeeper.log.v1.ProductRecord.seats:type_name -> seatkeeper.log.v1.DatedValue
-	30, // 60: seatkeeper.log.v1.ProductRecord.price:type_name -> seatkeeper.log.v1.DatedValue
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	45, // 57: seatkeeper.log.v1.BookingRecord.holder:type_name -> seatkeeper.log.v1.Principal
+	46, // 58: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	30, // 59: seatkeeper.log.v1.PriceRecord.history:type_name -> seatkeeper.log.v1.DatedValue
+	30, // 60: seatkeeper.log.v1.ProductRecord.seats:type_name -> seatkeeper.log.v1.DatedValue
+	30, // 61: seatkeeper.log.v1.ProductRecord.price:type_name -> seatkeeper.log.v1.DatedValue
+	62, // [62:62] is the sub-list for method output_type
+	62, // [62:62] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
