@@ -40,7 +40,7 @@ var faultTexts = map[string]string{
 	FaultDataDir:      "its data directory is missing, so it will lose all its data when it restarts",
 	FaultMTU:          "large packets from it do not reach another node (MTU mismatch)",
 	FaultNotify:       "it cannot deliver notifications",
-	FaultHistory:      "it cannot write its usage history, or found it damaged",
+	FaultHistory:      "it cannot write its usage history, or found it damaged or incomplete",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
 	FaultUnreachable:  "the leader cannot reach it at its advertised Raft address",
 	FaultRetired:      "an administrator has retired it, so it is not a member of the cluster and grants no seats",

@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -23,6 +25,9 @@ type historyLink struct {
 	// inventories has the last history.Inventory that each member sent, by server ID.
 	inventories atomic.Pointer[map[string]history.Inventory]
 	fetching    atomic.Int64 // how many parts remain to be fetched from the current peer
+	// lackingSince is since when imported records have been lacking while nothing was fetched, or zero. Only
+	// keepHistoryComplete uses it.
+	lackingSince time.Time
 }
 
 func (h *historyLink) config(cfg Config) history.Config {
@@ -54,9 +59,49 @@ func (h *historyLink) headroom() int64 {
 // updateHistoryAlarms raises or clears the alarms about this node's history, and updates its metrics.
 func (n *Node) updateHistoryAlarms() {
 	st := n.history.store.Status()
-	n.SetFault(FaultHistory, cmp.Or(st.WriteError, st.MaintenanceError, st.Damage))
+	n.SetFault(FaultHistory, cmp.Or(st.WriteError, st.MaintenanceError, st.Damage, n.lostImports()))
 	n.SetFault(FaultHistorySpace, st.Squeezed)
 	n.metrics.historyBytes.Set(float64(st.Bytes))
+}
+
+// lostImports returns an error if this node lacks records of imported debug logs, and has had time to fetch them.
+func (n *Node) lostImports() error {
+	h := n.history
+	var lost error
+	if h.fetching.Load() == 0 {
+		lost = h.store.LostLogs()
+	}
+	switch {
+	case lost == nil:
+		h.lackingSince = time.Time{}
+	case h.lackingSince.IsZero():
+		h.lackingSince = time.Now()
+	}
+	if len(n.configuration().Servers) > 1 && time.Since(h.lackingSince) < 2*historyRetry {
+		return nil
+	}
+	return lost
+}
+
+// recordImportsEvery is how often the leader tells the ledger how far the followed debug logs have been imported.
+const recordImportsEvery = time.Hour
+
+// recordImports tells the ledger about the imported periods, if this node is the leader. It returns when to do that again.
+func (n *Node) recordImports(ctx context.Context) (next time.Time) {
+	if !n.Leading() || n.fsm.LogVersion() < fsm.LogImportsVersion {
+		return time.Time{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyRetry)
+	defer cancel()
+	err := n.history.store.RecordLogs(ctx, "", func(cmd lease.Command) error {
+		_, err := n.Propose(ctx, cmd)
+		return err
+	})
+	if err != nil {
+		n.log.Debug("failed to record the imported periods; will retry", "error", err)
+		return time.Now().Add(historyRetry)
+	}
+	return time.Now().Add(recordImportsEvery)
 }
 
 // trouble describes the periods that the history lacks, or returns "" if there are none.

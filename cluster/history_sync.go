@@ -122,6 +122,7 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 	ticker := time.NewTicker(historyLook)
 	defer ticker.Stop()
 	last := map[raft.ServerID]comparison{}
+	var recordAt time.Time
 	for {
 		select {
 		case <-ticker.C:
@@ -129,6 +130,9 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 			return
 		}
 		n.updateHistoryAlarms()
+		if time.Now().After(recordAt) {
+			recordAt = n.recordImports(ctx)
+		}
 		servers := n.configuration().Servers
 		for id := range last {
 			if !hasServer(servers, string(id)) {

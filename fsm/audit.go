@@ -95,6 +95,8 @@ type AuditCommand struct {
 	LogVersion uint32 `json:"log_version,omitempty"`
 	// Policy is the policy that an apply_policy command applied.
 	Policy *AuditPolicy `json:"policy,omitempty"`
+	// LogImports lists the imports of a record_log_imports command.
+	LogImports []AuditLogImport `json:"log_imports,omitempty"`
 	// Events lists, in order, all changes that the command made to leases and queue entries. The list is omitted if
 	// the Result field already shows every change. For example, the list is present if the command also reclaimed
 	// seats or granted them to a waiter.
@@ -353,6 +355,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return auditPrices(c)
 	case lease.SetProducts:
 		return auditProducts(c)
+	case lease.RecordLogImports:
+		return auditLogImports(c)
 	case lease.SetClusterKey:
 		return AuditCommand{Kind: "set_cluster_key"}
 	case lease.Fence:

@@ -232,6 +232,8 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = toMirrorCommand(c).Kind
 	case lease.TrustKey:
 		pb.Kind = &logv1.Command_TrustKey{TrustKey: toTrustKey(c)}
+	case lease.RecordLogImports:
+		pb.Kind = &logv1.Command_RecordLogImports{RecordLogImports: toRecordLogImports(c)}
 	case lease.SetPrices:
 		pb.Kind = toSetPrices(c).Kind
 	case lease.SetProducts:
@@ -371,6 +373,8 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return fromMirrorCommand(pb)
 	case *logv1.Command_TrustKey:
 		return fromTrustKey(k.TrustKey)
+	case *logv1.Command_RecordLogImports:
+		return fromRecordLogImports(k.RecordLogImports)
 	case *logv1.Command_SetPrices:
 		return fromSetPrices(k.SetPrices)
 	case *logv1.Command_SetPricesV6:

@@ -58,7 +58,8 @@ func EveryCommand() []lease.Command {
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &JoinNode{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{}, &lease.SetPrices{},
 		&lease.ClaimMirror{}, &lease.UpdateMirror{}, &lease.RemoveMirror{}, &lease.ReserveForMirror{}, &lease.TrustKey{},
-		&lease.DisputeDate{}, &lease.ConfirmDate{}, &lease.FenceLostGrants{}, &RetireNode{}, &lease.SetProducts{},
+		&lease.DisputeDate{}, &lease.ConfirmDate{}, &lease.FenceLostGrants{}, &RetireNode{},
+		&lease.RecordLogImports{}, &lease.SetProducts{},
 	} {
 		v := reflect.ValueOf(c).Elem()
 		Fill(v, &n)

@@ -331,6 +331,8 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 		load.Cutoff(fromCutoff(k.Cutoff))
 	case *logv1.SnapshotRecord_TrustedKey:
 		load.TrustedKey(k.TrustedKey.GetKey())
+	case *logv1.SnapshotRecord_LogImport:
+		load.LogImport(fromLogImport(k.LogImport))
 	case *logv1.SnapshotRecord_Price:
 		load.Price(fromPriceRecord(k.Price))
 	case *logv1.SnapshotRecord_Product:

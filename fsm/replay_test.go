@@ -156,6 +156,7 @@ func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	seen := map[string]bool{"record end": true, "record stirred": true} // see TestASnapshotKeepsAPartlyServedQueue
 	seen["record partitioned_license"] = true                           // no release has written one yet
 	seen["record product"] = true                                       // likewise
+	seen["record log_import"] = true                                    // likewise
 	for _, file := range files {
 		for _, line := range readRecording(t, file) {
 			if text, ok := strings.CutPrefix(line, "snapshot "); ok {

@@ -167,6 +167,9 @@ func (s *snapshot) write(out io.Writer) error {
 	for _, fence := range f.Fences() {
 		w.put(fenceRecord(fence))
 	}
+	for _, x := range f.LogImports() {
+		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_LogImport{LogImport: toLogImport(x)}})
+	}
 	putTokens(w, s.tokens.List())
 	s.stage.each(func(p RestorePart) bool {
 		return w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Staged{Staged: toPart(p)}})

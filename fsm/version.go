@@ -77,6 +77,7 @@ var since = map[protowire.Number]uint32{
 	192: 6, // confirm_date
 	193: 6, // fence_lost_grants
 	200: 6, // retire_node
+	220: 6, // record_log_imports
 	210: 6, // set_prices_v6
 	211: 6, // set_products
 }

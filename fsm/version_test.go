@@ -62,7 +62,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 		switch c := cmd.(type) {
 		case fsm.JoinNode, lease.CancelWaiter, lease.LiftFence, lease.SetPrices, lease.TrustKey, lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
 			want = 5
-		case lease.DisputeDate, lease.ConfirmDate, lease.FenceLostGrants, fsm.RetireNode, lease.SetProducts:
+		case lease.DisputeDate, lease.ConfirmDate, lease.FenceLostGrants, fsm.RetireNode, lease.RecordLogImports, lease.SetProducts:
 			want = 6
 		case fsm.CreateToken:
 			if c.Token.Role == access.Mirror {

@@ -21,7 +21,7 @@ import (
 //	   access tokens that are bound to a vendor; trusted vendor keys
 //	6  corrected rules for features with several pools and for licenses that shrink; leases that are counted
 //	   under the owner of a job; disputing and confirming the date; sessions that are exempt from authentication;
-//	   retired nodes; prices with dates and variants; products
+//	   retired nodes; the periods and removals of imported debug logs; prices with dates and variants; products
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

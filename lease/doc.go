@@ -72,6 +72,7 @@
 //	refusal            the reasons why a command is refused
 //	note, price        replicated data that has no effect on licensing
 //	product            what the customer bought, for reports
+//	log_import         the periods that imported debug logs cover
 //	versions, v[45]_*  the table of rule changes by log version, and the rules that versions 5 and 6 replaced
 //	deprecated         the names of earlier releases
 //

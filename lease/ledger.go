@@ -188,6 +188,8 @@ func (ld *Ledger) dispatch(index uint64, cmd Command) Reply {
 		return ld.setPrices(c)
 	case SetProducts:
 		return ld.setProducts(c)
+	case RecordLogImports:
+		return ld.recordLogImports(c)
 	case ClaimMirror:
 		return ld.claimMirror(index, c)
 	case UpdateMirror:

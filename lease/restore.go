@@ -25,6 +25,9 @@ const restoreGrantsGap = 1 << 28
 // the default TTL plus grace period, and leases that nobody renews expire as usual.
 func (ld *Ledger) Resume(old *Ledger, known bool) {
 	ld.resumeTrust(old, known)
+	if known { // the usage history keeps the imports and removals since the backup
+		ld.mergeLogImports(old.logImports)
+	}
 	ld.resume(old, known && old.Now() >= ld.Now(), 0)
 }
 

@@ -125,6 +125,8 @@ type tables struct {
 	prices []*Price
 	// products is sorted by tenant, vendor, server and name. Every change replaces the slice.
 	products []*Product
+	// logImports is in the order of the last changes. Every change replaces the slice.
+	logImports []*LogImport
 	// mirrors is sorted by tenant and name. Every change replaces the slice.
 	mirrors           []*MirrorRecord
 	externalPools     table.Rows[externalPoolSlot, *ExternalPoolRecord]

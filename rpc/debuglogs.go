@@ -74,10 +74,12 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 	if r.GetResumeMs() < 0 || r.GetResumeMs() > time.Now().AddDate(1, 0, 0).UnixMilli() {
 		return nil, apierror.Invalid("resume_ms is out of range; give the end of an imported period")
 	}
-	response := &pb.DebugLogStateResponse{}
+	response := &pb.DebugLogStateResponse{StoresSharedSeats: true}
 	var pools []lease.PolledPool
 	store, status, err := h.store(ctx, func(b *lease.Ledger) {
 		pools = b.PolledPools(source.Tenant)
+		policy := b.AllPolicies().Of(source.Tenant)
+		response.NoGroups = policy == nil || !slices.ContainsFunc(policy.Groups, func(g lease.PolicyGroup) bool { return !g.Hosts })
 		response.Licensed = slices.ContainsFunc(b.Capacities(source.Tenant), func(c lease.Capacity) bool { return c.Vendor == source.Vendor && !c.Mirrored })
 	})
 	if err != nil {
@@ -103,11 +105,12 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 	}
 	for _, l := range state.Open {
 		response.Open = append(response.Open, &pb.DebugLogCheckout{
-			Feature: l.Pool.Feature,
-			User:    l.Holder.User,
-			Host:    l.Holder.Host,
-			Count:   l.Count,
-			StartMs: l.Start,
+			Feature:    l.Pool.Feature,
+			User:       l.Holder.User,
+			Host:       l.Holder.Host,
+			Count:      l.Count,
+			StartMs:    l.Start,
+			SharedSeat: l.SharedSeat,
 		})
 	}
 	return response, nil
@@ -224,6 +227,10 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 	}
 	for _, c := range r.GetCheckouts() {
 		e := lease.Event{Kind: lease.Ended, StartDate: lease.Date(c.GetStartMs()), Date: lease.Date(c.GetEndMs()), Release: endReasons[c.GetReason()]}
+		if c.GetSharedSeat() > history.MaxSharedSeat {
+			return b, apierror.Invalid(fmt.Sprintf("shared_seat is %d; use a number up to %d", c.GetSharedSeat(), history.MaxSharedSeat))
+		}
+		e.Charge = c.GetSharedSeat()
 		add(e, c, e.StartDate > 0 && e.StartDate < end && e.Release != 0)
 	}
 	for _, d := range r.GetDenials() {
@@ -242,12 +249,28 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 // peerPatience limits the wait for another node's response, so that a dead node does not fail the call.
 const peerPatience = 2 * time.Second
 
-func (h *debugLogsService) DebugLogSync(ctx context.Context, _ *pb.DebugLogSyncRequest) (*pb.DebugLogSyncResponse, error) {
-	store, _, err := h.store(ctx, func(*lease.Ledger) {})
+func (h *debugLogsService) DebugLogSync(ctx context.Context, r *pb.DebugLogSyncRequest) (*pb.DebugLogSyncResponse, error) {
+	tenant, err := decode.Tenant(r)
+	if err != nil {
+		return nil, err
+	}
+	store, status, err := h.store(ctx, func(*lease.Ledger) {})
 	if err != nil {
 		return nil, err
 	}
 	store.Persist() // Raft cannot replay these records after a crash
+	if status.LogVersion >= fsm.LogImportsVersion {
+		err := store.RecordLogs(ctx, tenant, func(cmd lease.Command) error {
+			_, err := h.s.replicate(ctx, cmd)
+			return err
+		})
+		if errors.Is(err, history.ErrUnavailable) {
+			return nil, importError(err)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, peerPatience)
 	defer cancel()
 	peers := h.s.cfg.Node.Peers()

@@ -2,9 +2,12 @@ package rpc
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -45,4 +48,39 @@ func importMessage(l history.ListedLog) *pb.DebugLogImport {
 
 func sourceMessage(s history.Source) *pb.DebugLogSource {
 	return &pb.DebugLogSource{Vendor: s.Vendor, Mirror: s.Mirror, Server: s.Server, Host: s.Host}
+}
+
+func (h *debugLogsService) DebugLogRemove(ctx context.Context, r *pb.DebugLogRemoveRequest) (*pb.DebugLogRemoveResponse, error) {
+	tenant, err := decode.Tenant(r)
+	if err != nil {
+		return nil, err
+	}
+	if n := len(r.GetIds()); n == 0 || n > lease.MaxLogImportChanges {
+		return nil, apierror.Invalid(fmt.Sprintf("the request names %d imports; remove 1 to %d at once", n, lease.MaxLogImportChanges))
+	}
+	store, _, err := h.store(ctx, func(*lease.Ledger) {})
+	if err != nil {
+		return nil, err
+	}
+	logs, err := store.Logs(ctx, tenant)
+	if err != nil {
+		return nil, importError(err)
+	}
+	response := &pb.DebugLogRemoveResponse{}
+	cmd := lease.RecordLogImports{By: callerOf(ctx).Name}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(r.GetIds()))) {
+		i := slices.IndexFunc(logs, func(l history.ListedLog) bool { return l.ID == id })
+		if i < 0 {
+			return nil, apierror.Invalid(fmt.Sprintf("nothing was removed, because the tenant %s has no import %d; list the imports to see their IDs", tenant, id))
+		}
+		l := logs[i]
+		l.Removed = true
+		cmd.Imports = append(cmd.Imports, l.LedgerEntry())
+		response.Removed = append(response.Removed, importMessage(l))
+		response.SummariesKeptUntilMs = max(response.SummariesKeptUntilMs, int64(l.DeletedUntil))
+	}
+	if _, err := h.s.replicate(ctx, cmd); err != nil {
+		return nil, err
+	}
+	return response, nil
 }

@@ -64,7 +64,7 @@ type state struct {
 	// AfterMigration is the space that the history took just after that.
 	AfterMigration sizes
 	// The imports of debug logs have a table of their own, because most transactions do not change them.
-	logs logs
+	logs, removed logs
 }
 
 func (s *state) noteStart(date lease.Date) {
@@ -87,7 +87,7 @@ func loadState(c *conn) (s state, err error) {
 		return nil
 	})
 	if err == nil {
-		s.logs, err = loadLogs(c)
+		s.logs, s.removed, err = loadLogs(c)
 	}
 	return s, err
 }
@@ -104,6 +104,8 @@ type database struct {
 	damaged atomic.Bool
 	state   atomic.Pointer[state] // as of the last commit
 	ownLogs sync.Map              // the IDs of the imports that were started since the database was opened
+	// ledgerImports is the list that was last merged into the database. Only the writer goroutine uses it.
+	ledgerImports []*lease.LogImport
 
 	mu     sync.Mutex // guards the following fields
 	writer *conn

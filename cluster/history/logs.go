@@ -80,18 +80,23 @@ type Log struct {
 	From lease.Date       `json:"from"`
 	To   lease.Date       `json:"to"`
 	Held byStream[Ranges] `json:"held"`
+	// Removed marks the tombstone of an import. Held is then the parts whose records have yet to be deleted.
+	Removed bool `json:"removed,omitempty"`
 }
+
+func (l *Log) hasRecords() bool { return len(l.Held[Usage])+len(l.Held[Denials]) > 0 }
 
 func (l *Log) period() Range { return Dates(l.From, l.To) }
 
 // message describes the log up to a date.
 func (l *Log) message(to lease.Date) *hv1.Log {
 	return &hv1.Log{
-		Id:     l.ID,
-		Source: &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server},
-		Host:   l.Host,
-		From:   int64(l.From),
-		To:     int64(to),
+		Id:      l.ID,
+		Source:  &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server},
+		Host:    l.Host,
+		From:    int64(l.From),
+		To:      int64(to),
+		Removed: l.Removed,
 	}
 }
 
@@ -102,16 +107,20 @@ func isProbe(d *hv1.Denial) bool { return d.Index < 0 && lease.Reason(d.Reason) 
 // logs is a list of imports, sorted by ID. Its methods return new lists, so a list can be shared.
 type logs []Log
 
-func loadLogs(c *conn) (list logs, err error) {
+func loadLogs(c *conn) (list, removed logs, err error) {
 	err = c.each("SELECT json FROM logs ORDER BY id", nil, func(r row) error {
 		var l Log
 		if err := json.Unmarshal([]byte(r.text(0)), &l); err != nil {
 			return fmt.Errorf("%w: %w", errDamaged, err)
 		}
-		list = append(list, l)
+		if l.Removed {
+			removed = append(removed, l)
+		} else {
+			list = append(list, l)
+		}
 		return nil
 	})
-	return list, err
+	return list, removed, err
 }
 
 func (list logs) search(id int64) (int, bool) {
@@ -191,12 +200,22 @@ func (list logs) winning(id int64) Ranges {
 	return list[i+1:].of(list[i].Source).periods().Lacking(list[i].period())
 }
 
+// with returns the list with a log added or replaced.
+func (list logs) with(l Log) logs {
+	i, found := list.search(l.ID)
+	rest := list[i:]
+	if found {
+		rest = rest[1:]
+	}
+	return slices.Concat(list[:i], logs{l}, rest)
+}
+
 func (u *update) putLog(l Log) error {
-	u.logs = slices.Clone(u.logs)
-	if i, found := u.logs.search(l.ID); found {
-		u.logs[i] = l
+	if l.Removed {
+		u.logs = u.logs.where(func(x *Log) bool { return x.ID != l.ID })
+		u.removed = u.removed.with(l)
 	} else {
-		u.logs = slices.Insert(u.logs, i, l)
+		u.logs = u.logs.with(l)
 	}
 	text, err := json.Marshal(l)
 	if err != nil {
@@ -220,8 +239,8 @@ func (u *update) trimLogs(stream hv1.Stream, date lease.Date) error {
 
 // forgetLogs deletes the logs that end before a date and have no records.
 func (u *update) forgetLogs(date lease.Date) error {
-	keep := func(l *Log) bool { return l.To > date || len(l.Held[Usage])+len(l.Held[Denials]) > 0 }
-	for _, l := range u.logs {
+	keep := func(l *Log) bool { return l.To > date || l.hasRecords() }
+	for _, l := range slices.Concat(u.logs, u.removed) {
 		if !keep(&l) {
 			if err := u.run("DELETE FROM logs WHERE id = ?", l.ID); err != nil {
 				return err
@@ -229,6 +248,7 @@ func (u *update) forgetLogs(date lease.Date) error {
 		}
 	}
 	u.logs = u.logs.where(keep)
+	u.removed = u.removed.where(keep)
 	return nil
 }
 
@@ -246,11 +266,13 @@ func (u *update) addLoggedLease(l *hv1.Lease) error {
 // holdLog notes that the database now has a stream's records of a log for a range.
 func (u *update) holdLog(l Log, stream hv1.Stream, r Range) error {
 	l.Held[stream] = l.Held[stream].With(r)
-	from, to := r.Span()
-	// The new records can change the verdicts around them.
-	if err := u.run("UPDATE denials SET decided = 0, retry = 0, served = 0 WHERE date >= ? AND date < ? AND decided",
-		from-verdictWindow, to+verdictWindow); err != nil {
+	if err := u.clearVerdicts(r.Span()); err != nil {
 		return err
 	}
 	return u.putLog(l)
+}
+
+// clearVerdicts forgets the stored verdicts that the records of a period can affect.
+func (u *update) clearVerdicts(from, to lease.Date) error {
+	return u.run("UPDATE denials SET decided = 0, retry = 0, served = 0 WHERE date >= ? AND date < ? AND decided", from-verdictWindow, to+verdictWindow)
 }

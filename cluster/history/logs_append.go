@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -20,11 +21,13 @@ const (
 	// MaxLogs limits a tenant's imports that still have records. An import that continues another is not a new one, unless
 	// the leader has changed.
 	MaxLogs = 5000
+	// MaxSharedSeat is the highest number that an importer may give to a shared seat.
+	MaxSharedSeat = 1<<seatBits - 1
 )
 
 var (
 	// ErrCannotContinue is returned for a batch that does not continue an import of this node.
-	ErrCannotContinue = errors.New("the import cannot be continued, because the leader has changed or another program has continued it")
+	ErrCannotContinue = errors.New("the import cannot be continued, because the leader has changed, another program has continued it, or it has been removed")
 	// ErrTooManyLogs is returned if a tenant has MaxLogs imports.
 	ErrTooManyLogs = fmt.Errorf("the tenant already has %d separate imports of debug logs; try again when the oldest ones have expired", MaxLogs)
 )
@@ -36,6 +39,7 @@ type LogBatch struct {
 	Source
 	From, To lease.Date
 	// Events has Ended events for checkouts, and Denied and Dequeued events. A checkout that is still open has no Date.
+	// The Charge of a checkout is the importer's number of its shared seat, or 0.
 	Events []lease.Event
 }
 
@@ -56,7 +60,7 @@ func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error)
 				if len(u.logs.where(func(l *Log) bool { return l.Tenant == b.Tenant && (len(l.Held[Usage]) > 0 || l.From == l.To) })) >= MaxLogs {
 					return ErrTooManyLogs
 				}
-				l = Log{ID: u.logs.nextID(view.Position().Date), Source: b.Source, From: b.From, To: b.From}
+				l = Log{ID: u.nextLogID(view.Position().Date), Source: b.Source, From: b.From, To: b.From}
 				d.ownLogs.Store(l.ID, true)
 			}
 			floors, _ := s.floors(&u.state)
@@ -74,16 +78,34 @@ func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error)
 	return id, err
 }
 
-// An import's ID is the date at which it was started, followed by randomBits random bits.
-const randomBits = 16
+const (
+	// An import's ID is the date at which it was started, followed by randomBits random bits.
+	randomBits = 16
+	// The stored number of a shared seat consists of loggedSeat, the import's slot and the importer's number. The ledger's own
+	// numbers are far below loggedSeat. The slot is the last slotBits of the import's ID.
+	loggedSeat = 1 << 31
+	slotBits   = 13
+	seatBits   = 18
+)
 
-// nextID returns an ID that is higher than all known ones. Its random part keeps two leaders from choosing the same ID.
-func (list logs) nextID(now lease.Date) int64 {
+func slotOf(id int64) int64 { return id % (1 << slotBits) }
+
+// nextLogID returns an ID that is higher than all known ones. Its random part keeps two leaders from choosing the same ID. If
+// possible, no other import that has records has the same slot.
+func (s *state) nextLogID(now lease.Date) int64 {
 	date := int64(now)
-	if len(list) > 0 {
-		date = max(date, list[len(list)-1].ID>>randomBits+1)
+	taken := map[int64]bool{}
+	for _, l := range slices.Concat(s.logs, s.removed) {
+		date = max(date, l.ID>>randomBits+1)
+		if l.hasRecords() || l.To == l.From {
+			taken[slotOf(l.ID)] = true
+		}
 	}
-	return date<<randomBits | rand.Int64N(1<<randomBits)
+	random := rand.Int64N(1 << randomBits)
+	for taken[slotOf(random)] && len(taken) < 1<<slotBits {
+		random = (random + 1) % (1 << randomBits)
+	}
+	return date<<randomBits | random
 }
 
 func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
@@ -104,6 +126,9 @@ func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
 			convert.lease(&record, &e, at, ending, policies)
 			record.Id = uint64(e.StartDate)
 			record.Session = nil
+			if e.Charge != 0 {
+				record.SharedSeat = loggedSeat | uint32(slotOf(l.ID))<<seatBits | e.Charge
+			}
 			if ending == ended {
 				record.Duration = int64(e.Date - e.StartDate)
 			}
@@ -122,6 +147,7 @@ func (u *update) addLogBatch(l Log, b LogBatch, policies lease.Policies) error {
 
 // LogState describes the imported parts of a vendor daemon's log.
 type LogState struct {
+	// Imported leaves out the periods whose records are missing, so that they are imported again.
 	Imported Ranges
 	// Earliest is the earliest date that can be imported. Started is when the cluster started, or 0 if that is unknown.
 	Earliest, Started lease.Date
@@ -137,7 +163,8 @@ func (s *Store) LogState(ctx context.Context, source Source, resume lease.Date) 
 		floors, _ := s.floors(&r.state)
 		deleted := max(floors[Usage], floors[Denials], r.Deleted[Usage], r.Deleted[Denials])
 		list := r.logs.of(source)
-		st = LogState{Imported: list.periods(), Earliest: max(min(DayOf(deleted+Day-1), DayOf(r.at.Date)), floors[Usage]), Started: r.Started}
+		imported := list.periods().without(r.missingOfAll(list, floors))
+		st = LogState{Imported: imported, Earliest: max(min(DayOf(deleted+Day-1), DayOf(r.at.Date)), floors[Usage]), Started: r.Started}
 		before := list.overlapping(resume-1, resume)
 		if len(before) == 0 {
 			return nil
@@ -148,7 +175,11 @@ func (s *Store) LogState(ctx context.Context, source Source, resume lease.Date) 
 		}
 		day := DayOf(resume - 1)
 		w := inRange(Dates(resume-1, day+Day)).and("log_index = ? AND start < ? AND (ending != 0 OR date >= ?)", -l.ID, resume, resume)
-		return r.leases(usageColumns, w, false, func(x *hv1.Lease) error { st.Open = append(st.Open, x); return nil })
+		return r.leases(usageColumns, w, false, func(x *hv1.Lease) error {
+			x.SharedSeat &= MaxSharedSeat // the importer's own number
+			st.Open = append(st.Open, x)
+			return nil
+		})
 	})
 	return st, err
 }

@@ -13,6 +13,8 @@ type ListedLog struct {
 	Imported lease.Date
 	// Missing is true if this node lacks records of the import that it should have.
 	Missing bool
+	// DeletedUntil is the date before which retention has deleted records of the import's period, or 0.
+	DeletedUntil lease.Date
 }
 
 // Logs lists the imports of a tenant, or of all tenants if the name is empty. They are sorted by ID.
@@ -20,8 +22,11 @@ func (s *Store) Logs(ctx context.Context, tenant string) (list []ListedLog, err 
 	err = s.read(ctx, func(_ *database, r *Reader) error {
 		floors, _ := s.floors(&r.state)
 		for _, l := range r.logs.matching(&Filter{Tenant: tenant}) {
-			missing := len(r.missingOf(&l, floors)) > 0
-			list = append(list, ListedLog{Log: l, Imported: lease.Date(l.ID >> randomBits), Missing: missing})
+			x := ListedLog{Log: l, Imported: lease.Date(l.ID >> randomBits), Missing: len(r.missingOf(&l, floors)) > 0}
+			if deleted := max(r.Deleted[Usage], r.Deleted[Denials]); deleted > l.From {
+				x.DeletedUntil = min(deleted, l.To)
+			}
+			list = append(list, x)
 		}
 		return nil
 	})
@@ -33,6 +38,13 @@ func (s *state) missingOf(l *Log, floors byStream[lease.Date]) (missing Ranges) 
 	for _, stream := range streams {
 		kept := Dates(max(floors[stream], s.Deleted[stream]), l.To)
 		missing = missing.union(s.logs.lackingOf(l, stream, kept))
+	}
+	return missing
+}
+
+func (s *state) missingOfAll(list logs, floors byStream[lease.Date]) (missing Ranges) {
+	for i := range list {
+		missing = missing.union(s.missingOf(&list[i], floors))
 	}
 	return missing
 }

@@ -34,10 +34,27 @@ func (list logs) beyond(other logs, floors byStream[lease.Date], summaryFloor le
 	return parts
 }
 
+// logsBeyond returns the tombstones and the parts of logs that another inventory lacks.
+func (i *Inventory) logsBeyond(other *Inventory) []Selection {
+	wanted := i.Logs.where(func(l *Log) bool { return other.Removed.find(l.ID).ID == 0 })
+	parts := wanted.beyond(other.Logs, other.floors, other.summaryFloor)
+	for _, l := range i.Removed {
+		if l.From < l.To && l.To > other.summaryFloor && other.Removed.find(l.ID).To < l.To {
+			parts = append(parts, Selection{Range: l.period(), Log: l.ID})
+		}
+	}
+	return parts
+}
+
 func (s *scanner) exportLog(c *chunker, sel Selection) error {
-	l := s.logs.find(sel.Log)
+	l := s.findAny(sel.Log)
 	if l.ID == 0 {
 		return nil
+	}
+	if l.Removed { // even if the receiver asked for records, because the import was removed after the inventory was made
+		c.Log = l.message(l.To)
+		c.Completes = sel.Range.message()
+		return c.flush()
 	}
 	ranges := l.Held[sel.Stream].Within(sel.Range)
 	if sel.Stream == hv1.Stream_STREAM_UNSPECIFIED {
@@ -96,13 +113,18 @@ func validLog(c *Chunk) bool {
 
 // addLogChunk stores the records of a log that the database lacks, except for those before the floor.
 func (u *update) addLogChunk(c *Chunk, floor lease.Date) error {
-	l := u.logs.find(c.Log.Id)
+	to := lease.Date(c.Log.To)
+	sent := Log{ID: c.Log.Id, Source: sourceOf(c.Log.Source), From: lease.Date(c.Log.From), To: to, Removed: c.Log.Removed}
+	sent.Host = c.Log.Host
+	l := u.findAny(sent.ID)
+	if l.Removed || sent.Removed {
+		_, err := u.mergeLog(sent)
+		return err
+	}
 	if l.ID == 0 {
-		l = Log{ID: c.Log.Id, Source: sourceOf(c.Log.Source), From: lease.Date(c.Log.From)}
-		l.Host = c.Log.Host
+		l = sent
 	}
 	have := l.Held[c.Stream].With(Dates(0, floor))
-	to := lease.Date(c.Log.To)
 	// If the database has the end of the range or a later part of the day, it knows better which checkouts are open.
 	knowsLater := len(have.Within(Range{Before(to - 1), Before(DayOf(to-1) + Day)})) > 0
 	var err error

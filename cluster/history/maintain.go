@@ -62,7 +62,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 		return err
 	}
 	// A step runs even if an earlier one failed, because deleting records can cure a full disk.
-	return errors.Join(s.salvage(ctx), s.migrate(ctx), s.summarize(ctx, 0), s.enforceRetention(ctx), s.checkFile())
+	return errors.Join(s.salvage(ctx), s.migrate(ctx), s.purgeRemoved(ctx), s.summarize(ctx, 0), s.enforceRetention(ctx), s.checkFile())
 }
 
 // maintain runs a function on the database that Maintain began with. It fails if that database has been replaced.
@@ -97,10 +97,13 @@ func (s *Store) summarize(ctx context.Context, early lease.Date) error {
 		st = m.db.state.Load()
 	}
 	held := st.held(Usage)
-	if len(held) == 0 {
+	// A day whose only records were those of a removed import still has a summary that must be replaced.
+	emptied := st.removed.periods().Within(Range{Before(st.Deleted[Usage]), everything.Through})
+	relevant := held.union(emptied)
+	if len(relevant) == 0 {
 		return nil
 	}
-	first := DayOf(held[0].After.edge())
+	first := DayOf(relevant[0].After.edge())
 	var summarized map[lease.Date]int64
 	if err := s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) (err error) { summarized, err = sc.summarized(first); return err })
@@ -108,10 +111,15 @@ func (s *Store) summarize(ctx context.Context, early lease.Date) error {
 		return err
 	}
 	for day := first; day+Day <= now; day += Day {
-		if day+Day+verdictWindow > now && day >= early || len(held.Within(Dates(day, day+Day))) == 0 {
+		had, found := summarized[day]
+		reasons := held
+		if found {
+			reasons = relevant
+		}
+		if day+Day+verdictWindow > now && day >= early || len(reasons.Within(Dates(day, day+Day))) == 0 {
 			continue
 		}
-		if had, found := summarized[day]; found && had <= st.lackingFor(day, now) {
+		if found && had <= st.lackingFor(day, now) {
 			continue
 		}
 		err := s.read(ctx, func(d *database, r *Reader) error {

@@ -30,6 +30,7 @@ type observer struct {
 	ledger   *lease.Ledger // only compared, to notice that a restore has replaced the ledger
 	capacity map[string][]lease.Capacity
 	polling  map[string]pollingStates
+	imports  []*lease.LogImport
 	// restate is true if the next entry must record all capacities, because the record at midnight may be missing.
 	restate bool
 }
@@ -51,6 +52,7 @@ type entry struct {
 	capacities []capacityAt
 	outages    []*hv1.Outage
 	pollings   []*hv1.Polling
+	imports    []*lease.LogImport // all that the ledger has after the entry
 }
 
 type capacityAt struct {
@@ -110,7 +112,9 @@ func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 	o.settled = b.SettledDate()
 	o.policies = policies
 	o.ledger = b
-	if starts || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
+	importsChanged := !sameImports(o.imports, b.LogImports())
+	o.imports = b.LogImports()
+	if starts || importsChanged || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
 		s.enqueue(e)
 	}
 }
@@ -130,7 +134,7 @@ func (s *Store) Restored(cluster string, index uint64, b *lease.Ledger) {
 
 func (o *observer) reset(cluster string, at Position, b *lease.Ledger) {
 	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), settled: b.SettledDate(), rewind: b.Rewind, policies: b.AllPolicies(), ledger: b, capacity: map[string][]lease.Capacity{}, restate: true,
-		polling: pollingStatesOf(b, "")}
+		polling: pollingStatesOf(b, ""), imports: b.LogImports()}
 	if at.Index == lastIndex {
 		o.at.Date++
 	}

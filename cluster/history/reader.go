@@ -27,7 +27,12 @@ type Reader struct {
 // Read runs a function on the history as of now. The Reader is valid until the function returns, and stops with an error
 // when ctx is canceled.
 func (s *Store) Read(ctx context.Context, fn func(*Reader) error) error {
-	return s.read(ctx, func(_ *database, r *Reader) error { return fn(r) })
+	err := s.read(ctx, func(_ *database, r *Reader) error { return fn(r) })
+	if isSQLiteError(err) && !isDamage(err) {
+		s.cfg.Logger.Error("failed to read the usage history database", "error", err)
+		return fmt.Errorf("%w: %w", ErrReadFailed, err)
+	}
+	return err
 }
 
 func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) error {

@@ -24,7 +24,9 @@ type conn struct {
 
 // openConn opens a database file. The mode is SQLite's: "rwc" creates the file, and "rw" requires that it exists.
 func openConn(path, mode string) (*conn, error) {
-	name := url.URL{Scheme: "file", OmitHost: true, Path: filepath.ToSlash(path), RawQuery: "mode=" + mode + "&_pragma=busy_timeout(5000)"}
+	// The temporary indexes of subqueries stay in memory, because a node may be able to write only to its data directory.
+	const pragmas = "&_pragma=busy_timeout(5000)&_pragma=temp_store(memory)"
+	name := url.URL{Scheme: "file", OmitHost: true, Path: filepath.ToSlash(path), RawQuery: "mode=" + mode + pragmas}
 	c, err := (&sqlite.Driver{}).Open(name.String())
 	if err != nil {
 		return nil, err
@@ -125,6 +127,11 @@ func (c *conn) number(query string, args ...any) (n int64, err error) {
 
 // errDamaged means that the database contradicts itself, although SQLite could read it.
 var errDamaged = errors.New("the history database is damaged")
+
+func isSQLiteError(err error) bool {
+	_, ok := errors.AsType[*sqlite.Error](err)
+	return ok
+}
 
 func isDamage(err error) bool {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {

@@ -39,8 +39,10 @@ const damagedSuffix = ".damaged"
 var (
 	// ErrUnavailable is returned while the node has no usable history database.
 	ErrUnavailable = errors.New("this node's usage history is unavailable")
-	errNoSpace     = errors.New("the disk has too little free space for more usage history")
-	errTooSlow     = errors.New("the disk is too slow, so records were dropped")
+	// ErrReadFailed is returned if SQLite fails to read a database that is not damaged.
+	ErrReadFailed = errors.New("this node failed to read its usage history database")
+	errNoSpace    = errors.New("the disk has too little free space for more usage history")
+	errTooSlow    = errors.New("the disk is too slow, so records were dropped")
 )
 
 // Retention limits the age and the size of the history. A zero value selects the default.

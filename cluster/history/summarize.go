@@ -199,10 +199,15 @@ func (s *state) lackingFor(day, now lease.Date) int64 {
 	score := s.unrecorded(day, now)
 	for i := range s.logs {
 		for _, held := range s.logs[i].Held {
-			score -= int64(weightOfDay*held.Within(Dates(day, day+Day)).length() + held.Within(Dates(day-verdictWindow, day+Day+verdictWindow)).length())
+			score -= weightOfLog(held, day)
 		}
 	}
-	return score
+	return score + s.removedScore(day)
+}
+
+// weightOfLog is how much one stream's records of a log matter for a day's summary.
+func weightOfLog(held Ranges, day lease.Date) int64 {
+	return int64(weightOfDay*held.Within(Dates(day, day+Day)).length() + held.Within(Dates(day-verdictWindow, day+Day+verdictWindow)).length())
 }
 
 // unrecorded is the part of lackingFor that concerns the cluster's own records.

@@ -30,8 +30,9 @@ type Inventory struct {
 	Denials Ranges `json:"denials"`
 	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
 	Summaries map[lease.Date]int64 `json:"summaries"`
-	// Logs lists the imports of debug logs.
-	Logs logs `json:"logs,omitempty"`
+	// Logs lists the imports of debug logs, and Removed lists their tombstones.
+	Logs    logs `json:"logs,omitempty"`
+	Removed logs `json:"removed,omitempty"`
 
 	// The node keeps no records and no summaries before these dates.
 	floors       byStream[lease.Date]
@@ -108,14 +109,15 @@ func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) 
 			}
 		}
 	}
-	parts = append(parts, i.Logs.beyond(other.Logs, other.floors, other.summaryFloor)...)
+	parts = append(parts, i.logsBeyond(other)...)
 	slices.SortStableFunc(parts[summaries:], func(a, b Selection) int { return b.Range.Through.Compare(a.Range.Through) })
 	return parts
 }
 
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
-	return Inventory{Cluster: cluster, Started: s.Started, Rewinds: s.Rewinds, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days, Logs: s.logs}, err
+	return Inventory{Cluster: cluster, Started: s.Started, Rewinds: s.Rewinds, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days,
+		Logs: s.logs, Removed: s.removed}, err
 }
 
 // scanNow runs a function in a read transaction that includes all observed entries.

@@ -34,6 +34,7 @@ type batch struct {
 func (s *Store) enqueue(e entry) {
 	s.observer.queued = e.covers.Through
 	e.rewind = s.observer.rewind
+	e.imports = s.observer.imports
 	b := &s.next
 	if b.events > maxQueued {
 		b.dropped = true
@@ -162,7 +163,7 @@ func (s *Store) writeTo(cluster string, entries []entry, durable bool, convert *
 		if durable {
 			transaction = d.updateDurably
 		}
-		return transaction(func(u *update) error {
+		err := transaction(func(u *update) error {
 			for i := range entries {
 				if err := u.addEntry(&entries[i], convert); err != nil {
 					return err
@@ -170,6 +171,10 @@ func (s *Store) writeTo(cluster string, entries []entry, durable bool, convert *
 			}
 			return nil
 		})
+		if err != nil {
+			return err
+		}
+		return s.followLedger(d, entries[len(entries)-1].imports)
 	})
 }
 

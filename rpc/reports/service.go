@@ -97,6 +97,8 @@ func (s *Service) read(ctx context.Context, slots semaphore, fn func(reader) err
 		// This reason makes a client try another node.
 		return &lease.Refusal{Reason: apierror.NotLeader, RetryAfter: time.Second,
 			Message: history.ErrUnavailable.Error() + "; try again, use another node, or run seatkeeper doctor"}
+	case errors.Is(err, history.ErrReadFailed):
+		return apierror.Overloaded(err.Error() + "; check the node's disk, or use another node")
 	case errors.Is(err, history.ErrTooManySteps):
 		return apierror.Invalid("the report is too large; use longer steps, or specify a feature")
 	case err != nil && ctx.Err() != nil:

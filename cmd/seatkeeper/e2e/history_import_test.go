@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
@@ -62,4 +65,63 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	t.Log(h.must(t, up, "usage", "renewal", "--tenant", "lab"), h.must(t, up, "usage"), h.must(t, up, "denials"))
 	startNode(t, down)
 	eventually(t, "the import on the node that was down", func() error { return check(down) })
+
+	stopNode(down)
+	var list pb.DebugLogListResponse
+	mustJSON(t, h.must(t, up, "usage", "imports", "list", "--tenant", "lab", "-o", "json"), &list)
+	h.must(t, up, "usage", "imports", "remove", "--tenant", "lab", fmt.Sprint(list.Imports[0].Id))
+	startNode(t, down)
+	for _, n := range h.Nodes {
+		eventually(t, "the removal on "+n.Name, func() error {
+			code, out, stderr := h.try(t, []*dev.Node{n}, "usage", "--tenant", "lab", "--since", "40d", "--by", "feature")
+			if code != cli.ExitOK || strings.Contains(out, "fem") {
+				return fmt.Errorf("%s%s", out, stderr)
+			}
+			return nil
+		})
+	}
+}
+
+func TestAnImportIsPreviewedListedLostAndRemoved(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	h := startHistoryCluster(t, 1)
+	node := h.Nodes[0]
+	logOf := func(daysAgo int) string {
+		start := " 8:00:00 (lmgrd) TIMESTAMP " + time.Now().UTC().AddDate(0, 0, -daysAgo).Format("1/2/2006") + "\n"
+		return write(t, "lmgrd.log", start+strings.Repeat(" 9:00:00 (flex) OUT: \"fem\" \xc8\xe2\xe0\xed@ws1\n", 6)+"10:00:00 (lmgrd) x\n")
+	}
+	want := func(wantCode int, line string, texts ...string) string {
+		t.Helper()
+		code, stdout, stderr := h.try(t, h.Nodes, strings.Fields(line)...)
+		missing := slices.DeleteFunc(texts, func(text string) bool { return strings.Contains(stdout+stderr, text) })
+		if code != wantCode || len(missing) > 0 {
+			t.Fatalf("%s exits with %d, and does not print %q:\n%s%s", line, code, missing, stdout, stderr)
+		}
+		return stdout
+	}
+	const load = "usage import --tenant lab --zone UTC "
+	want(cli.ExitError1, load+logOf(500), "raise history.record_days")
+	want(cli.ExitUsage, load+"--share display "+logOf(30), "user+host")
+	want(cli.ExitOK, load+"--dry-run "+logOf(30), "dry run", "--share flex=user+host", "--encoding", "no groups")
+	want(cli.ExitOK, load+"--share flex=user+host --encoding cp1251 "+logOf(30))
+	const report = "usage --tenant lab --since 40d --by user -o csv"
+	want(cli.ExitOK, report, "Иван")
+	var list pb.DebugLogListResponse
+	mustJSON(t, want(cli.ExitOK, "usage imports list --tenant lab -o json"), &list)
+	if len(list.Imports) != 1 {
+		t.Fatalf("the imports are %v", list.Imports)
+	}
+
+	file := h.historyFile(t, node)
+	stopNode(node)
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	startNode(t, node)
+	h.awaitHistoryAlarm(t, node, true)
+	want(cli.ExitError1, report, "--allow-gaps")
+	want(cli.ExitOK, "usage imports list --tenant lab", "import those logs again")
+	want(cli.ExitOK, fmt.Sprint("usage imports remove --tenant lab ", list.Imports[0].Id), "removed import")
+	h.awaitHistoryAlarm(t, node, false)
 }

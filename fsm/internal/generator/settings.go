@@ -80,3 +80,10 @@ func (g *Generator) changeAccess() {
 func (g *Generator) retireNode() {
 	g.propose(fsm.RetireNode{ID: proptest.Pick(g.r, "n4-00000004", "n5-00000005"), Admit: g.r.OneIn(3), By: "root"})
 }
+
+// recordLogImport adds, extends or removes an import of a debug log.
+func (g *Generator) recordLogImport(t *tenant) lease.Command {
+	x := lease.LogImport{ID: int64(g.r.Between(1, 3)), Tenant: t.name, Vendor: "acme", Mirror: "old", Server: "27000@lic1", Host: "lic1",
+		From: 1, To: lease.Date(g.r.Between(1, 99)), Removed: g.r.OneIn(3)}
+	return lease.RecordLogImports{Imports: []lease.LogImport{x}, By: "root"}
+}

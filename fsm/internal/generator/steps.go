@@ -78,4 +78,5 @@ var stepKinds = []stepKind{
 	{weight: 4, run: (*Generator).changeKeys},
 	{weight: 5, run: (*Generator).changeAccess},
 	{weight: 1, run: (*Generator).retireNode},
+	{weight: 1, request: (*Generator).recordLogImport},
 }

@@ -81,7 +81,7 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 	for _, other := range []string{"by", "peaks", "concurrency"} {
 		cmd.MarkFlagsMutuallyExclusive("heatmap", other)
 	}
-	cmd.AddCommand(renewalCommand(a), usageImportCommand(a), usageDatabaseCommand(a))
+	cmd.AddCommand(renewalCommand(a), usageImportCommand(a), usageImportsCommand(a), usageDatabaseCommand(a))
 	return cmd
 }
 

@@ -30,7 +30,7 @@ func usageDatabaseCommand(a *cli.App) *cobra.Command {
 SQLite database that only its owner can read. docs/history.md describes its views.
 
 With --force, the new file replaces the old one in a single step, so a tool that
-reads the file never sees an unfinished copy.
+reads the file never sees an unfinished copy. It keeps the owner, group and mode.
 
 If records are missing, the command still writes the file, but exits with 1 unless
 you add --allow-gaps. The table "gaps" lists the periods without data.`,
@@ -108,7 +108,9 @@ func saveDatabase(ctx context.Context, a *cli.App, name string, from lease.Date)
 		return coverage, cmp.Or(err, closeErr)
 	}
 	if old, err := os.Stat(name); err == nil { // keep the permissions that let another program read the file
-		_ = os.Chmod(tmp, old.Mode().Perm())
+		if err := cmp.Or(os.Chmod(tmp, old.Mode().Perm()), files.CopyOwner(tmp, old)); err != nil {
+			a.Warnf("cannot keep the owner, group and mode of %s (%s): check that the programs that read it still can", name, files.Message(err))
+		}
 	}
 	return coverage, os.Rename(tmp, name)
 }

@@ -41,6 +41,10 @@ func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
 	}
 	want := config.Default()
 	want.Gossip.Key = l.Gossip.Key
+	if want.Mirror.HeadroomSeats != 0 {
+		t.Error("an omitted mirror.headroom_seats must mean 0")
+	}
+	want.Mirror.HeadroomSeats = 1
 	plain := func(c config.Config) string {
 		var b strings.Builder
 		for _, f := range (&config.Loaded{Config: c}).Fields() {
@@ -299,4 +303,16 @@ func FuzzConfigFileNeverPanics(f *testing.F) {
 			_ = l.Check()
 		}
 	})
+}
+
+func TestIgnoreLicensesHasTheEffectOfTheOldKey(t *testing.T) {
+	for setting, want := range map[string]bool{"name: old": true, "ignore_licenses: true": false, "key: /etc/seatkeeper/mirror.key": false} {
+		l, err := config.Load(clitest.WriteFile(t, "mirror.yaml", "mirror: {"+setting+"}"), clitest.NoEnv, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := l.Mirror.UsesLicenses(); got != want {
+			t.Errorf("with %s, UsesLicenses is %t", setting, got)
+		}
+	}
 }

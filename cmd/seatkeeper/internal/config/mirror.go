@@ -17,8 +17,8 @@ type Mirror struct {
 	Name    string   `yaml:"name"`
 	Command []string `yaml:"command"`
 	Format  string   `yaml:"format"`
-	// Key is the path of a signing key that earlier releases needed. The file is not read. If Key is set, installed
-	// licenses never describe the mirrored seats.
+	// Key is the path of a signing key that earlier releases needed. The file is not read, and any path has the effect of
+	// IgnoreLicenses.
 	Key           string   `yaml:"key"`
 	Features      []string `yaml:"features"`
 	Prefix        string   `yaml:"prefix"`
@@ -28,8 +28,14 @@ type Mirror struct {
 	Headroom      int      `yaml:"headroom_percent"`
 	HeadroomSeats int      `yaml:"headroom_seats"`
 	// DebugLogs lists the FlexNet debug logs to follow, each as PATH or PORT@HOST=PATH.
-	DebugLogs []string `yaml:"debug_logs"`
+	DebugLogs        []string `yaml:"debug_logs"`
+	DebugLogSharing  []string `yaml:"debug_log_sharing"`
+	DebugLogEncoding string   `yaml:"debug_log_encoding"`
+	IgnoreLicenses   bool     `yaml:"ignore_licenses"`
 }
+
+// UsesLicenses reports whether installed licenses describe the seats of the features in mirror.features.
+func (c *Mirror) UsesLicenses() bool { return !c.IgnoreLicenses && c.Key == "" }
 
 // maxDebugLogs leaves room for one alarm about each log among the alarms that a mirror process can report.
 const maxDebugLogs = 12

@@ -1,6 +1,7 @@
 package debuglog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,6 +44,8 @@ type daemon struct {
 
 	open    map[holder][]*checkout // oldest first
 	opened  int
+	shared  sharedSeats
+	grouped map[string]bool     // the features that a verbose log marks as shared
 	queue   map[holder][]millis // when each request was queued, oldest first
 	waiting int
 	left    []wait // the requests that have just left the queue
@@ -58,7 +61,19 @@ type wait struct {
 }
 
 func newDaemon(r *reader, vendor string) *daemon {
-	return &daemon{VendorSummary: VendorSummary{Vendor: vendor}, r: r, open: map[holder][]*checkout{}, queue: map[holder][]millis{}, earlier: map[millis][]*checkout{}}
+	d := &daemon{
+		VendorSummary: VendorSummary{Vendor: vendor},
+		r:             r,
+		open:          map[holder][]*checkout{},
+		shared:        newSharedSeats(),
+		grouped:       map[string]bool{},
+		queue:         map[holder][]millis{},
+		earlier:       map[millis][]*checkout{},
+	}
+	if r.survey != nil && r.survey.daemons[vendor] != nil { // the first checkout of a group may lack the mark
+		d.grouped = r.survey.daemons[vendor].grouped
+	}
+	return d
 }
 
 // begin begins the current stretch, unless it has begun.
@@ -114,6 +129,9 @@ func (d *daemon) apply(l *line, at millis) (err error) {
 	}
 	d.upload.countLine(at)
 	h := l.clone()
+	if l.grouped && len(d.grouped) < maxOpen {
+		d.grouped[h.feature] = true
+	}
 	switch l.kind {
 	case out:
 		d.outs++
@@ -122,6 +140,8 @@ func (d *daemon) apply(l *line, at millis) (err error) {
 	case in:
 		d.ins++
 		return d.checkIn(h, l.count, at, l.reason)
+	case upgraded:
+		return d.upgrade(h, l.before, l.count, at)
 	case denied:
 		d.upload.deny(&pb.DebugLogDenial{Feature: h.feature, User: h.user, Host: h.host, Count: l.count, TimeMs: at, Reason: l.reason})
 	case queued:
@@ -140,6 +160,7 @@ func (d *daemon) apply(l *line, at millis) (err error) {
 func (d *daemon) hold(c *checkout) {
 	d.open[holderOf(c)] = append(d.open[holderOf(c)], c)
 	d.opened++
+	d.share(c)
 }
 
 func (d *daemon) checkOut(h holder, count int32, at millis) error {
@@ -150,6 +171,19 @@ func (d *daemon) checkOut(h holder, count int32, at millis) error {
 	d.hold(c)
 	d.upload.checkOut(c)
 	return nil
+}
+
+// upgrade replaces a checkout with one of another size.
+func (d *daemon) upgrade(h holder, before, count int32, at millis) error {
+	if err := d.checkIn(h, before, at, ""); err != nil {
+		return err
+	}
+	at, err := d.slot(at) // the rest of a larger checkout may have begun at that time
+	if err != nil {
+		return err
+	}
+	d.grantWait(h, at)
+	return d.checkOut(h, count, at)
 }
 
 func (d *daemon) errTooManyOpen() error {
@@ -167,6 +201,7 @@ func (d *daemon) checkIn(h holder, count int32, at millis, reason string) error 
 			delete(d.open, h)
 		}
 		d.opened--
+		d.shared.leave(c)
 		count -= c.Count
 		d.upload.checkIn(c, at, reason)
 	}
@@ -253,6 +288,7 @@ func (d *daemon) restart(x restart) error {
 func (d *daemon) forget() {
 	clear(d.open)
 	clear(d.queue)
+	d.shared = newSharedSeats()
 	d.opened, d.waiting = 0, 0
 }
 
@@ -277,6 +313,9 @@ func (d *daemon) finish() error {
 func (d *daemon) adopt(open []*checkout) (same bool) {
 	own, starts := d.open, map[millis]bool{}
 	d.open, d.opened = map[holder][]*checkout{}, 0
+	d.shared = newSharedSeats()
+	// The numbers of shared seats must be known before any new one is given out.
+	slices.SortStableFunc(open, func(a, b *checkout) int { return cmp.Compare(min(b.SharedSeat, 1), min(a.SharedSeat, 1)) })
 	for _, c := range open {
 		d.hold(c)
 		starts[c.StartMs] = true
@@ -291,6 +330,7 @@ func (d *daemon) adopt(open []*checkout) (same bool) {
 			for starts[c.StartMs] {
 				c.StartMs--
 			}
+			c.SharedSeat = 0
 			c.Count = int32(min(int64(c.Count), lacking))
 			starts[c.StartMs], lacking, same = true, lacking-int64(c.Count), false
 			d.hold(c)

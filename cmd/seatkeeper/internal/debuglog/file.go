@@ -2,17 +2,17 @@ package debuglog
 
 import (
 	"bufio"
-	"bytes"
 	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -72,8 +72,12 @@ func decompress(r io.Reader) (*bufio.Reader, error) {
 var (
 	errNoLines = errors.New("it has no line of the form \"TIME (DAEMON) MESSAGE\", so it is not a FlexNet debug log")
 	errNoDate  = errors.New("it has no TIMESTAMP line or other date, and its modification time does not match its last line")
+	errRLM     = errors.New("it is a log of an RLM server, and only FlexNet debug logs can be imported")
 	errFound   = errors.New("found")
 )
+
+// rlmLine matches the first line of RLM's report log, and the lines of its debug log.
+var rlmLine = lazyregexp.New(`^(RLM Report Log Format |\d\d/\d\d \d\d:\d\d(:\d\d)? \(\S+\) )`)
 
 // dateRemedy says how to resolve errNoDate for a file that is no longer written to.
 const dateRemedy = "set its modification time to the date and time of its last line"
@@ -85,9 +89,11 @@ func (f *file) findStart(zone *time.Location) error {
 	epoch := time.Unix(0, 0).UTC()
 	relative := clock{zone: time.UTC}
 	var first, date time.Time
-	err := eachLine(f.contents(), func(text string) error {
+	var rlm bool
+	err := eachLine(f.contents(), nil, func(text string, _ bool) error {
 		l, ok := parseDated(text)
 		if !ok {
+			rlm = rlm || rlmLine.MatchString(text)
 			return nil
 		}
 		if date, l.date = l.date, (time.Time{}); first.IsZero() {
@@ -102,6 +108,8 @@ func (f *file) findStart(zone *time.Location) error {
 	case err == errFound:
 	case err != nil:
 		return err
+	case first.IsZero() && rlm:
+		return errRLM
 	case first.IsZero():
 		return errNoLines
 	default:
@@ -124,8 +132,8 @@ func parseDated(text string) (line, bool) {
 }
 
 // eachLine visits the lines of a log, which may be compressed with gzip. It converts them to UTF-8, and cuts off lines that
-// are too long so that they do not parse.
-func eachLine(r io.Reader, visit func(text string) error) error {
+// are too long so that they do not parse. See decodeLine for codePage and guessed.
+func eachLine(r io.Reader, codePage encoding.Encoding, visit func(text string, guessed bool) error) error {
 	lines, err := decompress(r)
 	if err != nil {
 		return err
@@ -143,7 +151,7 @@ func eachLine(r io.Reader, visit func(text string) error) error {
 			_, _ = lines.Discard(1)
 		}
 		data, err := lines.ReadSlice('\n')
-		text := decodeLine(data)
+		text, guessed := decodeLine(data, codePage)
 		if err == bufio.ErrBufferFull {
 			text = "(too long) " + text
 		}
@@ -154,7 +162,7 @@ func eachLine(r io.Reader, visit func(text string) error) error {
 			return err
 		}
 		if len(data) > 0 {
-			if err := visit(text); err != nil {
+			if err := visit(text, guessed); err != nil {
 				return err
 			}
 		}
@@ -162,12 +170,4 @@ func eachLine(r io.Reader, visit func(text string) error) error {
 			return nil
 		}
 	}
-}
-
-func decodeLine(data []byte) string {
-	data = bytes.TrimRight(data, "\r\n")
-	if !bytes.ContainsFunc(data, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return string(data)
-	}
-	return strings.ReplaceAll(plaintext.Spaces(strings.ToValidUTF8(plaintext.Decode(data), "?")), "\t", " ")
 }

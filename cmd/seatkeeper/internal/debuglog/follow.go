@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/text/encoding"
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
@@ -41,6 +42,8 @@ type FollowConfig struct {
 	Prefix         string
 	Path           string
 	Zone           *time.Location
+	Encoding       encoding.Encoding
+	Sharing        Sharing
 	Logger         *slog.Logger
 	// Problem, if set, is called with a message when the log cannot be followed, and with "" when it can be again.
 	Problem func(string)
@@ -50,7 +53,7 @@ type FollowConfig struct {
 // any failure, and returns only when ctx is done. It keeps no state, because the cluster knows which periods it has.
 func Follow(ctx context.Context, cfg FollowConfig) error {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	f := &follower{FollowConfig: cfg, ctx: ctx, pause: minRetry}
+	f := &follower{FollowConfig: cfg, ctx: ctx, pause: minRetry, warned: map[string]bool{}}
 	for {
 		err := f.follow()
 		if ctx.Err() != nil {
@@ -82,6 +85,8 @@ type follower struct {
 	problem string
 	// importing is true from the log message about the start of an import until the one about its end.
 	importing bool
+	// warned has the warnings that have been logged, because each is logged only once.
+	warned map[string]bool
 	// The remaining fields belong to the current attempt.
 	r        *reader
 	skipped  int       // rotated files that could not be used
@@ -105,7 +110,8 @@ func (f *follower) setProblem(text string) {
 
 // follow follows the log until something fails.
 func (f *follower) follow() error {
-	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local), following: true}
+	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local),
+		Encoding: f.Encoding, Sharing: f.Sharing, following: true}
 	current, err := f.openTail()
 	if err != nil {
 		return err
@@ -198,6 +204,7 @@ func (f *follower) idle() error {
 		f.Logger.Warn("a line of the debug log was not understood", "file", x.File, "line", x.Line, "text", x.Text)
 	}
 	f.lines, f.examples = r.summary.Lines, len(r.summary.Examples)
+	f.warnOfSettings()
 	// A log that has fallen silent may no longer be the server's, so it must not hide the polled usage.
 	silentFrom := max(r.last, r.file.first) + maxSilence.Milliseconds()
 	until := min(now.Add(-writeDelay).UnixMilli(), silentFrom)
@@ -243,6 +250,25 @@ func (f *follower) idle() error {
 	return nil
 }
 
+// warnOfSettings logs the settings that the log appears to need.
+func (f *follower) warnOfSettings() {
+	warn := func(key, message string, args ...any) {
+		if !f.warned[key] {
+			f.warned[key] = true
+			f.Logger.Warn(message, append([]any{"file", f.Path}, args...)...)
+		}
+	}
+	if f.r.summary.UnknownEncoding > 0 {
+		warn("encoding", "names in the debug log may be misspelled, because their code page is unknown; set mirror.debug_log_encoding")
+	}
+	for _, d := range f.r.daemons {
+		if p := d.Parallel; p != nil {
+			warn("sharing "+d.Vendor, "one user has many checkouts on one host; if they share a seat, set mirror.debug_log_sharing",
+				"vendor", d.Vendor, "feature", p.Feature, "user", p.User, "host", p.Host, "checkouts", p.Sessions)
+		}
+	}
+}
+
 // logStart logs the start of an import, unless this attempt repeats one that failed.
 func (f *follower) logStart(files []*file) {
 	if f.importing {
@@ -272,4 +298,7 @@ func (f *follower) logEnd() {
 	f.importing = false
 	f.Logger.Info("imported the debug log; following new lines", "file", f.Path, "from", format(f.r.first), "to", format(to),
 		"new_checkouts", checkouts, "new_denials", denials, "skipped_files", f.skipped)
+	if unused := f.r.unusedRules(); len(unused) > 0 {
+		f.Logger.Info("no checkout in the debug log has matched these sharing rules yet", "file", f.Path, "rules", strings.Join(unused, " "))
+	}
 }

@@ -23,6 +23,7 @@ type followed struct {
 	*site
 	path    string
 	zone    *time.Location
+	sharing Sharing
 	problem atomic.Value
 	mu      sync.Mutex
 	output  strings.Builder // of the follower's logger
@@ -55,7 +56,7 @@ func (s *followed) start() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	done := make(chan error)
 	go func() {
-		done <- Follow(ctx, FollowConfig{Client: s.conn, Path: s.path, Zone: s.zone, Logger: slog.New(slog.NewTextHandler(s, nil)),
+		done <- Follow(ctx, FollowConfig{Client: s.conn, Path: s.path, Zone: s.zone, Sharing: s.sharing, Logger: slog.New(slog.NewTextHandler(s, nil)),
 			Problem: func(text string) { s.problem.Store(text) }})
 	}()
 	return func() { cancel(); <-done }

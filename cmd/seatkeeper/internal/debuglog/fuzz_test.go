@@ -82,7 +82,8 @@ func FuzzParseLine(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		l, ok := parseLine(decodeLine(data))
+		text, _ := decodeLine(data, nil)
+		l, ok := parseLine(text)
 		if ok && (l.clock < 0 || l.clock >= day || l.kind >= out && (l.count < 1 || l.feature == "" || l.vendor == "" || l.kind == denied && l.reason == "")) {
 			t.Errorf("%q gives %+v", data, l)
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/text/encoding"
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -27,6 +28,11 @@ type Options struct {
 	Prefix string
 	// Zone is the time zone of the log. The default is the local one.
 	Zone *time.Location
+	// Encoding is the code page of the lines that are not in UTF-8, or nil if it is unknown.
+	Encoding encoding.Encoding
+	Sharing  Sharing
+	// DryRun sends no records.
+	DryRun bool
 	// Replace also sends the periods that the cluster already has.
 	Replace bool
 	// Progress, if set, is called with the work that is done and the total work, both in bytes.
@@ -56,6 +62,14 @@ type Summary struct {
 	Examples      []Example `json:"examples"`
 	// Moved counts the usage lines that were moved forward in time, because the log's clock had gone backward.
 	Moved int `json:"moved"`
+	// UnknownEncoding counts the usage lines whose names may be misspelled, because their code page is unknown.
+	UnknownEncoding int `json:"unknown_encoding"`
+	// UnusedRules names the vendors and features that have a sharing rule but no checkout.
+	UnusedRules []string `json:"unused_rules,omitempty"`
+	// AllTooOld is true if the log ends before the earliest time that the history would keep.
+	AllTooOld bool `json:"all_too_old"`
+	// NoGroups is true if the policy defines no groups for the users.
+	NoGroups bool `json:"no_groups"`
 }
 
 // Example is a line that was not understood.
@@ -85,6 +99,16 @@ type VendorSummary struct {
 	Interrupted int `json:"interrupted"`
 	// UnmatchedIn counts the IN lines that were ignored, because no checkout can belong to them.
 	UnmatchedIn int `json:"unmatched_in"`
+	// Parallel is set if many checkouts without a sharing rule may have shared a seat.
+	Parallel *Parallel `json:"parallel,omitempty"`
+}
+
+// Parallel is the largest number of checkouts that one user had on one host at once.
+type Parallel struct {
+	Feature  string `json:"feature"`
+	User     string `json:"user"`
+	Host     string `json:"host"`
+	Sessions int    `json:"sessions"`
 }
 
 // maxAttempts limits how often an import starts again because the leader has changed.

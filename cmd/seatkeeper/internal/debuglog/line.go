@@ -26,6 +26,7 @@ const (
 	denied
 	queued
 	dequeued
+	upgraded // a checkout got more seats
 )
 
 // holder identifies who uses a feature. It is all that an OUT line has in common with its IN line.
@@ -41,6 +42,10 @@ type line struct {
 	vendor, server string
 	holder
 	count int32
+	// before is the size of the checkout before an upgrade.
+	before int32
+	// grouped is true if a verbose log says that the checkout belongs to a group that shares its seats.
+	grouped bool
 	// reason is why a request was denied, or why a checkout ended other than normally.
 	reason string
 }
@@ -48,7 +53,7 @@ type line struct {
 const otherReason = string(decode.OtherReason)
 
 // parseLine parses a line of the form "TIME (DAEMON) MESSAGE". The result is false if the line has another form, or if it
-// is a malformed usage or TIMESTAMP line.
+// is a malformed usage or TIMESTAMP line, or an unknown kind of usage line.
 func parseLine(text string) (l line, ok bool) {
 	first, rest := cutWord(text)
 	if l.date = parseDate(first); !l.date.IsZero() {
@@ -77,7 +82,10 @@ func parseLine(text string) (l line, ok bool) {
 		ok = l.parseUsage(queued, rest)
 	case "DEQUEUED:":
 		ok = l.parseUsage(dequeued, rest)
+	case "UPGRADE:":
+		ok = l.parseUsage(upgraded, rest)
 	default:
+		ok = !anyUsage.MatchString(message)
 		l.parseMessage(message)
 	}
 	return l, ok && validNames(l.vendor, l.server, l.feature, l.user, l.host)
@@ -125,8 +133,10 @@ func parseDate(text string) time.Time {
 }
 
 var (
-	seatCount = lazyregexp.New(`\((\d+) licenses?\)`)
-	errorCode = lazyregexp.New(`\((-\d+),\d+`)
+	seatCount  = lazyregexp.New(`\((\d+) licenses?\)`)
+	seatChange = lazyregexp.New(`\((\d+) *-> *(\d+) licenses?\)`)
+	anyUsage   = lazyregexp.New(`^[A-Z_]+: +"[^"]+" +[^@]+@\S`)
+	errorCode  = lazyregexp.New(`\((-\d+),\d+`)
 )
 
 // parseUsage parses `"FEATURE" USER@HOST` and the remarks that follow it.
@@ -145,16 +155,22 @@ func (l *line) parseUsage(k kind, text string) bool {
 	last := strings.LastIndexByte(word, '@')
 	l.kind, l.count = k, 1
 	l.holder = holder{feature, strings.TrimSpace(text[:at+last]), word[last+1:]}
-	remarks, _, _ = strings.Cut(remarks, "^^^") // a verbose log appends more fields
+	remarks, verbose, _ := strings.Cut(remarks, "^^^")
+	l.grouped = isGrouped(verbose)
+	if k == upgraded {
+		m := seatChange.FindStringSubmatch(remarks)
+		if m == nil {
+			return false
+		}
+		l.before = parseCount(m[1])
+		l.count = parseCount(m[2])
+		return l.before > 0 && l.count > 0
+	}
 	if !strings.Contains(remarks, "(") && k != denied {
 		return true
 	}
 	if m := seatCount.FindStringSubmatch(remarks); m != nil {
-		n, err := strconv.Atoi(m[1])
-		if err != nil || n < 1 || n > lease.MaxCount {
-			return false
-		}
-		l.count = int32(n)
+		l.count = parseCount(m[1])
 	}
 	switch k {
 	case denied:
@@ -162,7 +178,24 @@ func (l *line) parseUsage(k kind, text string) bool {
 	case in:
 		l.reason = endReason(remarks)
 	}
-	return true
+	return l.count > 0
+}
+
+// parseCount returns 0 if the text is not a valid number of seats.
+func parseCount(text string) int32 {
+	n, err := strconv.Atoi(text)
+	if err != nil || n > lease.MaxCount {
+		return 0
+	}
+	return int32(n)
+}
+
+// isGrouped returns the last of the fields that a verbose log appends, which FlexNet calls is_dup_group.
+func isGrouped(verbose string) bool {
+	const minFields = 12 // there are 13, but the project can be empty
+	fields, _, closed := strings.Cut(verbose, "^^^")
+	list := strings.Fields(fields)
+	return closed && len(list) >= minFields && list[len(list)-1] == "1"
 }
 
 func denialReason(remarks string) string {

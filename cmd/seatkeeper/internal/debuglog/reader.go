@@ -43,6 +43,7 @@ type reader struct {
 	// foreign is true if a line differs from those in Seatkeeper's own debug log.
 	foreign     bool
 	first, last millis
+	usedRules   map[shareScope]bool
 }
 
 // fileState is what a reader knows about the current file.
@@ -64,7 +65,7 @@ type restart struct{ line, ended millis }
 
 func newReader(ctx context.Context, o *Options, survey *reader) *reader {
 	return &reader{ctx: ctx, Options: o, survey: survey, daemons: map[string]*daemon{}, hosts: map[string]millis{}, clock: clock{zone: o.Zone},
-		summary: Summary{Vendors: []VendorSummary{}, Examples: []Example{}}}
+		usedRules: map[shareScope]bool{}, summary: Summary{Vendors: []VendorSummary{}, Examples: []Example{}}}
 }
 
 // ownLine matches the lines of Seatkeeper's own debug log. FlexNet also writes other messages, and pads its lines.
@@ -81,7 +82,7 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 		r.first = f.first
 	}
 	number, dated := 0, false
-	err := eachLine(contents, func(text string) error {
+	err := eachLine(contents, r.Encoding, func(text string, guessed bool) error {
 		if number++; number%1024 == 0 && r.ctx.Err() != nil {
 			return r.ctx.Err()
 		}
@@ -109,6 +110,9 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 		}
 		if l.kind >= out && at < f.last-jitter.Milliseconds() {
 			r.summary.Moved++
+		}
+		if l.kind >= out && guessed {
+			r.summary.UnknownEncoding++
 		}
 		f.last = max(f.last, at)
 		r.last = max(r.last, at)
@@ -253,6 +257,7 @@ func (r *reader) finish() (*Summary, error) {
 			r.summary.Vendors = append(r.summary.Vendors, d.VendorSummary)
 		}
 	}
+	r.summary.UnusedRules = r.unusedRules()
 	return &r.summary, nil
 }
 

@@ -58,6 +58,9 @@ func (n node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 func (n node) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, error) {
 	return n.ReadStale(fn), nil
 }
+func (n node) Propose(_ context.Context, cmd lease.Command) (cluster.Applied, error) {
+	return cluster.Applied{Reply: new(n.s.Apply(cmd))}, nil
+}
 func (node) Access() (*access.Table, lease.Date) { return nil, 0 }
 func (node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Node: "n"}, true }
 func (node) Leading() bool                       { return true }

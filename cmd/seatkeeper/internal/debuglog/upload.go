@@ -45,6 +45,11 @@ func newUpload(d *daemon) (*upload, error) {
 	if survey.last > state.NowMs+history.MaxLogLead.Milliseconds() {
 		return nil, fmt.Errorf("the log ends in the future, at %s %s", time.UnixMilli(survey.last).In(r.Zone).Format(time.DateTime), r.zoneAdvice())
 	}
+	if len(r.Sharing) > 0 && !state.StoresSharedSeats {
+		return nil, errors.New("the leader runs an earlier release, which would ignore the sharing rules: upgrade the cluster first")
+	}
+	r.summary.AllTooOld = survey.last < state.EarliestMs
+	r.summary.NoGroups = state.NoGroups
 	u.source, u.earliest, d.Server = state.Source, state.EarliestMs, state.Source.GetServer()
 	if !r.Replace {
 		u.imported = state.Imported
@@ -184,7 +189,7 @@ func (u *upload) flush() error {
 		return repeated
 	})
 	r := u.d.r
-	for denials, last := u.denials, false; !last; {
+	for denials, last := u.denials, false; !last && !r.DryRun; {
 		req := &pb.DebugLogAppendRequest{Tenant: r.Tenant, Source: u.source, ImportId: u.id, FromMs: u.from, ToMs: u.from}
 		n := min(len(checkouts), history.MaxLogBatch)
 		m := min(len(denials), history.MaxLogBatch-n)

@@ -31,6 +31,7 @@ Pass a config file like this one with --config:
     mirror:
       name: old
       command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]
+      headroom_seats: 1
 
 A second process with the same config file runs as a standby. If no process
 delivers a report for the time set in mirror.stale, the cluster stops granting
@@ -60,6 +61,10 @@ func run(ctx context.Context, a *cli.App) error {
 	if _, err := exec.LookPath(c.Command[0]); err != nil {
 		return cli.Exitf(cli.ExitConfig, "mirror.command: %w: use the form [PROGRAM, ARGUMENT, …]", err)
 	}
+	follow, err := followSettings(c)
+	if err != nil {
+		return err
+	}
 	if a.Cfg.Client.Token != "" {
 		a.AdoptTenant(ctx)
 	}
@@ -73,9 +78,12 @@ func run(ctx context.Context, a *cli.App) error {
 		selection: selection{features: map[string]bool{}, prefix: c.Prefix, headroomSeats: c.HeadroomSeats, headroomPercent: c.Headroom}}
 	s.every, s.stale = c.Times()
 	for _, name := range c.Features {
-		s.features[name], s.useLicense = true, c.Key == ""
+		s.features[name] = true
+		s.useLicense = c.UsesLicenses()
 	}
-	s.whileActive = func(ctx context.Context, alarm func(key, text string)) { followLogs(ctx, &s, c.DebugLogs, alarm) }
+	s.whileActive = func(ctx context.Context, alarm func(key, text string)) {
+		followLogs(ctx, &s, follow, c.DebugLogs, alarm)
+	}
 	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
 	defer stop()
 	s.logger.Info("started; on standby until no other process is active for this mirror", "cluster", a.Cfg.Client.Addr)

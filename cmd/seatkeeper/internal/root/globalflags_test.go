@@ -18,7 +18,8 @@ var changeAllTenants = []string{"snapshot restore", "backup restore", "restore",
 
 // changeOneTenant lists the commands that would revoke or grant something in another tenant if they ignored an empty
 // --tenant.
-var changeOneTenant = []string{"connection-string", "kill", "license remove", "mirror remove", "operator lift-fence", "policy apply", "token create"}
+var changeOneTenant = []string{"connection-string", "kill", "license remove", "mirror remove", "operator lift-fence", "policy apply", "token create",
+	"usage imports remove"}
 
 func TestEveryCommandAcceptsEveryGlobalFlag(t *testing.T) {
 	t.Chdir(t.TempDir())

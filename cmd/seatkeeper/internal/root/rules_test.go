@@ -128,6 +128,7 @@ var tenantArgs = map[string]string{
 	"renew": "--session " + someSession, "run": "cad --borrow-folder DIR -- true", "status": "", "tenant show": "beta",
 	"token create": "--role viewer", "usage": "", "verify": "1 --token 1",
 	"price list": "", "price remove": "cad", "price set": "cad 1", "usage renewal": "",
+	"usage imports list": "", "usage imports remove": "1",
 	"scheduler prolog": "custom j ann cad --features cad", "scheduler epilog": "custom j", "scheduler extend": "custom", "scheduler free": "custom cad",
 }
 

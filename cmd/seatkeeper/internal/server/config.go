@@ -446,17 +446,22 @@ mirror:
   format: {{.Mirror.Format}}
   # The features to mirror. The default is all of them.
   # features: [solver]
+  # If true, an installed license never describes the seats of a listed feature.
+  ignore_licenses: {{.Mirror.IgnoreLicenses}}
   # prefix: old.
   # FlexNet debug logs to follow. They add the server's denials and its past usage.
   # debug_logs: [/var/log/flexnet/debug.log]
+  # The checkouts in those logs that share a seat, and the code page of the names in them.
+  # debug_log_sharing: [acme=user+host]
+  # debug_log_encoding: cp1251
   every: {{.Mirror.Every}}
   # If the last report is older than this, no new seats are granted.
   stale: {{.Mirror.Stale}}
   # Matches a job to its checkout on the third-party server by user only, ignoring the host.
   any_host: {{.Mirror.AnyHost}}
   # The seats of each pool to leave free for users who go directly to the third-party server. The
-  # larger of the two settings applies.
-  headroom_seats: {{.Mirror.HeadroomSeats}}
+  # larger of the two settings applies. Without these keys, no seat is left free.
+  headroom_seats: 1
   headroom_percent: {{.Mirror.Headroom}}
 `
 

@@ -235,6 +235,7 @@ type Command struct {
 	//	*Command_ConfirmDate
 	//	*Command_FenceLostGrants
 	//	*Command_RetireNode
+	//	*Command_RecordLogImports
 	//	*Command_SetPricesV6
 	//	*Command_SetProducts
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
@@ -783,6 +784,15 @@ func (x *Command) GetRetireNode() *RetireNode {
 	return nil
 }
 
+func (x *Command) GetRecordLogImports() *RecordLogImports {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RecordLogImports); ok {
+			return x.RecordLogImports
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetPricesV6() *SetPrices {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetPricesV6); ok {
@@ -1037,6 +1047,10 @@ type Command_RetireNode struct {
 	RetireNode *RetireNode `protobuf:"bytes,200,opt,name=retire_node,json=retireNode,proto3,oneof"`
 }
 
+type Command_RecordLogImports struct {
+	RecordLogImports *RecordLogImports `protobuf:"bytes,220,opt,name=record_log_imports,json=recordLogImports,proto3,oneof"`
+}
+
 type Command_SetPricesV6 struct {
 	// Sets prices that have a start date or a variant.
 	SetPricesV6 *SetPrices `protobuf:"bytes,210,opt,name=set_prices_v6,json=setPricesV6,proto3,oneof"`
@@ -1157,6 +1171,8 @@ func (*Command_ConfirmDate) isCommand_Kind() {}
 func (*Command_FenceLostGrants) isCommand_Kind() {}
 
 func (*Command_RetireNode) isCommand_Kind() {}
+
+func (*Command_RecordLogImports) isCommand_Kind() {}
 
 func (*Command_SetPricesV6) isCommand_Kind() {}
 
@@ -4916,6 +4932,167 @@ func (x *TrustKey) GetBy() string {
 	return ""
 }
 
+// RecordLogImports adds imports of debug logs, extends their periods, or marks them as removed.
+type RecordLogImports struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Imports       []*LogImport           `protobuf:"bytes,1,rep,name=imports,proto3" json:"imports,omitempty"`
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordLogImports) Reset() {
+	*x = RecordLogImports{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordLogImports) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordLogImports) ProtoMessage() {}
+
+func (x *RecordLogImports) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordLogImports.ProtoReflect.Descriptor instead.
+func (*RecordLogImports) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *RecordLogImports) GetImports() []*LogImport {
+	if x != nil {
+		return x.Imports
+	}
+	return nil
+}
+
+func (x *RecordLogImports) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+type LogImport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Vendor        string                 `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Mirror        string                 `protobuf:"bytes,4,opt,name=mirror,proto3" json:"mirror,omitempty"`
+	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`
+	Host          string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	From          int64                  `protobuf:"varint,7,opt,name=from,proto3" json:"from,omitempty"`
+	To            int64                  `protobuf:"varint,8,opt,name=to,proto3" json:"to,omitempty"`
+	Removed       bool                   `protobuf:"varint,9,opt,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogImport) Reset() {
+	*x = LogImport{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogImport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogImport) ProtoMessage() {}
+
+func (x *LogImport) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogImport.ProtoReflect.Descriptor instead.
+func (*LogImport) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *LogImport) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *LogImport) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *LogImport) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *LogImport) GetMirror() string {
+	if x != nil {
+		return x.Mirror
+	}
+	return ""
+}
+
+func (x *LogImport) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *LogImport) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *LogImport) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *LogImport) GetTo() int64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *LogImport) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
 // SetPrices sets or removes prices of one tenant.
 type SetPrices struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4929,7 +5106,7 @@ type SetPrices struct {
 
 func (x *SetPrices) Reset() {
 	*x = SetPrices{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5118,7 @@ func (x *SetPrices) String() string {
 func (*SetPrices) ProtoMessage() {}
 
 func (x *SetPrices) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5131,7 @@ func (x *SetPrices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrices.ProtoReflect.Descriptor instead.
 func (*SetPrices) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SetPrices) GetTenant() string {
@@ -4999,7 +5176,7 @@ type PriceChange struct {
 
 func (x *PriceChange) Reset() {
 	*x = PriceChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5011,7 +5188,7 @@ func (x *PriceChange) String() string {
 func (*PriceChange) ProtoMessage() {}
 
 func (x *PriceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5024,7 +5201,7 @@ func (x *PriceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceChange.ProtoReflect.Descriptor instead.
 func (*PriceChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PriceChange) GetVendor() string {
@@ -5082,7 +5259,7 @@ type SetProducts struct {
 
 func (x *SetProducts) Reset() {
 	*x = SetProducts{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5094,7 +5271,7 @@ func (x *SetProducts) String() string {
 func (*SetProducts) ProtoMessage() {}
 
 func (x *SetProducts) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5107,7 +5284,7 @@ func (x *SetProducts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProducts.ProtoReflect.Descriptor instead.
 func (*SetProducts) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SetProducts) GetTenant() string {
@@ -5154,7 +5331,7 @@ type ProductChange struct {
 
 func (x *ProductChange) Reset() {
 	*x = ProductChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5343,7 @@ func (x *ProductChange) String() string {
 func (*ProductChange) ProtoMessage() {}
 
 func (x *ProductChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5356,7 @@ func (x *ProductChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductChange.ProtoReflect.Descriptor instead.
 func (*ProductChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ProductChange) GetVendor() string {
@@ -5255,7 +5432,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xfb\x1e\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xd1\x1f\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5319,7 +5496,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
 	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
 	"\vretire_node\x18\xc8\x01 \x01(\v2\x1d.seatkeeper.log.v1.RetireNodeH\x00R\n" +
-	"retireNode\x12C\n" +
+	"retireNode\x12T\n" +
+	"\x12record_log_imports\x18\xdc\x01 \x01(\v2#.seatkeeper.log.v1.RecordLogImportsH\x00R\x10recordLogImports\x12C\n" +
 	"\rset_prices_v6\x18\xd2\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\vsetPricesV6\x12D\n" +
 	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProductsB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
@@ -5619,7 +5797,20 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\bTrustKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06remove\x18\x02 \x01(\bR\x06remove\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\x81\x01\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"Z\n" +
+	"\x10RecordLogImports\x126\n" +
+	"\aimports\x18\x01 \x03(\v2\x1c.seatkeeper.log.v1.LogImportR\aimports\x12\x0e\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"\xcd\x01\n" +
+	"\tLogImport\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x03 \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06mirror\x18\x04 \x01(\tR\x06mirror\x12\x16\n" +
+	"\x06server\x18\x05 \x01(\tR\x06server\x12\x12\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\x12\x12\n" +
+	"\x04from\x18\a \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02to\x18\b \x01(\x03R\x02to\x12\x18\n" +
+	"\aremoved\x18\t \x01(\bR\aremoved\"\x81\x01\n" +
 	"\tSetPrices\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x128\n" +
 	"\achanges\x18\x02 \x03(\v2\x1e.seatkeeper.log.v1.PriceChangeR\achanges\x12\x0e\n" +
@@ -5661,7 +5852,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -5720,14 +5911,16 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*CancelWaiter)(nil),     // 54: seatkeeper.log.v1.CancelWaiter
 	(*LiftFence)(nil),        // 55: seatkeeper.log.v1.LiftFence
 	(*TrustKey)(nil),         // 56: seatkeeper.log.v1.TrustKey
-	(*SetPrices)(nil),        // 57: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),      // 58: seatkeeper.log.v1.PriceChange
-	(*SetProducts)(nil),      // 59: seatkeeper.log.v1.SetProducts
-	(*ProductChange)(nil),    // 60: seatkeeper.log.v1.ProductChange
-	(*ClaimMirror)(nil),      // 61: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 62: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 63: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 64: seatkeeper.log.v1.ReserveForMirror
+	(*RecordLogImports)(nil), // 57: seatkeeper.log.v1.RecordLogImports
+	(*LogImport)(nil),        // 58: seatkeeper.log.v1.LogImport
+	(*SetPrices)(nil),        // 59: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 60: seatkeeper.log.v1.PriceChange
+	(*SetProducts)(nil),      // 61: seatkeeper.log.v1.SetProducts
+	(*ProductChange)(nil),    // 62: seatkeeper.log.v1.ProductChange
+	(*ClaimMirror)(nil),      // 63: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 64: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 65: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 66: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -5771,11 +5964,11 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
 	54, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
 	55, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	57, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	61, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	62, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	63, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	64, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	59, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	63, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	64, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	65, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	66, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	47, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	7,  // 47: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
 	17, // 48: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
@@ -5788,45 +5981,47 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	28, // 55: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
 	27, // 56: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
 	49, // 57: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57, // 58: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	59, // 59: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	3,  // 60: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 61: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 62: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 63: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 64: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 65: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 66: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 67: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 68: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 69: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 70: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 71: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 72: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 73: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 74: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 75: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 76: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 77: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 78: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 79: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 80: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 81: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 82: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 83: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 84: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 85: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 86: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 87: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51, // 88: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53, // 89: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // 90: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	60, // 91: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	57, // 58: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	59, // 59: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	61, // 60: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	3,  // 61: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 62: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 63: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 64: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 65: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 66: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 67: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 68: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 69: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31, // 70: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 71: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 72: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 73: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 74: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 75: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32, // 76: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33, // 77: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 78: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34, // 79: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37, // 80: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38, // 81: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39, // 82: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 83: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 84: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 85: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 86: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 87: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42, // 88: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51, // 89: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53, // 90: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58, // 91: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60, // 92: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62, // 93: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -5892,17 +6087,18 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ConfirmDate)(nil),
 		(*Command_FenceLostGrants)(nil),
 		(*Command_RetireNode)(nil),
+		(*Command_RecordLogImports)(nil),
 		(*Command_SetPricesV6)(nil),
 		(*Command_SetProducts)(nil),
 	}
-	file_seatkeeper_log_v1_log_proto_msgTypes[60].OneofWrappers = []any{}
+	file_seatkeeper_log_v1_log_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

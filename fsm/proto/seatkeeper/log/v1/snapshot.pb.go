@@ -26,7 +26,7 @@ const (
 //
 // The records appear in this order: header, cluster key, trusted keys, licenses, cutoffs, policies, notes, prices, products, mirrors, external
 // pools, external checkouts, pools (each followed by its seats), sessions, share groups, leases, pins, borrow keys (the current
-// signing key last), overdrawn seats, draws, queue entries, bookings, fences, access tokens, staged chunks of a backup
+// signing key last), overdrawn seats, draws, queue entries, bookings, fences, log imports, access tokens, staged chunks of a backup
 // being restored, and the end record.
 type SnapshotRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -61,6 +61,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Cutoff
 	//	*SnapshotRecord_TrustedKey
 	//	*SnapshotRecord_PartitionedLicense
+	//	*SnapshotRecord_LogImport
 	//	*SnapshotRecord_Product
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -365,6 +366,15 @@ func (x *SnapshotRecord) GetPartitionedLicense() *PartitionedLicense {
 	return nil
 }
 
+func (x *SnapshotRecord) GetLogImport() *LogImport {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_LogImport); ok {
+			return x.LogImport
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetProduct() *ProductRecord {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_Product); ok {
@@ -494,6 +504,10 @@ type SnapshotRecord_PartitionedLicense struct {
 	PartitionedLicense *PartitionedLicense `protobuf:"bytes,180,opt,name=partitioned_license,json=partitionedLicense,proto3,oneof"`
 }
 
+type SnapshotRecord_LogImport struct {
+	LogImport *LogImport `protobuf:"bytes,220,opt,name=log_import,json=logImport,proto3,oneof"`
+}
+
 type SnapshotRecord_Product struct {
 	Product *ProductRecord `protobuf:"bytes,211,opt,name=product,proto3,oneof"`
 }
@@ -555,6 +569,8 @@ func (*SnapshotRecord_Cutoff) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_TrustedKey) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_PartitionedLicense) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_LogImport) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Product) isSnapshotRecord_Kind() {}
 
@@ -3723,7 +3739,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\xcf\x0e\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\x1a\x1eseatkeeper/log/v1/mirror.proto\"\x8f\x0f\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -3757,7 +3773,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x06cutoff\x18\x9d\x01 \x01(\v2\x1f.seatkeeper.log.v1.CutoffRecordH\x00R\x06cutoff\x12G\n" +
 	"\vtrusted_key\x18\xaa\x01 \x01(\v2#.seatkeeper.log.v1.TrustedKeyRecordH\x00R\n" +
 	"trustedKey\x12Y\n" +
-	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicense\x12=\n" +
+	"\x13partitioned_license\x18\xb4\x01 \x01(\v2%.seatkeeper.log.v1.PartitionedLicenseH\x00R\x12partitionedLicense\x12>\n" +
+	"\n" +
+	"log_import\x18\xdc\x01 \x01(\v2\x1c.seatkeeper.log.v1.LogImportH\x00R\tlogImport\x12=\n" +
 	"\aproduct\x18\xd3\x01 \x01(\v2 .seatkeeper.log.v1.ProductRecordH\x00R\aproductB\x06\n" +
 	"\x04kind\"\xed\b\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
@@ -4128,12 +4146,13 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*MirrorRecord)(nil),         // 39: seatkeeper.log.v1.MirrorRecord
 	(*ExternalPoolRecord)(nil),   // 40: seatkeeper.log.v1.ExternalPoolRecord
 	(*ExternalHolderRecord)(nil), // 41: seatkeeper.log.v1.ExternalHolderRecord
-	(*Terms)(nil),                // 42: seatkeeper.log.v1.Terms
-	(*PolicyRule)(nil),           // 43: seatkeeper.log.v1.PolicyRule
-	(*Ref)(nil),                  // 44: seatkeeper.log.v1.Ref
-	(*Principal)(nil),            // 45: seatkeeper.log.v1.Principal
-	(*Item)(nil),                 // 46: seatkeeper.log.v1.Item
-	(*Job)(nil),                  // 47: seatkeeper.log.v1.Job
+	(*LogImport)(nil),            // 42: seatkeeper.log.v1.LogImport
+	(*Terms)(nil),                // 43: seatkeeper.log.v1.Terms
+	(*PolicyRule)(nil),           // 44: seatkeeper.log.v1.PolicyRule
+	(*Ref)(nil),                  // 45: seatkeeper.log.v1.Ref
+	(*Principal)(nil),            // 46: seatkeeper.log.v1.Principal
+	(*Item)(nil),                 // 47: seatkeeper.log.v1.Item
+	(*Job)(nil),                  // 48: seatkeeper.log.v1.Job
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
@@ -4165,44 +4184,45 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	32, // 26: seatkeeper.log.v1.SnapshotRecord.cutoff:type_name -> seatkeeper.log.v1.CutoffRecord
 	28, // 27: seatkeeper.log.v1.SnapshotRecord.trusted_key:type_name -> seatkeeper.log.v1.TrustedKeyRecord
 	6,  // 28: seatkeeper.log.v1.SnapshotRecord.partitioned_license:type_name -> seatkeeper.log.v1.PartitionedLicense
-	31, // 29: seatkeeper.log.v1.SnapshotRecord.product:type_name -> seatkeeper.log.v1.ProductRecord
-	3,  // 30: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
-	2,  // 31: seatkeeper.log.v1.SnapshotHeader.spans:type_name -> seatkeeper.log.v1.Span
-	42, // 32: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	5,  // 33: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
-	33, // 34: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
-	7,  // 35: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
-	43, // 36: seatkeeper.log.v1.Refusal.rule:type_name -> seatkeeper.log.v1.PolicyRule
-	44, // 37: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	44, // 38: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	9,  // 39: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	44, // 40: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	11, // 41: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	10, // 42: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	20, // 43: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	45, // 44: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	12, // 45: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	10, // 46: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	44, // 47: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	45, // 48: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	46, // 49: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	9,  // 50: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	46, // 51: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	47, // 52: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
-	45, // 53: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
-	45, // 54: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	24, // 55: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	47, // 56: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
-	45, // 57: seatkeeper.log.v1.BookingRecord.holder:type_name -> seatkeeper.log.v1.Principal
-	46, // 58: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	30, // 59: seatkeeper.log.v1.PriceRecord.history:type_name -> seatkeeper.log.v1.DatedValue
-	30, // 60: seatkeeper.log.v1.ProductRecord.seats:type_name -> seatkeeper.log.v1.DatedValue
-	30, // 61: seatkeeper.log.v1.ProductRecord.price:type_name -> seatkeeper.log.v1.DatedValue
-	62, // [62:62] is the sub-list for method output_type
-	62, // [62:62] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	42, // 29: seatkeeper.log.v1.SnapshotRecord.log_import:type_name -> seatkeeper.log.v1.LogImport
+	31, // 30: seatkeeper.log.v1.SnapshotRecord.product:type_name -> seatkeeper.log.v1.ProductRecord
+	3,  // 31: seatkeeper.log.v1.SnapshotHeader.jumps:type_name -> seatkeeper.log.v1.CalendarJump
+	2,  // 32: seatkeeper.log.v1.SnapshotHeader.spans:type_name -> seatkeeper.log.v1.Span
+	43, // 33: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	5,  // 34: seatkeeper.log.v1.PoolRecord.former:type_name -> seatkeeper.log.v1.FormerLicense
+	33, // 35: seatkeeper.log.v1.PartitionedLicense.license:type_name -> seatkeeper.log.v1.Licence
+	7,  // 36: seatkeeper.log.v1.PartitionedLicense.partitions:type_name -> seatkeeper.log.v1.FeaturePartition
+	44, // 37: seatkeeper.log.v1.Refusal.rule:type_name -> seatkeeper.log.v1.PolicyRule
+	45, // 38: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	45, // 39: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	9,  // 40: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	45, // 41: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	11, // 42: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	10, // 43: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	20, // 44: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	46, // 45: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	12, // 46: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	10, // 47: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	45, // 48: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	46, // 49: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	47, // 50: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	9,  // 51: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	47, // 52: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	48, // 53: seatkeeper.log.v1.PlaceRecord.job:type_name -> seatkeeper.log.v1.Job
+	46, // 54: seatkeeper.log.v1.PlaceRecord.only:type_name -> seatkeeper.log.v1.Principal
+	46, // 55: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	24, // 56: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	48, // 57: seatkeeper.log.v1.BookingRecord.job:type_name -> seatkeeper.log.v1.Job
+	46, // 58: seatkeeper.log.v1.BookingRecord.holder:type_name -> seatkeeper.log.v1.Principal
+	47, // 59: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	30, // 60: seatkeeper.log.v1.PriceRecord.history:type_name -> seatkeeper.log.v1.DatedValue
+	30, // 61: seatkeeper.log.v1.ProductRecord.seats:type_name -> seatkeeper.log.v1.DatedValue
+	30, // 62: seatkeeper.log.v1.ProductRecord.price:type_name -> seatkeeper.log.v1.DatedValue
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -4242,6 +4262,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Cutoff)(nil),
 		(*SnapshotRecord_TrustedKey)(nil),
 		(*SnapshotRecord_PartitionedLicense)(nil),
+		(*SnapshotRecord_LogImport)(nil),
 		(*SnapshotRecord_Product)(nil),
 	}
 	file_seatkeeper_log_v1_snapshot_proto_msgTypes[4].OneofWrappers = []any{}
