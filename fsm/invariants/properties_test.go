@@ -50,6 +50,7 @@ var properties = []property{
 	{name: "unrelated", program: unrelatedAdditions, seeds: 150, cases: unrelatedCases, failsAt: 5},
 	{name: "shared-seats", program: sharedSeats, seeds: 2, cases: sharedSeatCases},
 	{name: "mirrors", program: mirrors, seeds: 30, cases: mirrorCases},
+	{name: "prices", program: datedPrices, seeds: 100, cases: priceCases},
 }
 
 func TestMain(m *testing.M) {

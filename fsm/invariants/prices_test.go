@@ -1,0 +1,69 @@
+package invariants
+
+import (
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var priceCases = []string{"closed month compared", "start date entered"}
+
+// datedPrices checks that a price or seat count applies from its date on, and that a change without a start date leaves
+// the closed months of every time zone unchanged.
+func datedPrices(r *run) {
+	c := r.newCluster()
+	pool := lease.PriceKey{Vendor: "acme", Feature: "cad", Version: "2", Variant: "pro"}
+	zone := time.FixedZone("", 15*60*r.Between(0, 104)-12*3600)
+	set := func(key lease.PriceKey, value int64, from lease.Date) {
+		c.must(lease.SetPrices{Tenant: tenant, From: from, Changes: []lease.PriceChange{{PriceKey: key, Cents: value}}})
+		c.must(lease.SetProducts{Tenant: tenant, From: from, Changes: []lease.ProductChange{
+			{Vendor: "acme", Name: "Suite", Features: []string{"cad"}, Seats: &value, Cents: &value}}})
+	}
+	valuesBefore := func(date lease.Date) (values [3]int64) {
+		c.fsm.Read(func(ledger *lease.Ledger) {
+			product := ledger.Products(tenant)[0]
+			seats, _ := product.SeatsBefore(date)
+			values[0] = int64(seats)
+			values[1], _ = product.PriceBefore(date)
+			values[2], _ = ledger.PriceBefore(tenant, pool, date)
+		})
+		return values
+	}
+
+	set(lease.PriceKey{Vendor: "acme", Feature: "cad"}, 1, 0)
+	first := c.clock.Date().Time().In(zone)
+	closed := map[lease.Date][3]int64{} // by the end of the month
+	for range r.Steps(30) {
+		c.advance(proptest.Pick(r.Run, 20*time.Minute, 7*time.Hour, 24*time.Hour, 10*24*time.Hour))
+		c.must(lease.ConfirmDate{Date: c.clock.Date()})
+		now := c.clock.Date()
+		for month := first.Month() + 1; ; month++ {
+			end := lease.DateOf(time.Date(first.Year(), month, 1, 0, 0, 0, 0, zone))
+			if end > now {
+				break
+			}
+			if want, known := closed[end]; known {
+				r.Note("closed month compared", true)
+				require(valuesBefore(end) == want, "the month before %v had %v, but now has %v", end.Time(), want, valuesBefore(end))
+			}
+			closed[end] = valuesBefore(end)
+		}
+
+		key := pool
+		key.Version = proptest.Pick(r.Run, "2", "")
+		key.Variant = proptest.Pick(r.Run, "pro", "")
+		value := int64(r.Between(1, 5))
+		var from lease.Date
+		effective := now + 1
+		if r.OneIn(5) {
+			r.Note("start date entered", true)
+			from = now + lease.Date(r.Between(0, 80)-40)*24*3600_000
+			effective = from + 1
+			clear(closed)
+		}
+		set(key, value, from)
+		got := valuesBefore(effective)
+		require(got[0] == value && got[1] == value && (key != pool || got[2] == value), "%v was set to %d, but the values are %v", key, value, got)
+	}
+}
