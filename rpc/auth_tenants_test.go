@@ -72,6 +72,7 @@ func TestNoRouteLeadsToAnotherTenant(t *testing.T) {
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","user":"hidden-user","for_ms":60000}`)
 	a.post(t, "/v1/notes", `{"key":"k","text":"hidden-note","keep_ms":60000}`)
 	a.post(t, "/v1/prices", `{"prices":[{"vendor":"acme","feature":"hidden-price","price":1}]}`)
+	a.post(t, "/v1/products", `{"products":[{"vendor":"acme","name":"hidden-product","features":["cad"]}]}`)
 	admin := "Bearer " + a.node.give(t, access.Token{Role: access.Admin})
 	conn := a.dial(t)
 

@@ -25,41 +25,71 @@ func (h *pricesService) PriceList(ctx context.Context, r *pb.PriceListRequest) (
 		return nil, err
 	}
 	var prices []lease.Price
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { prices = b.Prices(r.GetTenant()) }); err != nil {
+	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { prices = b.Prices(r.GetTenant()) })
+	if err != nil {
 		return nil, err
 	}
-	return priceList(prices), nil
+	return priceList(prices, status.Calendar), nil
 }
 
-// awaitPrices lets a follower catch up, so that a report that follows a price change uses the new price. It gives up
-// soon, because reports must also work without a leader.
+// awaitPrices lets a follower catch up, so that a report that follows a change of prices or products uses the new ones.
+// It gives up soon, because reports must also work without a leader.
 func (s *Server) awaitPrices(ctx context.Context, tenant string) {
 	const patience, poll = time.Second, 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	latest, err := s.forwardOnce(ctx, pb.Prices_PriceList_FullMethodName, &pb.PriceListRequest{Tenant: tenant})
-	for err == nil && ctx.Err() == nil {
-		var prices []lease.Price
-		s.cfg.Node.ReadStale(func(b *lease.Ledger) { prices = b.Prices(tenant) })
-		if proto.Equal(priceList(prices), latest.(proto.Message)) {
-			return
+	await := func(method string, request proto.Message, local func() proto.Message) {
+		latest, err := s.forwardOnce(ctx, method, request)
+		for err == nil && ctx.Err() == nil && !proto.Equal(local(), latest.(proto.Message)) {
+			time.Sleep(poll)
 		}
-		time.Sleep(poll)
 	}
+	await(pb.Prices_ProductList_FullMethodName, &pb.ProductListRequest{Tenant: tenant}, func() proto.Message {
+		var products []lease.Product
+		status := s.cfg.Node.ReadStale(func(b *lease.Ledger) { products = b.Products(tenant) })
+		return productList(products, status.Calendar)
+	})
+	await(pb.Prices_PriceList_FullMethodName, &pb.PriceListRequest{Tenant: tenant}, func() proto.Message {
+		var prices []lease.Price
+		status := s.cfg.Node.ReadStale(func(b *lease.Ledger) { prices = b.Prices(tenant) })
+		return priceList(prices, status.Calendar)
+	})
 }
 
-func priceList(prices []lease.Price) *pb.PriceListResponse {
+func priceList(prices []lease.Price, now lease.Date) *pb.PriceListResponse {
 	response := &pb.PriceListResponse{}
 	for _, p := range prices {
-		response.Prices = append(response.Prices, &pb.Price{
+		x := &pb.Price{
 			Tenant:  p.Tenant,
 			Vendor:  p.Vendor,
 			Feature: p.Feature,
 			Version: p.Version,
+			Variant: p.Variant,
 			Price:   new(float64(p.Cents) / 100),
-		})
+		}
+		if len(p.History) > 1 || p.History[0].From != 0 { // otherwise, match the response of a leader of an earlier release
+			x.History = datedValues(p.History, now, 100)
+		}
+		response.Prices = append(response.Prices, x)
 	}
 	return response
+}
+
+// datedValues converts a timeline, and divides its values by a unit.
+func datedValues(t lease.Timeline, now lease.Date, unit float64) (list []*pb.DatedValue) {
+	current, _ := t.Before(now + 1)
+	for _, d := range t {
+		list = append(list, &pb.DatedValue{From: decode.FormatDate(d.From), Value: float64(d.Value) / unit, Current: d == current})
+	}
+	return list
+}
+
+func startDate(from string) (lease.Date, error) {
+	date, err := decode.Date("from", from)
+	if err == nil && from != "" && date <= 0 {
+		return 0, apierror.Invalid("from must be later than 1970-01-01")
+	}
+	return date, err
 }
 
 func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*pb.PriceSetResponse, error) {
@@ -68,17 +98,22 @@ func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*p
 		return nil, err
 	}
 	cmd := lease.SetPrices{Tenant: tenant, By: callerOf(ctx).Name}
+	if cmd.From, err = startDate(r.GetFrom()); err != nil {
+		return nil, err
+	}
 	for _, p := range r.GetPrices() {
 		if p.GetTenant() != "" && p.GetTenant() != tenant {
 			return nil, apierror.Invalid(fmt.Sprintf("the price of %.80q names the tenant %.80q, but the request is for the tenant %s",
 				p.GetFeature(), p.GetTenant(), tenant))
 		}
-		cents, ok := centsOf(p.GetPrice())
-		if !ok {
-			return nil, apierror.Invalid(fmt.Sprintf("the price of %.80q must be between 0 and %d, with at most two decimal places",
-				p.GetFeature(), int64(lease.MaxPrice)))
+		if p.Price == nil && cmd.From != 0 {
+			return nil, apierror.Invalid("a price is removed with its whole history, so the request must not have from")
 		}
-		key := lease.PriceKey{Vendor: p.GetVendor(), Feature: p.GetFeature(), Version: p.GetVersion()}
+		cents, err := centsOf(p.GetFeature(), p.GetPrice())
+		if err != nil {
+			return nil, err
+		}
+		key := lease.PriceKey{Vendor: p.GetVendor(), Feature: p.GetFeature(), Version: p.GetVersion(), Variant: p.GetVariant()}
 		cmd.Changes = append(cmd.Changes, lease.PriceChange{PriceKey: key, Cents: cents, Remove: p.Price == nil})
 	}
 	if refusal := cmd.Check(); refusal != nil { // keeps oversized requests out of the Raft log
@@ -92,10 +127,10 @@ func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*p
 
 // centsOf converts a price to cents. The comparison is exact, because dividing whole cents by 100 gives the same
 // floating-point number as parsing the price's decimal text.
-func centsOf(price float64) (cents int64, ok bool) {
+func centsOf(name string, price float64) (int64, error) {
 	rounded := math.Round(price * 100)
 	if price >= 0 && price <= lease.MaxPrice && rounded/100 == price {
-		return int64(rounded), true
+		return int64(rounded), nil
 	}
-	return 0, false
+	return 0, apierror.Invalid(fmt.Sprintf("the price of %.80q must be between 0 and %d, with at most two decimal places", name, int64(lease.MaxPrice)))
 }

@@ -21,7 +21,7 @@ func TestPricesAreSetListedAndRemoved(t *testing.T) {
 			}
 		}
 	}
-	want("/v1/prices", 3, `"price":1234.56`, `"price":0}`, `"price":0.07`)
+	want("/v1/prices", 3, `"price":1234.56`, `"price":0,`, `"price":0.07`)
 	want("/v1/prices?tenant=lab", 1, `"feature":"sim"`)
 	a.post(t, "/v1/prices", `{"prices":[{"vendor":"acme","feature":"cad"}]}`)
 	want("/v1/prices?tenant=default", 1, `"feature":"free"`)
@@ -32,4 +32,35 @@ func TestPricesAreSetListedAndRemoved(t *testing.T) {
 	}
 	got := a.post(t, "/v1/prices", `{"prices":[{"tenant":"lab","vendor":"acme","feature":"cad","price":1}]}`)
 	wantRefusal(t, got, http.StatusBadRequest, lease.Invalid, "names the tenant")
+}
+
+func TestProductsAreSetListedAndRemoved(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	const suite = `{"vendor":"acme","name":"Design Suite","features":["cad"],"seats":5,"price":12.5,"renewal":"2027-03-31"}`
+	listed := func() string { return strings.ReplaceAll(a.get(t, "/v1/products").text, " ", "") }
+	a.post(t, "/v1/products", `{"dry_run":true,"products":[`+suite+`]}`)
+	if strings.Contains(listed(), "Design") {
+		t.Errorf("a dry run stored %s", listed())
+	}
+	a.post(t, "/v1/products", `{"products":[`+suite+`]}`)
+	a.post(t, "/v1/products", `{"from":"2100-01-01T00:00:00Z","products":[{"vendor":"acme","name":"Design Suite","features":["cad"],"seats":9}]}`)
+	for _, want := range []string{`"renewal":"2027-03-31","seats":5,"price":12.5`, `{"from":"2100-01-01T00:00:00Z","value":9,"current":false}`} {
+		if !strings.Contains(listed(), want) {
+			t.Errorf("want %s in %s", want, listed())
+		}
+	}
+	const other = `"products":[{"vendor":"acme","name":"B","features":`
+	for body, want := range map[string]string{
+		`"dry_run":true,` + other + `["cad"]}]`:                "cannot belong to both",
+		other + `["sim"],"renewal":"31.3.2027"}]`:              "must be a date",
+		other + `["sim"],"price":1.005}]`:                      "two decimal places",
+		other + `["sim"],"tenant":"lab"}]`:                     "names the tenant",
+		`"from":"1970-01-01T00:00:00Z",` + other + `["sim"]}]`: "later than 1970",
+	} {
+		wantRefusal(t, a.post(t, "/v1/products", "{"+body+"}"), http.StatusBadRequest, lease.Invalid, want)
+	}
+	a.post(t, "/v1/products/remove", `{"vendor":"acme","name":"Design Suite"}`)
+	if strings.Contains(listed(), "Design") {
+		t.Errorf("after the removal: %s", listed())
+	}
 }

@@ -112,8 +112,11 @@ var Rules = map[string]Rule{
 	pb.Trust_TrustedKeyAdd_FullMethodName:    {Roles: adminsOnly, Wide: true},
 	pb.Trust_TrustedKeyRemove_FullMethodName: {Roles: adminsOnly, Wide: true},
 
-	pb.Prices_PriceList_FullMethodName: {Roles: stateReaders},
-	pb.Prices_PriceSet_FullMethodName:  {Roles: operators},
+	pb.Prices_PriceList_FullMethodName:     {Roles: stateReaders},
+	pb.Prices_PriceSet_FullMethodName:      {Roles: operators},
+	pb.Prices_ProductList_FullMethodName:   {Roles: stateReaders},
+	pb.Prices_ProductSet_FullMethodName:    {Roles: operators},
+	pb.Prices_ProductRemove_FullMethodName: {Roles: operators},
 
 	pb.SignIn_SignInOptions_FullMethodName: {Open: true},
 	pb.SignIn_SignInStart_FullMethodName:   {Open: true},

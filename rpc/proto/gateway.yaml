@@ -31,6 +31,9 @@ http:
     - {selector: seatkeeper.v1.DebugLogs.DebugLogRemove, post: /v1/debug-logs/remove, body: "*"}
     - {selector: seatkeeper.v1.Prices.PriceList, get: /v1/prices}
     - {selector: seatkeeper.v1.Prices.PriceSet, post: /v1/prices, body: "*"}
+    - {selector: seatkeeper.v1.Prices.ProductList, get: /v1/products}
+    - {selector: seatkeeper.v1.Prices.ProductSet, post: /v1/products, body: "*"}
+    - {selector: seatkeeper.v1.Prices.ProductRemove, post: /v1/products/remove, body: "*"}
     - {selector: seatkeeper.v1.History.Plan, post: /v1/plan, body: "*"}
     - {selector: seatkeeper.v1.SignIn.SignInOptions, get: /v1/signin}
     - {selector: seatkeeper.v1.SignIn.SignInStart, post: /v1/signin/start, body: "*"}

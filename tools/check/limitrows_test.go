@@ -68,6 +68,8 @@ var limitRows = map[string]string{
 	"lease.MaxAllProducts":      "Products of all tenants together",
 	"lease.MaxProductBytes":     "Names in the products of one tenant",
 	"lease.MaxAllProductBytes":  "Names in the products of all tenants together",
+	"productfile.MaxFile":       "Size of a product file",
+	"productfile.maxTitleRows":  "Rows above the header of a product file",
 	"console.maxViewers":        "Visible dashboard tabs per node",
 	"metrics.maxMirroredSeries": "Mirrored pools that have their own series in `/metrics`",
 	"metrics.maxPoolSeries":     "Pools that have their own series in `/metrics`",

@@ -100,8 +100,11 @@ var Methods = map[string]Method{
 	pb.Trust_TrustedKeyAdd_FullMethodName:    {Class: Keeping, safety: trustedKeyAddSafety},
 	pb.Trust_TrustedKeyRemove_FullMethodName: {Class: Keeping, safety: refusedIfRepeated},
 
-	pb.Prices_PriceList_FullMethodName: {Class: Reading, safety: readOnly},
-	pb.Prices_PriceSet_FullMethodName:  {Class: Asking, safety: idempotent, Dashboard: "POST /v1/prices"},
+	pb.Prices_PriceList_FullMethodName:     {Class: Reading, safety: readOnly},
+	pb.Prices_PriceSet_FullMethodName:      {Class: Asking, safety: idempotent, Dashboard: "POST /v1/prices"},
+	pb.Prices_ProductList_FullMethodName:   {Class: Reading, safety: readOnly},
+	pb.Prices_ProductSet_FullMethodName:    {Class: Asking, safety: idempotent},
+	pb.Prices_ProductRemove_FullMethodName: {Class: Asking, safety: idempotent},
 
 	pb.Notes_NoteList_FullMethodName: {Class: Reading, safety: readOnly, Dashboard: "GET /v1/notes"},
 	pb.Notes_NoteSet_FullMethodName:  {Class: Asking, safety: idempotent, Dashboard: "POST /v1/notes"},

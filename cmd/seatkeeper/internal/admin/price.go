@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,14 +20,15 @@ import (
 func PriceCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "price",
-		Short: "Set the prices that the renewal report uses",
+		Short: "Enter the prices and products that the renewal report uses",
 		Long: `A price is what one seat or license token costs for one year. Use the same
 currency for all prices. Prices have no effect on licensing, and a price remains
-when its license is removed.`,
+when its license is removed. A new price does not change closed months.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(priceSetCommand(a), priceListCommand(a), priceRemoveCommand(a))
+	cmd.AddCommand(priceSetCommand(a), priceListCommand(a), priceRemoveCommand(a),
+		priceImportCommand(a), priceProductsCommand(a), priceRemoveProductCommand(a))
 	return cmd
 }
 
@@ -34,15 +36,18 @@ when its license is removed.`,
 func addPriceFlags(cmd *cobra.Command, key *lease.PriceKey) {
 	cmd.Flags().StringVar(&key.Vendor, "vendor", "", "vendor of the feature; needed only if several vendors have a feature of this name")
 	cmd.Flags().StringVar(&key.Version, "version", "", "the price of only this licensed version; default: the price of all other versions")
+	cmd.Flags().StringVar(&key.Variant, "variant", "", "the price of only this licensed variant; default: the price of all other variants")
 }
 
 func priceSetCommand(a *cli.App) *cobra.Command {
 	var key lease.PriceKey
+	var server, from string
 	cmd := &cobra.Command{
 		Use:   "set FEATURE PRICE",
-		Short: "Set the yearly price of one seat",
+		Short: "Set the yearly price of one seat of a feature, package or product",
 		Example: `  seatkeeper price set cad 4000
-  seatkeeper price set solver 1299.50 --vendor acme --version 2026.0`,
+  seatkeeper price set solver 1299.50 --vendor acme --version 2026.0
+  seatkeeper price set "Design Suite" 5200 --from 2027-01-01`,
 		Annotations:       cli.Traits(cli.PerTenant),
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: a.CompleteFeatures,
@@ -54,19 +59,36 @@ func priceSetCommand(a *cli.App) *cobra.Command {
 			if err := lease.CheckVersion(key.Version); err != nil {
 				return cli.Usagef("invalid --version %.80q: %v", key.Version, err)
 			}
-			c, err := a.Dial(0)
+			start, err := startDate(a, from)
 			if err != nil {
 				return err
 			}
-			defer c.Close()
 			key.Feature = args[0]
-			if key.Vendor, err = vendorToPrice(cmd.Context(), a, c, key); err != nil {
+			done := fmt.Sprintf("set to %v per seat and year", money(price))
+			if from != "" {
+				done += ", starting " + from
+			}
+			if err := cli.Needs(cmd, key.Version == "" && key.Variant == "", "for a product, which has no version or variant", "server"); err != nil {
 				return err
 			}
-			return changePrice(cmd.Context(), a, c, key, &price, fmt.Sprintf("set to %v per seat and year", money(price)))
+			return withCatalog(cmd.Context(), a, func(c *catalog) error {
+				if key.Version == "" && key.Variant == "" {
+					switch product, err := c.productNamed(key.Feature, key.Vendor, server); {
+					case err != nil:
+						return err
+					case product != nil:
+						return c.setProductPrice(cmd.Context(), product, price, start, done)
+					case server != "":
+						return noProduct(key.Feature)
+					}
+				}
+				return c.setPrice(cmd.Context(), key, price, start, done)
+			})
 		},
 	}
 	addPriceFlags(cmd, &key)
+	addServerFlag(cmd, &server)
+	addFromFlag(cmd, &from)
 	return cmd
 }
 
@@ -84,48 +106,80 @@ func parsePrice(text string) (float64, error) {
 	return price, nil
 }
 
-// vendorToPrice returns the vendor of a new price. It warns if no installed license matches the price.
-func vendorToPrice(ctx context.Context, a *cli.App, c *cli.Conn, key lease.PriceKey) (string, error) {
-	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenantOfPrice(a)})
-	if err != nil {
-		return "", cli.APIError(err)
-	}
-	pools := slices.DeleteFunc(status.Pools, func(p *pb.PoolStatus) bool { return p.Feature != key.Feature })
-	if key.Vendor == "" && len(pools) == 0 {
-		unknown := cmp.Or(a.UnknownName(ctx, c, key.Feature), fmt.Errorf("no license has the feature %q", key.Feature))
-		return "", fmt.Errorf("%w (to price a feature that has no license, add --vendor)", unknown)
-	}
-	if key.Vendor == "" {
-		if key.Vendor, err = onlyVendor(pools, key.Feature); err != nil {
-			return "", err
+const closedMonthsNote = "closed months keep the old price; to correct them, repeat the command with --from DATE"
+
+func (c *catalog) setPrice(ctx context.Context, key lease.PriceKey, price float64, from, done string) (err error) {
+	if from != "" || key.Variant != "" {
+		if err := c.requireUpgrade("a price with --from or --variant"); err != nil {
+			return err
 		}
 	}
-	if !slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool {
-		return p.Vendor == key.Vendor && (key.Version == "" || lease.CompareVersions(p.Version, key.Version) == 0)
-	}) {
-		a.Warnf("%v", cmp.Or(a.UnknownName(ctx, c, key.Feature), fmt.Errorf("no installed license has %s", priceName(key))))
+	if key.Vendor, err = c.vendorToPrice(ctx, key); err != nil {
+		return err
 	}
-	if i := slices.IndexFunc(pools, func(p *pb.PoolStatus) bool { return p.Vendor == key.Vendor && p.Draw != nil }); i >= 0 {
-		a.Warnf("reports ignore this price where %s pays for %s: set the price of %[1]s", pools[i].Draw.Feature, key.Feature)
+	before, err := listPrices(ctx, c.conn, tenantOfPrice(c.a))
+	if err != nil {
+		return err
 	}
-	return key.Vendor, nil
+	if err := c.changePrice(ctx, key, &price, from, done); err != nil {
+		return err
+	}
+	if from == "" && c.status.LogVersion >= lease.ProductsVersion && replacesOlderPrice(before.Prices, key, price, c.status.Calendar) {
+		printNotes(c.a, []string{closedMonthsNote})
+	}
+	return nil
 }
 
-// onlyVendor returns the vendor of a non-empty list, or an error if the list has several vendors.
-func onlyVendor[T owned](items []T, feature string) (string, error) {
-	var vendors []string
-	for _, x := range items {
-		vendors = append(vendors, x.GetVendor())
+// replacesOlderPrice reports whether a new price differs from one that has applied to the same seats since before today.
+func replacesOlderPrice(prices []*pb.Price, key lease.PriceKey, price float64, now string) bool {
+	today, _, _ := strings.Cut(now, "T")
+	for _, variant := range []string{key.Variant, ""} {
+		for _, version := range []string{key.Version, ""} {
+			wanted := lease.PriceKey{Vendor: key.Vendor, Feature: key.Feature, Version: version, Variant: variant}
+			if at := slices.IndexFunc(prices, func(p *pb.Price) bool { return keyOfPrice(p).Compare(wanted) == 0 }); at >= 0 {
+				old := prices[at]
+				return old.GetPrice() != price && (len(old.History) == 0 || old.History[0].From < today)
+			}
+		}
 	}
-	slices.Sort(vendors)
-	if vendors = slices.Compact(vendors); len(vendors) > 1 {
-		return "", cli.Usagef("several vendors have a feature named %s: set --vendor to %s", feature, strings.Join(vendors, " or "))
+	return false
+}
+
+func keyOfPrice(p *pb.Price) lease.PriceKey {
+	return lease.PriceKey{Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant}
+}
+
+// hasPast reports whether another value preceded the current one.
+func hasPast(history []*pb.DatedValue) bool { return len(history) > 0 && !history[0].Current }
+
+// otherValues describes the past and future values of a history.
+func otherValues(a *cli.App, history []*pb.DatedValue, format string) (texts []string) {
+	current := slices.IndexFunc(history, (*pb.DatedValue).GetCurrent)
+	for i, d := range history {
+		if i < current {
+			texts = append(texts, fmt.Sprintf(format, d.Value)+" before "+localDay(a, history[i+1].From))
+		} else if i > current {
+			texts = append(texts, fmt.Sprintf(format, d.Value)+" from "+localDay(a, d.From))
+		}
 	}
-	return vendors[0], nil
+	return texts
+}
+
+// localDay returns the day of an RFC 3339 time in this host's time zone.
+func localDay(a *cli.App, text string) string {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return text
+	}
+	zone, _ := a.LocalZone()
+	return t.In(zone).Format(time.DateOnly)
 }
 
 func priceName(key lease.PriceKey) string {
 	name := strings.TrimSpace(key.Feature + " " + key.Version)
+	if key.Variant != "" {
+		name += " (" + key.Variant + ")"
+	}
 	if key.Vendor != "" {
 		name += " from " + key.Vendor
 	}
@@ -133,13 +187,13 @@ func priceName(key lease.PriceKey) string {
 }
 
 // changePrice sets a price, or removes it if the price is nil.
-func changePrice(ctx context.Context, a *cli.App, c *cli.Conn, key lease.PriceKey, price *float64, done string) error {
-	change := &pb.Price{Vendor: key.Vendor, Feature: key.Feature, Version: key.Version, Price: price}
-	if _, err := pb.NewPricesClient(c.Client).PriceSet(ctx, &pb.PriceSetRequest{Tenant: tenantOfPrice(a), Prices: []*pb.Price{change}}); err != nil {
+func (c *catalog) changePrice(ctx context.Context, key lease.PriceKey, price *float64, from, done string) error {
+	change := &pb.Price{Vendor: key.Vendor, Feature: key.Feature, Version: key.Version, Variant: key.Variant, Price: price}
+	if _, err := c.client.PriceSet(ctx, &pb.PriceSetRequest{Tenant: tenantOfPrice(c.a), Prices: []*pb.Price{change}, From: from}); err != nil {
 		return cli.APIError(err)
 	}
-	change.Tenant = tenantOfPrice(a)
-	return a.Print(change, func(t *cli.Table) { t.Text("price of %s %s", priceName(key), done) })
+	change.Tenant = tenantOfPrice(c.a)
+	return c.a.Print(change, func(t *cli.Table) { t.Text("price of %s %s", priceName(key), done) })
 }
 
 // tenantOfPrice returns the tenant whose price a command changes. An empty name would match all tenants in a lookup.
@@ -171,9 +225,14 @@ func priceListCommand(a *cli.App) *cobra.Command {
 			if len(list.Prices) == 0 {
 				a.WarnOfUnknownName(cmd.Context(), c, "")
 			}
-			rows := [][]any{{"FEATURE", "VERSION", "VENDOR", "PRICE", "TENANT"}}
+			rows := [][]any{{"FEATURE", "VERSION", "VENDOR", "PRICE", "TENANT", "VARIANT", "SINCE", "HISTORY"}}
 			for _, p := range list.Prices {
-				rows = append(rows, []any{p.Feature, p.Version, p.Vendor, money(p.GetPrice()), p.Tenant})
+				since := ""
+				if at := slices.IndexFunc(p.History, (*pb.DatedValue).GetCurrent); at >= 0 {
+					since = localDay(a, p.History[at].From)
+				}
+				history := strings.Join(otherValues(a, p.History, "%.2f"), ", ")
+				rows = append(rows, []any{p.Feature, p.Version, p.Vendor, money(p.GetPrice()), p.Tenant, p.Variant, since, history})
 			}
 			return printRows(a, list, rows)
 		},
@@ -184,26 +243,31 @@ func priceRemoveCommand(a *cli.App) *cobra.Command {
 	var key lease.PriceKey
 	cmd := &cobra.Command{
 		Use:               "remove FEATURE",
-		Short:             "Remove a price",
+		Short:             "Remove a price with its history",
 		Example:           `  seatkeeper price remove cad`,
 		Annotations:       cli.Traits(cli.PerTenant),
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			list, err := listPrices(cmd.Context(), c, tenantOfPrice(a))
-			if err != nil {
-				return err
-			}
 			key.Feature = args[0]
-			if key.Vendor, err = vendorOfPrice(list.Prices, key); err != nil {
-				return err
-			}
-			return changePrice(cmd.Context(), a, c, key, nil, "removed")
+			return withCatalog(cmd.Context(), a, func(c *catalog) error {
+				list, err := listPrices(cmd.Context(), c.conn, tenantOfPrice(a))
+				if err != nil {
+					return err
+				}
+				key.Vendor, err = vendorOfPrice(list.Prices, key)
+				if err != nil && slices.ContainsFunc(c.products, func(p *pb.Product) bool { return p.Name == key.Feature }) {
+					return fmt.Errorf("%w; to remove the product of that name, run `seatkeeper price remove-product`", err)
+				}
+				if err != nil {
+					return err
+				}
+				if err := c.changePrice(cmd.Context(), key, nil, "", "removed"); err != nil {
+					return err
+				}
+				printNotes(a, []string{"closed months no longer have this price either"})
+				return nil
+			})
 		},
 	}
 	addPriceFlags(cmd, &key)
@@ -212,18 +276,20 @@ func priceRemoveCommand(a *cli.App) *cobra.Command {
 
 // vendorOfPrice returns the vendor of the one existing price that matches the key, whose vendor may be empty.
 func vendorOfPrice(prices []*pb.Price, key lease.PriceKey) (string, error) {
-	var matching []*pb.Price
-	var features []string
+	var vendors, features []string
 	for _, p := range prices {
 		features = append(features, p.Feature)
-		if key.Compare(lease.PriceKey{Vendor: key.Vendor, Feature: p.Feature, Version: p.Version}) == 0 && cmp.Or(key.Vendor, p.Vendor) == p.Vendor {
-			matching = append(matching, p)
+		if key.Compare(lease.PriceKey{Vendor: key.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant}) == 0 && cmp.Or(key.Vendor, p.Vendor) == p.Vendor {
+			vendors = append(vendors, p.Vendor)
 		}
 	}
-	if len(matching) > 0 {
-		return onlyVendor(matching, key.Feature)
+	if len(vendors) > 1 {
+		return "", severalVendors(key.Feature, vendors)
 	}
-	advice := ": run `seatkeeper price list` to see the prices, and select one with --vendor and --version"
+	if len(vendors) == 1 {
+		return vendors[0], nil
+	}
+	advice := ": run `seatkeeper price list` to see the prices, and select one with --vendor, --version and --variant"
 	if !slices.Contains(features, key.Feature) {
 		slices.Sort(features)
 		advice = cmp.Or(cli.DidYouMean(cli.Similar(key.Feature, slices.Compact(features))), advice)

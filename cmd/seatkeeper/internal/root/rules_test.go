@@ -118,7 +118,7 @@ func TestEveryCommandHasJSONOutputOrWarns(t *testing.T) {
 }
 
 // tenantArgs gives arguments for the commands that send --tenant to the cluster with their first requests. FILE is an
-// empty policy, and DIR is an empty directory.
+// empty policy, DIR is an empty directory, and CSV is a list of products.
 var tenantArgs = map[string]string{
 	"booking cancel": "j", "booking create": "j cad --for 1m", "booking extend": "j --for 1m", "booking list": "",
 	"borrow": "cad --for 1h --folder DIR", "borrow revoke": "101", "checkin": "--session " + someSession, "checkout": "cad",
@@ -129,6 +129,7 @@ var tenantArgs = map[string]string{
 	"token create": "--role viewer", "usage": "", "verify": "1 --token 1",
 	"price list": "", "price remove": "cad", "price set": "cad 1", "usage renewal": "",
 	"usage imports list": "", "usage imports remove": "1",
+	"price products": "", "price remove-product": "cad", "price import": "CSV",
 	"scheduler prolog": "custom j ann cad --features cad", "scheduler epilog": "custom j", "scheduler extend": "custom", "scheduler free": "custom cad",
 }
 
@@ -164,7 +165,8 @@ func TestEveryCommandUsesTheTenantOrSaysThatItDoesNot(t *testing.T) {
 
 // sendsTenant runs a command with --tenant beta, and reports whether a request contained the tenant.
 func sendsTenant(t *testing.T, path []string, args string) bool {
-	args = strings.NewReplacer("FILE", clitest.WriteFile(t, "policy.yaml", "{}"), "DIR", t.TempDir()).Replace(args)
+	args = strings.NewReplacer("FILE", clitest.WriteFile(t, "policy.yaml", "{}"), "DIR", t.TempDir(),
+		"CSV", clitest.WriteFile(t, "products.csv", "product,seats\ncad,1\n")).Replace(args)
 	_, _, sent := runRefused(t, slices.Concat(path, []string{"--tenant", "beta"}, strings.Fields(args)))
 	return sent
 }

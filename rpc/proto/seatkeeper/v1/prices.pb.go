@@ -28,12 +28,18 @@ type Price struct {
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The vendor of the feature. Required.
 	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// The name of the feature. Required.
+	// The name of the feature or package. Required.
 	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
 	// The licensed version. Empty means every version that has no price of its own.
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
-	// The price, in any currency, with at most two decimal places. In a request, an absent price removes the price.
-	Price         *float64 `protobuf:"fixed64,5,opt,name=price,proto3,oneof" json:"price,omitempty"`
+	// The current price, in any currency, with at most two decimal places. In a request, an absent price removes the price
+	// with its history.
+	Price *float64 `protobuf:"fixed64,5,opt,name=price,proto3,oneof" json:"price,omitempty"`
+	// The licensed variant. Empty means every variant that has no price of its own. It needs log version 6.
+	Variant string `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The past, current and future prices, oldest first. Set only in responses. Empty if the only price was set before log
+	// version 6.
+	History       []*DatedValue `protobuf:"bytes,7,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,6 +109,84 @@ func (x *Price) GetPrice() float64 {
 	return 0
 }
 
+func (x *Price) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *Price) GetHistory() []*DatedValue {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// DatedValue is a price or a seat count that applies from a date on. The oldest value also applies to all earlier time.
+type DatedValue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start, in RFC 3339. Empty for a price that was set before log version 6.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The price or the seat count.
+	Value float64 `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
+	// True for the value that applies now.
+	Current       bool `protobuf:"varint,3,opt,name=current,proto3" json:"current,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DatedValue) Reset() {
+	*x = DatedValue{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DatedValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DatedValue) ProtoMessage() {}
+
+func (x *DatedValue) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DatedValue.ProtoReflect.Descriptor instead.
+func (*DatedValue) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DatedValue) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *DatedValue) GetValue() float64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
+func (x *DatedValue) GetCurrent() bool {
+	if x != nil {
+		return x.Current
+	}
+	return false
+}
+
 // PriceListRequest is the request for `Prices.PriceList`.
 type PriceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -114,7 +198,7 @@ type PriceListRequest struct {
 
 func (x *PriceListRequest) Reset() {
 	*x = PriceListRequest{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -126,7 +210,7 @@ func (x *PriceListRequest) String() string {
 func (*PriceListRequest) ProtoMessage() {}
 
 func (x *PriceListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -139,7 +223,7 @@ func (x *PriceListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceListRequest.ProtoReflect.Descriptor instead.
 func (*PriceListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{1}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PriceListRequest) GetTenant() string {
@@ -152,7 +236,7 @@ func (x *PriceListRequest) GetTenant() string {
 // PriceListResponse is the response from `Prices.PriceList`.
 type PriceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The prices, sorted by tenant, vendor, feature and version.
+	// The prices, sorted by tenant, vendor, feature, version and variant.
 	Prices        []*Price `protobuf:"bytes,1,rep,name=prices,proto3" json:"prices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -160,7 +244,7 @@ type PriceListResponse struct {
 
 func (x *PriceListResponse) Reset() {
 	*x = PriceListResponse{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -172,7 +256,7 @@ func (x *PriceListResponse) String() string {
 func (*PriceListResponse) ProtoMessage() {}
 
 func (x *PriceListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -185,7 +269,7 @@ func (x *PriceListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceListResponse.ProtoReflect.Descriptor instead.
 func (*PriceListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PriceListResponse) GetPrices() []*Price {
@@ -201,14 +285,17 @@ type PriceSetRequest struct {
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The prices to set or remove. Required.
-	Prices        []*Price `protobuf:"bytes,2,rep,name=prices,proto3" json:"prices,omitempty"`
+	Prices []*Price `protobuf:"bytes,2,rep,name=prices,proto3" json:"prices,omitempty"`
+	// The time from which the prices apply, in RFC 3339. They replace all entries from that time on. If it is empty, the
+	// prices take effect now, and future entries remain. It needs log version 6.
+	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PriceSetRequest) Reset() {
 	*x = PriceSetRequest{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -220,7 +307,7 @@ func (x *PriceSetRequest) String() string {
 func (*PriceSetRequest) ProtoMessage() {}
 
 func (x *PriceSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -233,7 +320,7 @@ func (x *PriceSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceSetRequest.ProtoReflect.Descriptor instead.
 func (*PriceSetRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PriceSetRequest) GetTenant() string {
@@ -250,6 +337,13 @@ func (x *PriceSetRequest) GetPrices() []*Price {
 	return nil
 }
 
+func (x *PriceSetRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
 // PriceSetResponse is the response from `Prices.PriceSet`.
 type PriceSetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -259,7 +353,7 @@ type PriceSetResponse struct {
 
 func (x *PriceSetResponse) Reset() {
 	*x = PriceSetResponse{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -271,7 +365,7 @@ func (x *PriceSetResponse) String() string {
 func (*PriceSetResponse) ProtoMessage() {}
 
 func (x *PriceSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -284,32 +378,584 @@ func (x *PriceSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceSetResponse.ProtoReflect.Descriptor instead.
 func (*PriceSetResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{5}
+}
+
+// Product is something that the customer bought. One seat of a product is one seat of each of its features. The tenant,
+// vendor, server and name together identify a product.
+type Product struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Set only in responses.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor of the features. Required.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The third-party license server, if purchases on several servers must be told apart.
+	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	// The name of the product, which may contain spaces. Required.
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// The features. A feature belongs to at most one product of a vendor and server. Required.
+	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	// The renewal date, such as "2027-03-31". In a request, an empty date leaves the stored date unchanged.
+	Renewal string `protobuf:"bytes,6,opt,name=renewal,proto3" json:"renewal,omitempty"`
+	// The current number of seats. In a request, an absent number leaves the stored seats unchanged.
+	Seats *int32 `protobuf:"varint,7,opt,name=seats,proto3,oneof" json:"seats,omitempty"`
+	// The current price of one seat for one year. In a request, an absent price leaves the stored price unchanged.
+	Price *float64 `protobuf:"fixed64,8,opt,name=price,proto3,oneof" json:"price,omitempty"`
+	// The past, current and future seat counts, oldest first. Set only in responses.
+	SeatHistory []*DatedValue `protobuf:"bytes,9,rep,name=seat_history,json=seatHistory,proto3" json:"seat_history,omitempty"`
+	// The past, current and future prices, oldest first. Set only in responses.
+	PriceHistory  []*DatedValue `protobuf:"bytes,10,rep,name=price_history,json=priceHistory,proto3" json:"price_history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Product) Reset() {
+	*x = Product{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Product) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Product) ProtoMessage() {}
+
+func (x *Product) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Product.ProtoReflect.Descriptor instead.
+func (*Product) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Product) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Product) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *Product) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *Product) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Product) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+func (x *Product) GetRenewal() string {
+	if x != nil {
+		return x.Renewal
+	}
+	return ""
+}
+
+func (x *Product) GetSeats() int32 {
+	if x != nil && x.Seats != nil {
+		return *x.Seats
+	}
+	return 0
+}
+
+func (x *Product) GetPrice() float64 {
+	if x != nil && x.Price != nil {
+		return *x.Price
+	}
+	return 0
+}
+
+func (x *Product) GetSeatHistory() []*DatedValue {
+	if x != nil {
+		return x.SeatHistory
+	}
+	return nil
+}
+
+func (x *Product) GetPriceHistory() []*DatedValue {
+	if x != nil {
+		return x.PriceHistory
+	}
+	return nil
+}
+
+// ProductListRequest is the request for `Prices.ProductList`.
+type ProductListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductListRequest) Reset() {
+	*x = ProductListRequest{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductListRequest) ProtoMessage() {}
+
+func (x *ProductListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductListRequest.ProtoReflect.Descriptor instead.
+func (*ProductListRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ProductListRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+// ProductListResponse is the response from `Prices.ProductList`.
+type ProductListResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The products, sorted by tenant, vendor, server and name.
+	Products      []*Product `protobuf:"bytes,1,rep,name=products,proto3" json:"products,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductListResponse) Reset() {
+	*x = ProductListResponse{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductListResponse) ProtoMessage() {}
+
+func (x *ProductListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductListResponse.ProtoReflect.Descriptor instead.
+func (*ProductListResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ProductListResponse) GetProducts() []*Product {
+	if x != nil {
+		return x.Products
+	}
+	return nil
+}
+
+// ProductSetRequest is the request for `Prices.ProductSet`.
+type ProductSetRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The products to add or update. Required.
+	Products []*Product `protobuf:"bytes,2,rep,name=products,proto3" json:"products,omitempty"`
+	// The time from which the seats and prices apply, in RFC 3339. They replace all entries from that time on. If it is
+	// empty, they take effect now, and future entries remain.
+	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	// Validates the request and returns the changes, but stores nothing.
+	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductSetRequest) Reset() {
+	*x = ProductSetRequest{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductSetRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductSetRequest) ProtoMessage() {}
+
+func (x *ProductSetRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductSetRequest.ProtoReflect.Descriptor instead.
+func (*ProductSetRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ProductSetRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ProductSetRequest) GetProducts() []*Product {
+	if x != nil {
+		return x.Products
+	}
+	return nil
+}
+
+func (x *ProductSetRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ProductSetRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// ProductSetResponse is the response from `Prices.ProductSet`.
+type ProductSetResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One change for each product, in the order of the request.
+	Changes       []*ProductChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductSetResponse) Reset() {
+	*x = ProductSetResponse{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductSetResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductSetResponse) ProtoMessage() {}
+
+func (x *ProductSetResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductSetResponse.ProtoReflect.Descriptor instead.
+func (*ProductSetResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ProductSetResponse) GetChanges() []*ProductChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// ProductChange is the effect of a request on one product.
+type ProductChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The product after the request.
+	Product *Product `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
+	// The product before the request. Absent if the product is new.
+	Previous      *Product `protobuf:"bytes,2,opt,name=previous,proto3,oneof" json:"previous,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductChange) Reset() {
+	*x = ProductChange{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductChange) ProtoMessage() {}
+
+func (x *ProductChange) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductChange.ProtoReflect.Descriptor instead.
+func (*ProductChange) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ProductChange) GetProduct() *Product {
+	if x != nil {
+		return x.Product
+	}
+	return nil
+}
+
+func (x *ProductChange) GetPrevious() *Product {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+// ProductRemoveRequest is the request for `Prices.ProductRemove`.
+type ProductRemoveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor of the product. Required.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The server of the product. Empty selects the product that has no server.
+	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	// The name of the product. Required.
+	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRemoveRequest) Reset() {
+	*x = ProductRemoveRequest{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRemoveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRemoveRequest) ProtoMessage() {}
+
+func (x *ProductRemoveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRemoveRequest.ProtoReflect.Descriptor instead.
+func (*ProductRemoveRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ProductRemoveRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ProductRemoveRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ProductRemoveRequest) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ProductRemoveRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// ProductRemoveResponse is the response from `Prices.ProductRemove`.
+type ProductRemoveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductRemoveResponse) Reset() {
+	*x = ProductRemoveResponse{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductRemoveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductRemoveResponse) ProtoMessage() {}
+
+func (x *ProductRemoveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductRemoveResponse.ProtoReflect.Descriptor instead.
+func (*ProductRemoveResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{13}
 }
 
 var File_seatkeeper_v1_prices_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/prices.proto\x12\rseatkeeper.v1\"\x90\x01\n" +
+	"\x1aseatkeeper/v1/prices.proto\x12\rseatkeeper.v1\"\xdf\x01\n" +
 	"\x05Price\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x19\n" +
-	"\x05price\x18\x05 \x01(\x01H\x00R\x05price\x88\x01\x01B\b\n" +
-	"\x06_price\"*\n" +
+	"\x05price\x18\x05 \x01(\x01H\x00R\x05price\x88\x01\x01\x12\x18\n" +
+	"\avariant\x18\x06 \x01(\tR\avariant\x123\n" +
+	"\ahistory\x18\a \x03(\v2\x19.seatkeeper.v1.DatedValueR\ahistoryB\b\n" +
+	"\x06_price\"P\n" +
+	"\n" +
+	"DatedValue\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x18\n" +
+	"\acurrent\x18\x03 \x01(\bR\acurrent\"*\n" +
 	"\x10PriceListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"A\n" +
 	"\x11PriceListResponse\x12,\n" +
-	"\x06prices\x18\x01 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\"W\n" +
+	"\x06prices\x18\x01 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\"k\n" +
 	"\x0fPriceSetRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12,\n" +
-	"\x06prices\x18\x02 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\"\x12\n" +
-	"\x10PriceSetResponse2\xa5\x01\n" +
+	"\x06prices\x18\x02 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"\x12\n" +
+	"\x10PriceSetResponse\"\xe3\x02\n" +
+	"\aProduct\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06server\x18\x03 \x01(\tR\x06server\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1a\n" +
+	"\bfeatures\x18\x05 \x03(\tR\bfeatures\x12\x18\n" +
+	"\arenewal\x18\x06 \x01(\tR\arenewal\x12\x19\n" +
+	"\x05seats\x18\a \x01(\x05H\x00R\x05seats\x88\x01\x01\x12\x19\n" +
+	"\x05price\x18\b \x01(\x01H\x01R\x05price\x88\x01\x01\x12<\n" +
+	"\fseat_history\x18\t \x03(\v2\x19.seatkeeper.v1.DatedValueR\vseatHistory\x12>\n" +
+	"\rprice_history\x18\n" +
+	" \x03(\v2\x19.seatkeeper.v1.DatedValueR\fpriceHistoryB\b\n" +
+	"\x06_seatsB\b\n" +
+	"\x06_price\",\n" +
+	"\x12ProductListRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"I\n" +
+	"\x13ProductListResponse\x122\n" +
+	"\bproducts\x18\x01 \x03(\v2\x16.seatkeeper.v1.ProductR\bproducts\"\x8c\x01\n" +
+	"\x11ProductSetRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x122\n" +
+	"\bproducts\x18\x02 \x03(\v2\x16.seatkeeper.v1.ProductR\bproducts\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"L\n" +
+	"\x12ProductSetResponse\x126\n" +
+	"\achanges\x18\x01 \x03(\v2\x1c.seatkeeper.v1.ProductChangeR\achanges\"\x87\x01\n" +
+	"\rProductChange\x120\n" +
+	"\aproduct\x18\x01 \x01(\v2\x16.seatkeeper.v1.ProductR\aproduct\x127\n" +
+	"\bprevious\x18\x02 \x01(\v2\x16.seatkeeper.v1.ProductH\x00R\bprevious\x88\x01\x01B\v\n" +
+	"\t_previous\"r\n" +
+	"\x14ProductRemoveRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06server\x18\x03 \x01(\tR\x06server\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\"\x17\n" +
+	"\x15ProductRemoveResponse2\xaa\x03\n" +
 	"\x06Prices\x12N\n" +
 	"\tPriceList\x12\x1f.seatkeeper.v1.PriceListRequest\x1a .seatkeeper.v1.PriceListResponse\x12K\n" +
-	"\bPriceSet\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\bPriceSet\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12T\n" +
+	"\vProductList\x12!.seatkeeper.v1.ProductListRequest\x1a\".seatkeeper.v1.ProductListResponse\x12Q\n" +
+	"\n" +
+	"ProductSet\x12 .seatkeeper.v1.ProductSetRequest\x1a!.seatkeeper.v1.ProductSetResponse\x12Z\n" +
+	"\rProductRemove\x12#.seatkeeper.v1.ProductRemoveRequest\x1a$.seatkeeper.v1.ProductRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_prices_proto_rawDescOnce sync.Once
@@ -323,26 +969,49 @@ func file_seatkeeper_v1_prices_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_prices_proto_rawDescData
 }
 
-var file_seatkeeper_v1_prices_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_seatkeeper_v1_prices_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_seatkeeper_v1_prices_proto_goTypes = []any{
-	(*Price)(nil),             // 0: seatkeeper.v1.Price
-	(*PriceListRequest)(nil),  // 1: seatkeeper.v1.PriceListRequest
-	(*PriceListResponse)(nil), // 2: seatkeeper.v1.PriceListResponse
-	(*PriceSetRequest)(nil),   // 3: seatkeeper.v1.PriceSetRequest
-	(*PriceSetResponse)(nil),  // 4: seatkeeper.v1.PriceSetResponse
+	(*Price)(nil),                 // 0: seatkeeper.v1.Price
+	(*DatedValue)(nil),            // 1: seatkeeper.v1.DatedValue
+	(*PriceListRequest)(nil),      // 2: seatkeeper.v1.PriceListRequest
+	(*PriceListResponse)(nil),     // 3: seatkeeper.v1.PriceListResponse
+	(*PriceSetRequest)(nil),       // 4: seatkeeper.v1.PriceSetRequest
+	(*PriceSetResponse)(nil),      // 5: seatkeeper.v1.PriceSetResponse
+	(*Product)(nil),               // 6: seatkeeper.v1.Product
+	(*ProductListRequest)(nil),    // 7: seatkeeper.v1.ProductListRequest
+	(*ProductListResponse)(nil),   // 8: seatkeeper.v1.ProductListResponse
+	(*ProductSetRequest)(nil),     // 9: seatkeeper.v1.ProductSetRequest
+	(*ProductSetResponse)(nil),    // 10: seatkeeper.v1.ProductSetResponse
+	(*ProductChange)(nil),         // 11: seatkeeper.v1.ProductChange
+	(*ProductRemoveRequest)(nil),  // 12: seatkeeper.v1.ProductRemoveRequest
+	(*ProductRemoveResponse)(nil), // 13: seatkeeper.v1.ProductRemoveResponse
 }
 var file_seatkeeper_v1_prices_proto_depIdxs = []int32{
-	0, // 0: seatkeeper.v1.PriceListResponse.prices:type_name -> seatkeeper.v1.Price
-	0, // 1: seatkeeper.v1.PriceSetRequest.prices:type_name -> seatkeeper.v1.Price
-	1, // 2: seatkeeper.v1.Prices.PriceList:input_type -> seatkeeper.v1.PriceListRequest
-	3, // 3: seatkeeper.v1.Prices.PriceSet:input_type -> seatkeeper.v1.PriceSetRequest
-	2, // 4: seatkeeper.v1.Prices.PriceList:output_type -> seatkeeper.v1.PriceListResponse
-	4, // 5: seatkeeper.v1.Prices.PriceSet:output_type -> seatkeeper.v1.PriceSetResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	1,  // 0: seatkeeper.v1.Price.history:type_name -> seatkeeper.v1.DatedValue
+	0,  // 1: seatkeeper.v1.PriceListResponse.prices:type_name -> seatkeeper.v1.Price
+	0,  // 2: seatkeeper.v1.PriceSetRequest.prices:type_name -> seatkeeper.v1.Price
+	1,  // 3: seatkeeper.v1.Product.seat_history:type_name -> seatkeeper.v1.DatedValue
+	1,  // 4: seatkeeper.v1.Product.price_history:type_name -> seatkeeper.v1.DatedValue
+	6,  // 5: seatkeeper.v1.ProductListResponse.products:type_name -> seatkeeper.v1.Product
+	6,  // 6: seatkeeper.v1.ProductSetRequest.products:type_name -> seatkeeper.v1.Product
+	11, // 7: seatkeeper.v1.ProductSetResponse.changes:type_name -> seatkeeper.v1.ProductChange
+	6,  // 8: seatkeeper.v1.ProductChange.product:type_name -> seatkeeper.v1.Product
+	6,  // 9: seatkeeper.v1.ProductChange.previous:type_name -> seatkeeper.v1.Product
+	2,  // 10: seatkeeper.v1.Prices.PriceList:input_type -> seatkeeper.v1.PriceListRequest
+	4,  // 11: seatkeeper.v1.Prices.PriceSet:input_type -> seatkeeper.v1.PriceSetRequest
+	7,  // 12: seatkeeper.v1.Prices.ProductList:input_type -> seatkeeper.v1.ProductListRequest
+	9,  // 13: seatkeeper.v1.Prices.ProductSet:input_type -> seatkeeper.v1.ProductSetRequest
+	12, // 14: seatkeeper.v1.Prices.ProductRemove:input_type -> seatkeeper.v1.ProductRemoveRequest
+	3,  // 15: seatkeeper.v1.Prices.PriceList:output_type -> seatkeeper.v1.PriceListResponse
+	5,  // 16: seatkeeper.v1.Prices.PriceSet:output_type -> seatkeeper.v1.PriceSetResponse
+	8,  // 17: seatkeeper.v1.Prices.ProductList:output_type -> seatkeeper.v1.ProductListResponse
+	10, // 18: seatkeeper.v1.Prices.ProductSet:output_type -> seatkeeper.v1.ProductSetResponse
+	13, // 19: seatkeeper.v1.Prices.ProductRemove:output_type -> seatkeeper.v1.ProductRemoveResponse
+	15, // [15:20] is the sub-list for method output_type
+	10, // [10:15] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_prices_proto_init() }
@@ -351,13 +1020,15 @@ func file_seatkeeper_v1_prices_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_prices_proto_msgTypes[0].OneofWrappers = []any{}
+	file_seatkeeper_v1_prices_proto_msgTypes[6].OneofWrappers = []any{}
+	file_seatkeeper_v1_prices_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_prices_proto_rawDesc), len(file_seatkeeper_v1_prices_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,20 +19,29 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Prices_PriceList_FullMethodName = "/seatkeeper.v1.Prices/PriceList"
-	Prices_PriceSet_FullMethodName  = "/seatkeeper.v1.Prices/PriceSet"
+	Prices_PriceList_FullMethodName     = "/seatkeeper.v1.Prices/PriceList"
+	Prices_PriceSet_FullMethodName      = "/seatkeeper.v1.Prices/PriceSet"
+	Prices_ProductList_FullMethodName   = "/seatkeeper.v1.Prices/ProductList"
+	Prices_ProductSet_FullMethodName    = "/seatkeeper.v1.Prices/ProductSet"
+	Prices_ProductRemove_FullMethodName = "/seatkeeper.v1.Prices/ProductRemove"
 )
 
 // PricesClient is the client API for Prices service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Prices stores what seats cost, for the renewal report. Prices have no effect on licensing.
+// Prices stores what seats cost and which products were bought, for the renewal report. They have no effect on licensing.
 type PricesClient interface {
 	// PriceList lists the prices.
 	PriceList(ctx context.Context, in *PriceListRequest, opts ...grpc.CallOption) (*PriceListResponse, error)
 	// PriceSet sets or removes prices, and leaves all other prices unchanged. Either all changes are made or none is.
 	PriceSet(ctx context.Context, in *PriceSetRequest, opts ...grpc.CallOption) (*PriceSetResponse, error)
+	// ProductList lists the products.
+	ProductList(ctx context.Context, in *ProductListRequest, opts ...grpc.CallOption) (*ProductListResponse, error)
+	// ProductSet adds or updates products, and leaves all other products unchanged. Either all changes are made or none is.
+	ProductSet(ctx context.Context, in *ProductSetRequest, opts ...grpc.CallOption) (*ProductSetResponse, error)
+	// ProductRemove removes a product with its history. Removing a product that does not exist has no effect.
+	ProductRemove(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error)
 }
 
 type pricesClient struct {
@@ -63,16 +72,52 @@ func (c *pricesClient) PriceSet(ctx context.Context, in *PriceSetRequest, opts .
 	return out, nil
 }
 
+func (c *pricesClient) ProductList(ctx context.Context, in *ProductListRequest, opts ...grpc.CallOption) (*ProductListResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProductListResponse)
+	err := c.cc.Invoke(ctx, Prices_ProductList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pricesClient) ProductSet(ctx context.Context, in *ProductSetRequest, opts ...grpc.CallOption) (*ProductSetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProductSetResponse)
+	err := c.cc.Invoke(ctx, Prices_ProductSet_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pricesClient) ProductRemove(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProductRemoveResponse)
+	err := c.cc.Invoke(ctx, Prices_ProductRemove_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PricesServer is the server API for Prices service.
 // All implementations must embed UnimplementedPricesServer
 // for forward compatibility.
 //
-// Prices stores what seats cost, for the renewal report. Prices have no effect on licensing.
+// Prices stores what seats cost and which products were bought, for the renewal report. They have no effect on licensing.
 type PricesServer interface {
 	// PriceList lists the prices.
 	PriceList(context.Context, *PriceListRequest) (*PriceListResponse, error)
 	// PriceSet sets or removes prices, and leaves all other prices unchanged. Either all changes are made or none is.
 	PriceSet(context.Context, *PriceSetRequest) (*PriceSetResponse, error)
+	// ProductList lists the products.
+	ProductList(context.Context, *ProductListRequest) (*ProductListResponse, error)
+	// ProductSet adds or updates products, and leaves all other products unchanged. Either all changes are made or none is.
+	ProductSet(context.Context, *ProductSetRequest) (*ProductSetResponse, error)
+	// ProductRemove removes a product with its history. Removing a product that does not exist has no effect.
+	ProductRemove(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error)
 	mustEmbedUnimplementedPricesServer()
 }
 
@@ -88,6 +133,15 @@ func (UnimplementedPricesServer) PriceList(context.Context, *PriceListRequest) (
 }
 func (UnimplementedPricesServer) PriceSet(context.Context, *PriceSetRequest) (*PriceSetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PriceSet not implemented")
+}
+func (UnimplementedPricesServer) ProductList(context.Context, *ProductListRequest) (*ProductListResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProductList not implemented")
+}
+func (UnimplementedPricesServer) ProductSet(context.Context, *ProductSetRequest) (*ProductSetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProductSet not implemented")
+}
+func (UnimplementedPricesServer) ProductRemove(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProductRemove not implemented")
 }
 func (UnimplementedPricesServer) mustEmbedUnimplementedPricesServer() {}
 func (UnimplementedPricesServer) testEmbeddedByValue()                {}
@@ -146,6 +200,60 @@ func _Prices_PriceSet_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Prices_ProductList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProductListRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).ProductList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_ProductList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).ProductList(ctx, req.(*ProductListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Prices_ProductSet_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProductSetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).ProductSet(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_ProductSet_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).ProductSet(ctx, req.(*ProductSetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Prices_ProductRemove_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProductRemoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).ProductRemove(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_ProductRemove_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).ProductRemove(ctx, req.(*ProductRemoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Prices_ServiceDesc is the grpc.ServiceDesc for Prices service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -160,6 +268,18 @@ var Prices_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PriceSet",
 			Handler:    _Prices_PriceSet_Handler,
+		},
+		{
+			MethodName: "ProductList",
+			Handler:    _Prices_ProductList_Handler,
+		},
+		{
+			MethodName: "ProductSet",
+			Handler:    _Prices_ProductSet_Handler,
+		},
+		{
+			MethodName: "ProductRemove",
+			Handler:    _Prices_ProductRemove_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
