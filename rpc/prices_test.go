@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 func TestPricesAreSetListedAndRemoved(t *testing.T) {
@@ -63,4 +64,16 @@ func TestProductsAreSetListedAndRemoved(t *testing.T) {
 	if strings.Contains(listed(), "Design") {
 		t.Errorf("after the removal: %s", listed())
 	}
+}
+
+func TestProductsNeedLogVersion6(t *testing.T) {
+	node := newFakeNode(t)
+	node.ReadStale(func(ledger *lease.Ledger) {
+		if err := ledger.SetLogVersion(5); err != nil {
+			t.Error(err)
+		}
+	})
+	a := startAPI(t, node, nil)
+	got := a.post(t, "/v1/products", `{"dry_run":true,"products":[{"vendor":"acme","name":"A","features":["cad"]}]}`)
+	wantRefusal(t, got, http.StatusConflict, apierror.NotUpgraded, "log version 6")
 }

@@ -16,7 +16,7 @@ const currencyNames = "usd eur euro gbp chf jpy cny rmb cad aud nzd sek nok dkk 
 
 var (
 	// amount splits a cell into the text before a number, the number, and the text after it. "100,-" is a whole amount.
-	amount       = lazyregexp.New(`^([^\d.,]*(?:\pL\.)?) *([\d.,'’ ]*\d)(?:[.,][-–]{1,2})? *(\D*)$`)
+	amount       = lazyregexp.New(`^(\pL+\.|[^\d.,]*) *([\d.,'’ ]*\d)(?:[.,][-–]{1,2})? *(\D*)$`)
 	currencySign = lazyregexp.New(`^[a-z]{0,3}\p{Sc}$`)
 	// withPoint and withComma match a number that has that decimal separator. India groups by two digits.
 	withPoint = lazyregexp.New(`^(\d*|[1-9]\d{0,2}(?:[,'’ ]\d{3})+|[1-9]\d?(?:,\d\d)+,\d{3})(?:\.(\d+))?$`)
