@@ -39,6 +39,8 @@ type swaggerParameter struct {
 	Name, In string
 	Required bool    `json:"required"`
 	Body     *schema `json:"schema"`
+	// CollectionFormat is always "multi", a repeated query parameter, which is the default in OpenAPI 3.
+	CollectionFormat string
 }
 
 // usage records whether a message appears in requests, in responses or in both.
