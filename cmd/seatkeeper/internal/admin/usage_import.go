@@ -104,20 +104,20 @@ func importLogs(ctx context.Context, a *cli.App, o debuglog.Options, paths []str
 // warnOfImport names the lines that were left out, and the settings that the log appears to need.
 func warnOfImport(a *cli.App, s *debuglog.Summary, o *debuglog.Options) {
 	warn := func(format string, args ...any) { a.Warnf("%s", cli.Printable(fmt.Sprintf(format, args...))) }
-	again := "import again with --replace"
+	again := ", and import again with --replace"
 	if o.DryRun {
-		again = "import"
+		again = ""
 	}
 	for _, x := range s.Examples {
 		warn("%s:%d: not understood: %s", x.File, x.Line, x.Text)
 	}
 	if s.UnknownEncoding > 0 {
-		warn("the names in %s may be misspelled, because their code page is unknown: set --encoding, such as cp1251 or cp1252, and %s",
+		warn("the names in %s may be misspelled, because their code page is unknown: set --encoding, such as cp1251 or cp1252%s",
 			cli.Plural(s.UnknownEncoding, "line"), again)
 	}
 	for _, v := range s.Vendors {
 		if p := v.Parallel; p != nil {
-			warn("%s@%s had %d checkouts of %s at once, and each counts as a seat: if the server lets them share one, add --share %s=user+host, and %s",
+			warn("%s@%s had %d checkouts of %s at once, and each counts as a seat: if the server lets them share one, add --share %s=user+host%s",
 				p.User, p.Host, p.Sessions, p.Feature, v.Vendor, again)
 		}
 	}
@@ -129,7 +129,7 @@ func warnOfImport(a *cli.App, s *debuglog.Summary, o *debuglog.Options) {
 		warn("--share and --encoding do not change the periods that were imported before, unless you add --replace")
 	}
 	if s.NoGroups && all.Checkouts > 0 {
-		warn("the policy defines no groups, and users get their groups at the time of the import: to report by group, apply a policy with groups, and %s", again)
+		warn("the policy defines no groups, and users get their groups at the time of the import: to report by group, apply a policy with groups%s", again)
 	}
 }
 

@@ -175,7 +175,7 @@ func TestANodeThatHasLostAnImportSaysSo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, march)
-			empty := s.newStore(history.Retention{}) // has only what replaying the Raft log gives
+			empty := s.newStore(history.Retention{})    // has only what replaying the Raft log gives
 			must(s.store.Load().Inventory(t.Context())) // waits for the database
 			s.fetch(empty)
 			s.load(Options{}, monday, tuesday, later)
