@@ -406,9 +406,19 @@ func (ld *Ledger) ListBookings(tenant string, limit int) []Booking {
 // BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given one. The second
 // result is the number to pass for the next page, or 0 on the last page.
 func (ld *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
+	return ld.BookingsOfFeature(tenant, "", "", number, limit)
+}
+
+// BookingsOfFeature is like BookingsAfter, but returns only the bookings that hold seats or license tokens of a feature. An
+// empty vendor or feature matches all.
+func (ld *Ledger) BookingsOfFeature(tenant, vendor, feature string, number uint64, limit int) (out []Booking, last uint64) {
+	selected := func(pool poolSlot) bool {
+		return pool != 0 && selects(vendor, ld.pools.At(pool).Vendor) && selects(feature, ld.pools.At(pool).Feature)
+	}
+	holds := func(l BookedLine) bool { return selected(l.pool()) || selected(l.payer()) }
 	var slots []bookingSlot
 	ld.bookings.All(func(i bookingSlot, r **BookingRecord) bool {
-		if *r != nil && (*r).Number > number && selects(tenant, (*r).Tenant) {
+		if *r != nil && (*r).Number > number && selects(tenant, (*r).Tenant) && slices.ContainsFunc((*r).Lines, holds) {
 			slots = append(slots, i)
 		}
 		return true

@@ -29,6 +29,8 @@ type MirrorStatus struct {
 	ReportAge time.Duration
 	Stale     bool
 	Problems  []MirrorProblem
+	// NoReport is true while the mirror waits for its first report.
+	NoReport bool
 }
 
 // Mirrors returns the mirrors of a tenant, sorted by tenant and name. An empty tenant means all tenants.
@@ -36,10 +38,23 @@ func (ld *Ledger) Mirrors(tenant string) (list []MirrorStatus) {
 	for _, m := range ld.mirrors {
 		if tenant == "" || tenant == m.Tenant {
 			list = append(list, MirrorStatus{Tenant: m.Tenant, Name: m.Name, Running: ld.running(m), Overdue: ld.reportOverdue(m),
-				Silent: ld.Now().Sub(m.Seen), ReportAge: ld.Now().Sub(m.Reported.At), Stale: ld.outdated(m, m.Reported), Problems: m.Problems})
+				Silent: ld.Now().Sub(m.Seen), ReportAge: ld.Now().Sub(m.Reported.At), Stale: ld.outdated(m, m.Reported), Problems: m.Problems,
+				NoReport: m.Reported.Date == 0 && !m.Legacy})
 		}
 	}
 	return ld.withLegacyMirrors(list, tenant)
+}
+
+// MirroredServers returns the sorted names of the servers in a mirror's reports, and the number of their pools.
+func (ld *Ledger) MirroredServers(tenant, mirror string) (servers []string, pools int) {
+	named := map[string]bool{}
+	for _, slot := range ld.external.pools[mirrorKey{tenant, mirror}] {
+		pools++
+		if server := ld.externalPoolAt(slot).Server; server != "" {
+			named[server] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(named)), pools
 }
 
 // ExternalPoolState is what a mirror process must know about a pool to send only differences.

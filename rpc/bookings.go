@@ -180,9 +180,14 @@ func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest
 	if err != nil {
 		return nil, err
 	}
+	if err := decode.CheckNames("feature", r.GetFeature(), "vendor", r.GetVendor()); err != nil {
+		return nil, err
+	}
 	var list []lease.Booking
 	var last uint64
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) { list, last = b.BookingsAfter(r.GetTenant(), after, pageOf(r.GetLimit())) })
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
+		list, last = b.BookingsOfFeature(r.GetTenant(), r.GetVendor(), r.GetFeature(), after, pageOf(r.GetLimit()))
+	})
 	if err != nil {
 		return nil, err
 	}

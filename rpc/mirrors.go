@@ -30,22 +30,30 @@ func (h *mirrorService) MirrorList(ctx context.Context, r *pb.MirrorListRequest)
 	if _, err := decode.Tenant(r); err != nil {
 		return nil, err
 	}
-	var list []lease.MirrorStatus
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { list = b.Mirrors(r.GetTenant()) }); err != nil {
+	response := &pb.MirrorListResponse{}
+	_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { response.Mirrors = mirrorMessages(b, r.GetTenant()) })
+	if err != nil {
 		return nil, err
 	}
-	response := &pb.MirrorListResponse{}
-	for _, m := range list {
-		response.Mirrors = append(response.Mirrors, &pb.MirrorStatus{
+	return response, nil
+}
+
+func mirrorMessages(b *lease.Ledger, tenant string) (list []*pb.MirrorStatus) {
+	for _, m := range b.Mirrors(tenant) {
+		servers, pools := b.MirroredServers(m.Tenant, m.Name)
+		list = append(list, &pb.MirrorStatus{
 			Tenant:      m.Tenant,
 			Name:        m.Name,
 			Running:     m.Running,
 			Overdue:     m.Overdue,
 			ReportAgeMs: ageMillis(m.ReportAge),
 			Stale:       m.Stale,
+			NoReport:    m.NoReport,
+			Pools:       uint32(pools),
+			Servers:     servers,
 		})
 	}
-	return response, nil
+	return list
 }
 
 func (h *mirrorService) MirrorClaim(ctx context.Context, r *pb.MirrorClaimRequest) (*pb.MirrorClaimResponse, error) {

@@ -70,8 +70,10 @@ func (r *Reader) Stale() bool {
 
 // Start returns when the history of a filter begins: when the cluster started, or earlier if a debug log covers that time.
 // It returns 0 if the start is unknown.
-func (r *Reader) Start(f *Filter) lease.Date {
-	if logged := r.logs.matching(f).periods(); len(logged) > 0 {
+func (r *Reader) Start(f *Filter) lease.Date { return r.startWith(r.logs.matching(f).periods()) }
+
+func (r *Reader) startWith(logged Ranges) lease.Date {
+	if len(logged) > 0 {
 		return min(r.Started, logged[0].After.edge())
 	}
 	return r.Started
@@ -146,11 +148,15 @@ func (c *Coverage) Add(gaps ...Gap) {
 
 // coverage returns the Coverage of a period without the gaps in the cluster's own records.
 func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error) {
-	start := r.Start(f)
+	logged, err := r.loggedFor(f)
+	if err != nil {
+		return c, err
+	}
+	start := r.startWith(logged)
 	if from != 0 && from < start {
 		c.Add(Gap{From: from, To: min(to, start), Reason: NotStarted})
 	}
-	for _, x := range r.logs.matching(f).periods().Lacking(Dates(max(from, start), min(to, r.Started))) {
+	for _, x := range logged.Lacking(Dates(max(from, start), min(to, r.Started))) {
 		g := Gap{Reason: NotLogged}
 		g.From, g.To = x.Span()
 		c.Add(g)

@@ -55,7 +55,9 @@ func (s *Service) Concurrency(ctx context.Context, req *pb.ConcurrencyRequest) (
 		for k, l := range chart.lines {
 			gaps, gapsErr := r.externalGapsOf(c, k)
 			l.stale = staleTime(gaps)
-			err = cmp.Or(err, gapsErr)
+			logged, loggedErr := r.LoggedTime(k.tenant, k.vendor, k.feature)
+			l.unobserved = chart.unobserved(l, logged)
+			err = cmp.Or(err, gapsErr, loggedErr)
 		}
 		answer.Points = chart.points()
 		return err
@@ -85,7 +87,9 @@ func stepOf(req *pb.ConcurrencyRequest) (calendarUnit, *time.Location, error) {
 // chart adds up the pieces of a concurrency report.
 type chart struct {
 	edges     []lease.Date
-	known     []int64 // the milliseconds of each step that have data
+	known     []int64        // the milliseconds of each step that have data
+	covered   history.Ranges // the time of the pieces
+	unserved  history.Ranges // the time in which the cluster did not serve, so that only debug logs have data
 	lines     map[featureKey]*line
 	drawn     int // the number of lines that have steps
 	byVersion bool
@@ -96,6 +100,8 @@ type line struct {
 	steps    []step // nil until the feature is used
 	capacity capacityHistory
 	stale    history.Ranges // when a mirror had no current report about the feature
+	// unobserved is the time without data about this feature, even if other features have some.
+	unobserved history.Ranges
 }
 
 type step struct{ peak, charged, denials int64 }
@@ -108,7 +114,50 @@ func (c *chart) stepAt(date lease.Date) int {
 	return -1
 }
 
+// unobserved returns the time in which neither the cluster nor a debug log saw the use of a feature. A feature of a third-party
+// server is seen by the cluster only while a mirror reports its seats.
+func (c *chart) unobserved(l *line, logged history.Ranges) (unknown history.Ranges) {
+	unseen := c.unserved
+	if len(logged) > 0 {
+		var mirrored history.Ranges
+		for _, p := range l.capacity {
+			mirrored = mirrored.With(history.Dates(p.from, p.to))
+		}
+		for _, r := range mirrored.Lacking(history.Dates(c.edges[0], c.edges[len(c.edges)-1])) {
+			unseen = unseen.With(r)
+		}
+	}
+	for _, r := range unseen {
+		unknown = append(unknown, logged.Lacking(r)...)
+	}
+	return unknown
+}
+
+// knownOf returns how many milliseconds of a step have data about a feature.
+func (c *chart) knownOf(l *line, i int) int64 {
+	if len(l.unobserved) == 0 {
+		return c.known[i]
+	}
+	var known int64
+	for _, r := range c.covered.Within(history.Dates(c.edges[i], c.edges[i+1])) {
+		for _, observed := range l.unobserved.Lacking(r) {
+			from, to := observed.Span()
+			known += int64(to - from)
+		}
+	}
+	if known == 0 && l.steps[i] != (step{}) { // an old history can have use without capacities
+		return c.known[i]
+	}
+	return min(known, c.known[i])
+}
+
 func (c *chart) add(p *history.Piece) error {
+	c.covered = c.covered.With(history.Dates(p.From(), p.To()))
+	for _, g := range p.Gaps {
+		if g.Reason == history.NotStarted || g.Reason == history.Outage {
+			c.unserved = c.unserved.With(history.Dates(g.From, g.To))
+		}
+	}
 	to := make([]int, len(p.Edges)-1) // the chart's step for each step of the piece
 	for i := range to {
 		to[i] = c.stepAt(max(p.Edges[i], min(c.edges[0], p.Edges[i+1]-1)))
@@ -154,8 +203,9 @@ func (c *chart) points() (points []*pb.ConcurrencyPoint) {
 	for _, k := range slices.SortedFunc(maps.Keys(c.lines), featureKey.compare) {
 		l := c.lines[k]
 		for i, x := range l.steps {
+			known := c.knownOf(l, i)
 			p := &pb.ConcurrencyPoint{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, Start: decode.FormatDate(c.edges[i]),
-				Peak: int32(x.peak), Mean: float64(x.charged) / float64(max(c.known[i], 1)), Denials: uint32(x.denials), NoData: c.known[i] == 0}
+				Peak: int32(x.peak), Mean: float64(x.charged) / float64(max(known, 1)), Denials: uint32(x.denials), NoData: known == 0}
 			if x.peak == 0 && l.stale != nil && len(l.stale.Lacking(history.Dates(c.edges[i], c.edges[i+1]))) == 0 {
 				p.NoData = true
 			}

@@ -16,7 +16,7 @@ import (
 )
 
 // sections are the parts of the dashboard, by their address.
-var sections = []string{"overview", "allocations", "waiting", "denials", "usage", "renewal", "user", "licences", "policy", "cluster", "tokens"}
+var sections = []string{"overview", "leases", "queue", "denials", "usage", "renewal", "user", "licenses", "mirrors", "policy", "cluster", "tokens"}
 
 // An administrator's day in the browser, on a follower of a real cluster.
 func TestDashboardChangesTheCluster(t *testing.T) {
@@ -60,7 +60,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 	p.run("all seats of a user", func(*testing.T) { testConsoleAllSeats(p) })
 	p.run("usage", func(t *testing.T) { testConsoleUsage(t, p) })
 	p.run("a booking is cancelled", func(*testing.T) {
-		p.open("waiting")
+		p.open("queue")
 		p.press("Cancel booking ci/nightly#7")
 		p.agree("cancel")
 		p.see(".empty", "No bookings")
@@ -112,7 +112,7 @@ func (s *story) cadLicense(t *testing.T, id, tenant, dates string) string {
 
 func (p *page) dropFile(text string) {
 	p.t.Helper()
-	p.open("licences")
+	p.open("licenses")
 	p.script(`const dataTransfer = new DataTransfer(); dataTransfer.items.add(new File([%s], 'new.lic'));
 		document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }))`, quoteJS(text))
 }
@@ -191,7 +191,7 @@ func testConsoleDenials(t *testing.T, p *page) {
 }
 
 func testConsoleAllSeats(p *page) {
-	p.open("allocations")
+	p.open("leases")
 	p.see(".head", "6 leases, 4 seats, 3 users")
 	p.fill("search", "jurgen\tcad")
 	p.see(".head", "3 leases, 1 seat")
@@ -253,7 +253,7 @@ func testConsoleTokens(p *page) {
 	p.fill("token", secret)
 	p.press("Sign in")
 	p.see("#source", "signed in as client")
-	for _, section := range []string{"allocations", "waiting", "denials", "usage", "renewal", "licences", "policy", "tokens"} {
+	for _, section := range []string{"leases", "queue", "denials", "usage", "renewal", "licenses", "mirrors", "policy", "tokens"} {
 		p.open(section)
 		p.see(".empty:not(.error)", "The client role cannot view")
 	}

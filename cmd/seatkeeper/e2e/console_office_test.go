@@ -197,7 +197,7 @@ func testOfficeOverview(p *page) {
 }
 
 func testOfficeAllocations(p *page) {
-	p.open("allocations")
+	p.open("leases")
 	p.run("loans and overdrafts are named", func(*testing.T) {
 		p.see("td[data-label=State]", "borrowed until 2020-12-28")
 		p.see("td[data-label=Seats]", "1 overdraft")

@@ -30,7 +30,8 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	t.Helper()
 	all := map[string]proto.Message{"/v1/whoami": &pb.WhoAmIResponse{}, "/v1/notes": &pb.NoteListResponse{}, "/v1/tenants": &pb.TenantListResponse{},
 		"/v1/denials": &pb.DenialsResponse{}, "/v1/usage/concurrency": &pb.ConcurrencyResponse{},
-		"/v1/queue": &pb.QueueListResponse{}, "/v1/bookings": &pb.BookingListResponse{}}
+		"/v1/queue": &pb.QueueListResponse{}, "/v1/bookings": &pb.BookingListResponse{},
+		"/v1/mirrors": &pb.MirrorListResponse{}, "/v1/debug-logs": &pb.DebugLogListResponse{}}
 	maps.Copy(all, answers)
 	api := http.NewServeMux()
 	for path, answer := range all {
@@ -60,7 +61,7 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 		"/v1/kill":   &pb.KillResponse{Killed: []*pb.LeaseEntry{revoked}},
 	})
 	defer p.leave()
-	p.do(chromedp.Navigate(ui + "#allocations"))
+	p.do(chromedp.Navigate(ui + "#leases"))
 	p.see("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.see("#kill", "3 sessions share this seat, and all of them will lose it. The seat is freed immediately")
@@ -95,8 +96,8 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	for text, to := range map[string]string{
 		"cad of tenant acme: no seats available":                                        "#feature?name=cad&tenant=acme",
 		"cad of tenant default: no seats available":                                     "#feature?name=cad",
-		"cad 1.0 of tenant acme: license expires in 11 days (valid through 2026-12-31)": "#licences",
-		"mesh of tenant default: all seats are reserved":                                "#waiting",
+		"cad 1.0 of tenant acme: license expires in 11 days (valid through 2026-12-31)": "#licenses",
+		"mesh of tenant default: all seats are reserved":                                "#queue",
 		"solver of tenant default: all seats are reserved":                              "#policy",
 	} {
 		p.see(`.findings a[href="`+to+`"]`, text)
@@ -104,7 +105,7 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	p.see("td.ends", "2026-12-31")
 	p.screenshot("tenants-overview")
 
-	p.do(chromedp.Navigate(ui + "#allocations"))
+	p.do(chromedp.Navigate(ui + "#leases"))
 	p.see("td.tenant", "acme")
 	p.waitFor("every column in sight", `(() => { const s = document.querySelector('.scroll'); return s.scrollWidth <= s.clientWidth; })()`)
 	p.screenshot("tenants-allocations")
@@ -165,10 +166,10 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 	}, func() {
 		p.see(".findings", "cad: all seats are reserved on 27000@lic1 or kept as headroom")
 		p.see(`td[data-label="Expires"]`, "unknown")
-		p.open("waiting")
+		p.open("queue")
 		p.see("tbody tr:nth-child(2)", "27000@lic1")
 		p.see(`td[data-label="Times out in"]`, "–")
-		p.open("allocations")
+		p.open("leases")
 		p.see(`td[data-label="Since"]`, "unknown")
 		p.press("Revoke mesh")
 		p.see("#kill", "ann checked out mesh on 27000@lic1. Remove it there")

@@ -132,8 +132,8 @@ func testUserPage(t *testing.T, p *page, s *story) {
 	p.cell("Queue", "paint", "Position", "1")
 
 	p.open("user")
-	p.fill("name", "ann")
-	p.press("Show")
+	p.fill("search", "ann")
+	p.press("Open the page of the user")
 	p.see("[aria-label='Current leases'] .head", "2 leases")
 	p.see(".empty", "No requests are waiting")
 }

@@ -57,7 +57,7 @@ func TestDashboardUnderASubpath(t *testing.T) {
 		return nil
 	})
 	const signedOut = `document.getElementById('door')?.open`
-	p.do(chromedp.Navigate(proxy.URL + "/licenses/ui/#allocations"))
+	p.do(chromedp.Navigate(proxy.URL + "/licenses/ui/#leases"))
 	p.waitFor("the sign-in dialog", signedOut)
 	p.do(chromedp.Click(chromedp.ID("provider")))
 	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)

@@ -79,7 +79,7 @@ func TestDashboardKeepsItsConnection(t *testing.T) {
 	server.Start()
 	t.Cleanup(server.Close)
 	defer p.leave()
-	ui := server.URL + "/ui/#waiting"
+	ui := server.URL + "/ui/#queue"
 	p.do(chromedp.Navigate(ui))
 	p.see("#link", "Live")
 

@@ -170,7 +170,7 @@ func testHostileNames(t *testing.T, p *page, s *story) {
 	for _, name := range hostile {
 		s.checkout(t, "cad", name, name)
 	}
-	p.do(chromedp.Navigate(eval[string](p, `location.origin + '/ui/#allocations'`)))
+	p.do(chromedp.Navigate(eval[string](p, `location.origin + '/ui/#leases'`)))
 	for _, name := range hostile {
 		// Signs that turn text around are shown as what they are.
 		name = strings.NewReplacer("\u202e", "\ufffd", "\u2066", "\ufffd").Replace(name)
@@ -192,7 +192,7 @@ func testConsoleSearch(t *testing.T, p *page) {
 	p.see(".empty", "No results")
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('search'); s.value = ''; const f = document.getElementById('feature'); f.value = 'mesh'; f.dispatchEvent(new Event('change')) })()`))
 	p.waitFor("two rows of mesh", `document.querySelectorAll('tbody tr').length === 2`)
-	if hash := eval[string](p, `location.hash`); hash != "#allocations?feature=mesh" {
+	if hash := eval[string](p, `location.hash`); hash != "#leases?feature=mesh" {
 		t.Errorf("the address ends with %s, want the filter in it", hash)
 	}
 }
@@ -320,7 +320,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 		}
 		return err
 	})
-	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui+"#waiting"))
+	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui+"#queue"))
 	p.see("[aria-label=Queue] tbody tr", "2 × mesh")
 	p.see("[aria-label=Bookings] tbody tr", "nightly-7")
 	for _, name := range []string{hostile[0], hostile[1], hostile[3]} {
@@ -393,7 +393,7 @@ func TestDashboardPagesTenThousandLeases(t *testing.T) {
 	defer p.leave()
 	s.crowd(t, "cad", many)
 	p.look(1360, 900, false)
-	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/#allocations"))
+	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/#leases"))
 	p.see(".card .head", "1–50 of 10,000")
 	testConsolePages(t, p)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 50 {

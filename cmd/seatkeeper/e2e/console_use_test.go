@@ -140,7 +140,7 @@ func TestDashboardByRole(t *testing.T) {
 		p.waitFor("the door", `document.getElementById('door').open && !localStorage.getItem('seatkeeper-token')`)
 	}
 
-	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/#allocations?search=ann"))
+	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/#leases?search=ann"))
 	p.waitFor("the door", `document.getElementById('door').open`)
 	p.screenshot("door")
 	p.namesAll("the door", 3)
@@ -194,7 +194,7 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 	defer p.leave()
 	s.checkout(t, "cad", "ann", "ws1")
 	serving := s.follower(t)
-	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#allocations"))
+	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#leases"))
 	p.see("tbody tr", "ann")
 	p.waitFor("colours while all is fresh", `getComputedStyle(document.getElementById('main')).filter === 'none'`)
 	var others []*dev.Node
@@ -255,7 +255,7 @@ func testConsolePages(t *testing.T, p *page) {
 	p.do(chromedp.Click("//button[text()='User']"))
 	p.do(chromedp.Click("//button[text()='User']"))
 	p.see("tbody tr:first-child", "user-9999") // of all leases, not of the page
-	p.open("allocations?page=3")
+	p.open("leases?page=3")
 	p.see(".card .head", "101–150 of 10,000")
 	p.look(360, 740, false)
 	p.script(`document.querySelector('.orders select').id = 'order'`)

@@ -54,7 +54,7 @@ func TestScreenshotsOfTheManual(t *testing.T) {
 	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
 	for _, page := range []struct{ url, file, shows string }{
 		{"overview", "overview", "solver: no seats available"},
-		{"allocations", "leases", "design-05"},
+		{"leases", "leases", "design-05"},
 		{"denials?days=7&only=true", "denials", "analysis-07"},
 		{"renewal", "renewal", label},
 		{"feature?name=cad&days=365", "feature", label},

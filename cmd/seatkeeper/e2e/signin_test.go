@@ -106,7 +106,7 @@ func TestAPersonSignsInOnceABrowserOnAnyNode(t *testing.T) {
 
 	var page string
 	for _, n := range s.Nodes { // two of them forward to the leader
-		page = "http://" + n.API + "/ui/#allocations?search=ann"
+		page = "http://" + n.API + "/ui/#leases?search=ann"
 		p.do(chromedp.Navigate(page))
 		signIn("zoë")
 		p.see("tbody tr", "ann")

@@ -23,6 +23,7 @@ import { renewal } from './renewal.js';
 import { feature } from './feature.js';
 import { user } from './user.js';
 import { licenses } from './licenses.js';
+import { mirrors, usesOtherServers } from './mirrors.js';
 import { policy } from './policy.js';
 import { cluster } from './cluster.js';
 import { tokens } from './tokens.js';
@@ -47,18 +48,25 @@ import { signIn, signOut } from './signin.js';
  */
 const SECTIONS = {
   overview: { title: 'Overview', make: overview },
-  allocations: { title: 'Leases', make: leases },
-  waiting: { title: 'Queue', make: queue },
+  leases: { title: 'Leases', make: leases },
+  queue: { title: 'Queue', make: queue },
   denials: { title: 'Denials', make: denials },
   usage: { title: 'Usage', make: usage },
   renewal: { title: 'Renewal', make: renewal },
   feature: { title: 'Feature', named: true, make: feature },
   user: { title: 'Users', named: true, make: user },
-  licences: { title: 'Licenses', make: licenses },
+  licenses: { title: 'Licenses', make: licenses },
+  mirrors: { title: 'Mirrors', make: mirrors },
   policy: { title: 'Policy', make: policy },
   cluster: { title: 'Cluster', make: cluster },
   tokens: { title: 'Access tokens', make: tokens },
 };
+
+/**
+ * ALIASES are other names of sections. The first three are in links that earlier releases created.
+ * @type {Record<string, string>}
+ */
+const ALIASES = { allocations: 'leases', waiting: 'queue', licences: 'licenses', users: 'user' };
 
 export class App {
   /** @type {Frame | undefined} */
@@ -71,6 +79,8 @@ export class App {
   #timer = 0;
   #visit = new AbortController();
   #denied = new Denied();
+  /** @type {boolean | undefined} whether the site has a mirror or a debug log; undefined until that is known */
+  #otherServers;
   #links = Object.fromEntries(Object.entries(SECTIONS).map(([name, { title }]) => [name, h('a', { href: `#${name}`, text: title })]));
   #signInDialog = signIn((value) => { token.set(value); location.reload(); });
   #tenants = /** @type {HTMLSelectElement} */ (byId('tenants'));
@@ -128,8 +138,24 @@ export class App {
   // isClient is true for an end user, who sees only their own denials and usage, and gets no advice for administrators.
   get isClient() { return this.frame.who.role === 'client'; }
 
-  // noLicense says that no license is installed, and how the user can change that.
+  // mirrored is true if the site uses third-party license servers, so that it needs no license of its own.
+  get mirrored() {
+    return this.status.pools.some((p) => p.external) || this.status.raised.some((a) => a.kind === 'mirror') || Boolean(this.#otherServers);
+  }
+
+  // empty is true if the site is known to have no pools, mirrors or debug logs.
+  get empty() { return !this.status.pools.length && this.#otherServers === false && !this.mirrored; }
+
+  // checkServers finds out whether a site without pools has a mirror or a debug log.
+  async checkServers() {
+    this.#otherServers = !this.status.pools.length && await usesOtherServers(this);
+    this.assess();
+  }
+
+  // noLicense explains why the site has no licenses or pools, and how the user can change that.
   get noLicense() {
+    if (this.mirrored) return `This site’s licenses are on third-party license servers.${this.may('GET /v1/mirrors') ? ' The Mirrors section shows their state.' : ''}`;
+    if (this.#otherServers === undefined) return '';
     const advice = this.may('POST /v1/licenses') ? 'Upload one on the Licenses page, or run: seatkeeper license apply FILE' : 'Ask an administrator to install one.';
     return `No license is installed. ${advice}`;
   }
@@ -156,7 +182,7 @@ export class App {
 
   // assess updates the alerts and draws the page.
   assess() {
-    this.findings = evaluate(this.frame, this.#denied.attempts);
+    this.findings = evaluate(this.frame, this.#denied.attempts, this.empty);
     this.redraw();
   }
 
@@ -191,6 +217,7 @@ export class App {
     this.assess();
     if (first) this.#route();
     if (resumed || licensed) this.#offerTenants();
+    if (resumed || licensed) this.checkServers();
     if (!resumed) return;
     if (!first && this.#view?.every) this.refresh();
     this.#links.tokens.hidden = !this.may('GET /v1/tokens');
@@ -215,7 +242,9 @@ export class App {
   // route shows the section named in the URL. The previous section keeps its state.
   #route() {
     if (!this.#frame || this.#stream.ended) return;
-    const [name, query] = location.hash.slice(1).split('?');
+    const [asked, query] = location.hash.slice(1).split('?');
+    const name = Object.hasOwn(ALIASES, asked) ? ALIASES[asked] : asked;
+    if (name !== asked) history.replaceState(null, '', location.hash.replace(asked, name));
     this.#section = Object.hasOwn(SECTIONS, name) ? name : 'overview';
     const { title, named, make } = SECTIONS[this.#section];
     const params = new URLSearchParams(query);
@@ -233,6 +262,7 @@ export class App {
       if (inside) main.focus({ preventScroll: true }); // the focused link has just been removed
       window.scrollTo(0, 0);
     }
+    if (name && name !== this.#section) report(`The dashboard has no section “${name.slice(0, 40)}”, so it shows Overview.`);
     const current = this.#links[this.#section];
     for (const a of Object.values(this.#links)) setAttr(a, 'aria-current', a === current && 'page');
     if (name === this.#section && !named) current.href = location.hash;
@@ -270,7 +300,7 @@ export class App {
     if (e.key !== '/' || typing || e.ctrlKey || e.metaKey || e.altKey) return;
     e.preventDefault();
     if (!document.getElementById('search')) {
-      history.pushState(null, '', this.#links.allocations.href);
+      history.pushState(null, '', this.#links.leases.href);
       this.#route();
     }
     const search = document.getElementById('search');

@@ -17,11 +17,22 @@ function describe({ from, to, denials_only: denialsOnly }) {
   return `no ${denialsOnly ? 'denial ' : ''}data ${from ? `from ${stamp(from)} to ${until}` : `before ${until}`}`;
 }
 
+/** @param {Api.HistoryGap[]} gaps */
+function describeAll(gaps) {
+  const more = gaps.length > LISTED ? `; and ${plural(gaps.length - LISTED, 'more gap')}` : '';
+  return gaps.slice(0, LISTED).map(describe).join('; ') + more;
+}
+
 /** incomplete says which periods a report lacks. It returns '' for a complete report. @param {Api.Coverage | null} [coverage] */
 export function incomplete(coverage) {
   const gaps = lacking(coverage);
-  const more = gaps.length > LISTED ? `; and ${plural(gaps.length - LISTED, 'more gap')}` : '';
-  return gaps.length ? `Incomplete: ${gaps.slice(0, LISTED).map(describe).join('; ')}${more}.` : '';
+  return gaps.length ? `Incomplete: ${describeAll(gaps)}.` : '';
+}
+
+/** notLogged says which periods before the cluster's start no debug log covers. @param {Api.Coverage | null} [coverage] */
+function notLogged(coverage) {
+  const gaps = coverage?.gaps.filter((g) => g.reason === 'not_logged') ?? [];
+  return gaps.length ? `Not covered by a debug log: ${describeAll(gaps)}.` : '';
 }
 
 /** lowerBound reports whether a mirrored server may have denied requests that a report lacks. @param {Api.Coverage | null} [coverage] */
@@ -64,18 +75,21 @@ export function coverageNotice() {
   const sampled = h('span', null, h('strong', { class: 'sample', text: 'Sample data' }), sample);
   const gaps = h('span', { class: 'incomplete' });
   const rounded = h('span', { text: 'Only daily totals remain of the oldest days, so the period is rounded to whole days in UTC.' });
+  const unlogged = h('span', { class: 'incomplete' });
   const mirrored = h('span');
-  const el = h('p', { class: 'coverage', hidden: true }, sampled, gaps, mirrored, rounded);
+  const el = h('p', { class: 'coverage', hidden: true }, sampled, gaps, unlogged, mirrored, rounded);
   /** @param {Api.Coverage | null} [coverage] */
   function set(coverage) {
     setText(sample, coverage?.sample_until && ` Usage before ${stamp(coverage.sample_until)} is generated.`);
     setText(gaps, incomplete(coverage));
+    setText(unlogged, notLogged(coverage));
+    unlogged.hidden = !unlogged.textContent;
     setText(mirrored, external(coverage));
     mirrored.hidden = !mirrored.textContent;
     sampled.hidden = !coverage?.sample_until;
     gaps.hidden = !gaps.textContent;
     rounded.hidden = !coverage?.rounded;
-    el.hidden = sampled.hidden && gaps.hidden && mirrored.hidden && rounded.hidden;
+    el.hidden = sampled.hidden && gaps.hidden && unlogged.hidden && mirrored.hidden && rounded.hidden;
   }
   return { el, set };
 }

@@ -1,4 +1,4 @@
-// The page of one feature shows its seats, its use over time, who holds and waits for seats, and who was denied.
+// The page of one feature shows its seats, its use over time, who holds, books and waits for seats, and who was denied.
 import { h, setText, card, heading } from './dom.js';
 import { joined } from './format.js';
 import { get } from './api.js';
@@ -12,7 +12,7 @@ import { AMOUNTS, figures, hasData } from './renewal.js';
 import { peaks } from './peaks.js';
 import { sums } from './sums.js';
 import { holders } from './leases.js';
-import { waiters } from './queue.js';
+import { bookings, waiters } from './queue.js';
 import { recentDenials } from './denials.js';
 /** @import { App, View } from './app.js' */
 /** @import { Filter } from './filters.js' */
@@ -52,11 +52,12 @@ export function feature(app, params) {
   const pays = h('p', { class: 'empty' });
   const held = holders(app, { ...subject, include_drawn: true }, (l) => l.feature !== name);
   const waiting = waiters(app, tenant, (place) => place.items.some((x) => x.feature === name || paidFor().includes(x.feature)));
+  const booked = bookings(app, subject);
   const [users, projects] = ['user', 'project'].map((by) => sums(app, { filter, grouping: () => by, period: days.params, most: TOP, brief: true }));
   const [overTime, renewal, denied] = [peaks(app, filter, days.params), renewalFigures(app, filter), recentDenials(app, filter)];
   const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
 
-  function poll() { held.load(); waiting.load(); }
+  function poll() { held.load(); booked.load(); waiting.load(); }
 
   function load() {
     toPlan.href = urlOf('usage', { feature: name, plan: multiTenant(app.status) ? featureKey(subject) : name, ...days.params() });
@@ -69,7 +70,7 @@ export function feature(app, params) {
     const pools = mine().filter((p) => p.feature === name);
     seats.table.set(pools);
     seats.legend.hidden = !pools.length;
-    setText(unlicensed, pools.length ? '' : 'No installed license includes this feature.');
+    setText(unlicensed, pools.length ? '' : 'No license or mirror currently provides this feature.');
     const others = paidFor();
     toPlan.hidden = !app.may('POST /v1/plan') || others.length > 0; // a pool that pays has no demand of its own
     if (pays.dataset.of === others.join()) return;
@@ -86,6 +87,7 @@ export function feature(app, params) {
       card('Peak concurrent use', null, overTime.el),
       card('Renewal figures', toPlan, renewal.el),
       card('Current leases', held.tools, held.el),
+      card('Bookings', null, booked.el),
       card('Queue', null, waiting.el),
       h('div', { class: 'pair' }, card('Top users', users.tools, users.el), card('Top projects', projects.tools, projects.el)),
       card('Recent denials', [denied.count, toDenials], denied.el, pays),

@@ -65,7 +65,7 @@ export function holders(app, subject, named) {
   const table = new Table('Leases', [{ ...feature, shown: (all) => all.some(named) }, ...rest], { key: (l) => l.id });
   const count = h('span', { class: 'muted' });
   const all = h('a', { text: 'All leases', hidden: true,
-    href: urlOf('allocations', { feature: subject.feature ?? '', search: subject.user ?? '', tenant: multiTenant(app.status) ? subject.tenant ?? '' : '' }) });
+    href: urlOf('leases', { feature: subject.feature ?? '', search: subject.user ?? '', tenant: multiTenant(app.status) ? subject.tenant ?? '' : '' }) });
   /** @param {Api.LeasesResponse} answer */
   function draw({ leases: found, totals }) {
     table.set(found);

@@ -74,7 +74,9 @@ export function dropZone(app) {
     try {
       await review(app, await encode(file));
     } catch (err) {
-      setText(wrong, `${file.name} cannot be applied: ${app.explain(err)}`);
+      const why = app.explain(err);
+      const trustHere = why.includes('seatkeeper license trust') && app.may('POST /v1/trusted-keys');
+      setText(wrong, `${file.name} cannot be applied: ${why}${trustHere ? '. You can also click “Trust a key…” above.' : ''}`);
     }
     input.value = ''; // so that the same file can be chosen again
   }

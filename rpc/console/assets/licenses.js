@@ -1,18 +1,21 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
-import { h, setText, card } from './dom.js';
+import { h, setText, card, facts } from './dom.js';
 import { byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
-import { get } from './api.js';
-import { ending, endsOf, tenantColumn, today } from './pools.js';
+import { get, post } from './api.js';
+import { ending, endsOf, multiTenant, sum, tenantColumn, today } from './pools.js';
 import { featurePage } from './pages.js';
-import { Table } from './table.js';
+import { Table, actionColumn } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
+import { confirm } from './dialog.js';
 import { dropZone } from './license-apply.js';
+import { trustButton } from './license-trust.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 /** @typedef {Api.LicenseFeature & {tenant: string, license: Api.License, level: string}} Line */
 
 const SHOWN = 500;
+const NAMED = 10; // the number of features that the removal dialog names
 
 /**
  * levelOf returns the severity of a license entry's expiry. An entry is highlighted only if the overview has an alert
@@ -25,6 +28,26 @@ function levelOf(status, tenant, line) {
     if (end) return ending(status, p, end).level;
   }
   return '';
+}
+
+/** @param {App} app @param {Api.License} license */
+function remove(app, license) {
+  const { id, vendor, tenant, features } = license;
+  const provides = (/** @type {Api.PoolStatus} */ p) => features.some((l) => l.feature === p.feature || p.packages.includes(l.feature));
+  const inUse = sum(app.status.pools.filter((p) => p.tenant === tenant && p.vendor === vendor && provides(p)), (p) => p.in_use);
+  const names = [...new Set(features.map((l) => l.feature))];
+  async function run() {
+    const { warnings } = await post('/v1/licenses/remove', { tenant, id, vendor });
+    return [`Removed license ${id} from ${vendor}`, ...warnings].join('; ');
+  }
+  confirm(app, { id: 'remove', title: `Remove license ${id}?`, yes: 'Remove license', danger: true, run },
+    facts({
+      Vendor: vendor,
+      Tenant: multiTenant(app.status, [license]) && tenant,
+      Features: names.slice(0, NAMED).join(', ') + (names.length > NAMED ? ` and ${number(names.length - NAMED)} more` : ''),
+      'In use': `${plural(inUse, 'seat')} of these features`,
+    }),
+    h('p', { class: 'muted', text: 'All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.' }));
 }
 
 /** @param {App} app @returns {Column<Line>[]} */
@@ -40,6 +63,7 @@ const columns = (app) => [
   { name: 'Serial', kind: 'name', text: (l) => l.serial },
   { name: 'License', kind: 'name', text: (l) => l.license.id },
   { name: 'Vendor', text: (l) => l.license.vendor },
+  actionColumn('Remove…', { shown: () => app.may('POST /v1/licenses/remove'), label: (l) => `Remove license ${l.license.id}`, run: (l) => remove(app, l.license) }),
 ];
 
 /** @param {App} app @returns {View} */
@@ -48,8 +72,15 @@ export function licenses(app) {
   const count = h('span', { class: 'muted' });
   const search = searchField('filter', 'Filter entries');
   const filters = new Filters({ 'Filter license entries': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/licenses', what: 'licenses', ask: (signal) => get('/v1/licenses', { tenant: app.tenant }, signal), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/licenses', what: 'licenses', ask, draw }, table.el);
   let ends = '';
+
+  /** @param {AbortSignal} signal */
+  async function ask(signal) {
+    const answer = await get('/v1/licenses', { tenant: app.tenant }, signal);
+    if (!answer.licenses.length) await app.checkServers();
+    return answer;
+  }
 
   /** @param {Api.LicenseListResponse} answer */
   function draw({ licenses: installed }) {
@@ -62,7 +93,8 @@ export function licenses(app) {
     return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '';
   }
   return {
-    parts: [card('Licenses', app.may('GET /v1/licenses') && [count, filters.el], app.may('POST /v1/licenses') && dropZone(app), list.el)],
+    parts: [card('Licenses', app.may('GET /v1/licenses') && [count, app.may('POST /v1/trusted-keys') && trustButton(app), filters.el],
+      app.may('POST /v1/licenses') && dropZone(app), list.el)],
     every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),

@@ -118,6 +118,6 @@ export function overview(app) {
     every: 30_000,
     show(params) { filters.restore(params); table.restore(params); query = search.value; },
     update() { top.update(); look.update(); drawPools(); },
-    load() { top.load(); app.notes.load(); app.past.recall(app); },
+    load() { top.load(); app.checkServers(); app.notes.load(); app.past.recall(app); },
   };
 }

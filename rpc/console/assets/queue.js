@@ -102,8 +102,8 @@ function cancelWaiting(app, p) {
   cancel(app, { ...p, id: p.books }, { 'Waiting for': items(p) }, 'The job loses its place in the queue. Its scheduler may request the booking again.');
 }
 
-/** @param {App} app */
-function bookings(app) {
+/** @param {App} app @param {{tenant: string, vendor?: string, feature?: string}} subject */
+export function bookings(app, subject) {
   /** @type {Table<Api.Booking>} */
   const table = new Table('Bookings', [
     /** @type {Column<Api.Booking>} */ (itemsColumn(app)),
@@ -123,12 +123,12 @@ function bookings(app) {
     table.set(answer.bookings.map((b) => ({ ...b, user: b.user || b.job?.user || '' })));
     return answer.bookings.length ? answer.next_page_token && 'There are more bookings. To see all, run: seatkeeper booking list' : 'No bookings.';
   }
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/bookings', { tenant: app.tenant, limit: MAX_ROWS, stale: app.frame.stale }, signal);
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/bookings', { ...subject, limit: MAX_ROWS, stale: app.frame.stale }, signal);
   return reader(app, { call: 'GET /v1/bookings', what: 'bookings', ask, draw }, table.el);
 }
 
 /** @param {App} app @returns {View} */
 export function queue(app) {
-  const [waiting, booked] = [waiters(app, app.tenant), bookings(app)];
+  const [waiting, booked] = [waiters(app, app.tenant), bookings(app, { tenant: app.tenant })];
   return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], every: 3000, load() { waiting.load(); booked.load(); } };
 }

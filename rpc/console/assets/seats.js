@@ -44,9 +44,10 @@ function staleness({ external }) {
 }
 
 /** reservedFor says why the reserved seats of a pool are withheld. @param {Api.PoolStatus} p */
-function reservedFor({ reserved_for: owned, external }) {
+function reservedFor({ reserved_for: owned, booked, external }) {
   return [
     ...owned.map((r) => `${r.seats} for ${r.who_type} ${r.who}`),
+    booked && `${booked} booked for jobs`,
     ...(external?.reservations ?? []).filter((r) => !r.who).map((r) => `${r.seats} for unknown owners`),
     external?.headroom && `headroom of ${external.headroom}`,
     external?.stale && 'all unused seats until the next report',
@@ -73,8 +74,8 @@ function columns(app, charted) {
       level: (p) => counted(p) && !free(p) && 'warn', detail: (p) => (unpaid(p) ? `limited by ${p.draw?.feature}` : '') },
     { name: 'Overdue', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
     { name: 'Queued', kind: 'num', by: 'queued', value: (p) => p.queued, text: (p) => unlessZero(p.queued) },
-    { name: 'Reserved', kind: 'num', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
-      hint: reservedFor },
+    { name: 'Reserved', kind: 'num stacked', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
+      detail: (p) => (p.booked && !charted ? `(${number(p.booked)} booked)` : ''), hint: reservedFor },
     { name: 'Today', kind: 'day', make: today, shown: () => charted },
     { name: 'Expires', kind: 'ends', by: 'ends', value: (p) => end(p).date, text: (p) => end(p).date, level: (p) => end(p).level,
       detail: (p) => end(p).text.replace(/^license /, '') },

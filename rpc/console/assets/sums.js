@@ -27,12 +27,15 @@ const seatHours = (s) => s.charged_seconds / 3600;
  * @param {number} source.most the number of rows to show
  * @param {boolean} [source.brief] omits the columns that the page's heading already gives
  * @param {() => void} [source.sorted]
+ * @param {(row: Api.UsageSum) => boolean} [source.wanted] selects the rows to show; call redraw when the selection changes
  */
-export function sums(app, { filter, grouping, period, most, brief, sorted }) {
+export function sums(app, { filter, grouping, period, most, brief, sorted, wanted = () => true }) {
   /** @type {Api.UsageSum[]} */
   let rows = [];
   /** @type {Api.Coverage | null} */
   let coverage = null;
+  /** @type {Api.UsageSumsResponse | undefined} */
+  let loaded;
   let by = '';
   let whole = 0;
   // A token pool or suite has a row, and so do the features that it pays for. The total counts that time only once.
@@ -72,11 +75,12 @@ export function sums(app, { filter, grouping, period, most, brief, sorted }) {
   function draw(answer) {
     [by] = grouping().split('-');
     coverage = answer.coverage;
-    rows = answer.sums.toSorted((a, b) => seatHours(b) - seatHours(a));
-    whole = sum(rows, counted);
+    loaded = answer;
+    rows = answer.sums.filter(wanted).toSorted((a, b) => seatHours(b) - seatHours(a));
+    whole = sum(answer.sums, counted);
     table.set(rows, most);
     csv.hidden = !rows.length;
-    setText(total, brief ? '' : joined(daysOf(filter()).join(' to '), rows.length && `${decimal(whole)} seat hours`));
+    setText(total, brief ? '' : joined(daysOf(filter()).join(' to '), rows.length && `${decimal(sum(rows, counted))} seat hours`));
     return [
       !rows.length && 'No results for this period.',
       rows.length > most && `${number(rows.length - most)} more in the CSV file.`,
@@ -89,8 +93,10 @@ export function sums(app, { filter, grouping, period, most, brief, sorted }) {
   function ask(signal) {
     const [key, all] = grouping().split('-');
     csv.hidden = true;
+    loaded = undefined;
     // Sums across features leave out the time that a token pool paid for, which is wrong if that pool is selected.
     return get('/v1/usage/sums', { ...filter(), by: key, across_features: Boolean(all) && !filter().feature }, signal);
   }
-  return { table, tools: [total, csv], ...reader(app, { call: 'GET /v1/usage/sums', what: 'usage', ask, draw }, table.el) };
+  const list = reader(app, { call: 'GET /v1/usage/sums', what: 'usage', ask, draw }, table.el);
+  return { table, tools: [total, csv], ...list, redraw() { if (loaded) list.remark(draw(loaded)); } };
 }

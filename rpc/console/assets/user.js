@@ -1,11 +1,11 @@
 // The page of one user explains why the user was denied a seat or lost one, and shows the user's seats and usage.
-import { h, card, heading, labelled } from './dom.js';
+import { h, card, heading } from './dom.js';
 import { joined, number, span, when } from './format.js';
 import { get } from './api.js';
 import { multiTenant } from './pools.js';
-import { featureColumn, urlOf, userPage } from './pages.js';
+import { featureColumn, urlOf } from './pages.js';
 import { Table, actionColumn } from './table.js';
-import { Filters, choice, period, searchField } from './filters.js';
+import { Filters, choice, period } from './filters.js';
 import { reader } from './reader.js';
 import { exportButton } from './export.js';
 import { endAdvice, endCause, wasLost } from './reasons.js';
@@ -14,23 +14,12 @@ import { holders } from './leases.js';
 import { waiters } from './queue.js';
 import { recentDenials } from './denials.js';
 import { preview } from './preview.js';
+import { users } from './users.js';
 /** @import { App, View } from './app.js' */
 /** @import { Filter } from './filters.js' */
 
 const SHOWN = 10;
 const SEARCHED = 5000; // how many of the newest ended leases are searched for lost ones
-
-/** lookup creates the form that opens a user's page. @param {string} tenant */
-function lookup(tenant) {
-  const name = searchField('name', 'Exact name');
-  name.required = true;
-  const form = h('form', { class: 'filters' }, labelled('User', name), h('button', { type: 'submit', class: 'main', text: 'Show' }));
-  form.addEventListener('submit', (e) => {
-    e.preventDefault();
-    location.hash = userPage({ tenant, user: name.value.trim() }) || location.hash;
-  });
-  return card('Find a user', null, form, h('p', { class: 'empty', text: 'A user’s page explains why the user was denied a seat or lost one. To browse all users, group the Usage page by user.' }));
-}
 
 /** @param {App} app @param {() => Filter} filter @param {() => boolean} all includes the leases that the user released */
 function endedLeases(app, filter, all) {
@@ -75,7 +64,7 @@ function endedLeases(app, filter, all) {
 /** @param {App} app @param {URLSearchParams} params @returns {View} */
 export function user(app, params) {
   const [name, tenant] = [params.get('name') || app.frame.who.user, params.get('tenant') || app.oneTenant];
-  if (!name) return { parts: [lookup(tenant)] };
+  if (!name) return users(app);
   const subject = { tenant, user: name };
   const days = period(30);
   const which = choice('ended', { '': 'Only lost seats', all: 'All' });

@@ -37,9 +37,10 @@ const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].in
 
 /**
  * @param {Frame} frame @param {Map<string, number>} denied the recently denied attempts, by featureKey
+ * @param {boolean} empty is true if the site has no pools, mirrors or debug logs
  * @returns {Finding[]}
  */
-export function evaluate(frame, denied) {
+export function evaluate(frame, denied, empty) {
   const { status } = frame;
   const features = grouped(status.pools, featureKey);
   // If a feature lacks seats because its token pool or suite does, then only that pool raises an alert.
@@ -49,7 +50,7 @@ export function evaluate(frame, denied) {
   };
   const blocked = grouped([...features.values()], payerOf);
   const seats = (blocked.get('') ?? []).flatMap((pools) => checkSeats(status, pools, blocked.get(featureKey(pools[0])) ?? [], denied) ?? []);
-  return [...checkNodes(frame), ...seats, ...checkAlarms(status, seats), ...checkLicenses(status)].toSorted((a, b) => rank(a) - rank(b));
+  return [...checkNodes(frame), ...seats, ...checkAlarms(status, seats), ...checkLicenses(status, empty)].toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** @param {Finding['level']} level @param {string} key @param {string} text @param {string} [remedy] @returns {Finding} */
@@ -92,6 +93,7 @@ function* checkAlarms(status, seats) {
     const text = alarms.map((a) => a.text).join('; ');
     const unnamed = feature && multiTenant(status, [{ tenant }]) && !text.includes(`tenant ${tenant}`);
     const finding = ofCluster('warn', key, unnamed ? `Tenant ${tenant}, ${text}` : text);
+    if (kind === 'mirror') finding.to = '#mirrors';
     yield feature ? { ...finding, about: 'seats', tenant } : finding;
   }
 }
@@ -99,10 +101,10 @@ function* checkAlarms(status, seats) {
 /** @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
 const nameOf = (status, p, version = poolVersion(p)) => `${p.feature} ${version}`.trim() + (multiTenant(status) ? ` of tenant ${p.tenant}` : '');
 
-/** @param {Api.StatusResponse} status @returns {Generator<Finding>} */
-function* checkLicenses(status) {
-  const common = /** @type {const} */ ({ about: 'licence', to: '#licences', remedy: REMEDY.licence });
-  if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No license is installed, so all checkouts are denied' };
+/** @param {Api.StatusResponse} status @param {boolean} empty @returns {Generator<Finding>} */
+function* checkLicenses(status, empty) {
+  const common = /** @type {const} */ ({ about: 'licence', to: '#licenses', remedy: REMEDY.licence });
+  if (empty) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No license is installed, so all checkouts are denied' };
   for (const p of status.pools) {
     if (p.draw?.suite) continue; // the suite's own pool has the same dates
     const server = serverName(p.external);
@@ -151,7 +153,7 @@ function checkSeats(status, pools, blocked, denied) {
     const text = `${nameOf(status, over)}: ${plural(beyond(over), 'seat')} in use beyond the ${number(over.total)} licensed${wait}`;
     return finding(over.over_use ? 'bad' : 'warn', 'over', text, overdraft || (full.includes(over) ? REMEDY.over : REMEDY.full));
   }
-  if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
+  if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#queue') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
   const lack = starved.length ? ` (needed for ${starved.slice(0, 3).join(', ')}${starved.length > 3 ? ' and others' : ''})` : '';
   if (full.every((p) => p.external?.stale)) return undefined; // the mirror has one alarm for all its pools
@@ -161,5 +163,5 @@ function checkSeats(status, pools, blocked, denied) {
   const mirrored = full.find(({ external }) => external?.headroom || external?.reservations.length);
   if (mirrored) return finding('warn', 'reserved', `${name}: all seats are reserved on ${serverName(mirrored.external)} or kept as headroom${wait}`, REMEDY.reserved);
   const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));
-  return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#waiting' : '#policy');
+  return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#queue' : '#policy');
 }

@@ -67,7 +67,7 @@ var Methods = map[string]Method{
 	pb.Cluster_LicenseApply_FullMethodName:       {Class: Keeping, safety: refusedIfRepeated, Dashboard: "POST /v1/licenses"},
 	pb.Cluster_LicenseCheck_FullMethodName:       {Class: Reading, safety: readOnly},
 	pb.Cluster_LicenseList_FullMethodName:        {Class: Reading, safety: readOnly, Dashboard: "GET /v1/licenses"},
-	pb.Cluster_LicenseRemove_FullMethodName:      {Class: Keeping, safety: once},
+	pb.Cluster_LicenseRemove_FullMethodName:      {Class: Keeping, safety: once, Dashboard: "POST /v1/licenses/remove"},
 	pb.Cluster_TransferLeadership_FullMethodName: {Class: Keeping, safety: once},
 	pb.Cluster_RemovePeer_FullMethodName:         {Class: Keeping, safety: once},
 
@@ -84,7 +84,7 @@ var Methods = map[string]Method{
 	pb.Policies_PolicyCheck_FullMethodName:   {Class: Keeping, safety: readOnly},
 
 	// Mirrors have the highest priority, because a mirror that cannot report closes its pools.
-	pb.Mirrors_MirrorList_FullMethodName:   {Class: Keeping, safety: readOnly},
+	pb.Mirrors_MirrorList_FullMethodName:   {Class: Keeping, safety: readOnly, Dashboard: "GET /v1/mirrors"},
 	pb.Mirrors_MirrorClaim_FullMethodName:  {Class: Keeping, safety: idempotent},
 	pb.Mirrors_MirrorPools_FullMethodName:  {Class: Keeping, safety: readOnly},
 	pb.Mirrors_MirrorUpdate_FullMethodName: {Class: Keeping, safety: refusedIfRepeated},
@@ -97,7 +97,7 @@ var Methods = map[string]Method{
 	pb.DebugLogs_DebugLogRemove_FullMethodName: {Class: Asking, safety: refusedIfRepeated},
 
 	pb.Trust_TrustedKeyList_FullMethodName:   {Class: Reading, safety: readOnly},
-	pb.Trust_TrustedKeyAdd_FullMethodName:    {Class: Keeping, safety: trustedKeyAddSafety},
+	pb.Trust_TrustedKeyAdd_FullMethodName:    {Class: Keeping, safety: trustedKeyAddSafety, Dashboard: "POST /v1/trusted-keys"},
 	pb.Trust_TrustedKeyRemove_FullMethodName: {Class: Keeping, safety: refusedIfRepeated},
 
 	pb.Prices_PriceList_FullMethodName:     {Class: Reading, safety: readOnly},

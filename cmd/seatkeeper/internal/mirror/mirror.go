@@ -41,7 +41,7 @@ the mirrored seats. See docs/mirror.md.`,
 		Args:        cobra.NoArgs,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a) },
 	}
-	cmd.AddCommand(checkCommand(a), &cobra.Command{
+	cmd.AddCommand(checkCommand(a), listCommand(a), &cobra.Command{
 		Use:         "remove NAME",
 		Short:       "Remove the pools, checkouts and alarms of a stopped mirror",
 		Example:     `  seatkeeper mirror remove old`,

@@ -127,7 +127,13 @@ type MirrorStatus struct {
 	// The time since the last report, or since the mirror was created, in milliseconds.
 	ReportAgeMs uint64 `protobuf:"varint,5,opt,name=report_age_ms,json=reportAgeMs,proto3" json:"report_age_ms,omitempty"`
 	// True if the report is too old for seats to be granted.
-	Stale         bool `protobuf:"varint,6,opt,name=stale,proto3" json:"stale,omitempty"`
+	Stale bool `protobuf:"varint,6,opt,name=stale,proto3" json:"stale,omitempty"`
+	// True if the mirror is waiting for its first report, for example after a restore.
+	NoReport bool `protobuf:"varint,7,opt,name=no_report,json=noReport,proto3" json:"no_report,omitempty"`
+	// The number of the mirror's pools.
+	Pools uint32 `protobuf:"varint,8,opt,name=pools,proto3" json:"pools,omitempty"`
+	// The servers that those pools belong to, such as "27000@lic1", sorted. A server without a name is left out.
+	Servers       []string `protobuf:"bytes,9,rep,name=servers,proto3" json:"servers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +208,27 @@ func (x *MirrorStatus) GetStale() bool {
 		return x.Stale
 	}
 	return false
+}
+
+func (x *MirrorStatus) GetNoReport() bool {
+	if x != nil {
+		return x.NoReport
+	}
+	return false
+}
+
+func (x *MirrorStatus) GetPools() uint32 {
+	if x != nil {
+		return x.Pools
+	}
+	return 0
+}
+
+func (x *MirrorStatus) GetServers() []string {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
 }
 
 // MirrorClaimRequest is the request for `Mirrors.MirrorClaim`.
@@ -1599,14 +1626,17 @@ const file_seatkeeper_v1_mirrors_proto_rawDesc = "" +
 	"\x11MirrorListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"K\n" +
 	"\x12MirrorListResponse\x125\n" +
-	"\amirrors\x18\x01 \x03(\v2\x1b.seatkeeper.v1.MirrorStatusR\amirrors\"\xa8\x01\n" +
+	"\amirrors\x18\x01 \x03(\v2\x1b.seatkeeper.v1.MirrorStatusR\amirrors\"\xf5\x01\n" +
 	"\fMirrorStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\bR\arunning\x12\x18\n" +
 	"\aoverdue\x18\x04 \x01(\bR\aoverdue\x12\"\n" +
 	"\rreport_age_ms\x18\x05 \x01(\x04R\vreportAgeMs\x12\x14\n" +
-	"\x05stale\x18\x06 \x01(\bR\x05stale\"\xba\x01\n" +
+	"\x05stale\x18\x06 \x01(\bR\x05stale\x12\x1b\n" +
+	"\tno_report\x18\a \x01(\bR\bnoReport\x12\x14\n" +
+	"\x05pools\x18\b \x01(\rR\x05pools\x12\x18\n" +
+	"\aservers\x18\t \x03(\tR\aservers\"\xba\x01\n" +
 	"\x12MirrorClaimRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

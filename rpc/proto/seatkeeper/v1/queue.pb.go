@@ -1319,7 +1319,11 @@ type BookingListRequest struct {
 	// The maximum number of results on the page. 0, or any value above 1,000, means 1,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The `next_page_token` of the previous response. Empty for the first page.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only the bookings that hold seats or license tokens of this feature.
+	Feature string `protobuf:"bytes,5,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only the bookings that hold seats or license tokens of this vendor.
+	Vendor        string `protobuf:"bytes,6,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1378,6 +1382,20 @@ func (x *BookingListRequest) GetLimit() uint32 {
 func (x *BookingListRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *BookingListRequest) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *BookingListRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
 	}
 	return ""
 }
@@ -1908,13 +1926,15 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\x05R\x05count\x12\x12\n" +
 	"\x04used\x18\x04 \x01(\x05R\x04used\x12+\n" +
 	"\x11requested_version\x18\x05 \x01(\tR\x10requestedVersion\x12-\n" +
-	"\x06accept\x18\x06 \x01(\v2\x15.seatkeeper.v1.AcceptR\x06accept\"w\n" +
+	"\x06accept\x18\x06 \x01(\v2\x15.seatkeeper.v1.AcceptR\x06accept\"\xa9\x01\n" +
 	"\x12BookingListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xa4\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x18\n" +
+	"\afeature\x18\x05 \x01(\tR\afeature\x12\x16\n" +
+	"\x06vendor\x18\x06 \x01(\tR\x06vendor\"\xa4\x01\n" +
 	"\x13BookingListResponse\x122\n" +
 	"\bbookings\x18\x01 \x03(\v2\x16.seatkeeper.v1.BookingR\bbookings\x12\x1d\n" +
 	"\n" +

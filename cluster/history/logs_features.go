@@ -1,0 +1,53 @@
+package history
+
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// loggedFor returns the time that debug logs cover for a filter. If the filter names a feature whose vendors are known, the
+// logs of other vendors do not count.
+func (r *Reader) loggedFor(f *Filter) (logged Ranges, err error) {
+	matching := r.logs.matching(f)
+	if f.Feature == "" || len(matching) == 0 {
+		return matching.periods(), nil
+	}
+	var vendors []Source
+	const query = "SELECT DISTINCT tenant, vendor FROM pools WHERE feature = ? AND ? IN ('', tenant) AND vendor != ''"
+	err = r.eachRecord(query, []any{f.Feature, f.Tenant}, func(x row) error {
+		vendors = append(vendors, Source{Tenant: x.text(0), Vendor: x.text(1)})
+		return nil
+	})
+	own := matching.where(func(l *Log) bool {
+		mayHave := func(s Source) bool {
+			return s.Tenant == l.Tenant && (s.Vendor == l.Vendor || s.Vendor == lease.UnknownVendor)
+		}
+		return len(vendors) == 0 || slices.ContainsFunc(vendors, mayHave)
+	})
+	return own.periods(), err
+}
+
+// LoggedTime returns the time that debug logs cover for one feature of a vendor. It leaves out the logs of the servers whose
+// pools are known and do not include the feature.
+func (r *Reader) LoggedTime(tenant, vendor, feature string) (Ranges, error) {
+	ofVendor := r.logs.matching(&Filter{Tenant: tenant, Vendor: vendor})
+	if len(ofVendor) == 0 {
+		return nil, nil
+	}
+	var with, without []Source
+	const query = "SELECT mirror, server, max(feature = ?) FROM pools WHERE tenant = ? AND vendor = ? AND server != '' GROUP BY mirror, server"
+	err := r.eachRecord(query, []any{feature, tenant, vendor}, func(x row) error {
+		server := Source{Tenant: tenant, Vendor: vendor, Mirror: x.text(0), Server: x.text(1)}
+		if x.bool(2) {
+			with = append(with, server)
+		} else {
+			without = append(without, server)
+		}
+		return nil
+	})
+	own := ofVendor.where(func(l *Log) bool {
+		return len(with) == 0 || slices.ContainsFunc(with, l.mayBe) || !slices.ContainsFunc(without, l.mayBe)
+	})
+	return r.withLag(own.periods()), err
+}

@@ -1,0 +1,201 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// dailyLog returns a debug log in which a user has a seat from 9:00 to 17:00 on each of some days.
+func dailyLog(vendor, feature, user string, first time.Time, days int) string {
+	var text strings.Builder
+	for i := range days {
+		fmt.Fprintf(&text, " 8:00:00 (lmgrd) TIMESTAMP %s\n", first.AddDate(0, 0, i).Format("1/2/2006"))
+		fmt.Fprintf(&text, " 9:00:00 (%s) OUT: %q %s@ws1\n17:00:00 (%[1]s) IN: %[2]q %[3]s@ws1\n", vendor, feature, user)
+	}
+	return text.String()
+}
+
+// A site starts with its own license, adds a mirror and two logs, and then removes the license.
+func TestDashboardOfASiteThatMirrors(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	_, ready := startDevProcess(t)
+	defer p.leave()
+	foreign := lmstatFile{t, write(t, "lmstat.txt", ""), 2}
+	foreign.list("eve ws9")
+	foreign.startMirror(ready)
+	foreign.awaitInUse(ready, 1)
+	first := time.Now().UTC().AddDate(0, 0, -20)
+	date := func(days int) string { return first.AddDate(0, 0, days).Format(time.DateOnly) }
+	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", "--server", "27000@eu", write(t, "long.log", dailyLog("sigma", "draw", "jürgen", first, 15)))
+	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", write(t, "short.log", dailyLog("omega", "fea", "<b>kim</b>", first, 2)))
+	p.look(1440, 900, false)
+	p.do(chromedp.Navigate(ready.Dashboard))
+
+	p.run("mirrors and logs", func(t *testing.T) {
+		p.open("mirrors")
+		p.cell("Mirrors", "old", "Process", "running")
+		p.cell("Mirrors", "old", "Report", "current")
+		p.cell("Mirrors", "old", "Pools", "1")
+		p.cell("Periods that debug logs cover", "sigma", "Server", "27000@eu")
+		p.cell("Periods that debug logs cover", "omega", "To", date(1)+" 17:00")
+		p.bothLooks("mirrors")
+		out := strings.Join(strings.Fields(runAt(ready, t, 0, "mirror", "list", "-o", "csv")), " ")
+		if !strings.Contains(out, "old,running,current,") || !strings.Contains(out, "sigma,27000@eu,") {
+			t.Errorf("mirror list prints %s", out)
+		}
+	})
+	p.run("the time after a log is gray", func(*testing.T) {
+		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=fea"))
+		p.see(".coverage", "Not covered by a debug log: no data from "+date(1))
+		p.waitFor("no data in the middle of the other log", `((field) => field &&
+			field.dispatchEvent(new PointerEvent('pointermove', { clientX: field.getBoundingClientRect().left + field.offsetWidth * 0.4 })) &&
+			field.ariaValueText.endsWith('no data'))(document.querySelector('.field'))`)
+		p.screenshot("mirrors-gray")
+	})
+	p.run("users", func(*testing.T) {
+		p.open("user")
+		p.count("td.first", "", 3)
+		p.see("td.first", "<b>kim</b>")
+		p.bothLooks("users")
+		p.fill("search", "JURG")
+		p.count("td.first", "", 1)
+		p.press("jürgen")
+		p.see("h1", "jürgen")
+	})
+	p.run("who has booked a feature", func(t *testing.T) {
+		runAt(ready, t, 0, "booking", "create", "job-1", "solver=2", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
+		runAt(ready, t, 0, "booking", "create", "job-2", "mesh", "--for", "1h", "--job-user", "bob")
+		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=solver"))
+		p.cell("Bookings", "2 × solver", "User", "ann")
+		p.count("[aria-label=Bookings] tbody tr", "", 1)
+		p.see("[data-label=Reserved]", "2 booked")
+		p.bothLooks("feature-booked")
+	})
+	p.run("a key is trusted", func(t *testing.T) { testConsoleTrust(t, p, ready) })
+	p.run("the last license is removed", func(t *testing.T) {
+		for range 2 {
+			p.press("Remove license")
+			p.see("#remove", "new checkouts may be denied")
+			p.accessible("dialog-remove")
+			p.agree("remove")
+			p.see("#said", "Removed license")
+			p.press("Dismiss")
+			p.count("tbody tr", "zeta", 0)
+		}
+		p.see(".empty", "This site’s licenses are on third-party license servers")
+		p.screenshot("mirrors-licenses")
+	})
+}
+
+// bothLooks checks a page on a desktop of 1,440 pixels and on a phone.
+func (p *page) bothLooks(name string) {
+	p.t.Helper()
+	p.accessible(name + "-desktop")
+	p.look(360, 740, false)
+	if wide := eval[int](p, `document.documentElement.scrollWidth`); wide > 360 {
+		p.t.Errorf("%s is %d pixels wide on a screen of 360", name, wide)
+	}
+	p.screenshot(name + "-phone")
+	p.look(1440, 900, false)
+}
+
+func testConsoleTrust(t *testing.T, p *page, ready dev.Ready) {
+	private, public, err := license.GenerateKey("zeta")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := license.Sign([]byte("seatkeeper-license/1\nlicense: z-1\nvendor: zeta\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+
+		"feature: ant\nversion: 1.0\ncount: 1\nserial: 1\nexpiry: never\n"), private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.dropFile(string(file))
+	p.see(".drop .error", "You can also click “Trust a key…”")
+	p.press("Trust a key")
+	p.fill("key-text", private)
+	p.press("Trust key")
+	p.see("#trust .error", "private signing key")
+	p.bothLooks("dialog-trust")
+	// PowerShell saves text as UTF-16.
+	p.script(`const chosen = new DataTransfer(); chosen.items.add(new File([Uint16Array.from('\ufeff' + %s + '\r\n', (c) => c.charCodeAt(0))], 'zeta.verifier.key'));
+		document.getElementById('key-file').files = chosen.files`, quoteJS(public))
+	p.agree("trust")
+	p.see("#said", "is now trusted")
+	if keys := runAt(ready, t, 0, "license", "keys"); !strings.Contains(keys, "zeta") {
+		t.Errorf("the trusted keys are %s", keys)
+	}
+	p.dropFile(string(file))
+	p.see("#apply", "zeta")
+	p.agree("apply")
+	p.see("tbody tr", "zeta")
+	p.bothLooks("licenses")
+}
+
+func TestDashboardOfASiteWithoutPools(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	const unlicensed, mirrored = "No license is installed", "third-party license servers"
+	imported := func(from, to time.Duration) *pb.DebugLogImport {
+		return &pb.DebugLogImport{Source: &pb.DebugLogSource{Vendor: "acme", Host: "lic1"}, FromMs: (from * 24 * time.Hour).Milliseconds(), ToMs: (to * 24 * time.Hour).Milliseconds()}
+	}
+	for _, c := range []struct {
+		name, path string
+		answer     proto.Message
+		want       string
+		alerts     int
+		rows       []string
+	}{
+		{"nothing", "/v1/mirrors", &pb.MirrorListResponse{}, unlicensed, 1, nil},
+		{"a mirror without a report", "/v1/mirrors", &pb.MirrorListResponse{Mirrors: []*pb.MirrorStatus{{Name: "old", NoReport: true, ReportAgeMs: 5000}}},
+			mirrored, 0, []string{"stoppednone yet–"}},
+		{"only logs", "/v1/debug-logs", &pb.DebugLogListResponse{Imports: []*pb.DebugLogImport{imported(9, 10), imported(3, 5), imported(1, 3), imported(2, 4)}},
+			mirrored, 0, []string{"1970-01-02 00:001970-01-06 00:00", "1970-01-10 00:001970-01-11 00:00"}},
+	} {
+		p.run(c.name, func(t *testing.T) {
+			defer p.leave()
+			p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{
+				"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/licenses": &pb.LicenseListResponse{}, c.path: c.answer})))
+			p.see(".tile", c.want)
+			p.count(".findings li", unlicensed, c.alerts)
+			p.open("licenses")
+			p.see(".empty", c.want)
+			p.open("mirrors")
+			p.count("tbody tr", "", len(c.rows))
+			for _, row := range c.rows {
+				p.count("tbody tr", row, 1)
+			}
+		})
+	}
+}
+
+func TestDashboardSectionsHaveTheirNamesInTheURL(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	ui := openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/leases": &pb.LeasesResponse{}, "/v1/licenses": &pb.LicenseListResponse{}})
+	defer p.leave()
+	for _, c := range []struct{ fragment, title, becomes string }{
+		{"#leases", "Leases", "#leases"}, {"#queue", "Queue", "#queue"}, {"#licenses", "Licenses", "#licenses"},
+		{"#allocations?search=ann", "Leases", "#leases?search=ann"}, {"#waiting", "Queue", "#queue"}, {"#licences", "Licenses", "#licenses"},
+	} {
+		p.do(chromedp.Navigate(ui + c.fragment))
+		p.see("nav a[aria-current]", c.title)
+		p.waitFor(c.becomes, fmt.Sprintf("location.hash === %q", c.becomes))
+	}
+	p.do(chromedp.Navigate(ui + "#seats"))
+	p.see("#said", "no section “seats”")
+}

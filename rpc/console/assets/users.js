@@ -1,0 +1,55 @@
+// The Users section lists the users who had seats or were denied in a period.
+import { h, setText, setAttr, card } from './dom.js';
+import { userPage } from './pages.js';
+import { Filters, matches, period, searchField } from './filters.js';
+import { sums } from './sums.js';
+/** @import { App, View } from './app.js' */
+
+const SHOWN = 200;
+
+/** @param {App} app @returns {View} */
+export function users(app) {
+  const search = searchField('search', 'Part of a name');
+  const days = period(30);
+  const filters = new Filters({ Search: search, ...days.fields }, changed);
+  const list = sums(app, {
+    filter: () => ({ tenant: app.tenant, ...days.range() }),
+    grouping: () => 'user-all',
+    period: days.params,
+    most: SHOWN,
+    sorted: remember,
+    wanted: (row) => matches(search.value, row.key),
+  });
+  // A user who is only waiting, or who had no seat in the period, is not in the list but has a page.
+  const exact = h('a');
+  const other = h('p', { class: 'empty' }, exact);
+  let loaded = '';
+
+  function remember() { app.address({ ...filters.params(), ...list.table.params() }); }
+
+  function offerPage() {
+    const name = search.value.trim();
+    other.hidden = !name;
+    setText(exact, `Open the page of the user “${name}”`);
+    setAttr(exact, 'href', userPage({ tenant: app.oneTenant, user: name }, days.params()));
+  }
+
+  function load() {
+    loaded = JSON.stringify(days.params());
+    offerPage();
+    list.load();
+  }
+
+  function changed() {
+    remember();
+    offerPage();
+    if (loaded === JSON.stringify(days.params())) list.redraw();
+    else load();
+  }
+
+  return {
+    parts: [card('Users', list.tools, filters.el, list.el, other)],
+    load,
+    show(params) { filters.restore(params); list.table.restore(params); },
+  };
+}
