@@ -93,7 +93,7 @@ func loadState(c *conn) (s state, err error) {
 }
 
 // held returns the time for which the database has any records of a stream.
-func (s *state) held(stream hv1.Stream) Ranges { return s.Covered[stream].union(s.logs.held(stream)) }
+func (s *state) held(stream hv1.Stream) Ranges { return s.Covered[stream].Union(s.logs.held(stream)) }
 
 // database is the open history of one cluster.
 type database struct {

@@ -101,7 +101,7 @@ func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) error {
 			continue
 		}
 		event := *e
-		if l := r.convert.lease(&hv1.Lease{}, &event, r.at, cut, r.view.Ledger.AllPolicies()); f.matchesHolder(l.Holder) && !visitRequests(l, visit) {
+		if l := r.convert.lease(&hv1.Lease{}, &event, r.at, cut, r.view.Ledger.AllPolicies()); f.MatchesHolder(l.Holder) && !visitRequests(l, visit) {
 			break
 		}
 	}

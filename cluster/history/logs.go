@@ -22,7 +22,7 @@ type Source struct {
 }
 
 func sourceOf(p *hv1.Pool) Source {
-	return Source{Tenant: p.GetTenant(), Vendor: p.GetVendor(), Mirror: p.GetMirror(), Server: p.GetServer()}
+	return Source{Tenant: p.GetTenant(), Vendor: p.GetVendor(), Mirror: p.GetMirror(), Server: p.GetServer(), Host: p.GetHost()}
 }
 
 // mayBe reports whether two sources can be the same daemon. An unknown name matches any name, so that a doubtful case is
@@ -168,7 +168,7 @@ func (list logs) periods() (all Ranges) {
 // held returns the time for which the database has a stream's records of any of the logs.
 func (list logs) held(stream hv1.Stream) (all Ranges) {
 	for i := range list {
-		all = all.union(list[i].Held[stream])
+		all = all.Union(list[i].Held[stream])
 	}
 	return all
 }
@@ -176,7 +176,7 @@ func (list logs) held(stream hv1.Stream) (all Ranges) {
 // lacking returns the parts of a range for which the database lacks a stream's records of any of the logs.
 func (list logs) lacking(stream hv1.Stream, r Range) (all Ranges) {
 	for i := range list {
-		all = all.union(list.lackingOf(&list[i], stream, r))
+		all = all.Union(list.lackingOf(&list[i], stream, r))
 	}
 	return all
 }
@@ -188,7 +188,7 @@ func (list logs) lackingOf(l *Log, stream hv1.Stream, r Range) Ranges {
 		return nil
 	}
 	i, _ := list.search(l.ID)
-	return lacking.without(list[i+1:].overlapping(l.From, l.To).of(l.Source).periods())
+	return lacking.Without(list[i+1:].overlapping(l.From, l.To).of(l.Source).periods())
 }
 
 // winning returns the parts of a log's period that no later import has replaced.

@@ -163,7 +163,7 @@ func (s *Store) LogState(ctx context.Context, source Source, resume lease.Date) 
 		floors, _ := s.floors(&r.state)
 		deleted := max(floors[Usage], floors[Denials], r.Deleted[Usage], r.Deleted[Denials])
 		list := r.logs.of(source)
-		imported := list.periods().without(r.missingOfAll(list, floors))
+		imported := list.periods().Without(r.missingOfAll(list, floors))
 		st = LogState{Imported: imported, Earliest: max(min(DayOf(deleted+Day-1), DayOf(r.at.Date)), floors[Usage]), Started: r.Started}
 		before := list.overlapping(resume-1, resume)
 		if len(before) == 0 {

@@ -37,14 +37,14 @@ func (s *Store) Logs(ctx context.Context, tenant string) (list []ListedLog, err 
 func (s *state) missingOf(l *Log, floors byStream[lease.Date]) (missing Ranges) {
 	for _, stream := range streams {
 		kept := Dates(max(floors[stream], s.Deleted[stream]), l.To)
-		missing = missing.union(s.logs.lackingOf(l, stream, kept))
+		missing = missing.Union(s.logs.lackingOf(l, stream, kept))
 	}
 	return missing
 }
 
 func (s *state) missingOfAll(list logs, floors byStream[lease.Date]) (missing Ranges) {
 	for i := range list {
-		missing = missing.union(s.missingOf(&list[i], floors))
+		missing = missing.Union(s.missingOf(&list[i], floors))
 	}
 	return missing
 }

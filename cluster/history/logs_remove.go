@@ -63,7 +63,7 @@ func (s *Store) purgeRemoved(ctx context.Context) error {
 // purgeDay deletes the oldest day of a removed import's records.
 func (u *update) purgeDay(id int64) error {
 	l := u.removed.find(id)
-	day := DayOf(l.Held[Usage].union(l.Held[Denials])[0].After.edge())
+	day := DayOf(l.Held[Usage].Union(l.Held[Denials])[0].After.edge())
 	w := inRange(Dates(day, day+Day)).and("log_index = ?", -id)
 	freed, err := u.number("SELECT total(? + 2 * octet_length(reason)) | 0 FROM denials WHERE "+w.text, append([]any{int64(rowBytes)}, w.args...)...)
 	if err != nil {

@@ -99,7 +99,7 @@ func (s *Store) summarize(ctx context.Context, early lease.Date) error {
 	held := st.held(Usage)
 	// A day whose only records were those of a removed import still has a summary that must be replaced.
 	emptied := st.removed.periods().Within(Range{Before(st.Deleted[Usage]), everything.Through})
-	relevant := held.union(emptied)
+	relevant := held.Union(emptied)
 	if len(relevant) == 0 {
 		return nil
 	}

@@ -202,8 +202,23 @@ func (o *observer) noteCapacities(e *entry, b *lease.Ledger, tenants []string) {
 	}
 	if o.restate {
 		o.recordAll(e, e.covers.Through)
+		for _, list := range o.capacity {
+			e.capacities = append(e.capacities, capacityAt{e.covers.Through, formerTotals(list)})
+		}
 		o.restate = false
 	}
+}
+
+// formerTotals returns records that end the capacities of an earlier release, which added up all servers and editions of a
+// version. Without them, the seats would count twice on the day of the upgrade.
+func formerTotals(list []lease.Capacity) (ended []lease.Capacity) {
+	for _, c := range list {
+		total := lease.Capacity{Tenant: c.Tenant, Vendor: c.Vendor, Feature: c.Feature, Version: c.Version}
+		if _, found := slices.BinarySearchFunc(list, total, lease.Capacity.Compare); !found {
+			ended = append(ended, total)
+		}
+	}
+	return ended
 }
 
 // capacityChanges compares two sorted lists. A pool that has disappeared has 0 seats.

@@ -97,7 +97,7 @@ func (periods pollingPeriods) add(records []*hv1.Polling, from, to lease.Date) {
 func (periods pollingPeriods) stale(pool *hv1.Pool) (all Ranges) {
 	for _, p := range []polled{polledOf(pool), {Source: sourceOf(pool)}} {
 		if periods[p] != nil {
-			all = all.union(periods[p][stale])
+			all = all.Union(periods[p][stale])
 		}
 	}
 	return all
@@ -162,7 +162,7 @@ func (r *Reader) externalGaps(f *Filter, from, to lease.Date) (gaps []ExternalGa
 			if !gap.Stale {
 				covered = r.withLag(logged)
 			}
-			for _, x := range periods[p][state].without(covered) {
+			for _, x := range periods[p][state].Without(covered) {
 				gap.From, gap.To = x.Span()
 				gaps = append(gaps, gap)
 			}
@@ -172,18 +172,21 @@ func (r *Reader) externalGaps(f *Filter, from, to lease.Date) (gaps []ExternalGa
 	return gaps, nil
 }
 
-// Observed returns for how long within a period a mirrored feature was polled or logged, given its external gaps.
-func (r *Reader) Observed(f Filter, gaps []ExternalGap, from, to lease.Date) lease.Date {
-	if f.Vendor == lease.UnknownVendor {
-		f.Vendor = ""
-	}
-	observed := r.withLag(r.logs.matching(&f).periods()).Within(Dates(from, to))
-	for _, g := range gaps {
-		if !g.Stale {
-			observed = observed.With(Dates(g.From, g.To))
+// GapsOf returns the external gaps that affect a feature on one server.
+func (r *Reader) GapsOf(p *hv1.Pool, all []ExternalGap) (gaps []ExternalGap, err error) {
+	for _, g := range all {
+		if !g.mayBe(sourceOf(p)) {
+			continue
+		}
+		concerns, err := r.Concerns(&g, &Filter{Feature: p.Feature})
+		if err != nil {
+			return nil, err
+		}
+		if concerns {
+			gaps = append(gaps, g)
 		}
 	}
-	return observed.length()
+	return gaps, nil
 }
 
 // Concerns reports whether an external gap affects a feature that matches a filter.

@@ -113,15 +113,16 @@ func (list Ranges) With(r Range) Ranges {
 	return slices.Concat(list[:first], Ranges{r}, list[end:])
 }
 
-func (list Ranges) union(other Ranges) Ranges {
+// Union returns the positions that are in either list.
+func (list Ranges) Union(other Ranges) Ranges {
 	for _, r := range other {
 		list = list.With(r)
 	}
 	return list
 }
 
-// without returns the parts of the list that another list does not cover.
-func (list Ranges) without(other Ranges) (parts Ranges) {
+// Without returns the parts of the list that another list does not cover.
+func (list Ranges) Without(other Ranges) (parts Ranges) {
 	for _, r := range list {
 		parts = append(parts, other.Lacking(r)...)
 	}
@@ -167,8 +168,8 @@ func (list Ranges) contains(p Position) bool {
 	return i < len(list) && list[i].contains(p)
 }
 
-// length returns the total time that the ranges span.
-func (list Ranges) length() (total lease.Date) {
+// Length returns the total time that the ranges span.
+func (list Ranges) Length() (total lease.Date) {
 	for _, r := range list {
 		from, to := r.Span()
 		total += to - from

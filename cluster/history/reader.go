@@ -17,9 +17,10 @@ type Reader struct {
 	at       Position
 	wall     lease.Date
 	convert  converter
-	expired  lease.Date      // the records before this date are past their retention
-	mask     *mask           // of the day that was read last
-	mirrored map[polled]bool // the features that are or were mirrored; nil until needed
+	expired  lease.Date               // the records before this date are past their retention
+	mask     *mask                    // of the day that was read last
+	mirrored map[polled]bool          // the features that are or were mirrored; nil until needed
+	located  map[loggedPool]*hv1.Pool // see Locate
 	// handoverOf caches the handovers by the ID of their log.
 	handoverOf map[int64]*handover
 }
@@ -195,13 +196,13 @@ func (r *Reader) logGaps(f *Filter, from, to lease.Date, of ...hv1.Stream) (gaps
 	for _, stream := range of {
 		// The two streams of the newest records arrive one after the other.
 		lacking := r.logs.matching(f).lacking(stream, Dates(from, min(to, r.Now()-logLag)))
-		for _, x := range lacking.without(reported) {
+		for _, x := range lacking.Without(reported) {
 			from, to := x.Span()
 			denialsOnly := len(of) > 1 && stream == Denials
 			expired := min(max(r.Deleted[stream], r.expired, from), to)
 			gaps = append(gaps, Gap{from, expired, Expired, denialsOnly}, Gap{expired, to, Missing, denialsOnly})
 		}
-		reported = reported.union(lacking)
+		reported = reported.Union(lacking)
 	}
 	return slices.DeleteFunc(gaps, func(g Gap) bool { return g.From == g.To })
 }

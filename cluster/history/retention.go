@@ -133,7 +133,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 	}
 	st := m.db.state.Load()
 	floors, _ := s.floors(st)
-	missing := slices.DeleteFunc(st.lacking(Usage, Range{Before(max(floors[Usage], st.Deleted[Usage])), lastCovered(st)}), func(r Range) bool { return Ranges{r}.length() == 0 })
+	missing := slices.DeleteFunc(st.lacking(Usage, Range{Before(max(floors[Usage], st.Deleted[Usage])), lastCovered(st)}), func(r Range) bool { return Ranges{r}.Length() == 0 })
 	s.report(func(status *Status) {
 		status.Bytes = file
 		status.Missing = missing

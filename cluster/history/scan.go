@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -17,16 +18,24 @@ import (
 type Filter struct {
 	Tenant, Vendor, Feature, Version string
 	User, Host, Project              string
+	// ExceptUsers lists users whose records are left out. Only Summarize and MatchesHolder apply it.
+	ExceptUsers []string
+	features    []string // unless nil, only these features match
 }
 
 func (f *Filter) selectsHolders() bool { return f.User+f.Host+f.Project != "" }
 
 func (f *Filter) matchesFeature(tenant, vendor, feature string) bool {
-	return (f.Tenant == "" || f.Tenant == tenant) && (f.Vendor == "" || f.Vendor == vendor) && (f.Feature == "" || f.Feature == feature)
+	listed := f.features == nil || slices.Contains(f.features, feature)
+	return listed && (f.Tenant == "" || f.Tenant == tenant) && (f.Vendor == "" || f.Vendor == vendor) && (f.Feature == "" || f.Feature == feature)
 }
 
-func (f *Filter) matchesHolder(h *hv1.Holder) bool {
+// MatchesHolder reports whether the filter selects the records of a holder.
+func (f *Filter) MatchesHolder(h *hv1.Holder) bool {
 	is := func(want, name string) bool { return want == "" || NameKey(h, want) == NameKey(h, name) }
+	if slices.ContainsFunc(f.ExceptUsers, func(user string) bool { return is(user, h.User) }) {
+		return false
+	}
 	return is(f.User, h.User) && is(f.Host, h.Host) && is(f.Project, h.Project)
 }
 
@@ -47,6 +56,11 @@ func inRange(r Range) where {
 // ofPools adds the filter's conditions on the pool. If payers is true, the feature also matches the leases that it pays
 // for.
 func (w where) ofPools(f *Filter, payers bool) where {
+	if f.features != nil {
+		const listed = "(SELECT value FROM json_each(?))"
+		names := listText(f.features)
+		w = w.and("+pool IN (SELECT id FROM pools WHERE feature IN "+listed+" OR paid_by IN "+listed+")", names, names)
+	}
 	if f.Tenant+f.Vendor+f.Feature+f.Version == "" {
 		return w
 	}

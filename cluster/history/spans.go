@@ -132,7 +132,7 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 	} else {
 		hidden := m.unknown(s.Pool)
 		if s.Pool.Polled || !q.jobs {
-			hidden = hidden.union(m.replacedLease(s.Lease))
+			hidden = hidden.Union(m.replacedLease(s.Lease))
 		}
 		unserved = q.unserved
 		if len(hidden)+len(unserved) == 0 {
@@ -143,7 +143,7 @@ func (m *mask) partsOf(s span, q *spanQuery) (parts []span, whole bool) {
 	if len(counted) > 0 && counted[0].After == all.After && s.granted() && unserved.contains(Position{s.from, 0}) {
 		parts = append(parts, span{s.Lease, s.from, s.from, false}) // the checkout still counts
 	}
-	counted = counted.without(unserved)
+	counted = counted.Without(unserved)
 	if len(counted) == 1 && counted[0] == all {
 		return nil, true
 	}

@@ -6,6 +6,7 @@ import (
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/plan"
 )
 
 // Query selects the usage that a report adds up. A bound of 0 leaves that end of the period open.
@@ -21,6 +22,10 @@ type Query struct {
 	Steps []lease.Date
 	// Stored makes every piece a whole stored summary, even that of an unfinished day.
 	Stored bool
+	// Pools adds the use of each pool to the pieces. Rules, if set, returns the rules for the requests of a feature on one
+	// server, or nil if they do not change its need.
+	Pools bool
+	Rules func(*hv1.Pool) *plan.Rules
 }
 
 // Piece is the usage of a period within one UTC day.
@@ -28,6 +33,7 @@ type Piece struct {
 	// Edges are the edges of the timelines' steps, including the start and the end of the piece.
 	Edges  []lease.Date
 	Series map[hv1.Part][]*hv1.Series
+	Pools  []*hv1.PoolUse
 	Gaps   []Gap
 	logged Ranges
 	window *window
@@ -141,7 +147,7 @@ func (r *Reader) piece(q *Query, from, to lease.Date, c *Coverage) (*Piece, erro
 	start := r.Start(&q.Filter)
 	whole := from <= max(day, start) && to == day+Day
 	aligned := !slices.ContainsFunc(edges, func(e lease.Date) bool { return e%Quarter != 0 && e != start })
-	hasRecords := r.lacking(Usage, Dates(day, day+Day)).length() <= missingUsage(head) && len(r.logs.lacking(Usage, Dates(day, day+Day))) == 0
+	hasRecords := r.lacking(Usage, Dates(day, day+Day)).Length() <= missingUsage(head) && len(r.logs.lacking(Usage, Dates(day, day+Day))) == 0
 	current := head.Lacking <= r.lackingFor(day, r.Now())
 	summaryServes := current && aligned && (whole || q.Steps != nil)
 	if hasRecords && !summaryServes {
@@ -163,6 +169,9 @@ func (r *Reader) piece(q *Query, from, to lease.Date, c *Coverage) (*Piece, erro
 		if from > max(noon, start) || to <= max(noon, start) {
 			return nil, nil
 		}
+	}
+	if q.Pools {
+		return r.withPools(q, p, head, hasRecords)
 	}
 	return p, nil
 }
@@ -194,9 +203,10 @@ func missingUsage(head *hv1.Summary) (total lease.Date) {
 const weightOfDay = 1000
 
 // lackingFor measures how many records that matter for a day's summary are lacking. The records of debug logs lower the
-// measure, so a summary is computed again when its day gains such records.
+// measure, so a summary is computed again when its day gains such records. The measure is also one lower than in releases
+// whose summaries lack the use of each pool, so that those are computed again.
 func (s *state) lackingFor(day, now lease.Date) int64 {
-	score := s.unrecorded(day, now)
+	score := s.unrecorded(day, now) - 1
 	for i := range s.logs {
 		for _, held := range s.logs[i].Held {
 			score -= weightOfLog(held, day)
@@ -207,7 +217,7 @@ func (s *state) lackingFor(day, now lease.Date) int64 {
 
 // weightOfLog is how much one stream's records of a log matter for a day's summary.
 func weightOfLog(held Ranges, day lease.Date) int64 {
-	return int64(weightOfDay*held.Within(Dates(day, day+Day)).length() + held.Within(Dates(day-verdictWindow, day+Day+verdictWindow)).length())
+	return int64(weightOfDay*held.Within(Dates(day, day+Day)).Length() + held.Within(Dates(day-verdictWindow, day+Day+verdictWindow)).Length())
 }
 
 // unrecorded is the part of lackingFor that concerns the cluster's own records.
@@ -219,7 +229,7 @@ func (s *state) unrecorded(day, now lease.Date) (score int64) {
 			around.Through = later(around.Through, earlier(Before(end+Day), Before(now-1)))
 		}
 		within, near := s.lacking(stream, Dates(day, end)), s.lacking(stream, around)
-		score += weightOfDay*(int64(within.length())+int64(len(within))) + int64(near.length())
+		score += weightOfDay*(int64(within.Length())+int64(len(within))) + int64(near.Length())
 	}
 	return score
 }
@@ -285,7 +295,10 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Date) (*Piece, error) {
 	}
 	p.Series = t.finish()
 	p.Gaps = append(p.Gaps, r.logGaps(&q.Filter, from, to, Usage, Denials)...)
-	return p, nil
+	if q.Pools {
+		p.Pools, err = r.finishPools(t.servers, q.Rules)
+	}
+	return p, err
 }
 
 // tallyUsage adds up everything in a period within one day, except the denied attempts.
@@ -299,10 +312,19 @@ func (r *Reader) tallyUsage(q *Query, from, to lease.Date, scopes []Scope) (*tal
 	f := &q.Filter
 	p.window = newWindow(p.Edges, p.Gaps, r.logs.overlapping(from, to).matching(f).held(Usage))
 	t := newTally(p.window, f, q.Parts, scopes)
-	if slices.Contains(q.Parts, hv1.Part_PART_TIMELINE) {
-		if err := r.capacities(inRange(r.dates(day, to)).ofPools(f, false), t.addCapacities()); err != nil {
+	if q.Pools {
+		t.servers = &servers{tally: t, reader: r, ofFeature: map[[2]string][]*server{}, ofPool: map[poolUse]*server{}}
+	}
+	if q.Pools || slices.Contains(q.Parts, hv1.Part_PART_TIMELINE) {
+		var capacities []*hv1.Capacity
+		collect := func(c *hv1.Capacity) error {
+			capacities = append(capacities, c)
+			return nil
+		}
+		if err := r.capacities(inRange(r.dates(day, to)).ofPools(f, false), collect); err != nil {
 			return nil, nil, err
 		}
+		t.addCapacities(capacities)
 		waits := inRange(r.dates(from, to)).and("queued != 0").ofPools(f, true).ofHolders(f, "0")
 		if err := r.countedDenials(waits, false, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
 			return nil, nil, err
@@ -332,7 +354,7 @@ var allParts = []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_FEATURE, hv1.Par
 // summarizeDay computes and stores the summary of a day. If final is true, it also stores the verdicts on the day's denials,
 // which reports then no longer compute.
 func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
-	t, p, err := r.tallyUsage(&Query{Parts: allParts}, day, day+Day, []Scope{EachFeature, EachTenant, AllTenants})
+	t, p, err := r.tallyUsage(&Query{Parts: allParts, Pools: true}, day, day+Day, []Scope{EachFeature, EachTenant, AllTenants})
 	if err != nil {
 		return err
 	}
@@ -364,7 +386,7 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 	if err != nil {
 		return err
 	}
-	head := &hv1.Summary{Day: int64(day), Lacking: r.lackingFor(day, r.Now())}
+	head := &hv1.Summary{Day: int64(day), Lacking: r.lackingFor(day, r.Now()), HasPools: true}
 	if err := r.pollings(inRange(r.dates(day, day+Day)), func(x *hv1.Polling) error { head.Pollings = append(head.Pollings, x); return nil }); err != nil {
 		return err
 	}
@@ -384,6 +406,9 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 	series := t.finish()
 	for _, part := range allParts {
 		parts = append(parts, &hv1.Summary{Day: head.Day, Part: part, Lacking: head.Lacking, Series: series[part]})
+	}
+	if parts[hv1.Part_PART_FEATURE].Pools, err = r.finishPools(t.servers, nil); err != nil {
+		return err
 	}
 	return d.update(func(u *update) error { return errors.Join(store(u), u.addSummary(parts)) })
 }

@@ -39,10 +39,13 @@ func (t *tally) addSpan(s span) {
 	from := max(s.from, t.from())
 	until := min(s.until, t.to())
 	t.sweepTo(until)
+	if t.servers != nil {
+		t.servers.addSpan(s)
+	}
 	granted := s.granted() && s.from >= t.from()
 	t.addLeg(s, poolUse{pool: s.Pool}, s.Count, s.SharedSeat, from, until, granted)
 	if s.Drawn > 0 {
-		t.addLeg(s, poolUse{s.Pool, true}, s.Drawn, s.SharedPayment, from, until, granted)
+		t.addLeg(s, poolUse{pool: s.Pool, payment: true}, s.Drawn, s.SharedPayment, from, until, granted)
 	}
 }
 

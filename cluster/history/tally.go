@@ -26,6 +26,7 @@ const (
 	EachFeature Scope = iota
 	EachTenant
 	AllTenants // only for timelines
+	eachPool   // only for the series of a PoolUse
 )
 
 func scopeOf(s *hv1.Series) Scope {
@@ -47,6 +48,8 @@ type tally struct {
 	series map[seriesKey]*series
 	ofPool map[poolUse][]*series
 	keys   map[partScope]int // the number of totals
+	// servers is nil unless the tally also adds up the use of each pool.
+	servers *servers
 	sweep
 }
 
@@ -64,6 +67,7 @@ type partScope struct {
 type poolUse struct {
 	pool    *hv1.Pool
 	payment bool
+	request bool // the pool is that of a denial or a wait, and has the requested version and edition
 }
 
 type series struct {
@@ -137,6 +141,9 @@ func (t *tally) seriesOf(u poolUse) []*series {
 			}
 		}
 	}
+	if t.servers != nil && !unlicensed {
+		list = append(list, t.servers.seriesOf(u)...)
+	}
 	if len(t.ofPool) >= maxCached {
 		clear(t.ofPool)
 	}
@@ -164,7 +171,7 @@ func (t *tally) cellOf(s *series, key string) *cell {
 // targets returns the cells that a record counts toward. If versions is false, the timelines of single versions are left
 // out.
 func (t *tally) targets(u poolUse, h *hv1.Holder, versions bool) (list []target) {
-	if !t.filter.matchesHolder(h) {
+	if !t.filter.MatchesHolder(h) {
 		return nil
 	}
 	all := t.seriesOf(u)
@@ -201,11 +208,14 @@ func (t *tally) targets(u poolUse, h *hv1.Holder, versions bool) (list []target)
 }
 
 // addCapacities sets the licensed seats of the timelines. The records must be in order of time and begin at midnight.
-func (t *tally) addCapacities() func(*hv1.Capacity) error {
+func (t *tally) addCapacities(records []*hv1.Capacity) {
+	if t.servers != nil {
+		t.servers.addEditions(records)
+	}
 	pools := map[*series]map[[4]string]int{}
-	return func(c *hv1.Capacity) error {
+	for _, c := range records {
 		for _, s := range t.seriesOf(poolUse{pool: c.Pool}) {
-			if s.part != hv1.Part_PART_TIMELINE || s.scope != EachFeature {
+			if s.part != hv1.Part_PART_TIMELINE || s.scope != EachFeature && s.scope != eachPool {
 				continue
 			}
 			if pools[s] == nil {
@@ -218,7 +228,6 @@ func (t *tally) addCapacities() func(*hv1.Capacity) error {
 			}
 			t.cellOf(s, "").line.setCapacity(max(lease.Date(c.Date), t.from()), int64(total))
 		}
-		return nil
 	}
 }
 
@@ -228,6 +237,9 @@ func (t *tally) addDenial(d *hv1.Denial) {
 		return
 	}
 	waited := d.Queued != 0
+	if t.servers != nil {
+		t.servers.addAttempt(d)
+	}
 	short := usage.LacksSeats(lease.Reason(d.Reason))
 	denied := d.Reason != "" && lease.Reason(d.Reason) != lease.Left
 	if waited && (d.Capped || denied) {
@@ -263,9 +275,9 @@ func (t *tally) addDenial(d *hv1.Denial) {
 			}
 		}
 	}
-	count(poolUse{pool: d.Pool}, d.Count)
+	count(poolUse{pool: d.Pool, request: true}, d.Count)
 	if d.Drawn > 0 && (waited || short) {
-		count(poolUse{d.Pool, true}, d.Drawn)
+		count(poolUse{pool: d.Pool, payment: true, request: true}, d.Drawn)
 	}
 }
 

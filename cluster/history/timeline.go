@@ -29,8 +29,8 @@ func newWindow(edges []lease.Date, gaps []Gap, logged Ranges) *window {
 			unknown = unknown.With(Dates(from, to))
 		}
 	}
-	unlogged := unknown.without(logged)
-	w.unserved = unknown.without(unlogged)
+	unlogged := unknown.Without(logged)
+	w.unserved = unknown.Without(unlogged)
 	unknown = unlogged
 	for _, x := range unknown {
 		from, to := x.Span()

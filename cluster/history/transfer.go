@@ -360,7 +360,7 @@ func CheckChunk(c *Chunk) error {
 	for i, s := range c.Summaries {
 		ok = ok && len(c.Summaries) == len(allParts)+1 && int(s.Part) == i && s.Day == c.Summaries[0].Day
 		ok = ok && s.Day > 0 && validDate(s.Day) && lease.Date(s.Day)%Day == 0
-		ok = ok && !slices.ContainsFunc(s.Pollings, badPolling)
+		ok = ok && !slices.ContainsFunc(s.Pollings, badPolling) && !slices.ContainsFunc(s.Pools, badPoolUse)
 		for _, x := range s.Series {
 			l := x.GetTimeline()
 			for _, list := range [][]int64{l.GetPeaks(), l.GetCharged(), l.GetGranted(), l.GetRefused(), l.GetRefusedSeats(), l.GetUnmet(), l.GetDenials()} {

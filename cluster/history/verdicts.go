@@ -35,7 +35,7 @@ func (r *Reader) eachDenial(from, to lease.Date, f *Filter, payers bool, visit f
 	return r.decide(from, to, w, func(d *hv1.Denial) error {
 		p := d.Pool
 		featureMatches := f.matchesFeature(p.Tenant, p.Vendor, p.Feature) || payers && f.matchesFeature(p.Tenant, p.Vendor, p.PaidBy)
-		if featureMatches && f.matchesHolder(d.Holder) {
+		if featureMatches && f.MatchesHolder(d.Holder) {
 			return visit(d)
 		}
 		return nil

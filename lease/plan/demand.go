@@ -2,13 +2,10 @@ package plan
 
 import (
 	"cmp"
-	"encoding/binary"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // millis is a calendar date or a duration in milliseconds. The replay does not use cluster time, because cluster time
@@ -19,6 +16,9 @@ const (
 	hour = millis(time.Hour / time.Millisecond)
 	day  = 24 * hour
 )
+
+// batchRequestsPerDay separates batch accounts from interactive users.
+const batchRequestsPerDay = 50
 
 func hours(span millis) float64 { return float64(span) / float64(hour) }
 
@@ -38,7 +38,7 @@ func (t try) refused() bool { return t.queued || !t.served() }
 
 // work describes how long a request holds its seats and how it releases them.
 type work struct {
-	length millis
+	length, linger millis
 	// The "returned" flag is false if the lease ended without a check-in. Seats linger only after a check-in.
 	returned bool
 }
@@ -48,19 +48,18 @@ type request struct {
 	tries []try // the recorded checkout attempts
 	work  work
 	job   bool // the request has an instance ID, so it is independent of the user's other requests
+	batch bool // the user made more than batchRequestsPerDay requests on that day
+	final *attempt
 }
 
 func (r *request) first() try  { return r.tries[0] }
 func (r *request) last() try   { return r.tries[len(r.tries)-1] }
 func (r *request) day() millis { return r.first().at / day }
 
-// reading is one way to interpret attempts that have the same user and host, different sessions and no instance ID.
-type reading bool
-
-const (
-	joinByUser    reading = true  // they can be retries, as in the denials report
-	joinBySession reading = false // they are separate jobs
-)
+// stayed reports whether a request queued, or retried for more than a moment.
+func (r *request) stayed() bool {
+	return r.first().queued || r.first().wait > 0 || r.last().end()-r.first().at >= restartWithin/2
+}
 
 // demand holds the requests of a history, ordered by the time of their first attempt.
 type demand struct {
@@ -98,78 +97,50 @@ func (h *history) demand(how reading) *demand {
 		if first == nil {
 			continue
 		}
-		d.requests = append(d.requests, request{who: first.who, tries: tries[start:], job: last.instance != 0,
-			work: work{max(0, last.held-last.linger), last.returned}})
+		d.requests = append(d.requests, request{who: first.who, tries: tries[start:], job: last.instance != 0, final: last,
+			work: work{max(0, last.held-last.linger), last.linger, last.returned}})
 	}
 	// A request that began with an irrelevant denial starts at its next attempt, which can change the order.
 	slices.SortStableFunc(d.requests, func(a, b request) int { return cmp.Compare(a.first().at, b.first().at) })
-	d.habits = learnHabits(d.requests, len(h.people))
-	for i := range d.requests {
-		if r := &d.requests[i]; !r.last().served() {
-			r.work = d.habits.work(r.who.person, seededRand(i, 0, forWork))
-		}
-	}
+	d.findBatchRequests()
+	d.habits = learnHabits(d.requests, h.people)
+	d.drawWork(0)
 	return d
 }
 
-// retries passes the attempts to usage.Demand. For each attempt, it returns the position of the attempt that repeats it,
-// counted from 1, or 0 if there is none.
-func (h *history) retries(how reading) (next []int32, trueDenials int) {
-	// Within one millisecond, leases end before others begin, and denials come last. A lease that lasts less than a
-	// millisecond is never held.
-	const leaseEnds, leaseBegins, denied = 0, 1, 2
-	type event struct {
-		date          millis
-		kind, attempt int32
-	}
-	events := make([]event, 0, len(h.attempts)+h.leases)
-	for i := range h.attempts {
-		switch a := &h.attempts[i]; {
-		case a.served():
-			events = append(events, event{a.end(), leaseBegins, int32(i)})
-			if a.held > 0 {
-				events = append(events, event{a.end() + a.held, leaseEnds, int32(i)})
-			}
-		case !a.abandoned:
-			events = append(events, event{a.end(), denied, int32(i)})
+// drawWork chooses the work of the requests that have no lease, and returns their number. Each round has other random values.
+func (d *demand) drawWork(round int) (drawn int) {
+	for i := range d.requests {
+		r := &d.requests[i]
+		if !r.last().served() || r.final.unpaired {
+			r.work = d.habits.work(r.who.person, seededRand(i, round, forWork))
+			drawn++
+		}
+		if r.final.unpaired { // the logged checkout stands for the time after the wait
+			r.work.length = min(r.work.length, r.last().waited)
 		}
 	}
-	slices.SortFunc(events, func(a, b event) int {
-		return cmp.Or(cmp.Compare(b.date, a.date), cmp.Compare(b.kind, a.kind), cmp.Compare(b.attempt, a.attempt))
-	})
-	next = make([]int32, len(h.attempts))
-	d := usage.NewDemand(func(i int32, v usage.Verdict) {
-		next[i] = int32(v.Next)
-		if v.Unmet() && h.attempts[i].result == deniedForSeats {
-			trueDenials++
+	return drawn
+}
+
+func (d *demand) findBatchRequests() {
+	counts := make([]int, d.people)
+	for rest := d.requests; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].day() == rest[0].day() {
+			n++
 		}
-	})
-	for _, e := range events {
-		a := &h.attempts[e.attempt]
-		x := usage.Attempt{ID: int(e.attempt) + 1, Date: a.end(), Version: a.who.version, Count: a.who.count}
-		binary.LittleEndian.PutUint64(x.Session[:], a.session)
-		if a.instance != 0 {
-			x.InstanceID = strconv.FormatUint(a.instance, 32)
+		for i := range n {
+			counts[rest[i].who.person]++
 		}
-		if how == joinByUser {
-			x.User, x.Host = a.who.User, a.who.Host
+		for i := range n {
+			rest[i].batch = counts[rest[i].who.person] > batchRequestsPerDay
 		}
-		switch e.kind {
-		case leaseEnds:
-			d.Holding(&x, 1)
-		case leaseBegins:
-			if a.held > 0 {
-				d.Holding(&x, -1)
-			}
-			if !a.carriedOver {
-				d.Granted(&x)
-			}
-		case denied:
-			d.Denied(e.attempt, &x, a.final)
+		for i := range n {
+			counts[rest[i].who.person] = 0
 		}
+		rest = rest[n:]
 	}
-	d.Flush()
-	return next, trueDenials
 }
 
 // recorded totals the refusals and waits that really happened, according to the records.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/plan"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
@@ -180,7 +179,7 @@ func TestNightlyJobsDoNotHideThePeople(t *testing.T) {
 
 // checkPeople compares the first outcome with the true share. Each person makes one request a day, and the batch account
 // adds one user-day to their 60.
-func checkPeople(t *testing.T, r *plan.Result, refused float64) {
+func checkPeople(t *testing.T, r result, refused float64) {
 	t.Helper()
 	if o := r.Outcomes[0]; math.Abs(o.InteractiveRefusedPercent()-refused) > 2 || math.Abs(o.UserDaysRefusedPercent()-refused*60/61) > 2 || o.UserDays != 30*61 {
 		t.Errorf("%+v, but %.1f%% of the people are refused", o, refused)

@@ -10,15 +10,17 @@ import (
 // giveUp is a special value for the pause before a retry, and means that the user never retried.
 const giveUp millis = -1
 
-// assumedWork is how long a denied request would have held its seats if the records contain no lease at all.
+// assumedWork is how long a denied request would have held its seats if no lease in the records has ended.
 const assumedWork = hour
 
 // behavior is the recorded behavior of one user or of all users.
 type behavior struct {
-	works  []work
-	queued []bool     // for each refused request, whether it joined the queue
-	pauses [][]millis // pauses[n] lists how long users waited to retry after failed attempt n, counted from 0
-	waits  []try      // checkouts that waited in the queue, shortest wait first
+	works      []work     // of the leases that have ended
+	unfinished []work     // of the leases that are still running
+	queued     []bool     // for each refused request, whether it joined the queue
+	stayed     []bool     // for each refused request, whether it stayed
+	pauses     [][]millis // pauses[n] lists how long users waited to retry after failed attempt n, counted from 0
+	waits      []try      // checkouts that waited in the queue, shortest wait first
 	// The "overlaps" field counts the requests that started while an earlier request still held a seat.
 	overlaps  int
 	busyUntil millis
@@ -45,14 +47,22 @@ func (c *behavior) learn(r *request) {
 	if r.first().at < c.busyUntil {
 		c.overlaps++
 	}
-	if r.last().served() {
-		c.works = append(c.works, r.work)
+	if r.last().served() && !r.final.unpaired {
+		w := r.work
+		w.length += r.final.earlier
+		if r.final.running {
+			w.length = max(w.length, assumedWork)
+			c.unfinished = append(c.unfinished, w)
+		} else {
+			c.works = append(c.works, w)
+		}
 		c.busyUntil = max(c.busyUntil, r.last().end()+r.work.length)
 	}
 	if !r.first().refused() || r.first().result == deniedByPolicy {
 		return
 	}
 	c.queued = append(c.queued, r.first().queued)
+	c.stayed = append(c.stayed, r.stayed())
 	for n, t := range r.tries {
 		if t.queued {
 			c.waits = append(c.waits, t)
@@ -76,6 +86,7 @@ const (
 	forWork = iota
 	forQueue
 	forPause
+	forStay
 )
 
 // seededRand returns the random generator for one decision. Every replay gets the same random values, so differences
@@ -96,7 +107,7 @@ func draw[T any](d *rand.PCG, lists ...[]T) (picked T, ok bool) {
 }
 
 func (h *habits) work(person int, d *rand.PCG) work {
-	w, _ := draw(d, h.of[person].works, h.all.works, []work{{length: assumedWork, returned: true}})
+	w, _ := draw(d, h.of[person].works, h.all.works, h.all.unfinished, []work{{length: assumedWork, returned: true}})
 	return w
 }
 

@@ -8,13 +8,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// batchRequestsPerDay separates batch accounts from interactive users, by their average on days with any request.
-const batchRequestsPerDay = 50
-
-// history holds the checkout attempts of the period that a plan replays.
+// history holds the checkout attempts of a period.
 type history struct {
 	attempts []attempt // ordered by their start
-	people   []person
+	people   int       // the number of user accounts; requests without a user name count as one account for each host
 	from, to millis
 	gaps     []Gap
 	leases   int
@@ -25,20 +22,22 @@ type history struct {
 	waitsKnownFrom millis
 }
 
-// person is a user account. Requests without a user name count as one account for each host.
-type person struct{ batch bool }
-
 // attempt is one checkout, with its queue wait and its lease or denial.
 type attempt struct {
 	try
 	who               *client
 	session, instance uint64
-	held, linger      millis // how long the lease lasted, and how much of that time was after the check-in
+	held, linger      millis // how long the lease lasted in the period, and how much of that time was after the check-in
+	earlier           millis // how long the lease had lasted before the period
 	returned, final   bool
+	running           bool // the lease had not ended at the end of the period
+	oversized         bool
 	abandoned         bool // the client left the queue, which is not recorded as a denial
-	carriedOver       bool // the lease began before the period
+	unpaired          bool // the wait was served, but a debug log has replaced the record of its lease
+	sequential        bool // see history.findSequentialAttempts
 }
 
+// newHistory pairs the records of an input. The stock is nil if the requests will not be replayed in a ledger.
 func newHistory(in *Input, s stock) (*history, error) {
 	linger, err := s.lingering(in.Policy)
 	if err != nil {
@@ -57,9 +56,11 @@ func newHistory(in *Input, s stock) (*history, error) {
 		return r.date
 	}
 	slices.SortFunc(list, func(a, b record) int {
-		return cmp.Or(cmp.Compare(decided(&a), decided(&b)), cmp.Compare(a.session, b.session), cmp.Compare(b.kind&waitRecord, a.kind&waitRecord))
+		return cmp.Or(cmp.Compare(decided(&a), decided(&b)), cmp.Compare(a.session, b.session), cmp.Compare(b.kind&waitRecord, a.kind&waitRecord),
+			cmp.Compare(b.who.count, a.who.count), cmp.Compare(b.date, a.date))
 	})
 	h.attempts = make([]attempt, 0, len(list))
+	firstOf := map[uint32]int{} // the attempt that took the seats of each charge
 	for i := 0; i < len(list); i++ {
 		r := &list[i]
 		a := attempt{try: try{at: max(r.start, h.from), wait: r.wait, result: r.result}, who: r.who, session: r.session, instance: r.instance}
@@ -72,10 +73,12 @@ func newHistory(in *Input, s stock) (*history, error) {
 			if sameRequest && list[next].kind != waitRecord && (list[next].kind == leaseRecord) == a.served() {
 				i = next
 				r = &list[next]
+				a.who = r.who
 				a.abandoned = false
-			} else if a.served() { // the lease is outside the period
+			} else if a.served() && r.date >= h.to {
 				continue
 			}
+			a.unpaired = a.abandoned && a.served()
 			if !a.served() {
 				a.result = deniedForSeats
 			}
@@ -84,17 +87,14 @@ func newHistory(in *Input, s stock) (*history, error) {
 			continue
 		}
 		a.final = r.final
+		a.oversized = r.oversized
 		if r.kind == leaseRecord {
-			end := r.date
-			if r.release == 0 {
-				end = max(h.to, a.end())
+			h.addLease(&a, r, linger)
+			if first, found := firstOf[r.charge]; found && h.attempts[first].absorb(&a, s) {
+				continue
 			}
-			a.waited = max(0, a.waited)
-			a.held = end - a.end()
-			a.carriedOver = r.start < h.from
-			a.returned = r.release == lease.ReleasedNormal || r.release == lease.ReleasedClientExit || r.release == lease.ReleasedLingerOver
-			if r.release == lease.ReleasedLingerOver {
-				a.linger = linger(a.who)
+			if r.charge != 0 {
+				firstOf[r.charge] = len(h.attempts)
 			}
 			h.leases++
 		}
@@ -102,7 +102,49 @@ func newHistory(in *Input, s stock) (*history, error) {
 	}
 	slices.SortFunc(h.attempts, compareAttempts)
 	h.index(s)
+	h.findSequentialAttempts()
 	return h, nil
+}
+
+func (h *history) addLease(a *attempt, r *record, linger func(*client) millis) {
+	a.waited = max(0, a.waited)
+	a.running = r.release == 0
+	end := r.date
+	if a.running {
+		end = max(h.to, a.end())
+	}
+	a.held = end - a.end()
+	a.earlier = max(0, h.from-r.start)
+	a.returned = r.release == lease.ReleasedNormal || r.release == lease.ReleasedClientExit || r.release == lease.ReleasedLingerOver
+	if r.release == lease.ReleasedLingerOver {
+		a.linger = linger(a.who)
+	}
+	a.who.leases++
+}
+
+func (a *attempt) release() millis { return a.end() + a.held }
+
+// absorb extends an attempt's lease by a later one that shared its seats, and reports whether it did. The later lease is
+// then no request of its own. If the ledger of a replay shares the seats by itself, both leases stay.
+func (a *attempt) absorb(later *attempt, s stock) bool {
+	sameClient := a.who.User == later.who.User && a.who.Host == later.who.Host
+	if later.end() >= a.release() || sameClient && s.shares() {
+		return false
+	}
+	if later.release() < a.release() {
+		later.running = a.running
+	}
+	release := max(a.release(), later.release())
+	if later.who.count > a.who.count { // the larger lease takes over the seats
+		a.held = later.end() - a.end()
+		a.running = false
+		later.held = release - later.end()
+		return false
+	}
+	a.held = release - a.end()
+	a.running = later.running
+	later.who.joins++
+	return true
 }
 
 // compareAttempts orders attempts by their start. It also compares everything else that a replay depends on, so that the
@@ -140,23 +182,5 @@ func (h *history) index(s stock) {
 			c.items = []lease.Item{s.item(c.version, c.count)}
 		}
 	}
-	h.people = make([]person, len(people))
-}
-
-func (h *history) findBatchAccounts(requests []request) {
-	activity := make([]struct {
-		requests, days int
-		lastDay        millis
-	}, len(h.people))
-	for i := range requests {
-		a := &activity[requests[i].who.person]
-		a.requests++
-		if a.days == 0 || a.lastDay != requests[i].day() {
-			a.days++
-			a.lastDay = requests[i].day()
-		}
-	}
-	for i, a := range activity {
-		h.people[i].batch = a.requests > batchRequestsPerDay*a.days
-	}
+	h.people = len(people)
 }

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -21,8 +22,31 @@ const (
 	clientOverhead = 600
 )
 
-// Input describes the scenarios to replay. AddLease and AddDenial add the records of its tenant and feature. Each Input
-// can be passed to Make only once.
+// Rules are the licenses and the policy under which requests are replayed.
+type Rules struct {
+	// Pools and Policy are the tenant's current pools and policy.
+	Pools  []lease.PoolStatus
+	Policy lease.Policy
+	// Trial is an optional policy to simulate instead of the current one.
+	Trial *lease.Policy
+}
+
+// ChangeNeed reports whether the rules make a feature need other seats than its records show. That is true of a trial
+// policy, and of reservations, whose idle seats leave no record.
+func (r *Rules) ChangeNeed(feature string) bool {
+	reserves := func(rule lease.Rule) bool {
+		name, _, _ := strings.Cut(rule.Feature, ":")
+		return rule.Kind == lease.RuleReserve && name == feature
+	}
+	if r.Trial == nil && !slices.ContainsFunc(r.Policy.Rules, reserves) {
+		return false
+	}
+	_, err := stockOf(feature, r.Pools)
+	return err == nil
+}
+
+// Input has the records of one feature, which AddLease and AddDenial add. Each Input can be passed to Make or NewModel
+// only once.
 type Input struct {
 	Feature  string
 	From, To lease.Date
@@ -30,16 +54,14 @@ type Input struct {
 	Gaps []Gap
 	// DenialsUnknown is true if a third-party license server may have denied requests that have no record.
 	DenialsUnknown bool
-	// Pools and Policy are the tenant's current pools and policy.
-	Pools  []lease.PoolStatus
-	Policy lease.Policy
-	// Trial is an optional policy to simulate instead of the current one.
-	Trial *lease.Policy
+	// Shortened is true if To is before the end of the planned period, because that has too many records.
+	Shortened bool
+	Rules
 	// Counts lists the seat counts to simulate. If the list is empty, Make picks counts near the licensed number of
 	// seats.
 	Counts []int
-	// Target is the percentage of refused requests that the recommendation stays below. 0 means DefaultTarget.
-	Target float64
+	// Recommendation is simulated in addition to the counts, and explained in the notes.
+	Recommendation Recommendation
 
 	records records
 }
@@ -60,27 +82,28 @@ func lacking(gaps []Gap, from, to millis) (total millis) {
 
 // AddLease adds a finished or active lease. An Input accepts records in any order, and keeps the most recent ones that
 // fit its limits. The result is false if the lease ended too early to be kept, so a caller that reads the newest records
-// first can stop.
+// first can stop. Leases that overlap and have the same nonzero Charge share their seats.
 func (in *Input) AddLease(u *lease.UsageRecord) bool {
-	r := record{kind: leaseRecord, start: u.StartDate, date: u.EndDate, release: u.Reason, wait: waitOf(u.Wait)}
+	r := record{kind: leaseRecord, start: u.StartDate, date: u.EndDate, release: u.Reason, charge: u.Charge, wait: waitOf(u.Wait)}
 	if u.Reason == 0 { // the lease is still active
 		r.date = math.MaxInt64
 	}
-	return in.records.add(r, clientKey{u.Principal, u.Version, u.Count}, u.Session, u.InstanceID)
+	return in.records.add(r, clientKey{u.Principal, u.Version, u.Variant, u.Count}, u.Session, u.InstanceID)
 }
 
 // AddDenial adds a denial or a queue wait. Its result has the same meaning as that of AddLease.
 func (in *Input) AddDenial(d *usage.Denial) bool {
 	r := record{kind: denialRecord, start: d.Date, date: d.Date, result: resultOf(d.Reason), final: d.Final, wait: waitOf(d.Wait)}
+	r.oversized = d.Reason == lease.TooManyRequested
 	if d.Queued != 0 {
 		r.kind = waitRecord
 		r.start = d.Queued
 	}
-	return in.records.add(r, clientKey{d.Principal, d.Version, d.Count}, d.Session, d.InstanceID)
+	return in.records.add(r, clientKey{d.Principal, d.Version, d.Variant, d.Count}, d.Session, d.InstanceID)
 }
 
 // Truncated reports whether records were left out because of the limits.
-func (in *Input) Truncated() bool { return in.records.dropped != 0 }
+func (in *Input) Truncated() bool { return in.Shortened || in.records.dropped != 0 }
 
 func waitOf(d time.Duration) uint32 { return uint32(min(max(d, 0), lease.MaxWait).Milliseconds()) }
 
@@ -120,20 +143,22 @@ type record struct {
 	who               *client
 	session, instance uint64 // hashes; 0 if there is no ID
 	wait              uint32 // the requested wait in milliseconds
+	charge            uint32
 	kind              recordKind
 	result            result
 	final             bool
+	oversized         bool // the request was for more seats than are licensed
 	release           lease.Release
 }
 
 type clientKey struct {
 	lease.Principal
-	version string
-	count   int
+	version, variant string
+	count            int
 }
 
 func (k *clientKey) size() int {
-	return clientOverhead + len(k.User) + len(k.Host) + len(k.IP) + len(k.Display) + len(k.VendorDefined) + len(k.Project) + len(k.version)
+	return clientOverhead + len(k.User) + len(k.Host) + len(k.IP) + len(k.Display) + len(k.VendorDefined) + len(k.Project) + len(k.version) + len(k.variant)
 }
 
 // client says who asks for what. Many records share one client.
@@ -142,6 +167,8 @@ type client struct {
 	records int
 	person  int          // the index in history.people
 	items   []lease.Item // always one item
+	// leases counts the client's leases, and joins counts those that shared the seats of an earlier lease.
+	leases, joins int
 }
 
 // records keeps the most recent records in a heap, with the oldest on top.

@@ -37,11 +37,14 @@ func TestALongPeriodIsCutToItsMostRecentRecords(t *testing.T) {
 		in.Denials = append(in.Denials, usage.Denial{Date: in.To - 1 - i*day, Count: 1, Reason: lease.Excluded})
 	}
 	in.Denials = append(in.Denials, usage.Denial{Date: in.To - 300*day, Count: 1, Reason: lease.NoSeats})
-	r := mustPlan(t, in)
+	r, err := plan.Make(t.Context(), in.withRecords(), func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
 	if r.Requests != plan.MaxRecords || r.Recorded.RefusedByPolicy != 100 || r.Recorded.Refused != 0 || (r.To-r.From)/minute != plan.MaxRecords-101 {
 		t.Errorf("%+v", r)
 	}
-	wantNote(t, r, "covers only its last 104 days")
+	wantNote(t, result{Result: r}, "the table covers only 104 days")
 }
 
 func longNames(i int) lease.Principal {

@@ -30,6 +30,11 @@ func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
 
 func (s stock) newest() *lease.PoolStatus { return &s[len(s)-1] }
 
+// shares reports whether a ledger lets the sessions of one user and host share a seat.
+func (s stock) shares() bool {
+	return s != nil && s.newest().Share.By != 0 && s.newest().Share.MaxSessions > 1
+}
+
 // counted returns the number of purchased seats in a pool, or 0 if the pool has unlimited seats.
 func counted(p *lease.PoolStatus) int {
 	if p.Uncounted {
@@ -48,6 +53,9 @@ func (s stock) licensed() (seats int) {
 // item returns the checkout item for a request. If the requested version is newer than any licensed version, the
 // newest licensed version is used instead.
 func (s stock) item(version string, count int) lease.Item {
+	if s == nil {
+		return lease.Item{}
+	}
 	if lease.CompareVersions(version, s.newest().Version) > 0 {
 		version = s.newest().Version
 	}
@@ -101,6 +109,9 @@ func withRules(p lease.Policy, keep func(lease.RuleKind) bool) lease.Policy {
 // must be subtracted from the recorded duration, because the replay adds linger time again. The function simulates a
 // checkout and a check-in, so that the linger rules need not be duplicated here.
 func (s stock) lingering(policy lease.Policy) (func(*client) millis, error) {
+	if s == nil {
+		return func(*client) millis { return 0 }, nil
+	}
 	s = slices.Clone(s)
 	for i := range s {
 		s[i].MinCheckout = 0

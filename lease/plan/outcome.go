@@ -35,17 +35,16 @@ func percent(part, whole int) float64 { return 100 * float64(part) / float64(max
 // tally counts requests and refusals. It must see the requests in chronological order.
 type tally struct {
 	Outcome
-	people []person
-	last   []struct{ asked, refused millis } // by person: the last day with a request and a refusal, counted from 1
+	last []struct{ asked, refused millis } // by person: the last day with a request and a refusal, counted from 1
 }
 
-func newTally(people []person) tally {
-	return tally{people: people, last: make([]struct{ asked, refused millis }, len(people))}
+func newTally(people int) tally {
+	return tally{last: make([]struct{ asked, refused millis }, people)}
 }
 
 func (t *tally) asked(r *request) {
 	t.Requests++
-	if !t.people[r.who.person].batch {
+	if !r.batch {
 		t.InteractiveRequests++
 	}
 	if last := &t.last[r.who.person]; last.asked != r.day()+1 {
@@ -56,7 +55,7 @@ func (t *tally) asked(r *request) {
 
 func (t *tally) refused(r *request) {
 	t.Refused++
-	if !t.people[r.who.person].batch {
+	if !r.batch {
 		t.InteractiveRefused++
 	}
 	last := &t.last[r.who.person]

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +20,18 @@ type input struct {
 	plan.Input
 	Usage   []lease.UsageRecord
 	Denials []usage.Denial
+	Target  float64
+}
+
+// result is a plan with the recommendation for the same records.
+type result struct {
+	*plan.Result
+	Recommended, RecommendedLow, RecommendedHigh int
 }
 
 func inputOf(seats int, used ...lease.UsageRecord) input {
 	return input{Usage: used, Input: plan.Input{Feature: "cad", To: monday + 10*day, Counts: []int{seats},
-		Pools: []lease.PoolStatus{{Vendor: "acme", Feature: "cad", Version: "1", Total: seats, Share: lease.DefaultShareRule}}}}
+		Rules: plan.Rules{Pools: []lease.PoolStatus{{Vendor: "acme", Feature: "cad", Version: "1", Total: seats, Share: lease.DefaultShareRule}}}}}
 }
 
 func (in input) withRecords() plan.Input {
@@ -36,20 +44,30 @@ func (in input) withRecords() plan.Input {
 	return in.Input
 }
 
-func wantNote(t *testing.T, r *plan.Result, want string) {
+func wantNote(t *testing.T, r result, want string) {
 	t.Helper()
 	if notes := strings.Join(r.Notes, "\n"); !strings.Contains(notes, want) {
 		t.Errorf("no note says %q:\n%s", want, notes)
 	}
 }
 
-func mustPlan(t *testing.T, in input) *plan.Result {
+func mustPlan(t *testing.T, in input) result {
 	t.Helper()
-	result, err := plan.Make(t.Context(), in.withRecords(), func() {})
+	model, err := plan.NewModel(new(in.withRecords()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return result
+	need, err := model.Need(t.Context(), plan.Selection{To: in.To})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rec := need.Recommend(cmp.Or(in.Target, plan.DefaultTarget))
+	in.Recommendation = rec
+	made, err := plan.Make(t.Context(), in.withRecords(), func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result{made, rec.Seats, rec.Low, rec.High}
 }
 
 // use is a lease between two hours.
@@ -63,12 +81,17 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 	ann := lease.Subject{Type: lease.SubjectUser, Name: "ann"}
 	linger := policy(lease.Rule{Kind: lease.RuleLinger, Who: ann, Time: 2 * time.Hour})
 	lingered := func(in *input) { in.Policy, in.Usage[0].Reason = *linger, lease.ReleasedLingerOver }
+	shared := func(in *input) {
+		in.Usage[1] = use("ann", 1, 2)
+		in.Usage[0].Charge = 7
+		in.Usage[1].Charge = 7
+	}
 	for name, c := range map[string]struct {
 		change                                    func(*input)
 		refused, byPolicy, recommended, hoursUsed int
 	}{
 		"as it was":          {func(*input) {}, 0, 0, 1, 5},
-		"a shared seat":      {func(in *input) { in.Usage[1] = use("ann", 1, 2) }, 0, 0, 1, 4},
+		"a shared seat":      {shared, 0, 0, 1, 4},
 		"a lease of days":    {func(in *input) { in.Usage[0], in.Usage[1] = use("ann", 0, 200), use("bob", 190, 191) }, 1, 0, 2, 200},
 		"many seats at once": {func(in *input) { in.Usage[1].Count = 37 }, 1, 0, 37, 4},
 		"a new exclusion":    {func(in *input) { in.Trial = policy(lease.Rule{Kind: lease.RuleExclude, Who: ann}) }, 0, 1, 1, 1},
@@ -152,7 +175,6 @@ func TestTheSeatsOfTwoVendorsAddUp(t *testing.T) {
 			t.Errorf("%+v; %d licensed, %d recommended", o, r.Licensed, r.Recommended)
 		}
 	}
-	wantNote(t, r, "(acme, bolt)")
 }
 
 func TestAGapIsNotUnusedTime(t *testing.T) {

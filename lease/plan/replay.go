@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // action is one step in the replay of a request, such as a checkout or a check-in. Actions in the same millisecond run
@@ -79,7 +80,7 @@ type replay struct {
 	now     millis
 	agenda  agenda
 	states  []requestState // by request
-	charges charges
+	charges usage.Charges
 	tally   tally
 	gaps    []Gap // the gaps that have not ended yet
 	outcome *Outcome
@@ -87,15 +88,17 @@ type replay struct {
 	// ends. The user would not have needed another seat before then, so the replay skips the user's requests until
 	// that time.
 	satisfiedUntil []millis
+	// observe, if set, is called after each grant and each end of a lease.
+	observe func(p *replay, e *lease.Event)
 }
 
-func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Policy) (Outcome, error) {
+func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Policy, observe func(*replay, *lease.Event)) (Outcome, error) {
 	ledger, err := s.ledger(seats, policy)
 	if err != nil {
 		return Outcome{}, err
 	}
 	p := &replay{demand: d, ledger: ledger, now: d.from, states: make([]requestState, len(d.requests)),
-		tally: newTally(d.people), gaps: d.gaps, satisfiedUntil: make([]millis, len(d.people))}
+		tally: newTally(d.people), gaps: d.gaps, satisfiedUntil: make([]millis, d.people), observe: observe}
 	p.outcome = &p.tally.Outcome
 	p.outcome.Seats = seats
 	for i := range d.requests {
@@ -129,7 +132,7 @@ func (p *replay) advance(to millis) {
 	for len(p.gaps) > 0 && p.gaps[0].To <= p.now {
 		p.gaps = p.gaps[1:]
 	}
-	p.outcome.SeatHoursUnused += float64(max(0, p.outcome.Seats-p.charges.seats)) * hours(to-p.now-lacking(p.gaps, p.now, to))
+	p.outcome.SeatHoursUnused += float64(max(0, p.outcome.Seats-p.charges.Seats)) * hours(to-p.now-lacking(p.gaps, p.now, to))
 	p.now = to
 	p.ledger.Advance(lease.Time(to-p.from)*lease.Time(time.Millisecond), to)
 }
@@ -174,14 +177,19 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 	for k := range p.events {
 		switch e := &p.events[k]; e.Kind {
 		case lease.Granted:
-			p.charges.change(e.Charge, e.Count, true)
+			p.charges.Change(e.Charge, e.Count, true)
 			p.granted(requestOf(e.Session), e.Lease.ID)
 		case lease.Ended:
-			p.charges.change(e.Charge, e.Count, false)
+			p.charges.Change(e.Charge, e.Count, false)
 			p.states[requestOf(e.Session)].lease = 0
+		default:
+			continue
+		}
+		if p.observe != nil {
+			p.observe(p, &p.events[k])
 		}
 	}
-	p.outcome.Peak = max(p.outcome.Peak, p.charges.seats)
+	p.outcome.Peak = max(p.outcome.Peak, p.charges.Seats)
 	if p.ledger.HasQueueBacklog() {
 		p.apply(lease.Tick{})
 	}

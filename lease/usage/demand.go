@@ -11,6 +11,10 @@ import (
 // longer pause, the person is assumed to have done other work instead of waiting.
 const RestartWithin = 10 * time.Minute
 
+// ParallelLeases is how many leases of a feature an account must hold for its attempts to count as separate jobs. A person
+// who retries may well have one or two other windows open.
+const ParallelLeases = 3
+
 const (
 	// maxTracked limits the grants and the denials that a Demand remembers, which keeps its memory below about 30 MB.
 	maxTracked = 1 << 15
@@ -52,8 +56,8 @@ func LacksSeats(r lease.Reason) bool {
 // the same requester if one of these is true:
 //
 //   - They have the same session or the same instance ID.
-//   - They have the same user and host and no instance ID, and the user held no seat of the feature when the earlier
-//     attempt was denied. An account that holds a seat and asks for another is running jobs in parallel.
+//   - They have the same user and host and no instance ID, and the user held fewer than ParallelLeases leases of the
+//     feature when the earlier attempt was denied.
 //
 // Pass the events to a Demand from the newest to the oldest, and then call Flush. A verdict is right if the events cover
 // ServedWithin before and after the denial. T identifies a denial to the caller.
@@ -153,7 +157,7 @@ func (d *Demand[T]) Granted(a *Attempt) {
 func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 	d.forget(a.Date)
 	x := &denial[T]{id: id, date: a.Date, count: a.Count, version: a.Version, keys: a.requesters(), attempt: a.ID}
-	parallel := d.holding[a.account()] > 0
+	parallel := d.holding[a.account()] >= ParallelLeases
 	for _, k := range x.keys {
 		if k == (requester{}) {
 			continue
@@ -163,7 +167,7 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 		if person {
 			within = millis(RestartWithin)
 		}
-		separateJobs := person && parallel
+		separateJobs := person && parallel && !d.grantedAtOnce(a, k)
 		repeatedAt := func(date lease.Date, count int) bool {
 			return !x.repeated && !separateJobs && count == a.Count && date-a.Date <= within
 		}
@@ -193,6 +197,13 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 		}
 	}
 	d.denied = append(d.denied, x)
+}
+
+// grantedAtOnce reports whether a logged denial is followed by a grant within a second. FlexNet writes both lines for one
+// request if the first pool that it tries is full.
+func (d *Demand[T]) grantedAtOnce(a *Attempt, k requester) bool {
+	list := d.grants[k]
+	return a.Session.IsZero() && len(list) > 0 && list[len(list)-1].date-a.Date < millis(time.Second)
 }
 
 // Flush decides the remaining denials.

@@ -71,9 +71,10 @@ func TestDemandJoinsTheAttemptsOfARequest(t *testing.T) {
 		"a final denial":                  {[]checkout{{at: 1, final: true}, {at: 2, end: 9}}, "unmet"},
 		"separate instances":              {[]checkout{{at: 1, instance: "a"}, {at: 2, instance: "b"}, {at: 3, end: 9, instance: "c"}}, "unmet unmet"},
 		"one instance on two hosts":       {[]checkout{{at: 1, instance: "a"}, {at: 30, instance: "a", host: "lab"}}, "unmet>2 retry"},
-		"parallel jobs":                   {[]checkout{held, {at: 2}, {at: 3}, {at: 4, end: 9}}, "unmet unmet"},
-		"parallel jobs that each retry":   {[]checkout{held, {at: 2, session: 1}, {at: 3, session: 2}, {at: 4, session: 1}, {at: 5, session: 2}}, "unmet>4 unmet>5 retry retry"},
-		"a retry after another job began": {[]checkout{held, {at: 2, session: 1}, {at: 3, end: 9}, {at: 4, session: 1}}, "unmet>4 retry"},
+		"a person with other windows":     {[]checkout{held, held, {at: 2}, {at: 3}, {at: 4, end: 9}}, "served@4>4 retry>5"},
+		"parallel jobs":                   {[]checkout{held, held, held, {at: 2}, {at: 3}, {at: 4, end: 9}}, "unmet unmet"},
+		"parallel jobs that each retry":   {[]checkout{held, held, held, {at: 2, session: 1}, {at: 3, session: 2}, {at: 4, session: 1}, {at: 5, session: 2}}, "unmet>6 unmet>7 retry retry"},
+		"a retry after another job began": {[]checkout{held, held, held, {at: 2, session: 1}, {at: 3, end: 9}, {at: 4, session: 1}}, "unmet>6 retry"},
 	} {
 		if got := verdictsOf(c.list); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

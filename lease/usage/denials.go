@@ -32,4 +32,6 @@ type Denial struct {
 	Wait       time.Duration
 	// Retry is true if the attempt repeats an earlier denied attempt of the same request.
 	Retry bool
+	// Variant is the requested edition, if any.
+	Variant string
 }

@@ -44,3 +44,8 @@ func (next calendarUnit) edges(from, to lease.Date, zone *time.Location, limit i
 	}
 	return append(edges, to)
 }
+
+func startOfMonth(date lease.Date, zone *time.Location) lease.Date {
+	local := date.Time().In(zone)
+	return lease.DateOf(startOfDay(local.Year(), local.Month(), 1, zone))
+}

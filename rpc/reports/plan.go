@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
-	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -33,105 +33,251 @@ func (s *Service) Plan(_ context.Context, r *pb.PlanRequest) (*pb.PlanResponse, 
 	return s.plans.poll(r, s.makePlan)
 }
 
-func (s *Service) makePlan(ctx context.Context, r *pb.PlanRequest, progress func()) (*pb.PlanResponse, error) {
-	in, coverage, truncated, err := s.planInput(ctx, r)
+func (s *Service) makePlan(ctx context.Context, req *pb.PlanRequest, progress func()) (*pb.PlanResponse, error) {
+	tenant := cmp.Or(req.GetTenant(), lease.DefaultTenant)
+	v, err := s.newSurvey(tenant, req)
 	if err != nil {
 		return nil, err
 	}
-	in.Target = r.GetTargetPercent()
-	result, err := plan.Make(ctx, in, progress)
+	v.target = cmp.Or(req.GetTargetPercent(), plan.DefaultTarget)
+	if req.GetPolicy() != nil {
+		trial, err := s.decodePolicy(&pb.UsageRequest{Tenant: tenant}, req.GetPolicy())
+		if err != nil {
+			return nil, err
+		}
+		v.trial = &trial
+	}
+	x := &planning{survey: v, answer: &pb.PlanResponse{Done: true, TargetPercent: v.target}}
+	for _, n := range req.GetSeats() {
+		x.in.Counts = append(x.in.Counts, int(n))
+	}
+	if err := s.read(ctx, s.historySlots, x.read); err != nil {
+		return nil, err
+	}
+	answer := x.answer
+	answer.Truncated = answer.Truncated || x.in.Truncated()
+	result, err := plan.Make(ctx, x.in, progress)
 	if err != nil {
 		return nil, apierror.Invalid(err.Error())
 	}
-	answer := &pb.PlanResponse{
-		Done: true, Replayed: uint32(len(result.Outcomes)), From: decode.FormatDate(result.From), To: decode.FormatDate(result.To),
-		Requests: uint32(result.Requests), People: uint32(result.People), Licensed: int32(result.Licensed),
-		Recommended: int32(result.Recommended), Recorded: outcomePB(result.Recorded), Notes: result.Notes, Truncated: truncated, Coverage: coverage,
-		TargetPercent: result.Target, RecommendedHigh: int32(result.RecommendedHigh), RecommendedInteractive: int32(result.RecommendedInteractive),
-		Retries: uint32(result.Retries), AmbiguousRetries: uint32(result.AmbiguousRetries), TrueDenials: uint32(result.TrueDenials), LowerBound: in.DenialsUnknown,
-	}
+	answer.Replayed = uint32(len(result.Outcomes))
+	answer.From = decode.FormatDate(result.From)
+	answer.To = decode.FormatDate(result.To)
+	answer.Requests = uint32(result.Requests)
+	answer.People = uint32(result.People)
+	answer.Licensed = int32(result.Licensed)
+	answer.Recorded = outcomePB(result.Recorded)
+	answer.Retries = uint32(result.Retries)
+	answer.AmbiguousRetries = uint32(result.AmbiguousRetries)
+	answer.TrueDenials = uint32(result.TrueDenials)
+	answer.Notes = append(answer.Notes, result.Notes...)
 	for _, o := range result.Outcomes {
-		x := outcomePB(o)
-		if price := r.GetPrice(); price > 0 {
-			x.Cost = price * float64(o.Seats)
-			x.CostChange = price * float64(o.Seats-result.Licensed)
+		outcome := outcomePB(o)
+		if price := req.GetPrice(); price > 0 {
+			outcome.Cost = price * float64(o.Seats)
+			outcome.CostChange = price * float64(o.Seats-result.Licensed)
 		}
-		answer.Outcomes = append(answer.Outcomes, x)
+		answer.Outcomes = append(answer.Outcomes, outcome)
 	}
 	return answer, nil
 }
 
-func (s *Service) planInput(ctx context.Context, r *pb.PlanRequest) (in plan.Input, coverage *pb.Coverage, truncated bool, err error) {
-	tenant := cmp.Or(r.GetTenant(), lease.DefaultTenant)
-	span := &pb.UsageRequest{Tenant: tenant, Feature: r.GetFeature(), From: r.GetFrom(), To: r.GetTo()}
-	q, err := historyQuery(span)
-	if err != nil {
-		return in, nil, false, err
-	}
-	s.node.ReadStale(func(b *lease.Ledger) {
-		in.Pools = b.Pools(tenant)
-		in.Policy = lease.SitePolicy(b.Policy(tenant))
-	})
-	if r.GetPolicy() != nil {
-		trial, err := s.decodePolicy(span, r.GetPolicy())
-		if err != nil {
-			return in, nil, false, err
-		}
-		in.Trial = &trial
-	}
-	for _, n := range r.GetSeats() {
-		in.Counts = append(in.Counts, int(n))
-	}
-	err = s.read(ctx, s.historySlots, func(r reader) error {
-		in.Feature = q.Feature
-		in.From = q.From
-		in.To = min(cmp.Or(q.To, r.Now()), r.Now())
-		add := func(l *hv1.Lease) bool {
-			if l.Pool.Feature != q.Feature || lease.Date(l.Start) >= in.To {
-				return true
-			}
-			return in.AddLease(&lease.UsageRecord{Lease: lease.ID(l.Id), Tenant: l.Pool.Tenant, Vendor: l.Pool.Vendor, Feature: l.Pool.Feature,
-				Version: l.Pool.Version, Count: int(l.Count), Session: history.SessionOf(l.Session), Principal: countedAs(l.Holder),
-				StartDate: lease.Date(l.Start), EndDate: lease.Date(l.Date), Reason: lease.Release(l.Reason),
-				InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond})
-		}
-		if err := r.LiveLeases(q.Filter, add); err != nil {
-			return err
-		}
-		if err := r.Leases(history.Listing{Filter: q.Filter, From: q.From}, add); err != nil {
-			return err
-		}
-		err := r.Attempts(history.Listing{Filter: q.Filter, From: q.From, To: q.To}, func(d *hv1.Denial) bool {
-			return in.AddDenial(&usage.Denial{Date: lease.Date(d.Date), Tenant: d.Pool.Tenant, Vendor: d.Pool.Vendor, Feature: d.Pool.Feature,
-				Version: d.Pool.Version, Count: int(d.Count), Session: history.SessionOf(d.Session), Principal: countedAs(d.Holder),
-				Reason: lease.Reason(d.Reason), Final: d.Final, Queued: lease.Date(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond})
-		})
-		if err != nil {
-			return err
-		}
-		c, err := r.RecordCoverage(&q.Filter, q.From, q.To, history.Usage, history.Denials)
-		unknown := staleTime(c.External)
-		for _, g := range c.Gaps {
-			if !g.DenialsOnly {
-				unknown = unknown.With(history.Dates(g.From, cmp.Or(g.To, in.To)))
-			}
-		}
-		for _, x := range unknown {
-			from, to := x.Span()
-			in.Gaps = append(in.Gaps, plan.Gap{From: from, To: to})
-		}
-		in.DenialsUnknown = len(c.External) > 0
-		coverage, truncated = r.coverage(c, q.To)
-		return err
-	})
-	return in, coverage, truncated || in.Truncated(), err
+// planning gathers the recommendation and the records of a plan.
+type planning struct {
+	*survey
+	answer *pb.PlanResponse
+	in     plan.Input
+	days   []planDay
+	// replayed has the feature on each selected server.
+	replayed []*featureUse
 }
 
-// countedAs returns a client with its user and host spelled as the other reports count them.
-func countedAs(h *hv1.Holder) lease.Principal {
-	who := history.PrincipalOf(h)
-	who.User, who.Host = history.NameKey(h, who.User), history.NameKey(h, who.Host)
-	return who
+// planDay is the demand in one piece of the history.
+type planDay struct {
+	to       lease.Date
+	requests int64
+	seats    int
+}
+
+func (x *planning) read(r reader) error {
+	rows, c, err := x.run(r, x.addDay)
+	if err != nil {
+		return err
+	}
+	if err := x.recommend(rows); err != nil {
+		return err
+	}
+	q := x.query
+	q.Feature = x.feature
+	x.in.Feature = x.feature
+	x.in.From = q.From
+	x.in.To = x.endOfReplay(min(cmp.Or(q.To, r.Now()), r.Now()))
+	if err := x.readRecords(r, q.Filter); err != nil {
+		return err
+	}
+	recorded, err := r.RecordCoverage(&q.Filter, q.From, q.To, history.Usage, history.Denials)
+	recorded.External = c.External
+	unknown := staleTime(recorded.External).Union(x.exclusions.periods)
+	for _, g := range recorded.Gaps {
+		if !g.DenialsOnly {
+			unknown = unknown.With(history.Dates(g.From, cmp.Or(g.To, x.in.To)))
+		}
+	}
+	for _, gap := range unknown {
+		from, to := gap.Span()
+		x.in.Gaps = append(x.in.Gaps, plan.Gap{From: from, To: to})
+	}
+	x.answer.Coverage, x.answer.Truncated = r.coverage(recorded, q.To)
+	return err
+}
+
+func (x *planning) addDay(p *history.Piece) error {
+	var need plan.Need
+	for _, u := range p.Pools {
+		if u.OfServer && u.Pool.Feature == x.feature {
+			need.Add(history.NeedOf(u))
+		}
+	}
+	x.days = append(x.days, planDay{p.To(), need.Likely.Sum().Total() / plan.Weight, need.Likely.Seats(x.target)})
+	return nil
+}
+
+// endOfReplay returns the end of the records to replay. A replay keeps the most recent ones, so if not all of them fit, it
+// ends soon after the busiest day.
+func (x *planning) endOfReplay(to lease.Date) lease.Date {
+	var total int64
+	busiest := 0
+	for i, day := range x.days {
+		total += day.requests
+		if day.seats >= x.days[busiest].seats {
+			busiest = i
+		}
+	}
+	if total <= plan.MaxRecords {
+		return to
+	}
+	x.in.Shortened = true
+	var since int64
+	for i, day := range x.days {
+		since += day.requests
+		if i < busiest {
+			since = min(since, plan.MaxRecords/4) // this leaves room for days after the busiest one
+		} else if since >= plan.MaxRecords/2 {
+			return day.to
+		}
+	}
+	return to
+}
+
+// recommend adds up the recommendations of the feature's pools.
+func (x *planning) recommend(rows []*row) error {
+	a := x.answer
+	sum := plan.Recommendation{Target: x.target}
+	var pools []*row
+	for _, row := range rows {
+		for _, p := range row.pools() {
+			if p.Feature == x.feature && !slices.Contains(pools, p) {
+				pools = append(pools, p)
+			}
+		}
+		if row.feature == nil && (len(row.parts) > 1 || row.Feature != x.feature) && row.Recommended != nil {
+			a.Notes = append(a.Notes, fmt.Sprintf("%s is bought as a part of %s. The renewal report recommends %s of %s.", x.feature, row.Feature, seatsText(row), row.Feature))
+		}
+	}
+	if len(pools) == 0 {
+		return x.refuseName(rows)
+	}
+	var each []string
+	a.ObservedDays = pools[0].ObservedDays
+	for _, p := range pools {
+		sum.Seats += p.need.Seats
+		sum.Low += p.need.Low
+		sum.High += p.need.High
+		each = append(each, fmt.Sprintf("%d for %s", p.need.Seats, p.label()))
+		if !slices.Contains(x.replayed, p.feature) {
+			x.replayed = append(x.replayed, p.feature)
+		}
+	}
+	for _, row := range slices.Concat(pools, rows) {
+		a.ObservedDays = min(a.ObservedDays, row.ObservedDays)
+		a.NoRecommendation = cmp.Or(a.NoRecommendation, row.withheld)
+		a.LowerBound = a.LowerBound || row.LowerBound
+		for _, text := range row.Warnings {
+			if !slices.Contains(a.Warnings, text) {
+				a.Warnings = append(a.Warnings, text)
+			}
+		}
+	}
+	if len(pools) == 1 {
+		sum.Interactive, sum.Overall = pools[0].need.Interactive, pools[0].need.Overall
+	} else {
+		a.Notes = append(a.Notes, fmt.Sprintf("The recommended count is the sum for %d separate pools: %s. The table shows what would happen if they were merged. "+
+			"To plan one of them, choose its vendor or server.", len(pools), strings.Join(each, ", ")))
+	}
+	a.Notes = append(a.Notes, x.exclusions.describe()...)
+	a.Recommended = int32(sum.Seats)
+	a.RecommendedLow = int32(sum.Low)
+	a.RecommendedHigh = int32(sum.High)
+	a.RecommendedInteractive = int32(sum.Interactive)
+	x.in.Recommendation = sum
+	x.in.DenialsUnknown = a.LowerBound
+	x.in.Rules = x.rulesOf(x.replayed...)
+	for _, row := range rows {
+		if row.product != nil && !slices.ContainsFunc(x.replayed, func(f *featureUse) bool { return len(f.licensed) > 0 }) {
+			x.in.Pools[0].Total += int(row.Seats)
+		}
+	}
+	return nil
+}
+
+// refuseName returns the error for a name that is not that of a feature.
+func (x *planning) refuseName(rows []*row) error {
+	if len(rows) > 0 {
+		return apierror.Invalid(fmt.Sprintf("%s is a package or product and is not checked out directly: plan one of its features, such as %s, "+
+			"or see its row in the renewal report", x.feature, rows[0].Features[0]))
+	}
+	where := ""
+	if x.query.Vendor+x.server != "" {
+		where = " of this vendor and server"
+	}
+	return apierror.Invalid(fmt.Sprintf("no license has the feature %.40q%s, and the period has no use of it: run seatkeeper status to list the features", x.feature, where))
+}
+
+// label names a pool among those of the same feature.
+func (x *row) label() string {
+	return strings.Join(slices.DeleteFunc([]string{x.Vendor, x.Server, x.Version, x.Variant}, func(s string) bool { return s == "" }), " ")
+}
+
+func seatsText(x *row) string {
+	if x.GetRecommendedLow() < x.GetRecommendedHigh() {
+		return fmt.Sprintf("%d to %d seats", x.GetRecommendedLow(), x.GetRecommendedHigh())
+	}
+	if x.GetRecommended() == 1 {
+		return "1 seat"
+	}
+	return fmt.Sprintf("%d seats", x.GetRecommended())
+}
+
+func (x *planning) readRecords(r reader, f history.Filter) error {
+	in := &x.in
+	selected := func(p *hv1.Pool, h *hv1.Holder, date int64) bool {
+		if p.Feature != x.feature || !f.MatchesHolder(h) || x.exclusions.has(lease.Date(date)) {
+			return false
+		}
+		return p.Vendor == "" || slices.Contains(x.replayed, x.find(p))
+	}
+	add := func(l *hv1.Lease) bool {
+		return !selected(r.Locate(l.Index, l.Pool), l.Holder, l.Start) || lease.Date(l.Start) >= in.To || in.AddLease(new(history.UsageOf(l)))
+	}
+	if err := r.LiveLeases(f, add); err != nil {
+		return err
+	}
+	if err := r.Leases(history.Listing{Filter: f, From: in.From}, add); err != nil {
+		return err
+	}
+	return r.Attempts(history.Listing{Filter: f, From: in.From, To: in.To}, func(d *hv1.Denial) bool {
+		return !selected(r.Locate(d.Index, d.Pool), d.Holder, d.Date) || in.AddDenial(new(history.DenialOf(d)))
+	})
 }
 
 func outcomePB(o plan.Outcome) *pb.PlanOutcome {

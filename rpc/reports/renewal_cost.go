@@ -2,6 +2,7 @@ package reports
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -11,53 +12,53 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // maxMonths limits the period of a report of costs.
 const maxMonths = 1200
 
-// prices looks up the current prices, and remembers them for the rest of a report.
-type prices struct {
-	node  Node
-	known map[featureKey]*int64
+// priceOf returns the yearly price of one of a row's seats just before a date, in cents. A bundle costs as much as its parts
+// until it has a price of its own.
+func (s *survey) priceOf(x *row, date lease.Date) (cents int64, found bool) {
+	if x.feature != nil {
+		return s.priceOfPool(x, poolName{x.Version, x.Variant}, date)
+	}
+	for _, p := range x.parts {
+		price, priced := s.priceOf(p.row, date)
+		cents += price * int64(p.each)
+		found = found || priced
+	}
+	own, priced := s.priceOfPool(x, poolName{x.Version, x.Variant}, date)
+	since := s.firstPriced(x)
+	if x.product != nil && len(x.product.Price) > 0 {
+		own, priced = x.product.PriceBefore(date)
+		since = x.product.Price[0].From
+	}
+	// The first price also applies to earlier months, unless those already had a cost on an earlier day.
+	hadCost := slices.ContainsFunc(x.pools(), func(p *row) bool { return history.DayOf(s.firstPriced(p)) < history.DayOf(since) })
+	if priced && (since < date || !hadCost) {
+		return own, true
+	}
+	return cents, found
 }
 
-// of returns the yearly price of a seat in cents.
-func (p *prices) of(k featureKey) (cents int64, found bool) {
-	if _, cached := p.known[k]; !cached {
-		p.known[k] = nil
-		p.node.ReadStale(func(b *lease.Ledger) {
-			if cents, found := b.PriceOf(k.tenant, k.vendor, k.feature, k.version); found {
-				p.known[k] = &cents
-			}
-		})
-	}
-	if price := p.known[k]; price != nil {
-		return *price, true
-	}
-	return 0, false
+// firstPriced returns the date of the oldest price for a row's name, or the end of time.
+func (s *survey) firstPriced(x *row) lease.Date {
+	return cmp.Or(s.pricedSince[featureKey{x.Tenant, x.Vendor, x.Feature, ""}], math.MaxInt64)
 }
 
-func (p *prices) describe(row *pb.RenewalPool) {
-	cents, found := p.of(featureKey{row.Tenant, row.Vendor, row.Feature, row.Version})
-	if !found || row.PaidBy != "" { // the cost is that of the pool that pays
-		return
-	}
-	times := func(seats int32) *float64 { return new(float64(cents) * float64(seats) / 100) }
-	row.Price = times(1)
-	if row.Uncounted || row.SeatsUnknown {
-		return
-	}
-	row.AnnualCost = times(row.Seats)
-	if row.Recommended != nil && row.Seats > 0 {
-		row.AnnualSaving = times(row.Seats - *row.Recommended)
-	}
+func (s *survey) priceOfPool(x *row, name poolName, date lease.Date) (cents int64, found bool) {
+	s.node.ReadStale(func(b *lease.Ledger) {
+		cents, found = b.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.version, Variant: name.variant}, date)
+	})
+	return cents, found
 }
 
 // costReport divides the cost of each month among those who used the seats. It keeps the usage of one month at a time.
 type costReport struct {
-	report *renewal
+	survey *survey
 	by     hv1.Part
 	zone   *time.Location
 	months []lease.Date // the edges of the remaining months
@@ -66,16 +67,27 @@ type costReport struct {
 	rows   []*pb.RenewalCost
 }
 
-func newCostReport(report *renewal, by hv1.Part, months []lease.Date, zone *time.Location) *costReport {
-	return &costReport{report: report, by: by, zone: zone, months: months, used: map[featureKey]map[string]int64{}}
+// newCostReport also adds what the costs need to the survey's query.
+func newCostReport(s *survey, by hv1.Part, from, to lease.Date, zone *time.Location) (*costReport, error) {
+	months := calendarUnits["month"].edges(from, to, zone, maxMonths)
+	if months == nil {
+		return nil, apierror.Invalid(fmt.Sprintf("costs can be computed for at most %d months; use a shorter time range", maxMonths))
+	}
+	s.query.Cuts = months
+	s.query.Parts = []hv1.Part{by}
+	return &costReport{survey: s, by: by, zone: zone, months: months, used: map[featureKey]map[string]int64{}}, nil
 }
 
+// add counts the usage of a piece. It does nothing if the report is nil.
 func (c *costReport) add(p *history.Piece) error {
+	if c == nil {
+		return nil
+	}
 	for len(c.months) > 2 && (p.From()+p.To())/2 >= c.months[1] {
 		c.closeMonth()
 	}
 	for _, s := range p.Series[c.by] {
-		k := c.report.keyOf(s)
+		k := keyOf(s)
 		if c.used[k] == nil {
 			c.used[k] = map[string]int64{}
 		}
@@ -104,22 +116,28 @@ func (c *costReport) finish() ([]*pb.RenewalCost, error) {
 	return c.rows, nil
 }
 
+// month is the part of a calendar month that a report covers.
+type month struct {
+	from, to lease.Date
+	// The prices and the entered seats of a month are those just before its end.
+	start, end lease.Date
+}
+
 // closeMonth adds the rows of the first remaining month.
 func (c *costReport) closeMonth() {
 	type payer struct {
 		tenant, key string
 		unused      bool
 	}
-	from, to := c.months[0], c.months[1]
-	local := from.Time().In(c.zone)
-	length := calendarUnits["month"](local).Sub(startOfDay(local.Year(), local.Month(), 1, c.zone)).Milliseconds()
+	local := c.months[0].Time().In(c.zone)
+	m := month{c.months[0], c.months[1], startOfMonth(c.months[0], c.zone), lease.DateOf(calendarUnits["month"](local))}
 	cents := map[payer]int64{}
-	for k, f := range c.report.features {
-		cost := math.Round(c.yearlyCostTime(k, f, from, to) / float64(length) / 12)
+	for _, x := range c.survey.costRows() {
+		cost := math.Round(c.survey.yearlyCostTime(x, m) / float64(m.end-m.start) / 12)
 		if cost == 0 {
 			continue
 		}
-		used := c.used[k]
+		used := c.usageOf(x)
 		var total, before float64
 		keys := slices.Sorted(maps.Keys(used))
 		for _, key := range keys {
@@ -127,11 +145,11 @@ func (c *costReport) closeMonth() {
 		}
 		for _, key := range keys { // rounding the running total makes the parts add up
 			after := before + float64(used[key])
-			cents[payer{k.tenant, key, false}] += int64(math.Round(cost*(after/total)) - math.Round(cost*(before/total)))
+			cents[payer{x.Tenant, key, false}] += int64(math.Round(cost*(after/total)) - math.Round(cost*(before/total)))
 			before = after
 		}
 		if len(keys) == 0 {
-			cents[payer{tenant: k.tenant, unused: true}] += int64(cost)
+			cents[payer{tenant: x.Tenant, unused: true}] += int64(cost)
 		}
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(cents), func(a, b payer) int {
@@ -145,36 +163,116 @@ func (c *costReport) closeMonth() {
 	clear(c.used)
 }
 
-// yearlyCostTime returns the yearly cost of a feature's licensed seats, in cents, multiplied by the milliseconds of a
-// period for which they were licensed.
-func (c *costReport) yearlyCostTime(k featureKey, f *featureUse, from, to lease.Date) (total float64) {
-	uses := f.versions
-	if pools := f.pools(); len(pools) == 1 {
-		mirroredWithoutVersion := pools[0].Mirrored && pools[0].Version == ""
-		if f.unversioned() || mirroredWithoutVersion {
-			uses = map[string]*poolUse{pools[0].Version: &f.all}
+// usageOf returns the month's usage of a row's features, on all servers.
+func (c *costReport) usageOf(x *row) map[string]int64 {
+	features := map[featureKey]bool{}
+	for _, p := range x.pools() {
+		features[featureKey{p.Tenant, p.Vendor, p.Feature, ""}] = true
+		if p.feature.mirrored() { // a mirror's report may not name the vendor
+			features[featureKey{p.Tenant, lease.UnknownVendor, p.Feature, ""}] = true
 		}
 	}
-	for _, version := range slices.Sorted(maps.Keys(uses)) {
-		if slices.ContainsFunc(f.licensed, func(c lease.Capacity) bool { return c.Version == version && c.PaidBy != "" }) {
-			continue
+	used := map[string]int64{}
+	for k := range features {
+		for key, charged := range c.used[k] {
+			used[key] += charged
 		}
-		k.version = version
-		price, _ := c.report.prices.of(k)
-		use := uses[version]
-		add := func(seats int64, start, end lease.Date) {
-			total += float64(price) * float64(max(seats, 0)) * float64(max(min(end, to)-max(start, from), 0))
+	}
+	return used
+}
+
+// costRows returns the selected rows that have a cost of their own, and a row for each feature whose license was removed
+// without ever being used.
+func (s *survey) costRows() []*row {
+	rows := s.rows()
+	for _, features := range s.features {
+		// Beside the pools of named servers, such a feature is only the total that an earlier release recorded for them.
+		if f := features[0]; len(features) == 1 && len(f.licensed) == 0 && !f.all.used() {
+			x := newRow(lease.Capacity{Tenant: f.source.Tenant, Vendor: f.source.Vendor, Feature: f.source.Feature, Source: lease.ExternalSource{Server: f.source.Server}})
+			x.feature = f
+			x.use = &f.all
+			rows = append(rows, x)
 		}
-		// A recorded number of seats lasts until the next one, even through a gap.
-		end := to
-		for _, p := range slices.Backward(use.capacity) {
-			add(p.seats, p.from, end)
-			end = p.from
+	}
+	return slices.DeleteFunc(s.selected(rows), func(x *row) bool { return x.PaidBy != "" })
+}
+
+// yearlyCostTime returns the yearly cost of a row's seats, in cents, multiplied by the milliseconds of a month for which
+// they were licensed.
+func (s *survey) yearlyCostTime(x *row, m month) (total float64) {
+	if x.feature == nil || len(x.packaged) > 0 || x.feature.mirrored() {
+		price, _ := s.priceOf(x, m.end)
+		return float64(price) * x.seatTime(m)
+	}
+	// The row may include earlier versions, which had prices of their own.
+	for name, use := range x.feature.pools {
+		if use == x.use || x.use == &x.feature.all || x.use == x.feature.editions[name.variant] {
+			price, _ := s.priceOfPool(x, name, m.end)
+			seats := 0
+			if i := slices.IndexFunc(x.feature.licensed, func(c lease.Capacity) bool { return nameOf(c) == name }); i >= 0 {
+				seats = x.feature.licensed[i].Seats
+			}
+			total += float64(price) * use.seatTime(m, seats, use.usedUnrecorded)
 		}
-		// Records from an earlier release have no capacity. Today's seats count from their first use.
-		if i := slices.IndexFunc(f.licensed, func(c lease.Capacity) bool { return c.Version == version }); i >= 0 && use.usedUnrecorded != 0 {
-			add(int64(f.licensed[i].Seats), use.usedUnrecorded, end)
-		}
+	}
+	if logged := x.feature.pools[poolName{}]; x.use == &x.feature.all && logged.used() && x.licensed > 0 {
+		price, _ := s.priceOf(x, m.end)
+		before := month{from: m.from, to: min(m.to, x.use.firstRecorded())}
+		total += float64(price) * logged.seatTime(before, x.licensed, logged.usedUnrecorded)
 	}
 	return total
+}
+
+// seatTime returns a row's licensed seats multiplied by their milliseconds in a month.
+func (x *row) seatTime(m month) (total float64) {
+	if x.product != nil {
+		if seats, entered := x.product.SeatsBefore(m.end); entered {
+			return float64(seats) * float64(m.to-m.from)
+		}
+		for _, p := range x.parts {
+			total = max(total, p.seatTime(m))
+		}
+		return total
+	}
+	if x.feature == nil { // a package's seats follow from those of a component, preferably one that has no other seats
+		p := x.parts[max(0, slices.IndexFunc(x.parts, func(p part) bool { return p.PaidBy != "" }))]
+		return p.poolTime(m) * float64(x.Seats) / float64(max(p.licensed, 1))
+	}
+	if len(x.packaged) > 0 && x.PaidBy == "" {
+		return x.poolTime(m) * float64(x.Seats) / float64(max(x.licensed, 1))
+	}
+	return x.poolTime(m)
+}
+
+// poolTime is like seatTime, but includes the seats of packages. A mirrored pool had its seats before it was mirrored.
+func (x *row) poolTime(m month) float64 {
+	if x.feature.mirrored() {
+		return x.use.seatTime(m, x.licensed, 1)
+	}
+	return x.use.seatTime(m, x.licensed, x.use.usedUnrecorded)
+}
+
+// seatTime returns the recorded seats multiplied by their milliseconds in a month. From the date "since", unless it is 0, the
+// assumed seats count until the first record. A recorded number of seats lasts until the next one, even through a gap.
+func (u *poolUse) seatTime(m month, assumed int, since lease.Date) (total float64) {
+	add := func(seats int64, from, to lease.Date) {
+		total += float64(max(seats, 0)) * float64(max(min(to, m.to)-max(from, m.from), 0))
+	}
+	end := m.to
+	for _, p := range slices.Backward(u.capacity) {
+		add(p.seats, p.from, end)
+		end = p.from
+	}
+	if since != 0 {
+		add(int64(assumed), since, end)
+	}
+	return total
+}
+
+// firstRecorded returns the date of the first recorded capacity, or the end of time.
+func (u *poolUse) firstRecorded() lease.Date {
+	if len(u.capacity) == 0 {
+		return math.MaxInt64
+	}
+	return u.capacity[0].from
 }

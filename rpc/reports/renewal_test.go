@@ -14,6 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+const fourWeeks = 28 * 24 * time.Hour
+
 // hold checks out one seat, and returns the function that checks it in.
 func (s *site) hold(feature, user, project string) (release func()) {
 	c := s.Checkout(feature, 1, lease.Principal{User: user, Host: user, Project: project})
@@ -58,8 +60,8 @@ func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 	}
 	s.Pass(2 * time.Hour)
 	rows, answer := s.renewal(&pb.RenewalRequest{To: stamp(s.Now())})
-	sim, units, cfd, unused := rows["acme/sim/1.0"], rows["acme/units/1.0"], rows["acme/cfd/1.0"], rows["acme/unused/1.0"]
-	s.want("4 4 1 0.5 4 2 4 23.5 true", sim.Seats, sim.Peak, sim.P95, sim.GetHoursAtCapacity(), sim.Users, sim.Denials, sim.Checkouts, sim.SeatHours, sim.GetRecommended() > 4)
+	sim, units, cfd := rows["acme/sim/1.0"], rows["acme/units/1.0"], rows["acme/cfd/1.0"]
+	s.want("4 4 1 0.5 4 2 4 23.5", sim.Seats, sim.Peak, sim.P95, sim.GetHoursAtCapacity(), sim.Users, sim.Denials, sim.Checkouts, sim.SeatHours)
 	s.want("2027-07-01T00:00:00Z", sim.Expiry)
 	s.want("100 100 50 0.5 5 1 2026-03-29T20:00:00Z", units.Seats, units.Peak, units.SeatHours, units.GetHoursAtCapacity(), units.Users, units.Denials, units.LastUse)
 	s.want("units 5 true true", cfd.PaidBy, cfd.Peak, cfd.Recommended == nil, cfd.AnnualCost == nil)
@@ -67,20 +69,12 @@ func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 	s.want("0", len(costs.Costs))
 	_, earlier := s.renewal(&pb.RenewalRequest{From: "2024-01-01T00:00:00Z", To: "2025-01-01T00:00:00Z"})
 	s.want("2024-01-01T00:00:00Z 2025-01-01T00:00:00Z", earlier.From, earlier.To)
+	s.Pass(fourWeeks)
+	rows, _ = s.renewal(&pb.RenewalRequest{})
+	s.want("6", rows["acme/sim/1.0"].GetRecommended())
+	unused := rows["acme/unused/1.0"]
 	s.want("50 0 0 5000 5000 true", unused.Seats, unused.Peak, unused.GetRecommended(), unused.GetAnnualCost(), unused.GetAnnualSaving(), unused.LastUse == "")
 	s.want("8 true", len(answer.Pools), sim.Price == nil)
-}
-
-func TestNothingIsRecommendedIfMostOfThePeriodIsMissing(t *testing.T) {
-	for _, c := range []struct {
-		known, missing lease.Date // days
-		want           bool
-	}{{0, 0, false}, {1, 0, true}, {1, 364, false}, {10, 2, true}, {60, 305, true}} {
-		gaps := history.Coverage{Gaps: []history.Gap{{From: 1, To: 1 + c.missing*history.Day, Reason: history.Missing}}}
-		if r := (renewal{known: int64(c.known * history.Day), missing: missingUsage(gaps)}); r.canRecommend() != c.want {
-			t.Errorf("with %d known and %d missing days: want %v", c.known, c.missing, c.want)
-		}
-	}
 }
 
 func TestRenewalKeepsVendorsApartAndFollowsAnUpgrade(t *testing.T) {
@@ -122,6 +116,7 @@ func TestRenewalRecommendsSeatsForRefusedJobs(t *testing.T) {
 			if err := s.Run(t.Context(), sunday.Add(400*length), 1, []simulated.Workload{jobs}); err != nil {
 				t.Fatal(err)
 			}
+			s.Pass(fourWeeks)
 			rows, _ := s.renewal(&pb.RenewalRequest{})
 			if got, want := rows["acme/sim/1.0"].GetRecommended(), erlangB(load); got < want-want/10 || got > want+want/10 {
 				t.Errorf("jobs of %v on %d seats: %d seats are recommended, and Erlang B gives %d", length, seats, got, want)
@@ -243,6 +238,7 @@ func TestRecommendationsCountRequestsOfSeveralSeats(t *testing.T) {
 		s.Apply(simulated.CheckIn(jobs[2]))
 		release()
 	}
+	s.Pass(fourWeeks)
 	rows, _ := s.renewal(&pb.RenewalRequest{})
 	s.want("1 80 120", rows["acme/sim/1.0"].GetRecommended(), rows["acme/units/1.0"].Peak, rows["acme/units/1.0"].GetRecommended())
 }

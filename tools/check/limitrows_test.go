@@ -49,6 +49,7 @@ var limitRows = map[string]string{
 	"reports.maxAtOnce":         "Reports that a node computes at once",
 	"reports.maxOffset":         "Value of `offset` in a list of leases",
 	"plan.MaxRecords":           "Records that one capacity plan replays",
+	"reports.MaxExclusions":     "Users, and also periods, that one renewal report or plan excludes",
 	"plan.MaxCounts":            "Seat counts that one capacity plan compares",
 	"reports.planTimeout":       "Time to compute one capacity plan",
 	"wire.ReportTimeout":        "Time to compute one report",

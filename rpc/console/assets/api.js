@@ -52,7 +52,9 @@ export async function toProblem(resp) {
 /** @param {object | null} [params] */
 const query = (params) => {
   const q = new URLSearchParams();
-  for (const [k, v] of Object.entries(params ?? {})) if (v) q.set(k, v);
+  for (const [key, value] of Object.entries(params ?? {})) {
+    for (const item of [value].flat()) if (item) q.append(key, item);
+  }
   return q.size ? `?${q}` : '';
 };
 

@@ -5,7 +5,7 @@ import { grouped, multiTenant, sum } from './pools.js';
 import { userPage } from './pages.js';
 import { Table } from './table.js';
 import { daysOf } from './filters.js';
-import { save, toLines } from './export.js';
+import { save } from './export.js';
 /** @import { App } from './app.js' */
 /** @typedef {{name: string, tenant?: string, link?: string, parts: Api.RenewalCost[]}} Row */
 
@@ -53,7 +53,7 @@ export function costs(app) {
     table.el.classList.add('dense');
     holder.replaceChildren(table.el);
     download = () => save(`cost-by-${by}-${daysOf(answer).join('-to-')}`,
-      [['month', 'tenant', by, 'unused', 'cost'], ...toLines(answer.costs, ['month', 'tenant', 'key', 'unused', 'cost'])], answer.coverage);
+      [['MONTH', 'TENANT', by.toUpperCase(), 'UNUSED', 'COST'], ...answer.costs.map((c) => [c.month, c.tenant, c.key, c.unused ? 'yes' : 'no', c.cost])], answer.coverage);
   }
   return { el, set };
 }

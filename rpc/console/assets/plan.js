@@ -26,11 +26,12 @@ function countsOf(text) {
 }
 
 /** @param {Api.PlanResponse} answer */
-function verdict({ recommended, recommended_high: high, target_percent: target, lower_bound: lowerBound }) {
+function verdict({ recommended, recommended_low: low, recommended_high: high, target_percent: target, lower_bound: lowerBound, warnings }) {
   const goal = `denials below ${target} %`;
   if (!recommended) return `no seat count keeps ${goal}`;
-  if (lowerBound) return `keeping ${goal} takes at least ${plural(recommended, 'seat')}`;
-  if (high > recommended) return `${number(recommended)} to ${number(high)} seats keep ${goal}`;
+  const least = low || recommended;
+  if (least < high) return `${number(least)} to ${number(high)} seats keep ${goal}`;
+  if (lowerBound && !warnings.length) return `keeping ${goal} takes at least ${plural(recommended, 'seat')}`;
   return `${plural(recommended, 'seat keeps', 'seats keep')} ${goal}`;
 }
 
@@ -56,7 +57,9 @@ function result(feature, answer) {
   table.set(outcomes);
   const basis = `Based on ${plural(answer.requests, 'request')} by ${plural(answer.people, 'user')} from ${stamp(answer.from)} to ${stamp(answer.to)}, `
     + `with ${plural(answer.retries, 'retry', 'retries')} and ${plural(answer.true_denials, 'true denial')}.`;
-  return [h('p', { class: 'verdict', text: `${feature}: ${verdict(answer)}; ${number(licensed)} licensed.` }), table.el,
+  const warnings = [...answer.warnings, answer.no_recommendation && `Do not base a renewal on this count. ${answer.no_recommendation}`].filter(Boolean);
+  return [h('p', { class: 'verdict', text: `${feature}: ${verdict(answer)}${licensed ? `; ${number(licensed)} licensed` : ''}.` }),
+    h('ul', { class: 'notes' }, warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` }))), table.el,
     h('ul', { class: 'notes' }, [basis, ...answer.notes].map((text) => h('li', { text })))];
 }
 

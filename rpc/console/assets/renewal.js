@@ -1,13 +1,14 @@
 // The Renewal section compares each licensed pool with its use, and shows what the pools cost.
 import { h, setText, setAttr, button, card, report, tile } from './dom.js';
-import { UNKNOWN, ZONE, day, decimal, joined, lastDay, money, number, plural, signedMoney } from './format.js';
+import { UNKNOWN, ZONE, day, decimal, instant, joined, lastDay, money, number, plural, signedMoney } from './format.js';
 import { get, pause, post, retried } from './api.js';
 import { grouped, multiTenant, productKey, sum, versionKey } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table } from './table.js';
-import { Filters, choice, daysOf, period, setOptions } from './filters.js';
+import { Filters, choice, daysOf, period, searchField, setOptions, showField } from './filters.js';
 import { reader } from './reader.js';
-import { save, toLines } from './export.js';
+import { save } from './export.js';
+import { renewalLines } from './renewal-csv.js';
 import { COST_BY, costs } from './costs.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
@@ -15,14 +16,29 @@ import { COST_BY, costs } from './costs.js';
 
 const SHOWN = 500;
 const RELOADS = 5;
-const FIELDS = /** @type {(keyof Pool)[]} */ (['tenant', 'vendor', 'feature', 'version', 'seats', 'uncounted', 'expiry', 'paid_by', 'peak', 'p95', 'hours_at_capacity',
-  'users', 'denials', 'last_use', 'recommended', 'checkouts', 'seat_hours', 'price', 'annual_cost', 'annual_saving', 'lower_bound']);
+const MIN_DAYS = 21; // of data for a recommendation
+
+/** rowKey tells apart the rows of one feature on several servers, and its editions. @param {Pool} p */
+export const rowKey = (p) => JSON.stringify([versionKey(p), p.variant, p.server, p.features.length]);
 
 /** hasData reports whether the period of a report has any data. @param {Api.RenewalResponse} answer */
 export const hasData = ({ pools }) => pools.some((p) => p.recommended !== undefined || p.peak > 0);
 
 /** lacksData reports whether the history has too little about a pool for a zero to mean that it was not used. @param {Pool} p */
-const lacksData = (p) => p.recommended === undefined && !p.paid_by && !p.peak && !p.denials;
+const lacksData = (p) => p.recommended === undefined && p.observed_days < MIN_DAYS && !p.peak && !p.denials && !p.waits;
+
+/** @param {Pool} p */
+function recommendation(p) {
+  if (p.paid_by) return `see ${p.paid_by}`;
+  const { recommended, recommended_low: low = 0, recommended_high: high = 0 } = p;
+  if (recommended === undefined) return UNKNOWN;
+  if (low < high) return `${number(low)}–${number(high)}`;
+  return `${p.lower_bound && !p.warnings.length ? '≥ ' : ''}${number(recommended)}`; // with a warning, it may also be too high
+}
+
+/** warningsOf returns a sentence for each row that has a warning. @param {Pool[]} pools */
+export const warningsOf = (pools) => pools.filter((p) => p.warnings.length && !p.paid_by)
+  .map((p) => `Warning for ${joined(p.feature, p.variant, p.server)}: ${[...p.warnings, p.no_recommendation].join(' ').trim()}`);
 
 /**
  * figures returns the columns that describe the use of a pool.
@@ -43,9 +59,14 @@ export function figures(anyData) {
     figure('Checkouts', 'checkouts'),
     figure('Seat hours', 'seat_hours', (n) => number(n < 100 ? n : Math.round(n))),
     { ...figure('True denials', 'denials'), text: (p) => (known(p) ? atLeast(p, p.denials) : UNKNOWN), level: (p) => p.denials > 0 && 'warn' },
+    { name: 'Waits', kind: 'num stacked', by: 'waits', value: (p) => p.hours_waited, shown: (pools) => pools.some((p) => p.waits),
+      text: (p) => (known(p) ? number(p.waits) : UNKNOWN), detail: (p) => (p.waits ? `${decimal(p.hours_waited)} h` : ''), level: (p) => p.waits > 0 && 'warn' },
     { name: 'Last use', by: 'last_use', value: (p) => p.last_use, text: (p) => (p.last_use ? day(Date.parse(p.last_use)) : (known(p) && 'not used') || UNKNOWN) },
-    { name: 'Recommended', kind: 'num strong', by: 'recommended', value: (p) => p.recommended ?? -1,
-      text: (p) => (p.paid_by ? `see ${p.paid_by}` : (p.recommended !== undefined && atLeast(p, p.recommended)) || UNKNOWN) },
+    { name: 'Days of data', kind: 'num', by: 'observed_days', value: (p) => p.observed_days, text: (p) => number(Math.floor(p.observed_days)),
+      level: (p) => p.observed_days < MIN_DAYS && 'warn' },
+    { name: 'Recommended', kind: 'num strong stacked', by: 'recommended', value: (p) => p.recommended ?? -1, text: recommendation,
+      detail: (p) => (p.warnings.length && !p.paid_by ? 'see the warning' : ''), level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
+      hint: (p) => [...p.warnings, p.no_recommendation].join(' ').trim() },
   ];
 }
 
@@ -56,18 +77,35 @@ export const AMOUNTS = [
     text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },
 ];
 
+/** productOf returns the product that a row stands for, if any. @param {Pool} pool */
+async function productOf({ tenant, vendor, feature, features, server }) {
+  if (!features.length) return undefined;
+  const named = (await get('/v1/products', { tenant })).products.filter((p) => p.vendor === vendor && p.name === feature);
+  return named.find((p) => p.server && server.includes(p.server)) ?? named.find((p) => !p.server) ?? named[0];
+}
+
 /**
- * setPrice stores the price of a pool, or removes it. If a feature has only one licensed version, the price is stored
- * for all versions, so that it still applies after an upgrade.
+ * setPrice stores the price of a row, or removes it. If a feature has only one licensed version or edition, the price is
+ * stored for all of them, so that it still applies after an upgrade.
  * @param {Pool} pool @param {Pool[]} pools @param {number | undefined} price
  */
 async function setPrice(pool, pools, price) {
   const { tenant, vendor, feature } = pool;
-  const own = (await get('/v1/prices', { tenant })).prices.some((p) => versionKey(p) === versionKey(pool));
-  const several = Number(grouped(pools, productKey).get(productKey(pool))?.length) > 1;
-  const version = own || (several && price !== undefined) ? pool.version : '';
-  await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, price }] });
-  const name = `${feature} ${version}`.trim();
+  const product = await productOf(pool);
+  if (product?.price !== undefined && price === undefined) return `The price of ${feature} stays. To remove it, remove the product and import it again.`;
+  if (product && price !== undefined) {
+    await post('/v1/products', { tenant, products: [{ ...product, seats: undefined, price, seat_history: [], price_history: [] }] });
+    return `Set the price of ${feature} to ${money(price)}`;
+  }
+  const own = (await get('/v1/prices', { tenant })).prices.filter((p) => productKey(p) === productKey(pool));
+  const rows = grouped(pools, productKey).get(productKey(pool)) ?? [];
+  const specific = (/** @type {'version' | 'variant'} */ field) => {
+    const several = rows.some((p) => p[field] !== pool[field]);
+    return own.some((p) => p[field] === pool[field]) || (several && price !== undefined) ? pool[field] : '';
+  };
+  const [version, variant] = [specific('version'), specific('variant')];
+  await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, variant, price, history: [] }] });
+  const name = [feature, version, variant].filter(Boolean).join(' ');
   return price === undefined ? `Removed the price of ${name}` : `Set the price of ${name} to ${money(price)}`;
 }
 
@@ -101,25 +139,29 @@ function priceField(app, pools) {
   /** @param {Pool} p */
   function update(p) {
     pool = p;
-    setAttr(el, 'aria-label', `Annual price per seat of ${joined(p.feature, p.version, p.vendor, multiTenant(app.status) && p.tenant)}`);
+    setAttr(el, 'aria-label', `Annual price per seat of ${joined(p.feature, p.version, p.variant, p.vendor, p.server, multiTenant(app.status) && p.tenant)}`);
     if (!edited) el.value = String(p.price ?? '');
   }
   return { el, update };
 }
 
+/** expiry returns the last valid day of a row. @param {App} app @param {Pool} p @param {string} unknown @param {string} removed */
+function expiry(app, p, unknown, removed) {
+  if (p.expiry_unknown) return unknown;
+  // A license's last day depends on its time zone, which only the status has.
+  const zone = app.status.pools.find((q) => q.feature === p.feature && versionKey(q) === versionKey(p))?.tz;
+  return p.expiry || p.seats || p.packaged_seats || p.uncounted ? lastDay(p.expiry, zone) : removed;
+}
+
 /** @param {App} app @param {() => Api.RenewalResponse} shown @param {() => Record<string, string>} dates @returns {Column<Pool>[]} */
 function columns(app, shown, dates) {
-  // A license's last day depends on its time zone, which only the status has.
-  const zoneOf = (/** @type {Pool} */ p) => app.status.pools.find((q) => q.feature === p.feature && versionKey(q) === versionKey(p))?.tz;
-  const expires = (/** @type {Pool} */ p) => {
-    if (p.expiry_unknown) return UNKNOWN;
-    return p.expiry || p.seats || p.uncounted ? lastDay(p.expiry, zoneOf(p)) : 'no license';
-  };
+  const expires = (/** @type {Pool} */ p) => expiry(app, p, UNKNOWN, 'no license');
   const seats = (/** @type {Pool} */ p) => (p.seats_unknown ? UNKNOWN : number(p.seats));
   return [
-    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, p, dates()),
-      detail: (p) => joined(p.version, p.vendor, multiTenant(app.status, [p]) && p.tenant) },
-    { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : seats(p)) },
+    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, { ...p, feature: p.features[0] ?? p.feature }, dates()),
+      detail: (p) => joined(p.version, p.variant, p.vendor, p.server, multiTenant(app.status, [p]) && p.tenant) },
+    { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : seats(p)),
+      detail: (p) => (p.packaged_seats ? `+ ${number(p.packaged_seats)} in packages` : '') },
     { name: 'Expires', by: 'expires', value: expires, text: expires },
     ...figures(() => hasData(shown())),
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
@@ -139,10 +181,13 @@ function totals() {
     const unpriced = licensed.filter((p) => p.annual_cost === undefined).length;
     if (priced.length) cost.set(money(sum(priced, (p) => p.annual_cost ?? 0)), false, unpriced ? `Excludes ${plural(unpriced, 'pool')} without a price.` : 'For all licensed seats.');
     else cost.set('Unknown', false, 'No pool has a price.');
-    if (savings.length) saving.set(signedMoney(less - more), less > more && 'ok', `With the recommended seats${more ? `, after ${money(more)} for additional seats` : ''}.`);
-    else saving.set('Unknown', false, priced.length ? 'The period has too little data.' : 'No pool has a price.');
-    const observed = licensed.filter((p) => !lacksData(p));
-    if (hasData(answer)) unused.set(`${number(observed.filter((p) => !p.last_use).length)} of ${number(observed.length)}`, false, 'Nobody used these pools in the period.');
+    const doubtful = priced.filter((p) => p.seats && p.annual_saving === undefined).length;
+    const basis = `With the recommended seats${more ? `, after ${money(more)} for additional seats` : ''}.`;
+    const excluded = doubtful ? ` Excludes ${plural(doubtful, 'pool')} with a warning or too little data.` : '';
+    if (savings.length) saving.set(signedMoney(less - more), less > more && 'ok', basis + excluded);
+    else saving.set('Unknown', false, priced.length ? 'Every pool has a warning or too little data.' : 'No pool has a price.');
+    const observed = licensed.filter((p) => p.observed_days >= MIN_DAYS);
+    if (observed.length) unused.set(`${number(observed.filter((p) => !p.last_use).length)} of ${number(observed.length)}`, false, 'Nobody used these pools in the period.');
     else unused.set('Unknown', false, 'The period has too little data.');
   }
   return { el: h('div', { class: 'tiles' }, cost.el, saving.el, unused.el), set };
@@ -153,17 +198,21 @@ export function renewal(app) {
   const days = period(365);
   const vendor = choice('vendor', { '': 'All vendors' });
   const by = choice('cost', COST_BY, 'group');
-  const filters = new Filters({ ...days.fields, Vendor: vendor, 'Divide cost by': by }, () => { remember(); list.load(); });
+  const users = searchField('exclude', 'e.g. ci, build');
+  const [first, last] = ['exclude-from', 'exclude-to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
+  const fields = { ...days.fields, Vendor: vendor, 'Divide cost by': by, 'Exclude users': users, 'Exclude days from': first, 'Exclude days to': last };
+  /** @type {Set<string>} */
+  const reported = new Set(); // a vendor that only a debug log has is not in the status
+  const filters = new Filters(fields, () => { remember(); list.load(); });
   /** @type {Api.RenewalResponse} */
   let shown;
-  const table = new Table('Pools', columns(app, () => shown, days.params), { key: versionKey, sorted() { remember(); table.set(shown.pools, SHOWN); } });
+  const table = new Table('Pools', columns(app, () => shown, days.params), { key: rowKey, sorted() { remember(); table.set(shown.pools, SHOWN); } });
   table.el.classList.add('dense');
   const [summary, divided, notes] = [totals(), costs(app), h('ul', { class: 'notes' })];
   const dates = h('span', { class: 'muted' });
   const csv = button('Download CSV', () => {
-    const blank = { peak: undefined, p95: undefined, hours_at_capacity: undefined, users: undefined, denials: undefined, checkouts: undefined, seat_hours: undefined };
-    const unknown = (/** @type {Pool} */ p) => (hasData(shown) && !lacksData(p) ? {} : blank);
-    save(`renewal-${daysOf(shown).join('-to-')}`, [FIELDS, ...toLines(table.ordered(shown.pools).map((p) => ({ ...p, ...unknown(p), seats: p.seats_unknown ? undefined : p.seats })), FIELDS)], shown.coverage);
+    const lines = renewalLines(table.ordered(shown.pools), (p) => hasData(shown) && !lacksData(p), (p) => expiry(app, p, '', 'removed'));
+    save(`renewal-${daysOf(shown).join('-to-')}`, lines, shown.coverage);
   });
   const tools = h('span', { class: 'tools', hidden: true }, dates, csv, button('Print', () => print()));
   const list = reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask, draw }, summary.el, table.el, notes, divided.el);
@@ -172,8 +221,18 @@ export function renewal(app) {
 
   /** @param {AbortSignal} signal */
   function ask(signal) {
-    return get('/v1/usage/renewal', { tenant: app.tenant, vendor: vendor.value, cost_by: by.value, zone: ZONE, ...days.range() }, signal);
+    const [from, to] = [Date.parse(`${first.value}T00:00`), Date.parse(`${last.value || first.value}T24:00`)];
+    const excluded = {
+      exclude_users: users.value.split(',').map((name) => name.trim()).filter(Boolean),
+      exclude_periods: from < to ? [`${instant(from)}/${instant(to)}`] : [],
+    };
+    const whole = !excluded.exclude_users.length && !excluded.exclude_periods.length; // costs must add up, so they allow no exclusions
+    showField(by, whole);
+    showField(last, Boolean(first.value));
+    return get('/v1/usage/renewal', { tenant: app.tenant, vendor: vendor.value, cost_by: whole ? by.value : '', zone: ZONE, ...days.range(), ...excluded }, signal);
   }
+
+  function offerVendors() { setOptions(vendor, [...app.status.pools.map((p) => p.vendor), ...reported]); }
 
   /** @param {Api.RenewalResponse} answer */
   function draw(answer) {
@@ -181,7 +240,9 @@ export function renewal(app) {
     summary.set(answer);
     table.set(answer.pools, SHOWN);
     divided.set(answer, by.value);
-    notes.replaceChildren(...answer.notes.map((text) => h('li', { text })));
+    for (const p of answer.pools) reported.add(p.vendor);
+    offerVendors();
+    notes.replaceChildren(...[...warningsOf(answer.pools), ...answer.notes].map((text) => h('li', { text })));
     setText(dates, answer.from === answer.to ? '' : daysOf(answer).join(' to ')); // the period may precede the cluster
     tools.hidden = summary.el.hidden = !answer.pools.length;
     if (!answer.pools.length) return 'No pool was licensed or used in this period.';
@@ -196,6 +257,6 @@ export function renewal(app) {
     parts: [card('Renewal', tools, app.may('GET /v1/usage/renewal') && filters.el, list.el)],
     load: list.load,
     show(params) { filters.restore(params); table.restore(params); },
-    update() { setOptions(vendor, app.status.pools.map((p) => p.vendor)); },
+    update: offerVendors,
   };
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +23,7 @@ func PlanCommand(a *cli.App) *cobra.Command {
 	var seats, policy, target string
 	var fromOptions bool
 	req := &pb.PlanRequest{}
-	var vendor string
+	var demand demandFlags
 	cmd := &cobra.Command{
 		Use:   "plan FEATURE",
 		Short: "Estimate how many seats you need by replaying recorded demand",
@@ -37,7 +38,8 @@ count as one request. The columns include:
     USER_DAYS  percentage of user-days on which the user had a request refused
 
 The recommended count meets --target for all requests, and also for the requests
-of interactive users, so that many batch jobs cannot hide their refusals. The
+of interactive users, so that many batch jobs cannot hide their refusals. It
+covers the whole period, and is the same as in "seatkeeper usage renewal". The
 plan gives a range if it cannot tell retries from separate jobs.`,
 		Example: `  seatkeeper plan cad --since 180d --seats 6..14 --price 4000
   seatkeeper plan cad --since 180d --seats 10 --policy new.yaml
@@ -63,13 +65,16 @@ plan gives a range if it cannot tell retries from separate jobs.`,
 				}
 				a.WarnOfOtherTenant(policy, src.Policy.Tenant)
 				if fromOptions {
-					if _, err := mergeOptions(cmd.Context(), a, policy, vendor, src); err != nil {
+					if _, err := mergeOptions(cmd.Context(), a, policy, req.Vendor, src); err != nil {
 						return err
 					}
 				}
 				req.Policy, req.Tenant = policyMessage(src.Policy), tenantOfPolicy(a, src)
 			}
-			return runPlan(cmd.Context(), a, &span, req)
+			if fromOptions { // --vendor then names the vendor of the file
+				req.Vendor = ""
+			}
+			return runPlan(cmd.Context(), a, &span, &demand, req)
 		},
 	}
 	f := cmd.Flags()
@@ -77,7 +82,10 @@ plan gives a range if it cannot tell retries from separate jobs.`,
 	f.StringVar(&seats, "seats", "", "seat counts to try, such as 6..14 or 50,75,100; default: a range around the licensed count")
 	f.StringVar(&target, "target", "1%", "recommend a seat count that refuses less than this percentage of the requests")
 	f.StringVar(&policy, "policy", "", "simulate this policy file instead of the current policy")
-	addOptionsFlags(cmd, &fromOptions, &vendor)
+	addOptionsFlags(cmd, &fromOptions, &req.Vendor)
+	cmd.PreRunE = nil // --vendor also has a meaning without --from-options
+	f.Lookup("vendor").Usage = "only the feature of this vendor; with --from-options, the " + f.Lookup("vendor").Usage
+	demand.add(cmd)
 	f.Float64Var(&req.Price, "price", 0, "price of one seat, to show costs")
 	cli.Stdio.Mark(cmd, "policy")
 	return cmd
@@ -114,13 +122,17 @@ func parseTarget(text string) (float64, error) {
 	return percent, nil
 }
 
-func runPlan(ctx context.Context, a *cli.App, span *historyFlags, req *pb.PlanRequest) error {
+func runPlan(ctx context.Context, a *cli.App, span *historyFlags, demand *demandFlags, req *pb.PlanRequest) error {
 	r, err := span.open(a, false)
 	if err != nil {
 		return err
 	}
 	defer r.conn.Close()
 	req.From, req.To = apiTime(r.from), apiTime(r.to)
+	req.Server, req.ExcludeUsers = demand.server, demand.users
+	if req.ExcludePeriods, err = demand.excludedPeriods(time.Now().In(r.loc)); err != nil {
+		return err
+	}
 	var answer *pb.PlanResponse
 	for !answer.GetDone() {
 		if answer, err = r.conn.History.Plan(ctx, req); err != nil {
@@ -129,6 +141,10 @@ func runPlan(ctx context.Context, a *cli.App, span *historyFlags, req *pb.PlanRe
 	}
 	if answer.TargetPercent == 0 && req.TargetPercent != plan.DefaultTarget {
 		return errors.New("the node ignored --target because it runs an older release; upgrade the node, or omit --target")
+	}
+	olderServer := answer.ObservedDays == 0 && answer.NoRecommendation == ""
+	if olderServer && (demand.excludes() || req.Server+req.Vendor != "") {
+		return errDemandIgnored
 	}
 	rows := [][]any{{"SEATS", "REFUSED", "PERCENT", "PEOPLE", "GAVE_UP", "BY_POLICY", "HOURS_WAITED", "SEAT_HOURS_UNUSED", "PEAK"}}
 	if req.Price > 0 {
@@ -157,19 +173,26 @@ func planSummary(r *report, p *pb.PlanResponse) []string {
 		return []string{fmt.Sprintf("The licensed count is %d.", p.Licensed)}
 	}
 	target := cmp.Or(p.TargetPercent, plan.DefaultTarget)
-	verdict := fmt.Sprintf("No count keeps refusals below %g %%", target)
-	if p.Recommended > 0 {
-		verdict = fmt.Sprintf("The smallest count that keeps refusals below %g %% is %d", target, p.Recommended)
-	}
-	if p.RecommendedHigh > p.Recommended {
-		verdict += fmt.Sprintf(" to %d", p.RecommendedHigh)
-	}
-	if p.LowerBound && p.Recommended > 0 {
+	low, high := cmp.Or(p.RecommendedLow, p.Recommended), max(p.RecommendedHigh, p.Recommended)
+	verdict := fmt.Sprintf("The smallest count that keeps refusals below %g %% is %d", target, low)
+	switch {
+	case p.Recommended == 0:
+		verdict = fmt.Sprintf("No count keeps refusals below %g %%", target)
+	case low < high:
+		verdict += fmt.Sprintf(" to %d", high)
+	case p.LowerBound && len(p.Warnings) == 0:
 		verdict = fmt.Sprintf("Keeping refusals below %g %% takes at least %s", target, cli.Plural(p.Recommended, "seat"))
 	}
-	return []string{
-		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),
-		fmt.Sprintf("Recorded from %s to %s: %s from %s, %d refused, %d gave up.",
-			r.formatTime(p.From), r.formatTime(p.To), cli.Plural(p.Requests, "request"), cli.Plural(p.People, "user"), p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
+	lines := []string{fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed)}
+	if p.Licensed == 0 {
+		lines[0] = verdict + "."
 	}
+	for _, warning := range p.Warnings {
+		lines = append(lines, "Warning: "+cli.Printable(warning))
+	}
+	if p.NoRecommendation != "" {
+		lines = append(lines, "Warning: Do not base a renewal on this count. "+p.NoRecommendation)
+	}
+	return append(lines, fmt.Sprintf("Recorded from %s to %s: %s from %s, %d refused, %d gave up.",
+		r.formatTime(p.From), r.formatTime(p.To), cli.Plural(p.Requests, "request"), cli.Plural(p.People, "user"), p.Recorded.GetRefused(), p.Recorded.GetGaveUp()))
 }

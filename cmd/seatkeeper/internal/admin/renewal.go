@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease/plan"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -21,12 +22,13 @@ const noteWidth = 118
 
 func renewalCommand(a *cli.App) *cobra.Command {
 	var f historyFlags
+	var demand demandFlags
 	var costBy string
 	cmd := &cobra.Command{
 		Use:   "renewal",
 		Short: "Compare licensed seats with their use, and recommend how many to renew",
-		Long: `Prints one row for each licensed pool, including unused pools. The default
-period is the last 365 days. The columns include:
+		Long: `Prints one row for each pool, package and product on each server, including
+unused ones. The default period is the last 365 days. The columns include:
 
     P95       seats that were enough for 95% of the time in which any was in use
     HRS_FULL  hours in which all licensed seats were in use
@@ -34,11 +36,17 @@ period is the last 365 days. The columns include:
     RENEW     recommended seats, enough to serve 99% of the requests at once
     COST      yearly cost of the licensed seats
     SAVING    how much less the recommended seats would cost each year
+    DAYS      days of the period for which the row has data
+    WAITS     requests that waited in the queue; HRS_WAITED is their total wait
 
-Costs appear once you have set prices with "seatkeeper price set". --cost-by
+A row needs 21 days of data for a recommendation. RENEW is a range if retries
+cannot be told from separate jobs. A row with a warning has no saving.
+
+Costs appear once you have entered prices with "seatkeeper price". --cost-by
 divides each month's cost in proportion to the seat time that was used.`,
 		Example: `  seatkeeper usage renewal
   seatkeeper usage renewal --period last-year --vendor acme -o csv
+  seatkeeper usage renewal --exclude-user ci --exclude-period 2026-11-17
   seatkeeper usage renewal --period last-quarter --cost-by project`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
@@ -46,16 +54,20 @@ divides each month's cost in proportion to the seat time that was used.`,
 			if costBy != "" && !slices.Contains([]string{"group", "host_group", "project", "user"}, costBy) {
 				return cli.Usagef("invalid --cost-by %.80q: use group, host_group, project or user", costBy)
 			}
+			if costBy != "" && demand.excludes() {
+				return cli.Usagef("--cost-by cannot leave out users or periods, because the costs must add up")
+			}
 			r, err := f.open(a, costBy != "")
 			if err != nil {
 				return err
 			}
 			defer r.conn.Close()
-			return runRenewal(cmd.Context(), r, costBy)
+			return runRenewal(cmd.Context(), r, &demand, costBy)
 		},
 	}
 	f.addPools(cmd)
 	f.addPeriod(cmd)
+	demand.add(cmd)
 	cmd.Flags().StringVar(&costBy, "cost-by", "", "show the cost by month and by group, host_group, project or user")
 	return cmd
 }
@@ -70,9 +82,13 @@ type renewal struct {
 	noData bool
 }
 
-func runRenewal(ctx context.Context, r *report, costBy string) error {
+func runRenewal(ctx context.Context, r *report, demand *demandFlags, costBy string) (err error) {
 	r.impliedStart = true
-	req := &pb.RenewalRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature, From: apiTime(r.from), To: apiTime(r.to), CostBy: costBy}
+	req := &pb.RenewalRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature, From: apiTime(r.from), To: apiTime(r.to), CostBy: costBy,
+		Server: demand.server, ExcludeUsers: demand.users}
+	if req.ExcludePeriods, err = demand.excludedPeriods(time.Now().In(r.loc)); err != nil {
+		return err
+	}
 	if costBy != "" {
 		req.Zone = r.loc.String()
 	}
@@ -80,7 +96,12 @@ func runRenewal(ctx context.Context, r *report, costBy string) error {
 	if err != nil {
 		return err
 	}
-	if len(response.Pools) == 0 {
+	if slices.ContainsFunc(response.Pools, fromOlderServer) && (demand.excludes() || demand.server != "") {
+		return errDemandIgnored
+	}
+	if len(response.Pools) == 0 && demand.server != "" {
+		r.a.Warnf("no pool is on the server %.80q; run seatkeeper mirror list to see the servers", demand.server)
+	} else if len(response.Pools) == 0 {
 		r.a.WarnOfUnknownName(ctx, r.conn, r.feature)
 	}
 	v := &renewal{report: r, RenewalResponse: response, licenseZones: map[[4]string]string{},
@@ -96,6 +117,11 @@ func runRenewal(ctx context.Context, r *report, costBy string) error {
 		v.licenseZones[[4]string{p.Tenant, p.Vendor, p.Feature, p.Version}] = p.Tz
 	}
 	return v.printReport(v.poolRows(), v.drawPools)
+}
+
+// fromOlderServer reports whether a row comes from a release that has no observed days, waits or ranges.
+func fromOlderServer(p *pb.RenewalPool) bool {
+	return p.PaidBy == "" && p.RecommendedHigh == nil && p.NoRecommendation == ""
 }
 
 // printReport prints rows as CSV, or draws a table. A table is meant to be handed on, so it includes all notes.
@@ -124,11 +150,13 @@ func (v *renewal) priced() bool {
 // poolCells holds the cells of a pool that the table and the CSV have in common.
 type poolCells struct {
 	seats, expires, peak, p95, hoursFull, users, denials, lastUse, recommended, cost, saving any
+	days, waits, hoursWaited                                                                 any
 }
 
 // lacksData reports whether the history has too little about a pool for a zero to mean "unused".
 func (v *renewal) lacksData(p *pb.RenewalPool) bool {
-	return v.noData || p.Recommended == nil && p.PaidBy == "" && p.Peak == 0 && p.Denials == 0
+	tooFewDays := p.Recommended == nil && (p.PaidBy == "" || 0 < p.ObservedDays && p.ObservedDays < plan.MinObservedDays)
+	return v.noData || tooFewDays && p.Peak == 0 && p.Denials == 0 && p.Waits == 0
 }
 
 func (v *renewal) cells(p *pb.RenewalPool) poolCells {
@@ -136,7 +164,12 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 	c := poolCells{seats: p.Seats, expires: ExpiryOf(p.Expiry, v.licenseZones[[4]string{p.Tenant, p.Vendor, p.Feature, p.Version}]),
 		peak: p.Peak, p95: p.P95, users: p.Users, denials: p.Denials, lastUse: p.LastUse,
 		hoursFull: unknown, recommended: unknown, cost: amount(p.AnnualCost, unknown), saving: amount(p.AnnualSaving, unknown)}
+	c.days, c.waits, c.hoursWaited = fmt.Sprint(p.ObservedDays), p.Waits, fmt.Sprintf("%.1f", p.HoursWaited)
+	if fromOlderServer(p) {
+		c.days, c.waits, c.hoursWaited = unknown, unknown, unknown
+	}
 	if v.isTable() {
+		c.days = int(p.ObservedDays)
 		c.lastUse = cmp.Or(v.localTime(p.LastUse, time.DateOnly), "unused")
 	}
 	switch {
@@ -144,7 +177,7 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 		c.seats, c.hoursFull = "uncounted", ""
 	case p.SeatsUnknown:
 		c.seats = unknown
-	case p.Seats == 0 && p.Expiry == "" && !p.ExpiryUnknown:
+	case p.Seats+p.PackagedSeats == 0 && p.Expiry == "" && !p.ExpiryUnknown:
 		c.expires = "removed"
 	}
 	if p.ExpiryUnknown {
@@ -160,13 +193,22 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 		c.recommended, c.saving = "", ""
 		c.cost = amount(p.AnnualCost, "")
 	}
+	ranged := p.GetRecommendedLow() < p.GetRecommendedHigh()
+	if ranged && v.isTable() {
+		c.recommended = fmt.Sprintf("%d..%d", p.GetRecommendedLow(), p.GetRecommendedHigh())
+	}
 	if p.LowerBound && v.isTable() {
-		if c.denials = fmt.Sprint(">=", p.Denials); p.Recommended != nil {
+		c.denials = fmt.Sprint(">=", p.Denials)
+		if p.Recommended != nil && !ranged && len(p.Warnings) == 0 { // otherwise the number may also be too high
 			c.recommended = fmt.Sprint(">=", *p.Recommended)
 		}
 	}
+	if p.AnnualCost != nil && len(p.Warnings) > 0 && v.isTable() {
+		c.saving = "left out"
+	}
 	if v.lacksData(p) {
 		c.peak, c.p95, c.users, c.denials, c.lastUse = unknown, unknown, unknown, unknown, unknown
+		c.waits, c.hoursWaited = unknown, unknown
 	}
 	return c
 }
@@ -181,7 +223,8 @@ func amount(value *float64, absent string) any {
 
 func (v *renewal) poolRows() [][]any {
 	rows := [][]any{{"TENANT", "VENDOR", "FEATURE", "VERSION", "SEATS", "EXPIRES", "PEAK", "P95", "HOURS_AT_CAPACITY", "USERS", "DENIALS",
-		"LAST_USE", "RECOMMENDED", "PRICE", "ANNUAL_COST", "ANNUAL_SAVING", "PAID_BY", "CHECKOUTS", "SEAT_HOURS", "LOWER_BOUND"}}
+		"LAST_USE", "RECOMMENDED", "PRICE", "ANNUAL_COST", "ANNUAL_SAVING", "PAID_BY", "CHECKOUTS", "SEAT_HOURS", "LOWER_BOUND",
+		"SERVER", "VARIANT", "OBSERVED_DAYS", "RECOMMENDED_LOW", "RECOMMENDED_HIGH", "WAITS", "HOURS_WAITED", "FEATURES", "NOTES"}}
 	for _, p := range v.Pools {
 		c := v.cells(p)
 		var checkouts, seatHours any = p.Checkouts, fmt.Sprintf("%.2f", p.SeatHours)
@@ -189,25 +232,42 @@ func (v *renewal) poolRows() [][]any {
 			checkouts, seatHours = "", ""
 		}
 		rows = append(rows, []any{p.Tenant, p.Vendor, p.Feature, p.Version, c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials,
-			c.lastUse, c.recommended, amount(p.Price, ""), c.cost, c.saving, p.PaidBy, checkouts, seatHours, cli.YesNo(p.LowerBound)})
+			c.lastUse, c.recommended, amount(p.Price, ""), c.cost, c.saving, p.PaidBy, checkouts, seatHours, cli.YesNo(p.LowerBound),
+			p.Server, p.Variant, c.days, optionalCount(p.RecommendedLow), optionalCount(p.RecommendedHigh), c.waits, c.hoursWaited,
+			strings.Join(p.Features, " "), strings.Join(notesOf(p), " ")})
 	}
 	return rows
 }
 
-// drawPools draws one table for each vendor, because licenses are renewed vendor by vendor.
+func optionalCount(n *int32) any {
+	if n == nil {
+		return ""
+	}
+	return *n
+}
+
+// notesOf returns a row's warnings, and why it has no recommendation.
+func notesOf(p *pb.RenewalPool) []string {
+	return slices.DeleteFunc(append(slices.Clip(p.Warnings), p.NoRecommendation), func(text string) bool { return text == "" })
+}
+
+// drawPools draws one table for each vendor and server, because licenses are renewed in that way.
 func (v *renewal) drawPools(t *cli.Table) {
-	byVendor := map[[2]string][]*pb.RenewalPool{}
-	var vendors [][2]string
+	byVendor := map[[3]string][]*pb.RenewalPool{}
+	var vendors [][3]string
 	for _, p := range v.Pools {
-		key := [2]string{p.Tenant, p.Vendor}
+		key := [3]string{p.Tenant, p.Vendor, p.Server}
 		if byVendor[key] == nil {
 			vendors = append(vendors, key)
 		}
 		byVendor[key] = append(byVendor[key], p)
 	}
-	slices.SortFunc(vendors, func(x, y [2]string) int { return slices.Compare(x[:], y[:]) })
+	slices.SortFunc(vendors, func(x, y [3]string) int { return slices.Compare(x[:], y[:]) })
 	for _, key := range vendors {
 		heading := "Vendor " + cmp.Or(key[1], "unknown")
+		if key[2] != "" {
+			heading += ", server " + key[2]
+		}
 		if vendors[0][0] != vendors[len(vendors)-1][0] {
 			heading += ", tenant " + key[0]
 		}
@@ -222,41 +282,79 @@ func (v *renewal) drawPools(t *cli.Table) {
 	v.drawSummary(t)
 }
 
-func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
-	versions := map[string]int{}
+// rowNames returns the names of rows, with the version and the edition where those tell them apart.
+func rowNames(pools []*pb.RenewalPool) []string {
+	first := map[string]*pb.RenewalPool{}
+	versions, variants := map[string]bool{}, map[string]bool{}
 	for _, p := range pools {
-		versions[p.Feature]++
+		first[p.Feature] = cmp.Or(first[p.Feature], p)
+		versions[p.Feature] = versions[p.Feature] || p.Version != first[p.Feature].Version
+		variants[p.Feature] = variants[p.Feature] || p.Variant != first[p.Feature].Variant
 	}
-	priced := v.priced()
-	rows := [][]any{{"FEATURE", "SEATS", "EXPIRES", "PEAK", "P95", "HRS_FULL", "USERS", "DENIALS", "LAST_USE", "RENEW", "COST", "SAVING"}}
-	for _, p := range pools {
-		name, c := p.Feature, v.cells(p)
-		if versions[name] > 1 {
-			name += ":" + p.Version
+	names := make([]string, len(pools))
+	for i, p := range pools {
+		names[i] = p.Feature
+		if versions[p.Feature] && p.Version != "" {
+			names[i] += ":" + p.Version
 		}
-		rows = append(rows, []any{name, c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials, c.lastUse, c.recommended, c.cost, c.saving})
+		if variants[p.Feature] && p.Variant != "" {
+			names[i] += ":VARIANT=" + p.Variant
+		}
+	}
+	return names
+}
+
+func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
+	const costColumn = 10
+	priced := v.priced()
+	names := rowNames(pools)
+	rows := [][]any{{"FEATURE", "SEATS", "EXPIRES", "PEAK", "P95", "HRS_FULL", "USERS", "DENIALS", "LAST_USE", "RENEW", "COST", "SAVING", "DAYS", "WAITS", "HRS_WAITED"}}
+	for i, p := range pools {
+		c := v.cells(p)
+		rows = append(rows, []any{names[i], c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials, c.lastUse, c.recommended,
+			c.cost, c.saving, c.days, c.waits, c.hoursWaited})
 	}
 	if priced && len(pools) > 1 {
-		rows = append(rows, []any{"Total", " ", " ", " ", " ", " ", " ", " ", " ", " ", total(pools, annualCost), total(pools, annualSaving)})
+		sum := slices.Repeat([]any{" "}, len(rows[0]))
+		sum[0], sum[costColumn], sum[costColumn+1] = "Total", total(pools, annualCost), total(pools, annualSaving)
+		rows = append(rows, sum)
 	}
-	alignRight(rows, 1, 3, 4, 5, 6, 7, 9, 10, 11)
-	t.Secondary("USERS", "P95", "HRS_FULL", "LAST_USE", "EXPIRES", "DENIALS")
+	alignRight(rows, 1, 3, 4, 5, 6, 7, 9, 10, 11, 12, 13, 14)
+	t.Secondary("USERS", "P95", "HRS_FULL", "WAITS", "LAST_USE", "EXPIRES", "HRS_WAITED", "DENIALS")
+	columns := len(rows[0])
+	if !slices.ContainsFunc(pools, func(p *pb.RenewalPool) bool { return p.Waits > 0 }) {
+		columns -= 2
+	}
+	if slices.ContainsFunc(pools, fromOlderServer) {
+		columns = costColumn + 2
+	}
 	for _, row := range rows {
+		row = row[:columns]
 		if !priced {
-			row = row[:len(row)-2]
+			row = slices.Delete(row, costColumn, costColumn+2)
 		}
 		t.Row(row...)
+	}
+	for i, p := range pools {
+		if p.PackagedSeats > 0 {
+			drawNote(t, "%s: Packages provide %s more. The row shows only the seats that are bought separately.", names[i], cli.Plural(p.PackagedSeats, "seat"))
+		}
+		if len(p.Warnings) > 0 && p.PaidBy == "" {
+			drawNote(t, "Warning for %s: %s", names[i], strings.Join(notesOf(p), " "))
+		}
 	}
 }
 
 func (v *renewal) drawSummary(t *cli.Table) {
 	var paid []string
-	unpriced := 0
+	unpriced, doubtful := 0, 0
 	for _, p := range v.Pools {
 		if p.PaidBy != "" {
 			paid = append(paid, p.Feature+" by "+p.PaidBy)
 		} else if p.AnnualCost == nil {
 			unpriced++
+		} else if p.AnnualSaving == nil && p.Seats > 0 {
+			doubtful++
 		}
 	}
 	if v.priced() {
@@ -264,11 +362,14 @@ func (v *renewal) drawSummary(t *cli.Table) {
 		if unpriced > 0 {
 			drawNote(t, "The totals leave out %s whose cost is unknown.", cli.Plural(unpriced, "pool"))
 		}
+		if doubtful > 0 {
+			drawNote(t, "The saving leaves out %s with a warning or too little data.", cli.Plural(doubtful, "pool"))
+		}
 	}
 	drawNote(t, "RENEW is the recommended number of seats. P95 seats were enough for 95%% of the time in which any seat was in use.")
 	drawNote(t, "HRS_FULL counts the hours in which all seats were in use. DENIALS counts requests that more seats would have served.")
 	if len(paid) > 0 {
-		drawNote(t, "Paid for by license tokens or a suite, whose row has the recommendation: %s.", strings.Join(slices.Compact(paid), ", "))
+		drawNote(t, "Paid for by license tokens, a suite, a package or a product, whose row has the recommendation: %s.", strings.Join(slices.Compact(paid), ", "))
 	}
 }
 

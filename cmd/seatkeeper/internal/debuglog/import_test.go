@@ -122,7 +122,12 @@ func TestQueuesAndPartialCheckins(t *testing.T) {
 	s.wantSums("", "cad 4 180m 4 0/0")
 	// Two requests had to wait while four seats were in use. A feature without a pool has unknown seats.
 	pools := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{})).Pools
-	s.want("1 cad true true 4 5", len(pools), pools[0].Feature, pools[0].SeatsUnknown, pools[0].ExpiryUnknown, pools[0].Peak, pools[0].GetRecommended())
+	s.want("1 cad true true 4 2", len(pools), pools[0].Feature, pools[0].SeatsUnknown, pools[0].ExpiryUnknown, pools[0].Peak, pools[0].Waits)
+	var plan *pb.PlanResponse
+	for !plan.GetDone() {
+		plan = must(s.reports.Plan(t.Context(), &pb.PlanRequest{Feature: "cad"}))
+	}
+	s.want("6", plan.Recommended)
 }
 
 func gapsOf(c *pb.Coverage) string {

@@ -129,12 +129,12 @@ func TestNothingIsRecommendedForAPoolThatWasMirroredOnlyBriefly(t *testing.T) {
 	m.poll(0, annHolds(nil))
 	m.poll(time.Second)
 	r := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{}))
-	s.want("true true", r.Pools[0].Recommended == nil, strings.Contains(strings.Join(r.Notes, " "), "less than a day"))
-	for range 23 {
-		m.poll(time.Hour)
+	s.want("true true", r.Pools[0].Recommended == nil, strings.Contains(strings.Join(r.Notes, " "), "less than 21 days"))
+	for range 21*12 - 1 {
+		m.poll(2 * time.Hour)
 	}
 	s.want("true", s.renewalOfCad().Recommended == nil)
-	s.load(Options{}, lic1Log)
+	m.poll(2 * time.Hour)
 	s.want("false", s.renewalOfCad().Recommended == nil)
 }
 

@@ -1933,8 +1933,8 @@ type PlanRequest struct {
 	Server string `protobuf:"bytes,10,opt,name=server,proto3" json:"server,omitempty"`
 	// Up to 100 users whose requests are left out.
 	ExcludeUsers []string `protobuf:"bytes,11,rep,name=exclude_users,json=excludeUsers,proto3" json:"exclude_users,omitempty"`
-	// Up to 100 periods that are left out.
-	ExcludePeriods []*ExcludedPeriod `protobuf:"bytes,12,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
+	// Up to 100 periods that are left out, each as a start and an end (RFC 3339) with a slash between them.
+	ExcludePeriods []string `protobuf:"bytes,12,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2046,66 +2046,11 @@ func (x *PlanRequest) GetExcludeUsers() []string {
 	return nil
 }
 
-func (x *PlanRequest) GetExcludePeriods() []*ExcludedPeriod {
+func (x *PlanRequest) GetExcludePeriods() []string {
 	if x != nil {
 		return x.ExcludePeriods
 	}
 	return nil
-}
-
-// ExcludedPeriod is a period that a recommendation leaves out.
-type ExcludedPeriod struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The start of the period (RFC 3339). Required.
-	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// The end of the period (RFC 3339), which is not a part of it. Required.
-	To            string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ExcludedPeriod) Reset() {
-	*x = ExcludedPeriod{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ExcludedPeriod) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ExcludedPeriod) ProtoMessage() {}
-
-func (x *ExcludedPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ExcludedPeriod.ProtoReflect.Descriptor instead.
-func (*ExcludedPeriod) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
-}
-
-func (x *ExcludedPeriod) GetFrom() string {
-	if x != nil {
-		return x.From
-	}
-	return ""
-}
-
-func (x *ExcludedPeriod) GetTo() string {
-	if x != nil {
-		return x.To
-	}
-	return ""
 }
 
 // PlanOutcome is the result of serving the recorded demand with one seat count.
@@ -2136,8 +2081,8 @@ type PlanOutcome struct {
 	// The percentage of user-days on which the user had a request refused. A user-day is a UTC day on which a user made
 	// a request.
 	UserDaysRefusedPercent float64 `protobuf:"fixed64,12,opt,name=user_days_refused_percent,json=userDaysRefusedPercent,proto3" json:"user_days_refused_percent,omitempty"`
-	// The percentage of the interactive users' requests that were refused. An interactive user averages at most 50
-	// requests on the days when the user is active. The other users are batch accounts.
+	// The percentage of the interactive users' requests that were refused. A user who makes more than 50 requests on a
+	// UTC day is a batch account on that day, and all other users are interactive.
 	InteractiveRefusedPercent float64 `protobuf:"fixed64,13,opt,name=interactive_refused_percent,json=interactiveRefusedPercent,proto3" json:"interactive_refused_percent,omitempty"`
 	unknownFields             protoimpl.UnknownFields
 	sizeCache                 protoimpl.SizeCache
@@ -2145,7 +2090,7 @@ type PlanOutcome struct {
 
 func (x *PlanOutcome) Reset() {
 	*x = PlanOutcome{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2102,7 @@ func (x *PlanOutcome) String() string {
 func (*PlanOutcome) ProtoMessage() {}
 
 func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2115,7 @@ func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanOutcome.ProtoReflect.Descriptor instead.
 func (*PlanOutcome) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanOutcome) GetSeats() int32 {
@@ -2305,7 +2250,7 @@ type PlanResponse struct {
 	RecommendedInteractive int32 `protobuf:"varint,16,opt,name=recommended_interactive,json=recommendedInteractive,proto3" json:"recommended_interactive,omitempty"`
 	// The number of attempts that were joined to an earlier attempt as retries.
 	Retries uint32 `protobuf:"varint,17,opt,name=retries,proto3" json:"retries,omitempty"`
-	// The number of `retries` that have only the user and host in common with the earlier attempt.
+	// The number of `retries` that may also have been separate jobs.
 	AmbiguousRetries uint32 `protobuf:"varint,18,opt,name=ambiguous_retries,json=ambiguousRetries,proto3" json:"ambiguous_retries,omitempty"`
 	// The number of recorded true denials that more seats would have prevented.
 	TrueDenials uint32 `protobuf:"varint,19,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
@@ -2328,7 +2273,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2285,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2298,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlanResponse) GetDone() bool {
@@ -2546,15 +2491,16 @@ type RenewalRequest struct {
 	Server string `protobuf:"bytes,8,opt,name=server,proto3" json:"server,omitempty"`
 	// Up to 100 users whose use and requests are left out. Cannot be combined with `cost_by`.
 	ExcludeUsers []string `protobuf:"bytes,9,rep,name=exclude_users,json=excludeUsers,proto3" json:"exclude_users,omitempty"`
-	// Up to 100 periods that are left out. Cannot be combined with `cost_by`.
-	ExcludePeriods []*ExcludedPeriod `protobuf:"bytes,10,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
+	// Up to 100 periods that are left out, each as a start and an end (RFC 3339) with a slash between them. Cannot be
+	// combined with `cost_by`.
+	ExcludePeriods []string `protobuf:"bytes,10,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RenewalRequest) Reset() {
 	*x = RenewalRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2512,7 @@ func (x *RenewalRequest) String() string {
 func (*RenewalRequest) ProtoMessage() {}
 
 func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2525,7 @@ func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalRequest.ProtoReflect.Descriptor instead.
 func (*RenewalRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewalRequest) GetTenant() string {
@@ -2645,7 +2591,7 @@ func (x *RenewalRequest) GetExcludeUsers() []string {
 	return nil
 }
 
-func (x *RenewalRequest) GetExcludePeriods() []*ExcludedPeriod {
+func (x *RenewalRequest) GetExcludePeriods() []string {
 	if x != nil {
 		return x.ExcludePeriods
 	}
@@ -2727,14 +2673,17 @@ type RenewalPool struct {
 	// Reasons to check the recommendation before acting on it.
 	Warnings []string `protobuf:"bytes,32,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The features of a package or product. Empty for a pool.
-	Features      []string `protobuf:"bytes,33,rep,name=features,proto3" json:"features,omitempty"`
+	Features []string `protobuf:"bytes,33,rep,name=features,proto3" json:"features,omitempty"`
+	// The further seats of this pool that packages provide, if the pool also has other seats or is in several packages.
+	// `seats` and the recommendation leave them out.
+	PackagedSeats int32 `protobuf:"varint,34,opt,name=packaged_seats,json=packagedSeats,proto3" json:"packaged_seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewalPool) Reset() {
 	*x = RenewalPool{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2695,7 @@ func (x *RenewalPool) String() string {
 func (*RenewalPool) ProtoMessage() {}
 
 func (x *RenewalPool) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2708,7 @@ func (x *RenewalPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalPool.ProtoReflect.Descriptor instead.
 func (*RenewalPool) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewalPool) GetTenant() string {
@@ -2993,6 +2942,13 @@ func (x *RenewalPool) GetFeatures() []string {
 	return nil
 }
 
+func (x *RenewalPool) GetPackagedSeats() int32 {
+	if x != nil {
+		return x.PackagedSeats
+	}
+	return 0
+}
+
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
 // divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
 type RenewalCost struct {
@@ -3013,7 +2969,7 @@ type RenewalCost struct {
 
 func (x *RenewalCost) Reset() {
 	*x = RenewalCost{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +2981,7 @@ func (x *RenewalCost) String() string {
 func (*RenewalCost) ProtoMessage() {}
 
 func (x *RenewalCost) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +2994,7 @@ func (x *RenewalCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalCost.ProtoReflect.Descriptor instead.
 func (*RenewalCost) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewalCost) GetMonth() string {
@@ -3100,7 +3056,7 @@ type RenewalResponse struct {
 
 func (x *RenewalResponse) Reset() {
 	*x = RenewalResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3068,7 @@ func (x *RenewalResponse) String() string {
 func (*RenewalResponse) ProtoMessage() {}
 
 func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3081,7 @@ func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalResponse.ProtoReflect.Descriptor instead.
 func (*RenewalResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewalResponse) GetFrom() string {
@@ -3351,7 +3307,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x0fHeatmapResponse\x120\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1a.seatkeeper.v1.HeatmapCellR\x05cells\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\x82\x03\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xe3\x02\n" +
 	"\vPlanRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3364,11 +3320,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06vendor\x18\t \x01(\tR\x06vendor\x12\x16\n" +
 	"\x06server\x18\n" +
 	" \x01(\tR\x06server\x12#\n" +
-	"\rexclude_users\x18\v \x03(\tR\fexcludeUsers\x12F\n" +
-	"\x0fexclude_periods\x18\f \x03(\v2\x1d.seatkeeper.v1.ExcludedPeriodR\x0eexcludePeriods\"4\n" +
-	"\x0eExcludedPeriod\x12\x12\n" +
-	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\"\xe5\x03\n" +
+	"\rexclude_users\x18\v \x03(\tR\fexcludeUsers\x12'\n" +
+	"\x0fexclude_periods\x18\f \x03(\tR\x0eexcludePeriods\"\xe5\x03\n" +
 	"\vPlanOutcome\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\rR\arefused\x12'\n" +
@@ -3411,7 +3364,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x0frecommended_low\x18\x15 \x01(\x05R\x0erecommendedLow\x12#\n" +
 	"\robserved_days\x18\x16 \x01(\x01R\fobservedDays\x12+\n" +
 	"\x11no_recommendation\x18\x17 \x01(\tR\x10noRecommendation\x12\x1a\n" +
-	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\xb0\x02\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\x91\x02\n" +
 	"\x0eRenewalRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3421,9 +3374,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\acost_by\x18\x06 \x01(\tR\x06costBy\x12\x12\n" +
 	"\x04zone\x18\a \x01(\tR\x04zone\x12\x16\n" +
 	"\x06server\x18\b \x01(\tR\x06server\x12#\n" +
-	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12F\n" +
+	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12'\n" +
 	"\x0fexclude_periods\x18\n" +
-	" \x03(\v2\x1d.seatkeeper.v1.ExcludedPeriodR\x0eexcludePeriods\"\x82\t\n" +
+	" \x03(\tR\x0eexcludePeriods\"\xa9\t\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3461,7 +3414,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\fhours_waited\x18\x1e \x01(\x01R\vhoursWaited\x12+\n" +
 	"\x11no_recommendation\x18\x1f \x01(\tR\x10noRecommendation\x12\x1a\n" +
 	"\bwarnings\x18  \x03(\tR\bwarnings\x12\x1a\n" +
-	"\bfeatures\x18! \x03(\tR\bfeaturesB\x14\n" +
+	"\bfeatures\x18! \x03(\tR\bfeatures\x12%\n" +
+	"\x0epackaged_seats\x18\" \x01(\x05R\rpackagedSeatsB\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +
@@ -3503,7 +3457,7 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*Coverage)(nil),            // 0: seatkeeper.v1.Coverage
 	(*ExternalGap)(nil),         // 1: seatkeeper.v1.ExternalGap
@@ -3523,14 +3477,13 @@ var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*HeatmapCell)(nil),         // 15: seatkeeper.v1.HeatmapCell
 	(*HeatmapResponse)(nil),     // 16: seatkeeper.v1.HeatmapResponse
 	(*PlanRequest)(nil),         // 17: seatkeeper.v1.PlanRequest
-	(*ExcludedPeriod)(nil),      // 18: seatkeeper.v1.ExcludedPeriod
-	(*PlanOutcome)(nil),         // 19: seatkeeper.v1.PlanOutcome
-	(*PlanResponse)(nil),        // 20: seatkeeper.v1.PlanResponse
-	(*RenewalRequest)(nil),      // 21: seatkeeper.v1.RenewalRequest
-	(*RenewalPool)(nil),         // 22: seatkeeper.v1.RenewalPool
-	(*RenewalCost)(nil),         // 23: seatkeeper.v1.RenewalCost
-	(*RenewalResponse)(nil),     // 24: seatkeeper.v1.RenewalResponse
-	(*Policy)(nil),              // 25: seatkeeper.v1.Policy
+	(*PlanOutcome)(nil),         // 18: seatkeeper.v1.PlanOutcome
+	(*PlanResponse)(nil),        // 19: seatkeeper.v1.PlanResponse
+	(*RenewalRequest)(nil),      // 20: seatkeeper.v1.RenewalRequest
+	(*RenewalPool)(nil),         // 21: seatkeeper.v1.RenewalPool
+	(*RenewalCost)(nil),         // 22: seatkeeper.v1.RenewalCost
+	(*RenewalResponse)(nil),     // 23: seatkeeper.v1.RenewalResponse
+	(*Policy)(nil),              // 24: seatkeeper.v1.Policy
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
@@ -3547,32 +3500,30 @@ var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	0,  // 11: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	15, // 12: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
 	0,  // 13: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	25, // 14: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
-	18, // 15: seatkeeper.v1.PlanRequest.exclude_periods:type_name -> seatkeeper.v1.ExcludedPeriod
-	19, // 16: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
-	19, // 17: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
-	0,  // 18: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	18, // 19: seatkeeper.v1.RenewalRequest.exclude_periods:type_name -> seatkeeper.v1.ExcludedPeriod
-	22, // 20: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
-	23, // 21: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
-	0,  // 22: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	3,  // 23: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	8,  // 24: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	11, // 25: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	14, // 26: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	17, // 27: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	21, // 28: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
-	5,  // 29: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	10, // 30: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	13, // 31: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	16, // 32: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	20, // 33: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	24, // 34: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
-	29, // [29:35] is the sub-list for method output_type
-	23, // [23:29] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	24, // 14: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	18, // 15: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
+	18, // 16: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
+	0,  // 17: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	21, // 18: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	22, // 19: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	0,  // 20: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	3,  // 21: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	8,  // 22: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	11, // 23: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	14, // 24: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	17, // 25: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	20, // 26: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	5,  // 27: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	10, // 28: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	13, // 29: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	16, // 30: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	19, // 31: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	23, // 32: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	27, // [27:33] is the sub-list for method output_type
+	21, // [21:27] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -3584,14 +3535,14 @@ func file_seatkeeper_v1_usage_proto_init() {
 	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[5].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[22].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

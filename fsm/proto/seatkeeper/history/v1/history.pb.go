@@ -587,7 +587,9 @@ type Pool struct {
 	// True if a lease stands for a checkout in the mirror's report, and false if Seatkeeper granted it.
 	Polled bool `protobuf:"varint,10,opt,name=polled,proto3" json:"polled,omitempty"`
 	// The edition. In a denial, it is the requested one, if any.
-	Variant       string `protobuf:"bytes,11,opt,name=variant,proto3" json:"variant,omitempty"`
+	Variant string `protobuf:"bytes,11,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The host that wrote a debug log, if its server has no name. Records do not have this field.
+	Host          string `protobuf:"bytes,12,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -695,6 +697,13 @@ func (x *Pool) GetPolled() bool {
 func (x *Pool) GetVariant() string {
 	if x != nil {
 		return x.Variant
+	}
+	return ""
+}
+
+func (x *Pool) GetHost() string {
+	if x != nil {
+		return x.Host
 	}
 	return ""
 }
@@ -1648,7 +1657,8 @@ func (x *PoolUse) GetNeeds() []*Needs {
 	return nil
 }
 
-// Needs counts the requests of interactive users and of batch accounts by the number of seats that they needed.
+// Needs counts the requests of interactive users and of batch accounts by the number of seats that they needed. Each request
+// counts four times.
 type Needs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seats         []int64                `protobuf:"varint,1,rep,packed,name=seats,proto3" json:"seats,omitempty"`
@@ -2220,7 +2230,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\vafter_index\x18\x02 \x01(\x03R\n" +
 	"afterIndex\x12!\n" +
 	"\fthrough_date\x18\x03 \x01(\x03R\vthroughDate\x12#\n" +
-	"\rthrough_index\x18\x04 \x01(\x03R\fthroughIndex\"\xa7\x02\n" +
+	"\rthrough_index\x18\x04 \x01(\x03R\fthroughIndex\"\xbb\x02\n" +
 	"\x04Pool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -2233,7 +2243,8 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x06server\x18\t \x01(\tR\x06server\x12\x16\n" +
 	"\x06polled\x18\n" +
 	" \x01(\bR\x06polled\x12\x18\n" +
-	"\avariant\x18\v \x01(\tR\avariant\"\xf5\x01\n" +
+	"\avariant\x18\v \x01(\tR\avariant\x12\x12\n" +
+	"\x04host\x18\f \x01(\tR\x04host\"\xf5\x01\n" +
 	"\x06Holder\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +

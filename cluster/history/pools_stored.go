@@ -1,0 +1,122 @@
+package history
+
+import (
+	"slices"
+	"strings"
+
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/plan"
+)
+
+// withPools adds the use of each pool to the piece of a stored summary. A summary knows neither the query's rules nor its
+// excluded users, so the pools that they concern are computed from the records.
+func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords bool) (*Piece, error) {
+	stored, err := r.storedPools(head)
+	if err != nil {
+		return nil, err
+	}
+	p.Pools = slices.DeleteFunc(stored, func(u *hv1.PoolUse) bool { return !q.matchesFeature(u.Pool.Tenant, u.Pool.Vendor, u.Pool.Feature) })
+	again := Query{Filter: q.Filter, Pools: true, Rules: q.Rules}
+	excluded := false
+	for _, u := range p.Pools {
+		if q.excludesUserOf(u) {
+			excluded = true
+		} else if !hasRecords || len(u.Needs) == 0 || q.Rules == nil || q.Rules(u.Pool) == nil {
+			continue
+		}
+		again.features = append(again.features, u.Pool.Feature)
+	}
+	if again.features == nil {
+		return p, nil
+	}
+	recorded, err := r.pieceOfRecords(&again, p.From(), p.To())
+	if err != nil {
+		return nil, err
+	}
+	if excluded && !hasRecords {
+		p.Gaps = recorded.Gaps
+	}
+	p.Pools = slices.DeleteFunc(p.Pools, func(u *hv1.PoolUse) bool { return slices.Contains(again.features, u.Pool.Feature) })
+	p.Pools = append(p.Pools, recorded.Pools...)
+	return p, nil
+}
+
+func (f *Filter) excludesUserOf(u *hv1.PoolUse) bool {
+	excluded := func(user string) bool {
+		return slices.ContainsFunc(f.ExceptUsers, func(name string) bool { return strings.EqualFold(name, user) })
+	}
+	if len(f.ExceptUsers) == 0 {
+		return false
+	}
+	return u.Waits > 0 || slices.ContainsFunc(u.Users, excluded) || slices.ContainsFunc(u.Shortages, func(t *hv1.Total) bool { return excluded(t.Key) })
+}
+
+func (r *Reader) storedPools(head *hv1.Summary) ([]*hv1.PoolUse, error) {
+	if !head.HasPools {
+		return r.poolsOfSeries(lease.Date(head.Day))
+	}
+	summary, err := r.summary(lease.Date(head.Day), hv1.Part_PART_FEATURE)
+	return summary.GetPools(), err
+}
+
+// poolsOfSeries converts the summary of an earlier release, for a day that has no records left. Such a summary names no
+// server and no edition, and knows of a refused request only that it needed more than the peak.
+func (r *Reader) poolsOfSeries(day lease.Date) (list []*hv1.PoolUse, err error) {
+	series := map[hv1.Part][]*hv1.Series{}
+	for _, part := range []hv1.Part{hv1.Part_PART_TIMELINE, hv1.Part_PART_VERSION, hv1.Part_PART_USER} {
+		if series[part], err = r.series(day, part, func(s *hv1.Series) bool { return scopeOf(s) == EachFeature }); err != nil {
+			return nil, err
+		}
+	}
+	totals := map[seriesKey][]*hv1.Total{}
+	versions := map[seriesKey]int{}
+	for part, all := range series {
+		for _, s := range all {
+			key := seriesKey{part: part, tenant: s.Tenant, vendor: s.Vendor, feature: s.Feature}
+			totals[key] = s.Totals
+			if s.Version != "" {
+				versions[key]++
+			}
+		}
+	}
+	for _, s := range series[hv1.Part_PART_TIMELINE] {
+		key := func(part hv1.Part) seriesKey {
+			return seriesKey{part: part, tenant: s.Tenant, vendor: s.Vendor, feature: s.Feature}
+		}
+		l := s.Timeline
+		u := &hv1.PoolUse{Pool: &hv1.Pool{Tenant: s.Tenant, Vendor: s.Vendor, Feature: s.Feature, Version: s.Version}, Timeline: brief(l),
+			Total: &hv1.Total{Peak: slices.Max(append(l.Peaks, 0))}, OfServer: s.Version == "", OfEdition: s.Version == "", Needs: needsOfTimeline(l)}
+		u.OfPool = !u.OfServer || versions[key(hv1.Part_PART_TIMELINE)] == 0
+		for _, t := range totals[key(hv1.Part_PART_VERSION)] {
+			if u.OfServer || t.Key == s.Version {
+				u.Total.Checkouts += t.Checkouts
+				u.Total.Charged += t.Charged
+				u.Total.Shortages += t.Shortages
+			}
+		}
+		for _, t := range totals[key(hv1.Part_PART_USER)] {
+			if t.Peak > 0 && u.Total.Peak > 0 {
+				u.Users = append(u.Users, t.Key)
+			}
+			if t.Shortages > 0 && u.OfServer {
+				u.Shortages = append(u.Shortages, t)
+			}
+		}
+		list = append(list, u)
+	}
+	return list, nil
+}
+
+func needsOfTimeline(l *hv1.Timeline) []*hv1.Needs {
+	c := plan.Curve{}
+	for i, level := range l.GrantLevels {
+		c.Add(int(level), plan.Requests{Interactive: plan.Weight * l.GrantCounts[i]})
+	}
+	for step, refused := range l.Refused {
+		if refused > 0 && step < len(l.Peaks) {
+			c.Add(int(l.Peaks[step]+1), plan.Requests{Interactive: plan.Weight * refused})
+		}
+	}
+	return encodeNeed(plan.Need{Likely: c, Low: c, High: c})
+}

@@ -1,0 +1,222 @@
+package reports
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/plan"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// survey compares what a customer has bought with its use. The renewal report and the capacity plan both take their
+// recommendations from its rows.
+type survey struct {
+	node       Node
+	query      history.Query
+	feature    string // the requested feature, package or product, if any
+	server     string
+	exclusions exclusions
+	target     float64
+	trial      *lease.Policy
+
+	// These fields describe the ledger at the start of the survey.
+	today       lease.Date
+	packages    []lease.PackageCapacity
+	products    []lease.Product
+	rules       map[string]plan.Rules // by tenant
+	pricedSince map[featureKey]lease.Date
+
+	features map[tenantFeature][]*featureUse
+	users    map[string]int // numbers the users
+}
+
+type tenantFeature struct{ tenant, feature string }
+
+// surveyRequest has the fields that the requests for a renewal report and a plan share.
+type surveyRequest interface {
+	GetVendor() string
+	GetFeature() string
+	GetServer() string
+	GetFrom() string
+	GetTo() string
+	GetExcludeUsers() []string
+	GetExcludePeriods() []string
+}
+
+func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err error) {
+	v = &survey{node: s.node, feature: req.GetFeature(), server: req.GetServer(), target: plan.DefaultTarget,
+		rules: map[string]plan.Rules{}, features: map[tenantFeature][]*featureUse{}, users: map[string]int{}}
+	if v.query, err = historyQuery(&pb.UsageRequest{Tenant: tenant, Vendor: req.GetVendor(), From: req.GetFrom(), To: req.GetTo()}); err != nil {
+		return nil, err
+	}
+	if v.exclusions, err = decodeExclusions(req.GetExcludeUsers(), req.GetExcludePeriods()); err != nil {
+		return nil, err
+	}
+	var licensed []lease.Capacity
+	var prices []lease.Price
+	s.node.ReadStale(func(b *lease.Ledger) {
+		v.today = b.Calendar() + 1
+		licensed = b.Capacities(tenant)
+		v.packages = b.PackageCapacities(tenant)
+		v.products = b.Products(tenant)
+		prices = b.Prices(tenant)
+		for _, c := range licensed {
+			if _, known := v.rules[c.Tenant]; !known {
+				v.rules[c.Tenant] = plan.Rules{Pools: b.Pools(c.Tenant), Policy: lease.SitePolicy(b.Policy(c.Tenant))}
+			}
+		}
+	})
+	v.pricedSince = map[featureKey]lease.Date{}
+	for _, p := range prices {
+		key := featureKey{p.Tenant, p.Vendor, p.Feature, ""}
+		since := max(p.History[0].From, 1)
+		v.pricedSince[key] = min(since, cmp.Or(v.pricedSince[key], since))
+	}
+	q := &v.query
+	v.packages = slices.DeleteFunc(v.packages, func(p lease.PackageCapacity) bool { return !v.selectsVendor(p.Vendor) })
+	v.products = slices.DeleteFunc(v.products, func(p lease.Product) bool { return !v.selectsVendor(p.Vendor) })
+	if !v.bundles(v.feature) { // otherwise its row depends on other features
+		q.Feature = v.feature
+	}
+	if q.Feature != "" {
+		v.packages, v.products = nil, nil
+	}
+	for _, c := range licensed {
+		if (v.selectsVendor(c.Vendor) || c.Mirrored && c.Vendor == lease.UnknownVendor) && (q.Feature == "" || q.Feature == c.Feature) {
+			v.addLicensed(c)
+		}
+	}
+	q.ExceptUsers = v.exclusions.users
+	q.Cuts = v.exclusions.edges()
+	q.Pools = true
+	q.Rules = v.changedRules
+	return v, nil
+}
+
+func (s *survey) selectsVendor(vendor string) bool {
+	return s.query.Vendor == "" || s.query.Vendor == vendor
+}
+
+// bundles reports whether a name is that of a package or product, or of a feature in one.
+func (s *survey) bundles(name string) bool {
+	named := func(c lease.Capacity) bool { return c.Feature == name }
+	inPackage := func(p lease.PackageCapacity) bool {
+		return named(p.Capacity) || slices.ContainsFunc(p.Components, named)
+	}
+	inProduct := func(p lease.Product) bool { return p.Name == name || slices.Contains(p.Features, name) }
+	return slices.ContainsFunc(s.packages, inPackage) || slices.ContainsFunc(s.products, inProduct)
+}
+
+func (s *survey) addLicensed(c lease.Capacity) {
+	key := tenantFeature{c.Tenant, c.Feature}
+	same := func(f *featureUse) bool { return f.source.Vendor == c.Vendor && f.licensed[0].Source == c.Source }
+	if i := slices.IndexFunc(s.features[key], same); i >= 0 {
+		s.features[key][i].licensed = append(s.features[key][i].licensed, c)
+		return
+	}
+	f := newFeatureUse(&hv1.Pool{Tenant: c.Tenant, Vendor: c.Vendor, Feature: c.Feature, Mirror: c.Source.Mirror, Server: c.Source.Server})
+	f.licensed = []lease.Capacity{c}
+	s.features[key] = append(s.features[key], f)
+}
+
+// find returns the feature that the use of a pool counts toward, and adds it if it is new.
+func (s *survey) find(p *hv1.Pool) *featureUse {
+	key := tenantFeature{p.Tenant, p.Feature}
+	i := history.FindServer(s.features[key], sourceOf, p)
+	if i < 0 {
+		i = len(s.features[key])
+		s.features[key] = append(s.features[key], newFeatureUse(history.ServerOf(p)))
+	}
+	f := s.features[key][i]
+	history.Learn(f.source, p, len(f.licensed) > 0)
+	return f
+}
+
+func sourceOf(f *featureUse) *hv1.Pool { return f.source }
+
+// logged returns the periods that debug logs cover for a feature. A log counts only if its records would count toward it.
+func (s *survey) logged(r reader, f *featureUse) history.Ranges {
+	all := s.features[tenantFeature{f.source.Tenant, f.source.Feature}]
+	unseen := !slices.Contains(all, f)
+	return r.Logged(func(log *hv1.Pool) bool {
+		if unseen {
+			sameServer := f.source.Server == "" || history.SameServer(f.source.Server, cmp.Or(log.Server, log.Host, f.source.Server))
+			return log.Tenant == f.source.Tenant && log.Vendor == f.source.Vendor && sameServer
+		}
+		i := history.FindServer(all, sourceOf, log)
+		return i >= 0 && all[i] == f
+	})
+}
+
+// rulesOf returns the rules for a replay of some features of the same name. A feature without a license, such as one that
+// only a debug log has, gets a pool without seats.
+func (s *survey) rulesOf(features ...*featureUse) plan.Rules {
+	first := features[0].source
+	rules := s.rules[first.Tenant]
+	rules.Trial = s.trial
+	var pools []lease.PoolStatus
+	for _, p := range rules.Pools {
+		if p.Draw.Of == first.Feature || p.Feature == first.Feature && slices.ContainsFunc(features, func(f *featureUse) bool { return f.has(&p) }) {
+			pools = append(pools, p)
+		}
+	}
+	if len(pools) == 0 {
+		pools = []lease.PoolStatus{{Vendor: first.Vendor, Feature: first.Feature, Version: "1", Share: lease.ShareRule{MaxSessions: 1}}}
+	}
+	rules.Pools = pools
+	return rules
+}
+
+// changedRules implements history.Query.Rules.
+func (s *survey) changedRules(p *hv1.Pool) *plan.Rules {
+	f := s.find(p)
+	if !f.rulesKnown && (s.feature == "" || s.trial == nil || p.Feature == s.feature) {
+		if rules := s.rulesOf(f); rules.ChangeNeed(p.Feature) {
+			f.rules = &rules
+		}
+		f.rulesKnown = true
+	}
+	return f.rules
+}
+
+// run reads the history and returns the requested rows. It also passes each piece of the period to a callback.
+func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, history.Coverage, error) {
+	c, err := r.Summarize(s.query, func(p *history.Piece) error {
+		if s.exclusions.has((p.From() + p.To()) / 2) {
+			return nil
+		}
+		for _, u := range p.Pools {
+			s.find(u.Pool).add(p, u, s.number)
+		}
+		return visit(p)
+	})
+	if err != nil {
+		return nil, c, err
+	}
+	rows := s.rows()
+	to := min(cmp.Or(s.query.To, r.Now()), r.Now())
+	for _, x := range rows { // the parts of a row come before it
+		if err := s.judge(x, r, c, history.Dates(s.query.From, to)); err != nil {
+			return nil, c, err
+		}
+	}
+	c.External = slices.DeleteFunc(c.External, func(g history.ExternalGap) bool { return !s.selectsServer(g.Server) })
+	return s.selected(rows), c, nil
+}
+
+func (s *survey) selectsServer(server string) bool {
+	return s.server == "" || history.SameServer(s.server, server)
+}
+
+// number returns a small number that stands for a user.
+func (s *survey) number(user string) int {
+	n, found := s.users[user]
+	if !found && len(s.users) < maxSums {
+		n = len(s.users)
+		s.users[user] = n
+	}
+	return n
+}
