@@ -101,7 +101,7 @@ func TestDashboardReports(t *testing.T) {
 		p.press("Simulate")
 		p.see(".verdict", "cad: ")
 	})
-	p.run("renewal", func(t *testing.T) { testRenewalPage(t, p) })
+	p.run("renewal", func(t *testing.T) { testRenewalPage(t, p, s) })
 	p.run("roles", func(t *testing.T) { testReportRoles(t, p, s) })
 }
 
@@ -138,13 +138,13 @@ func testUserPage(t *testing.T, p *page, s *story) {
 	p.see(".empty", "No requests are waiting")
 }
 
-func testRenewalPage(t *testing.T, p *page) {
+func testRenewalPage(t *testing.T, p *page, s *story) {
 	setPrice := func(price string) {
 		p.script(`document.querySelector('[aria-label^="Annual price per seat of Unused"]').id = 'price'`)
 		p.do(typeInto("price", price), chromedp.KeyEvent(kb.Enter))
 	}
 	p.open("renewal")
-	p.cell("Pools", "Unused/#1", "Last use", "not used")
+	p.cell("Pools", "Unused/#1", "Last use", "unknown") // a few seconds do not show that it is unused
 	p.cell("Pools", "units", "Peak", "10")
 	p.cell("Pools", "cad", "True denials", "1")
 	p.cell("Pools", "cam", "Recommended", "see units")
@@ -156,9 +156,11 @@ func testRenewalPage(t *testing.T, p *page) {
 	p.see(".tile", "No pool has a price")
 	setPrice("1200.50")
 	p.cell("Pools", "Unused/#1", "Annual cost", "60,025")
-	p.see("[aria-label='Annual saving'] .value", "60,025")
-	if csv := p.download(); !strings.Contains(csv, ",1200.5,60025,60025,\"false\"\r\n") {
-		t.Errorf("the file lacks the price, cost and saving: %s", csv)
+	p.see("[aria-label='Annual cost'] .value", "60,025")
+	_, exported, _ := s.cli(t, "usage", "renewal", "-o", "csv")
+	header, _, _ := strings.Cut(exported, "\n")
+	if csv := p.download(); !strings.Contains(csv, ",1200.5,60025,") || !strings.Contains(strings.ReplaceAll(csv, `"`, ""), header+"\r\n") {
+		t.Errorf("the file lacks the price and the cost, or the columns %s: %s", header, csv)
 	}
 	p.everyLook("reports-renewal")
 	p.press("Unused/#1")

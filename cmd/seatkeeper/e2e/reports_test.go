@@ -179,7 +179,7 @@ func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 		s.expect(t, cli.ExitUsage, "price set idle 1,200", "thousands separator")
 		s.expect(t, cli.ExitOK, "price set idle 1200.50", s.Vendor.Name)
 		s.expect(t, cli.ExitOK, "price set idle 7 --version 99", "no installed license")
-		s.exports(t, "usage renewal --feature idle", "SEATS PEAK RECOMMENDED ANNUAL_COST ANNUAL_SAVING", "50|0|0|60025.00|60025.00")
+		s.exports(t, "usage renewal --feature idle", "SEATS OBSERVED_DAYS RECOMMENDED ANNUAL_COST ANNUAL_SAVING", "50|0||60025.00|")
 		s.exports(t, "usage renewal --feature units", "SEATS PEAK USERS ANNUAL_COST", "100|80|4|")
 		s.expect(t, cli.ExitOK, "price set cad 1000000000")
 		eventually(t, "the costs by project", func() error {

@@ -2,13 +2,13 @@
 import { h, setText, card, heading } from './dom.js';
 import { joined } from './format.js';
 import { get } from './api.js';
-import { featureKey, multiTenant, versionKey } from './pools.js';
+import { featureKey, multiTenant } from './pools.js';
 import { featurePage, urlOf } from './pages.js';
 import { Table } from './table.js';
 import { Filters, period } from './filters.js';
 import { reader } from './reader.js';
 import { poolTable } from './seats.js';
-import { AMOUNTS, figures, hasData } from './renewal.js';
+import { AMOUNTS, figures, hasData, rowKey, warningsOf } from './renewal.js';
 import { peaks } from './peaks.js';
 import { sums } from './sums.js';
 import { holders } from './leases.js';
@@ -23,12 +23,14 @@ const TOP = 10;
 function renewalFigures(app, filter) {
   let known = false;
   /** @type {Table<Api.RenewalPool>} */
-  const table = new Table('Renewal figures by version', [{ name: 'Version', text: (p) => p.version, detail: (p) => p.vendor }, ...figures(() => known), ...AMOUNTS], { key: versionKey });
+  const table = new Table('Renewal figures by version', [
+    { name: 'Version', text: (p) => (p.features.length ? p.feature : p.version), detail: (p) => joined(p.variant, p.vendor, p.server) },
+    ...figures(() => known), ...AMOUNTS], { key: rowKey });
   /** @param {Api.RenewalResponse} answer */
   function draw(answer) {
     known = hasData(answer);
     table.set(answer.pools);
-    return answer.pools.length ? answer.notes.join(' ') : 'The feature was neither licensed nor used in this period.';
+    return answer.pools.length ? [...warningsOf(answer.pools), ...answer.notes].join(' ') : 'The feature was neither licensed nor used in this period.';
   }
   return reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask: (signal) => get('/v1/usage/renewal', filter(), signal), draw }, table.el);
 }

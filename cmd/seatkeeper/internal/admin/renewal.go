@@ -80,6 +80,8 @@ type renewal struct {
 	licenseZones map[[4]string]string
 	// noData is true if the history has nothing for the period, so that a zero would not mean "unused".
 	noData bool
+	// older is true if the server's release has no observed days, waits or ranges.
+	older bool
 }
 
 func runRenewal(ctx context.Context, r *report, demand *demandFlags, costBy string) (err error) {
@@ -96,7 +98,8 @@ func runRenewal(ctx context.Context, r *report, demand *demandFlags, costBy stri
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(response.Pools, fromOlderServer) && (demand.excludes() || demand.server != "") {
+	older := slices.ContainsFunc(response.Pools, fromOlderServer)
+	if older && (demand.excludes() || demand.server != "") {
 		return errDemandIgnored
 	}
 	if len(response.Pools) == 0 && demand.server != "" {
@@ -105,7 +108,7 @@ func runRenewal(ctx context.Context, r *report, demand *demandFlags, costBy stri
 		r.a.WarnOfUnknownName(ctx, r.conn, r.feature)
 	}
 	v := &renewal{report: r, RenewalResponse: response, licenseZones: map[[4]string]string{},
-		noData: gapsSpan(response.Coverage, response.From, response.To)}
+		noData: gapsSpan(response.Coverage, response.From, response.To), older: older}
 	if costBy != "" {
 		return v.printReport(v.costRows(costBy), func(t *cli.Table) { v.drawCosts(t, costBy) })
 	}
@@ -119,7 +122,6 @@ func runRenewal(ctx context.Context, r *report, demand *demandFlags, costBy stri
 	return v.printReport(v.poolRows(), v.drawPools)
 }
 
-// fromOlderServer reports whether a row comes from a release that has no observed days, waits or ranges.
 func fromOlderServer(p *pb.RenewalPool) bool {
 	return p.PaidBy == "" && p.RecommendedHigh == nil && p.NoRecommendation == ""
 }
@@ -155,8 +157,14 @@ type poolCells struct {
 
 // lacksData reports whether the history has too little about a pool for a zero to mean "unused".
 func (v *renewal) lacksData(p *pb.RenewalPool) bool {
-	tooFewDays := p.Recommended == nil && (p.PaidBy == "" || 0 < p.ObservedDays && p.ObservedDays < plan.MinObservedDays)
-	return v.noData || tooFewDays && p.Peak == 0 && p.Denials == 0 && p.Waits == 0
+	return v.noData || v.hasTooFewDays(p) && p.Peak == 0 && p.Denials == 0 && p.Waits == 0
+}
+
+func (v *renewal) hasTooFewDays(p *pb.RenewalPool) bool {
+	if v.older {
+		return p.Recommended == nil && p.PaidBy == ""
+	}
+	return p.ObservedDays < plan.MinObservedDays
 }
 
 func (v *renewal) cells(p *pb.RenewalPool) poolCells {
@@ -165,12 +173,15 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 		peak: p.Peak, p95: p.P95, users: p.Users, denials: p.Denials, lastUse: p.LastUse,
 		hoursFull: unknown, recommended: unknown, cost: amount(p.AnnualCost, unknown), saving: amount(p.AnnualSaving, unknown)}
 	c.days, c.waits, c.hoursWaited = fmt.Sprint(p.ObservedDays), p.Waits, fmt.Sprintf("%.1f", p.HoursWaited)
-	if fromOlderServer(p) {
+	if v.older {
 		c.days, c.waits, c.hoursWaited = unknown, unknown, unknown
 	}
 	if v.isTable() {
 		c.days = int(p.ObservedDays)
 		c.lastUse = cmp.Or(v.localTime(p.LastUse, time.DateOnly), "unused")
+		if p.LastUse == "" && v.hasTooFewDays(p) {
+			c.lastUse = unknown
+		}
 	}
 	switch {
 	case p.Uncounted:
@@ -325,7 +336,7 @@ func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
 	if !slices.ContainsFunc(pools, func(p *pb.RenewalPool) bool { return p.Waits > 0 }) {
 		columns -= 2
 	}
-	if slices.ContainsFunc(pools, fromOlderServer) {
+	if v.older {
 		columns = costColumn + 2
 	}
 	for _, row := range rows {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -39,6 +40,24 @@ func TestAPriceIsNeverMisread(t *testing.T) {
 	for _, text := range []string{"1,200", "1.200", "12,50", "1.200,50", "1,200.50", "1 200", "1'200", "1_200", "$5", "-1", "1e3", "NaN", "10000000001"} {
 		if got, err := parsePrice(text); err == nil {
 			t.Errorf("%s is read as %v", text, got)
+		}
+	}
+}
+
+func TestExcludedPeriodsIncludeTheirLastDay(t *testing.T) {
+	now := time.Date(2026, 12, 29, 12, 0, 0, 0, time.FixedZone("", 3600))
+	for text, want := range map[string]string{
+		"2026-11-17":                         "2026-11-16T23:00:00Z/2026-11-17T23:00:00Z",
+		"2026-11-17..2026-11-30":             "2026-11-16T23:00:00Z/2026-11-30T23:00:00Z",
+		"2026-11-17 09:00..2026-11-17 11:00": "2026-11-17T08:00:00Z/2026-11-17T10:00:00Z",
+		"last-month":                         "2026-10-31T23:00:00Z/2026-11-30T23:00:00Z",
+		"2026-11-17..2026-11-01":             "",
+		"2026-11-17 09:00":                   "",
+		"":                                   "",
+	} {
+		got, err := (&demandFlags{periods: []string{text}}).excludedPeriods(now)
+		if strings.Join(got, "") != want || (err != nil) != (want == "") {
+			t.Errorf("%q: %v, %v; want %q", text, got, err, want)
 		}
 	}
 }

@@ -272,6 +272,36 @@ func TestRenewalTableAddsUpAndInventsNoFigures(t *testing.T) {
 	}
 }
 
+func TestRenewalTableShowsRangesWarningsAndObservedDays(t *testing.T) {
+	row := func(feature, server string, low, high int32) *pb.RenewalPool {
+		return &pb.RenewalPool{Vendor: "acme", Feature: feature, Server: server, Seats: 10, Peak: 6, LastUse: "2026-12-24T12:00:00Z", ObservedDays: 30.5, LowerBound: true,
+			Recommended: &low, RecommendedLow: &low, RecommendedHigh: &high, Price: new(1.0), AnnualCost: new(10.0), AnnualSaving: new(float64(10 - high))}
+	}
+	runaway := row("sim", "eu", 90, 90)
+	runaway.AnnualSaving = nil
+	runaway.Warnings = []string{"One user caused most denials."}
+	waiting := row("cad", "us", 6, 8)
+	waiting.Waits = 40
+	waiting.HoursWaited = 12.5
+	weekend := &pb.RenewalPool{Vendor: "omega", Feature: "post", Seats: 10, Denials: 1, ObservedDays: 2, NoRecommendation: "Too few days."}
+	h := &historyServer{renewal: &pb.RenewalResponse{From: "2026-01-01T00:00:00Z", To: "2026-12-26T00:00:00Z", Coverage: &pb.Coverage{},
+		Pools: []*pb.RenewalPool{row("cad", "eu", 7, 7), waiting, weekend, runaway}}}
+	_, out, stderr := h.run(t, "usage renewal")
+	for _, want := range []string{
+		`server eu\n.*DAYS\ncad .* >=7 +10.00 +3.00 +30\nsim .*-24 +90 +10.00 +left out +30\n.*\nWarning for sim: One user`,
+		`server us\n.*HRS_WAITED\ncad .* 6\.\.8 +10.00 +2.00 +30 +40 +12.5\n`,
+		`\npost .* 1 +unknown +unknown +unknown +unknown +2\n`,
+		`seats: 5.00\.`, `saving leaves out 1 pool with a warning`,
+	} {
+		if !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("want %s in\n%s%s", want, out, stderr)
+		}
+	}
+	if _, out, _ := h.run(t, "usage renewal -o csv"); !strings.Contains(out, ",yes,us,,30.5,6,8,40,12.5,,\n") {
+		t.Errorf("CSV:\n%s", out)
+	}
+}
+
 func (h *historyServer) Denials(context.Context, *pb.DenialsRequest) (*pb.DenialsResponse, error) {
 	return &pb.DenialsResponse{Coverage: h.coverage, OldestFirst: true}, nil
 }
