@@ -38,7 +38,7 @@ func TestDashboardShowsTheEvidenceOfEachRenewalRow(t *testing.T) {
 	p.do(chromedp.Navigate(ui + "#renewal"))
 	p.cell("Pools", "cad acme · 27000@eu", "Recommended", "7")
 	p.cell("Pools", "cad acme · 27000@us", "Recommended", "6–8")
-	p.cell("Pools", "cad acme · 27000@us", "Waits", "40 12.5 h")
+	p.cell("Pools", "cad acme · 27000@us", "Waits", "40 (12.5 h)")
 	p.cell("Pools", "sim", "Recommended", "90 see the warning")
 	p.cell("Pools", "post", "Days of data", "2")
 	p.cell("Pools", "post", "Last use", "unknown")

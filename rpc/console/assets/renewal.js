@@ -60,7 +60,7 @@ export function figures(anyData) {
     figure('Seat hours', 'seat_hours', (n) => number(n < 100 ? n : Math.round(n))),
     { ...figure('True denials', 'denials'), text: (p) => (known(p) ? atLeast(p, p.denials) : UNKNOWN), level: (p) => p.denials > 0 && 'warn' },
     { name: 'Waits', kind: 'num stacked', by: 'waits', value: (p) => p.hours_waited, shown: (pools) => pools.some((p) => p.waits),
-      text: (p) => (known(p) ? number(p.waits) : UNKNOWN), detail: (p) => (p.waits ? `${decimal(p.hours_waited)} h` : ''), level: (p) => p.waits > 0 && 'warn' },
+      text: (p) => (known(p) ? number(p.waits) : UNKNOWN), detail: (p) => (p.waits ? `(${decimal(p.hours_waited)} h)` : ''), level: (p) => p.waits > 0 && 'warn' },
     { name: 'Last use', by: 'last_use', value: (p) => p.last_use, text: (p) => (p.last_use ? day(Date.parse(p.last_use)) : (known(p) && p.observed_days >= MIN_DAYS && 'not used') || UNKNOWN) },
     { name: 'Days of data', kind: 'num', by: 'observed_days', value: (p) => p.observed_days, text: (p) => number(Math.floor(p.observed_days)),
       level: (p) => p.observed_days < MIN_DAYS && 'warn' },
