@@ -3,6 +3,7 @@ package lease_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -186,7 +187,7 @@ func TestAListedCheckoutBelongsOnlyToAJobThatFitsIt(t *testing.T) {
 		job.Only = c.only
 		s.must(job)
 		s.report(s.listed(cadPool(2), c.user, c.host, ""))
-		if got := s.leaseList(); got[len(got)-len(c.want)-1:] != c.want+"]" {
+		if got := s.leaseList(); !strings.HasSuffix(got, c.want+"]") {
 			t.Errorf("job %v for only %v: the checkout of %s on %s gives %s, want %s", c.job, c.only, c.user, c.host, got, c.want)
 		}
 	}

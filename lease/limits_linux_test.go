@@ -20,6 +20,33 @@ func threadCPU() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
+// Both ledgers have the same entries, and are measured in CPU time, so the result does not depend on the machine.
+func TestSupersedingEntriesDoNotMakeALicenseChangeQuadratic(t *testing.T) {
+	cost := func(supersedes ...string) time.Duration {
+		ledger := ledgerAtLaunch()
+		for i := range 8 {
+			lines := make([]lease.Entitlement, 1000)
+			for k := range lines {
+				lines[k] = feature("cad", 1)
+				lines[k].Supersedes = supersedes
+			}
+			apply(t, ledger, install("default", fmt.Sprint("L", i), lines...))
+		}
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		var rounds []time.Duration
+		for round := range 5 {
+			start := threadCPU()
+			apply(t, ledger, install("default", "U", feature("paint", 1+round)))
+			rounds = append(rounds, threadCPU()-start)
+		}
+		return slices.Min(rounds)
+	}
+	if plain, superseding := cost(), cost("cad"); superseding > 20*plain {
+		t.Errorf("a license change takes %v beside superseding entries, and %v beside others", superseding, plain)
+	}
+}
+
 // lockTimer measures the steps that a node runs under the state machine's lock.
 type lockTimer struct {
 	*testing.B

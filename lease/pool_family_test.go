@@ -57,6 +57,29 @@ func TestARenewalIsCountedAgainstItsOwnEdition(t *testing.T) {
 	}
 }
 
+// Without end-at-expiry, the old programs keep running however the renewal is counted.
+func TestARenewalOfTwoEditionsGrantsTheLicensedSeatsOfEach(t *testing.T) {
+	renewed := func(t *testing.T) *world {
+		w := newWorld(t, editions(feature("cad", 1), "2026.0")...)
+		w.must(edition(1, "pro"))
+		w.must(replace(editions(feature("cad", 1), "2027.0")...))
+		return w
+	}
+	t.Run("the edition in use", func(t *testing.T) { renewed(t).refused(lease.NoSeats, edition(2, "pro")) })
+	t.Run("the other edition", func(t *testing.T) { renewed(t).must(edition(2, "basic")) })
+}
+
+func TestARenewalThatWasInstalledInAdvanceKeepsTheProgramsOfEachEdition(t *testing.T) {
+	thisYear, nextYear := strict(feature("cad", 1)), strict(feature("cad", 1))
+	thisYear.Expiry = launch + ms(time.Minute)
+	nextYear.Start = thisYear.Expiry
+	w := newWorld(t, editions(thisYear, "2026.0")...)
+	w.replace(license("L-2", editions(nextYear, "2027.0")...))
+	w.must(edition(1, "pro"))
+	w.wait(2 * time.Minute)
+	w.equal("programs that keep running", w.survivors(1), 1)
+}
+
 func TestSeatsBorrowedBeforeARenewalCountAgainstTheirEdition(t *testing.T) {
 	licensed := func(version string) []lease.Entitlement {
 		list := editions(lendable("cad", 1, 720), version)

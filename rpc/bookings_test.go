@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -103,4 +104,33 @@ func TestTheProofOfABookedSeatNamesTheReportedUser(t *testing.T) {
 	if statement.User != "app" {
 		t.Errorf("the proof names %q, want app", statement.User)
 	}
+}
+
+func TestABookingGivesTheRightsOfItsJobOnlyForItsSeats(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	onlyAnn := lease.Rule{Kind: lease.RuleInclude, Feature: "mesh", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}
+	applyTo(t, a.node, lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{onlyAnn}}})
+	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","job":{"user":"ann"}}`)
+	got := a.post(t, "/v1/checkout", `{"items":[{"feature":"cad"},{"feature":"mesh"}],"booking":"job","user":"bob"}`)
+	wantRefusal(t, got, http.StatusForbidden, lease.NotIncluded)
+}
+
+func TestAMirroredJobThatReportsAnotherUserIsCountedOnce(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	claim := applyTo(t, a.node, lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "a", StaleAfter: time.Minute}).Claim
+	report := func(revision uint64, begun ...lease.ExternalCheckout) {
+		pool := lease.ExternalChange{ExternalKey: lease.ExternalKey{Vendor: "acme", Feature: "fem"}, ExternalFacts: lease.ExternalFacts{Total: 2}, Begun: begun}
+		applyTo(t, a.node, lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "old", Claim: claim, Revision: revision, Complete: true, Pools: []lease.ExternalChange{pool}})
+	}
+	granted := func(path, body string) {
+		t.Helper()
+		if got := a.post(t, path, body); got.status != http.StatusOK {
+			t.Fatal(got.text)
+		}
+	}
+	report(0)
+	granted("/v1/bookings", `{"id":"job","feature":"fem","for_ms":"60000","job":{"user":"ann"}}`)
+	granted("/v1/checkout", `{"feature":"fem","booking":"job","user":"app","host":"pod"}`)
+	report(1, lease.ExternalCheckout{ID: 1, User: "app", Host: "pod", Count: 1})
+	granted("/v1/bookings", `{"id":"next","feature":"fem","for_ms":"60000"}`)
 }

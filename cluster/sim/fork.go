@@ -17,6 +17,9 @@ type Fork struct {
 	Running bool
 	// Compacted lets both sides replace the entries around the fork with snapshots.
 	Compacted bool
+	// Longer, together with Compacted, lets only the serving side compact its log. The log of the returning nodes then
+	// reaches beyond the snapshot that they would receive.
+	Longer bool
 	// LostLease grants a lease on the side that is lost.
 	LostLease bool
 }
@@ -26,8 +29,12 @@ type Fork struct {
 func RunFork(seed uint64, f Fork) *Report {
 	w := newWorld(Config{Seed: seed})
 	w.unmonitored = true
-	if f.Compacted {
-		w.cfg.snapshotEvery = 10
+	const often, never = 10, 1 << 30
+	switch {
+	case f.Longer:
+		w.cfg.snapshotEvery = never
+	case f.Compacted:
+		w.cfg.snapshotEvery = often
 	}
 	w.boot()
 	w.mustCheckOut(1)
@@ -41,6 +48,10 @@ func RunFork(seed uint64, f Fork) *Report {
 		w.mustCheckOut(2)
 	}
 	w.continueLog(f.ReturningHasHigherTerm, f.Compacted)
+	if f.Longer {
+		w.continueLog(false, true)
+		w.cfg.snapshotEvery = often // for the nodes that start from now on
+	}
 
 	for _, n := range returning {
 		if !f.Running {

@@ -22,6 +22,30 @@ func (h *newHost) waitForFinding(want string) {
 	h.waitFor(want, "doctor", "--config", h.file("admin.yaml"))
 }
 
+func (h *newHost) waitForBackup() {
+	h.t.Helper()
+	eventually(h.t, "a backup on "+h.name, func() error {
+		if backups, _ := filepath.Glob(h.file("data/backups/*.snap")); len(backups) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+}
+
+func TestANewClusterWritesBackups(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	h := newHosts(t, 1)[0]
+	h.must(h.command("init")...)
+	h.start()
+	h.waitForTolerance(0)
+	if _, report, _ := run(t, nil, "doctor", "--config", h.file("admin.yaml")); !strings.Contains(report, "1 of 3 voters has joined") {
+		t.Errorf("doctor does not report the missing voters:\n%s", report)
+	}
+	h.waitForBackup()
+	h.waitForFinding("the newest backup is")
+}
+
 func TestJoinedNodesShareTheClustersSettings(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -65,12 +89,7 @@ acl:`, first.file("data/audit.log"), command, template, loopback(first.port), fi
 
 	first.admin("operator", "raft", "transfer-leader", "node-2")
 	first.kill()
-	eventually(t, "a backup on the joined node", func() error {
-		if backups, _ := filepath.Glob(second.file("data/backups/*.snap")); len(backups) == 0 {
-			return os.ErrNotExist
-		}
-		return nil
-	})
+	second.waitForBackup()
 	first.waitForFinding("the newest backup is") // admin.yaml names only the node that is down
 }
 

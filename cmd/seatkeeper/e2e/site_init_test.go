@@ -116,3 +116,11 @@ func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
 		s.healthy(5)
 	})
 }
+
+func TestSiteInitCreatesOnlyAServiceThatCanStart(t *testing.T) {
+	s := newSite(t)
+	s.fails(on("seatkeeper init --data-dir /root/data", 1), "ProtectHome")
+	s.sh(on("test ! -e /root/data; test ! -e "+nodeConfig, 1))
+	s.sh(on("seatkeeper init --port 443", 2))
+	s.succeeds(on("seatkeeper status --config "+adminConfig, 2), "10.9.0.2:443")
+}

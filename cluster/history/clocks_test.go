@@ -1,0 +1,21 @@
+package history_test
+
+import (
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+)
+
+// The node's own clock has the same error as the others, so it cannot tell that the records are recent.
+func TestAJumpOfAllClocksDeletesNoRecords(t *testing.T) {
+	site := simulated.NewSite("c", monday)
+	n := open(t, site, history.Config{})
+	license(site)
+	work(site, 5)
+	site.Outage(3 * 365 * day)
+	n.maintain()
+	if got := n.contents().leases; got != 5 {
+		t.Errorf("%d of 5 records are left", got)
+	}
+}
