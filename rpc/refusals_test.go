@@ -47,6 +47,24 @@ func TestADetailTellsTheCausesOfAReasonApart(t *testing.T) {
 	want(a.post(t, "/v1/checkout", `{"feature":"fem","user":"bob"}`), lease.NoSeats, "stale_mirror")
 }
 
+func TestADetailNamesABorrowedSeatAndAFence(t *testing.T) {
+	a := lendingAPI(t)
+	want := func(got answer, reason lease.Reason, detail string) {
+		t.Helper()
+		if got.body["reason"] != string(reason) || got.body["detail"] != detail {
+			t.Errorf("got %s, want %s with the detail %s", got.text, reason, detail)
+		}
+	}
+	session := fmt.Sprintf(`"session_id":"%032x","session_secret":"secret%026d"`, 7, 7)
+	lent := a.post(t, "/v1/borrow", `{"feature":"van","user":"ann","host":"ws1","term_ms":"3600000",`+session+"}")
+	ref := fmt.Sprintf(`{"id":%q,"fencing_token":%q}`, lent.str(t, "lease", "id"), lent.str(t, "lease", "fencing_token"))
+	want(a.post(t, "/v1/checkin", `{"refs":[`+ref+"],"+session+"}"), lease.Fenced, "borrowed")
+
+	applyTo(t, a.node, lease.Fence{})
+	want(a.post(t, "/v1/checkout", `{"feature":"van","user":"bob"}`), lease.Overloaded, "restore_fence")
+	want(a.post(t, "/v1/bookings", `{"id":"job","feature":"van","for_ms":"60000"}`), lease.Overloaded, "restore_fence")
+}
+
 // Google's load balancer reuses a connection for 600 seconds, and requires its backend to wait longer.
 func TestIdleConnectionsOutlastThoseOfALoadBalancer(t *testing.T) {
 	if idle := startAPI(t, newFakeNode(t), nil).http.IdleTimeout; idle <= 600*time.Second {

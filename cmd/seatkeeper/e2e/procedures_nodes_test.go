@@ -157,6 +157,7 @@ func TestProcedureDiskIsFull(t *testing.T) {
 	p.until("seatkeeper operator autopilot state", "Leader: node-1", 0)
 	p.sh(on(fill, 2, 3))
 	p.says(asClient("seatkeeper run cad --timeout 2s -- true"), "disk")
+	p.says(curlCheckout, `"reason":"overloaded"`, `"detail":"disk_full"`)
 	p.keepsSeat()
 
 	p.sh(on("! cat /dev/zero >>/var/lib/other", 3))
@@ -322,6 +323,7 @@ func TestProcedureClockIsWrong(t *testing.T) {
 	p.says(unverifiedStatus, time.Now().Add(jump).UTC().Format(`"2006-01-`))
 	p.setClocks(0, 1, 2, 3)
 	p.says(status, "is ahead of the nodes' clocks")
+	p.says("seatkeeper doctor -q", "is ahead of the nodes' clocks", "operator confirm-date")
 	p.fails(checkout, "license_expired", time.Now().Add(jump).UTC().Format("2006-"))
 	p.sh(p.command("seatkeeper operator confirm-date", "2026-12-28", dayFromNow(0)))
 	p.sh(checkout)
