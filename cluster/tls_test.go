@@ -114,6 +114,7 @@ func TestConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		followers := others(nodes, leader)
 		commitTick(t, nodes...)
+		time.Sleep(10 * time.Second) // all connections are open, so no new handshake notices the change
 		rotated.Store(leader.Name(), true)
 		eventually(t, "the followers elect a new leader", func() bool { return followers[0].Leading() || followers[1].Leading() })
 
