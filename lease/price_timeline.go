@@ -51,7 +51,10 @@ func (t Timeline) with(value int64, from, now Date) Timeline {
 	past := t[:t.countBefore(now+1)]
 	future := t[len(past):]
 	if last := len(past) - 1; last >= 0 {
-		if previous := past[last]; previous.From == now || !previous.Explicit && sameDay(previous.From, now) {
+		// The oldest entry stays, because it also applies to the closed months before its date.
+		previous := past[last]
+		replaceable := last > 0 && !previous.Explicit && sameDay(previous.From, now)
+		if previous.From == now || replaceable {
 			previous.Value = value
 			return joinEntries(past[:last], Timeline{previous}, future)
 		}

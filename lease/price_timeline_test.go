@@ -65,19 +65,22 @@ func TestAStartDateReplacesTheLaterPrices(t *testing.T) {
 	w.refused(lease.Invalid, priceFrom(-1, 1))
 }
 
-func TestOnlyTheLastPriceOfADayIsKept(t *testing.T) {
+func TestOnlyTheFirstPriceAndTheLastPriceOfADayAreKept(t *testing.T) {
 	w := newWorld(t)
 	w.wait(day)
+	w.must(priceFrom(0, 50))
+	w.wait(time.Hour)
 	w.must(priceFrom(0, 100))
 	w.wait(time.Hour)
 	w.must(priceFrom(0, 200))
 	w.wait(day)
 	w.must(priceFrom(0, 200))
-	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: launch + ms(day), Value: 200}})
+	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: launch + ms(day), Value: 50}, {From: launch + ms(day+time.Hour), Value: 200}})
 }
 
 func TestPricesOfOneDayAreKeptIfAMonthEndsBetweenThem(t *testing.T) {
 	w := newWorld(t)
+	w.must(priceFrom(0, 50))
 	w.wait(30*day + 9*time.Hour) // March 31, 22:00 in UTC+1
 	w.must(priceFrom(0, 100))
 	w.wait(150 * time.Minute)

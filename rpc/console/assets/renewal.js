@@ -106,7 +106,9 @@ async function setPrice(pool, pools, price) {
   const [version, variant] = [specific('version'), specific('variant')];
   await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, variant, price, history: [] }] });
   const name = [feature, version, variant].filter(Boolean).join(' ');
-  return price === undefined ? `Removed the price of ${name}` : `Set the price of ${name} to ${money(price)}`;
+  if (price === undefined) return `Removed the price of ${name}`;
+  const closedMonths = pool.price === undefined ? '' : '. Closed months keep the old price. To correct them, clear the field first.';
+  return `Set the price of ${name} to ${money(price)}${closedMonths}`;
 }
 
 /** priceField creates a cell in which an operator edits a price. @param {App} app @param {() => Pool[]} pools */

@@ -124,21 +124,19 @@ func (c *catalog) setPrice(ctx context.Context, key lease.PriceKey, price float6
 	if err := c.changePrice(ctx, key, &price, from, done); err != nil {
 		return err
 	}
-	if from == "" && c.status.LogVersion >= lease.ProductsVersion && replacesOlderPrice(before.Prices, key, price, c.status.Calendar) {
+	if from == "" && c.status.LogVersion >= lease.ProductsVersion && replacesPrice(before.Prices, key, price) {
 		printNotes(c.a, []string{closedMonthsNote})
 	}
 	return nil
 }
 
-// replacesOlderPrice reports whether a new price differs from one that has applied to the same seats since before today.
-func replacesOlderPrice(prices []*pb.Price, key lease.PriceKey, price float64, now string) bool {
-	today, _, _ := strings.Cut(now, "T")
+// replacesPrice reports whether a new price differs from one that has applied to the same seats.
+func replacesPrice(prices []*pb.Price, key lease.PriceKey, price float64) bool {
 	for _, variant := range []string{key.Variant, ""} {
 		for _, version := range []string{key.Version, ""} {
 			wanted := lease.PriceKey{Vendor: key.Vendor, Feature: key.Feature, Version: version, Variant: variant}
 			if at := slices.IndexFunc(prices, func(p *pb.Price) bool { return keyOfPrice(p).Compare(wanted) == 0 }); at >= 0 {
-				old := prices[at]
-				return old.GetPrice() != price && (len(old.History) == 0 || old.History[0].From < today)
+				return prices[at].GetPrice() != price
 			}
 		}
 	}
