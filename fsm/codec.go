@@ -252,6 +252,9 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		if c.By != "" || policyNeedsVersion4(&c.Policy) {
 			pb.Kind = &logv1.Command_ApplyPolicyBy{ApplyPolicyBy: x}
 		}
+		if c.Policy.Text != "" {
+			pb.Kind = &logv1.Command_ApplyPolicyWithText{ApplyPolicyWithText: x}
+		}
 	case lease.Fence:
 		pb.Kind = &logv1.Command_Fence{Fence: &logv1.Fence{}}
 	case lease.LiftFence:
@@ -388,9 +391,11 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	case *logv1.Command_RemoveLicenceBy:
 		return lease.RemoveLicense{Tenant: k.RemoveLicenceBy.Tenant, ID: k.RemoveLicenceBy.Id, Vendor: k.RemoveLicenceBy.Vendor, By: k.RemoveLicenceBy.By}
 	case *logv1.Command_ApplyPolicy:
-		return lease.ApplyPolicy{Policy: fromPolicy(k.ApplyPolicy.Policy), Expected: k.ApplyPolicy.Expected, By: k.ApplyPolicy.By}
+		return fromApplyPolicy(k.ApplyPolicy)
 	case *logv1.Command_ApplyPolicyBy:
-		return lease.ApplyPolicy{Policy: fromPolicy(k.ApplyPolicyBy.Policy), Expected: k.ApplyPolicyBy.Expected, By: k.ApplyPolicyBy.By}
+		return fromApplyPolicy(k.ApplyPolicyBy)
+	case *logv1.Command_ApplyPolicyWithText:
+		return fromApplyPolicy(k.ApplyPolicyWithText)
 	case *logv1.Command_Fence:
 		return lease.Fence{}
 	case *logv1.Command_Tick:

@@ -84,6 +84,10 @@ func EveryCommand() []lease.Command {
 			}
 			out = append(out, *prices)
 		}
+		if apply, ok := c.(*lease.ApplyPolicy); ok { // and as before log version 6
+			apply.Policy.Text = ""
+			out = append(out, *apply)
+		}
 		if checkout, ok := c.(*lease.Checkout); ok { // and as before log version 6
 			checkout.UserVerified = false
 			out = append(out, *checkout)

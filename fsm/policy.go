@@ -8,6 +8,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
+// PolicyTextVersion is the log version from which a policy keeps its comments.
+const PolicyTextVersion = 6
+
 // policyNeedsVersion4 reports whether builds before log version 4 would ignore part of the policy.
 func policyNeedsVersion4(p *lease.Policy) bool {
 	return len(p.FoldCaseOf) > 0 || slices.ContainsFunc(p.Groups, func(g lease.PolicyGroup) bool { return g.Vendor != "" }) ||
@@ -15,7 +18,7 @@ func policyNeedsVersion4(p *lease.Policy) bool {
 }
 
 func toPolicy(p *lease.Policy) *logv1.Policy {
-	x := &logv1.Policy{Tenant: p.Tenant, Version: p.Version, FoldCase: p.FoldCase, FoldCaseOf: p.FoldCaseOf}
+	x := &logv1.Policy{Tenant: p.Tenant, Version: p.Version, FoldCase: p.FoldCase, FoldCaseOf: p.FoldCaseOf, Text: p.Text}
 	for _, g := range p.Groups {
 		x.Groups = append(x.Groups, &logv1.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int64(g.Priority), Vendor: g.Vendor})
 	}
@@ -32,8 +35,12 @@ func toRule(r lease.Rule) *logv1.PolicyRule {
 	}
 }
 
+func fromApplyPolicy(x *logv1.ApplyPolicy) lease.ApplyPolicy {
+	return lease.ApplyPolicy{Policy: fromPolicy(x.Policy), Expected: x.Expected, By: x.By}
+}
+
 func fromPolicy(x *logv1.Policy) lease.Policy {
-	p := lease.Policy{Tenant: x.GetTenant(), Version: x.GetVersion(), FoldCase: x.GetFoldCase(), FoldCaseOf: x.GetFoldCaseOf()}
+	p := lease.Policy{Tenant: x.GetTenant(), Version: x.GetVersion(), FoldCase: x.GetFoldCase(), FoldCaseOf: x.GetFoldCaseOf(), Text: x.GetText()}
 	for _, g := range x.GetGroups() {
 		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int(g.Priority), Vendor: g.Vendor})
 	}

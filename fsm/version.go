@@ -80,6 +80,7 @@ var since = map[protowire.Number]uint32{
 	220: 6, // record_log_imports
 	210: 6, // set_prices_v6
 	211: 6, // set_products
+	212: 6, // apply_policy_with_text
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

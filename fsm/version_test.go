@@ -82,6 +82,9 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 		if c, ok := cmd.(lease.SetPrices); ok && c.From != 0 {
 			want = 6
 		}
+		if c, ok := cmd.(lease.ApplyPolicy); ok && c.Policy.Text != "" {
+			want = fsm.PolicyTextVersion
+		}
 		if got := e.Needs(); got != want {
 			t.Errorf("%T needs %d, want %d: %+v", cmd, got, want, cmd)
 		}

@@ -23,6 +23,8 @@ type Policy struct {
 	FoldCaseOf []string
 	Groups     []PolicyGroup
 	Rules      []Rule
+	// Text is the file that the policy was read from, if that has comments. It has no effect on licensing.
+	Text string
 }
 
 // PolicyGroup is a set of users, or a set of hosts if Hosts is true. A set of users and a set of hosts can have the
@@ -178,6 +180,8 @@ const (
 	// MaxPolicyBytes bounds the total length of all names in a policy, because a log entry holds at most 512
 	// KiB.
 	MaxPolicyBytes = 256 << 10
+	// MaxPolicyText bounds Policy.Text, which must fit in the same log entry.
+	MaxPolicyText = 96 << 10
 	// MaxPolicyPatterns bounds the number of wildcard names and networks, because a request may have to be
 	// compared with each of them.
 	MaxPolicyPatterns = 2048
@@ -224,6 +228,8 @@ func (p *Policy) Faults() (list []PolicyFault) {
 		add(-1, -1, "the policy has %d groups, but the limit is %d", len(p.Groups), MaxPolicyGroups)
 	case p.size() > MaxPolicyBytes:
 		add(-1, -1, "the names in the policy total %d bytes, but the limit is %d", p.size(), MaxPolicyBytes)
+	case len(p.Text) > MaxPolicyText:
+		add(-1, -1, "the text of the policy has %d bytes, but the limit is %d", len(p.Text), MaxPolicyText)
 	}
 	if len(list) > 0 {
 		return list

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 		if err != nil {
 			return nil, err
 		}
-		answer.Text = new(string(text))
+		answer.Text = new(cmp.Or(p.Text, string(text)))
 	}
 	return answer, nil
 }
@@ -53,11 +54,21 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 		cmd.Expected = r.GetExpectedVersion()
 	}
 	var view *lease.View
-	if _, err = h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { view = fsm.Freeze(b) }); err != nil {
+	var previous lease.Policy
+	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
+		view = fsm.Freeze(b)
+		previous = b.Policy(p.Tenant)
+	})
+	if err != nil {
 		return nil, err
 	}
 	if refusal := view.CheckPolicySize(&p); refusal != nil {
 		return nil, refusal
+	}
+	var lost error
+	cmd.Policy.Text, lost = commentsOf(r.Text, p, previous, status.LogVersion)
+	if errors.Is(lost, policyfile.ErrOtherPolicy) {
+		return nil, apierror.Invalid("text and policy describe different policies; send the policy that /v1/policy/check returns for the text")
 	}
 	applied, stored, err := h.editHiddenRules(ctx, p.Tenant, func(old lease.Policy) (lease.ApplyPolicy, error) { return keepHiddenRules(old, cmd) })
 	if errors.Is(err, errNoHiddenRules) {
@@ -72,6 +83,9 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 		Version: lease.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
 		RaftIndex: applied.Index, Term: applied.Term,
 	}
+	if lost != nil {
+		answer.CommentsLost = lost.Error()
+	}
 	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { view = fsm.Freeze(b) }) // this node has just applied the policy
 	for _, f := range view.ExplainPolicy(p) {
 		if f.Severity == lease.FindingWarning {
@@ -79,6 +93,22 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 		}
 	}
 	return answer, nil
+}
+
+// commentsOf returns the text to store with a policy. An error says why comments are lost, which does not prevent the change.
+func commentsOf(sent *string, p, previous lease.Policy, logVersion uint32) (text string, lost error) {
+	switch {
+	case sent != nil:
+		text, lost = policyfile.CommentedText(*sent, p)
+	case previous.Text != "" && policyfile.Same(p, previous):
+		text = previous.Text
+	case previous.Text != "":
+		lost = errors.New("the new policy was not sent as YAML text")
+	}
+	if text != "" && logVersion < fsm.PolicyTextVersion {
+		return "", fmt.Errorf("the cluster has not reached log version %d", fsm.PolicyTextVersion)
+	}
+	return text, lost
 }
 
 func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {

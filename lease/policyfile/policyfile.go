@@ -105,6 +105,8 @@ type Source struct {
 	Policy lease.Policy
 	// OfRule and OfGroup hold the position of each rule and group.
 	OfRule, OfGroup []Place
+	// Text is the file as UTF-8. It is empty if the policy was converted from another format.
+	Text string
 }
 
 // Place is a position in a policy file.
@@ -133,6 +135,7 @@ func Read(name string, data []byte) (*Source, error) {
 	places := map[string]*token.Token{}
 	noteTokens("", body, places)
 	s := &Source{Policy: lease.Policy{Tenant: doc.Tenant, FoldCase: doc.IgnoreCase, FoldCaseOf: doc.IgnoreCaseOf}}
+	s.Text = strings.ToValidUTF8(strictyaml.Text(data), "\uFFFD")
 	at := func(path string) Place {
 		tk := places[path]
 		if tk == nil {
@@ -350,7 +353,7 @@ func spanText(d time.Duration) string {
 	return s
 }
 
-// Write encodes a policy in the format that Read accepts.
+// Write encodes a policy in the format that Read accepts. It leaves out the comments in the policy's text.
 func Write(p lease.Policy) ([]byte, error) {
 	doc := policyFile{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {

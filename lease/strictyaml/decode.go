@@ -46,7 +46,7 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 		p := yamlProblem(err, reflect.TypeFor[T]())
 		return &p
 	}
-	data = []byte(cleanText(data))
+	data = []byte(Text(data))
 	if p := checkEncoding(string(data)); p != nil {
 		return nil, p
 	}

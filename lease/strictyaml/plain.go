@@ -23,7 +23,7 @@ func CheckPlain(text string) *Problem {
 		return &Problem{Message: fmt.Sprintf("the text must be valid UTF-8 and at most %d KiB", maxPlainBytes>>10)}
 	}
 	brackets := 0
-	for _, t := range lexer.Tokenize(cleanText([]byte(text))) { // the same text that Decode parses
+	for _, t := range lexer.Tokenize(Text([]byte(text))) { // the same text that Decode parses
 		wrong := ""
 		indent := 0
 		switch t.Type {

@@ -11,8 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
-// cleanText converts a file to the text that the YAML parser reads: UTF-8 with LF line endings and ordinary spaces.
-func cleanText(data []byte) string {
+// Text converts a file to the text that the YAML parser reads: UTF-8 with LF line endings and ordinary spaces.
+func Text(data []byte) string {
 	text := lineEnds.Replace(plaintext.Decode(data))
 	if plaintext.Spaces(text) == text {
 		return text

@@ -20,6 +20,11 @@ type Rules struct {
 	// AllTenants.
 	TenantClaim string
 	AllTenants  []string
+	// VendorClaim optionally names the claim that holds the vendor of a user with the role vendor. The user may then act
+	// only for that vendor.
+	VendorClaim string
+	// HostedDomains, unless empty, lists the Google Workspace domains whose accounts may sign in.
+	HostedDomains []string
 }
 
 // maxName limits the length of a user name. The name and the access token's ID must fit together into a 128-byte field
@@ -108,7 +113,11 @@ func (r *Rules) whyNoRole(c claims) string {
 }
 
 func (r *Rules) lacksAny(c claims) bool {
-	return slices.ContainsFunc([]string{r.NameClaim, r.RolesClaim, r.TenantClaim}, func(name string) bool { return name != "" && c.values(name) == nil })
+	needed := []string{r.NameClaim, r.RolesClaim, r.TenantClaim}
+	if slices.ContainsFunc(c.values(r.RolesClaim), func(v string) bool { return slices.Contains(r.Vendors, v) }) {
+		needed = append(needed, r.VendorClaim)
+	}
+	return slices.ContainsFunc(needed, func(name string) bool { return name != "" && c.values(name) == nil })
 }
 
 // mapClaims returns an access token with the user, role and tenant that follow from the OpenID Connect claims. If
@@ -120,6 +129,9 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 		return t, fmt.Errorf("the identity provider sent no printable user name of at most %d bytes; ask an admin to check oidc.name_claim", maxName)
 	}
 	t.User = names[usable]
+	if err := r.checkDomain(c, t.User); err != nil {
+		return t, err
+	}
 	isIn := func(list []string) bool {
 		return slices.ContainsFunc(c.values(r.RolesClaim), func(v string) bool { return slices.Contains(list, v) })
 	}
@@ -135,16 +147,36 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	default:
 		return t, fmt.Errorf("%s has no role in this cluster: %s", t.User, r.whyNoRole(c))
 	}
-	if r.TenantClaim == "" || isIn(r.AllTenants) {
-		return t, nil
+	if t.Role == access.Vendor && r.VendorClaim != "" {
+		if t.Vendor, err = c.only(r.VendorClaim, "vendor", t.User); err != nil {
+			return t, err
+		}
 	}
-	tenants := c.values(r.TenantClaim)
-	if len(tenants) == 0 {
-		return t, fmt.Errorf("%s has no tenant: %s", t.User, c.whyEmpty(r.TenantClaim, "oidc.tenant_claim"))
+	if r.TenantClaim != "" && !isIn(r.AllTenants) {
+		t.Tenant, err = c.only(r.TenantClaim, "tenant", t.User)
 	}
-	if len(tenants) > 1 {
-		return t, fmt.Errorf("the claim %s lists %d tenants for %s, but must list exactly one; ask an admin to correct it", r.TenantClaim, len(tenants), t.User)
+	return t, err
+}
+
+// only returns the single value of the claim that names a user's tenant or vendor.
+func (c claims) only(name, what, user string) (string, error) {
+	values := c.values(name)
+	if len(values) == 0 {
+		return "", fmt.Errorf("%s has no %s: %s", user, what, c.whyEmpty(name, "oidc."+what+"_claim"))
 	}
-	t.Tenant = tenants[0]
-	return t, decode.CheckName("tenant", t.Tenant)
+	if len(values) > 1 {
+		return "", fmt.Errorf("the claim %s lists %d %ss for %s, but must list exactly one; ask an admin to correct it", name, len(values), what, user)
+	}
+	return values[0], decode.CheckName(what, values[0])
+}
+
+// checkDomain refuses an account that none of the hosted domains manages. A personal Google account can keep a verified
+// company address after its owner has left, so the address proves nothing.
+func (r *Rules) checkDomain(c claims, user string) error {
+	domain, _ := c["hd"].(string)
+	listed := func(allowed string) bool { return domain != "" && strings.EqualFold(allowed, domain) }
+	if len(r.HostedDomains) == 0 || slices.ContainsFunc(r.HostedDomains, listed) {
+		return nil
+	}
+	return fmt.Errorf("the account %s does not belong to a domain in oidc.hosted_domains; sign in with your organization's account", user)
 }

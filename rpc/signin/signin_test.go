@@ -161,3 +161,31 @@ func TestSignInsDoNotPileUp(t *testing.T) {
 		t.Errorf("%d tokens after all have expired, want %d", got, want)
 	}
 }
+
+func TestAVendorClaimBindsPeopleWithTheVendorRole(t *testing.T) {
+	r := newRig(t)
+	r.provider.Vendors = []string{"suppliers"}
+	r.provider.VendorClaim = "company"
+	if token, err := r.signIn(claims{"realm": roles("suppliers"), "company": "acme"}); err != nil || token.Vendor != "acme" || token.Tenant != "lab" {
+		t.Errorf("a vendor's employee: %+v, %v", token, err)
+	}
+	for _, company := range []any{nil, "", []string{"acme", "zenith"}, "line\nbreak", lease.UnknownVendor} {
+		if token, err := r.signIn(claims{"realm": roles("suppliers"), "company": company}); err == nil {
+			t.Errorf("the company %v gives %+v", company, token)
+		}
+	}
+	if token, err := r.signIn(claims{"company": "acme"}); err != nil || token.Vendor != "" {
+		t.Errorf("a viewer: %+v, %v", token, err)
+	}
+}
+
+func TestHostedDomainsKeepOutPersonalAccounts(t *testing.T) {
+	r := newRig(t)
+	r.provider.HostedDomains = []string{"example.com", "example.org"}
+	for domain, admitted := range map[any]bool{"example.com": true, "Example.ORG": true, nil: false, "": false, "example.net": false} {
+		_, err := r.signIn(claims{"email": "ann@example.com", "email_verified": true, "realm": roles("it"), "hd": domain})
+		if (err == nil) != admitted {
+			t.Errorf("hd %v: %v", domain, err)
+		}
+	}
+}

@@ -142,6 +142,7 @@ var limitRows = map[string]string{
 
 	"lease.MaxPolicyRules":    "Rules per policy",
 	"lease.MaxPolicyGroups":   "Groups per policy",
+	"lease.MaxPolicyText":     "Text of a policy that keeps its comments",
 	"lease.MaxPolicyBytes":    "Total size of all names in a policy",
 	"lease.MaxPolicyPatterns": "Wildcard patterns and networks per policy",
 	"lease.MaxPolicyReach":    "Expanded size of a policy",

@@ -26,6 +26,9 @@ func (g *Generator) applyPolicy(t *tenant) lease.Command {
 	p := lease.Policy{Tenant: t.name, Groups: Groups()}
 	if g.has(AllRules) {
 		p.FoldCase = r.OneIn(3)
+		if p.FoldCase {
+			p.Text = "# a comment\n"
+		}
 		p.FoldCaseOf = proptest.Pick(r, nil, nil, []string{"acme"})
 		p.Groups[1].Vendor = proptest.Pick(r, "", "", "acme")
 		p.Groups[0].Priority = proptest.Pick(r, 0, 1, -1)

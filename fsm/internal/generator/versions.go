@@ -14,6 +14,10 @@ func forVersion(cmd lease.Command, version uint32) (lease.Command, bool) {
 		checkout.UserVerified = false
 		cmd = checkout
 	}
+	if apply, ok := cmd.(lease.ApplyPolicy); ok && version < 6 {
+		apply.Policy.Text = ""
+		cmd = apply
+	}
 	if version < 5 {
 		cmd = beforeVersion5(cmd)
 	}

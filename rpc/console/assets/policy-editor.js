@@ -41,7 +41,7 @@ export class PolicyEditor {
   constructor(app) {
     this.app = app;
     this.el = card(`Edit policy for tenant ${app.oneTenant}`, [button('Discard', () => this.close()), this.apply],
-      h('div', { class: 'editor' }, labelled('YAML (comments are not saved)', this.text), h('div', null, this.summary, this.findings)));
+      h('div', { class: 'editor' }, labelled('YAML', this.text), h('div', null, this.summary, this.findings)));
     this.el.hidden = true;
     let typing = 0;
     this.text.addEventListener('input', () => {
@@ -60,7 +60,7 @@ export class PolicyEditor {
         report('The leader runs an older release. Until it is upgraded, change the policy with: seatkeeper policy apply');
         return;
       }
-      this.text.value = answer.text + (statements(answer.policy).size ? '' : EXAMPLE);
+      this.text.value = answer.text + (statements(answer.policy).size || answer.text.includes('#') ? '' : EXAMPLE);
       this.opened = { text: this.text.value, version: answer.policy.version };
       this.el.hidden = false;
     }
@@ -111,12 +111,14 @@ export class PolicyEditor {
     const { app, checked: policy } = this;
     if (!policy) return;
     const tenant = app.oneTenant;
+    const text = this.text.value;
     const { policy: current } = await get('/v1/policy', { tenant });
     const conflict = current?.version !== this.opened.version;
     const run = async () => {
-      const { version, unchanged } = await post('/v1/policy', { tenant, policy, expected_version: current?.version });
+      const { version, unchanged, comments_lost: lost } = await post('/v1/policy', { tenant, policy, text, expected_version: current?.version });
       this.close();
-      return unchanged ? 'The policy is unchanged' : `Applied policy version ${version} to tenant ${tenant}`;
+      const result = unchanged ? 'The policy is unchanged' : `Applied policy version ${version} to tenant ${tenant}`;
+      return lost ? `${result}. Its comments were not kept: ${lost}` : result;
     };
     confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Keep editing', danger: conflict, run },
       conflict && h('p', { class: 'error', text: 'Someone else changed the policy while you were editing. Applying yours overwrites their changes, as shown below.' }),

@@ -96,6 +96,11 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				req.ExpectedVersion = &merged.version
 			}
 			req.Policy = policyMessage(src.Policy)
+			if len(src.Text) > lease.MaxPolicyText && strings.Contains(src.Text, "#") {
+				a.Warnf("%s is larger than %d KiB, so its comments are not kept", args[0], lease.MaxPolicyText>>10)
+			} else if src.Text != "" && len(src.Text) <= lease.MaxPolicyText {
+				req.Text = &src.Text
+			}
 			if cmd.Flags().Changed("expect-version") {
 				v := uint64(expected)
 				req.ExpectedVersion = &v
@@ -119,6 +124,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				}
 			}
 			merged.report(a, "removed")
+			if answer.CommentsLost != "" {
+				a.Warnf("the policy was applied, but comments were not kept: %s", answer.CommentsLost)
+			}
 			for _, w := range ofFile(src, answer.Warnings) {
 				at := placeOf(src, w)
 				fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
@@ -190,7 +198,9 @@ func parsePolicy(a *cli.App, name string, data []byte) (*policyfile.Source, erro
 	src, err := policyfile.Read(name, data)
 	if err != nil {
 		if text, ok := shownPolicy(data); ok {
-			src, err = policyfile.Read(name, text)
+			if src, err = policyfile.Read(name, text); err == nil {
+				src.Text = "" // this output has no comments, which must not remove the current ones
+			}
 		}
 	}
 	if err != nil {
@@ -269,10 +279,12 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer c.Close()
-			answer, err := pb.NewPoliciesClient(c.Client).PolicyGet(cmd.Context(), &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant})
+			answer, err := pb.NewPoliciesClient(c.Client).PolicyGet(cmd.Context(), &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant, WithText: true})
 			if err != nil {
 				return cli.APIError(err)
 			}
+			commented := answer.GetText()
+			answer.Text = nil // JSON and YAML output can be edited and applied, which would contradict the text
 			p, err := policyOfMessage(answer.Policy)
 			if err != nil {
 				return err
@@ -290,7 +302,7 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 				} else {
 					t.Text("# version %d", answer.Policy.Version)
 				}
-				fmt.Fprint(t.W, string(text))
+				fmt.Fprint(t.W, cmp.Or(commented, string(text)))
 			})
 		},
 	}

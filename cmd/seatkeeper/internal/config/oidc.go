@@ -12,20 +12,22 @@ import (
 
 // OIDC configures single sign-on to the dashboard with OpenID Connect. See signin.Config.
 type OIDC struct {
-	Issuer       string   `yaml:"issuer"`
-	ClientID     string   `yaml:"client_id"`
-	ClientSecret string   `yaml:"client_secret" secret:"true"`
-	CA           string   `yaml:"ca"`
-	Scopes       []string `yaml:"scopes"`
-	ValidFor     string   `yaml:"valid_for"`
-	NameClaim    string   `yaml:"name_claim"`
-	RolesClaim   string   `yaml:"roles_claim"`
-	Admins       []string `yaml:"admins"`
-	Operators    []string `yaml:"operators"`
-	Viewers      []string `yaml:"viewers"`
-	Vendors      []string `yaml:"vendors"`
-	TenantClaim  string   `yaml:"tenant_claim"`
-	AllTenants   []string `yaml:"all_tenants"`
+	Issuer        string   `yaml:"issuer"`
+	ClientID      string   `yaml:"client_id"`
+	ClientSecret  string   `yaml:"client_secret" secret:"true"`
+	CA            string   `yaml:"ca"`
+	Scopes        []string `yaml:"scopes"`
+	ValidFor      string   `yaml:"valid_for"`
+	NameClaim     string   `yaml:"name_claim"`
+	RolesClaim    string   `yaml:"roles_claim"`
+	Admins        []string `yaml:"admins"`
+	Operators     []string `yaml:"operators"`
+	Viewers       []string `yaml:"viewers"`
+	Vendors       []string `yaml:"vendors"`
+	TenantClaim   string   `yaml:"tenant_claim"`
+	AllTenants    []string `yaml:"all_tenants"`
+	VendorClaim   string   `yaml:"vendor_claim"`
+	HostedDomains []string `yaml:"hosted_domains"`
 }
 
 // maxSignIn is the maximum of oidc.valid_for. The maximum limits how long a user keeps a role after the identity
@@ -59,13 +61,16 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	if len(o.AllTenants) > 0 && o.TenantClaim == "" {
 		bad("oidc.all_tenants", "needs oidc.tenant_claim, because without it every user has access to all tenants")
 	}
+	if o.VendorClaim != "" && len(o.Vendors) == 0 {
+		bad("oidc.vendor_claim", "needs oidc.vendors, because it applies only to users with the role vendor")
+	}
 }
 
 // Settings converts validated OIDC settings to a signin.Config, loading the CA file if one is configured.
 func (o *OIDC) Settings() (signin.Config, error) {
 	cfg := signin.Config{Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Rules: signin.Rules{
 		NameClaim: o.NameClaim, RolesClaim: o.RolesClaim, TenantClaim: o.TenantClaim, AllTenants: o.AllTenants,
-		Admins: o.Admins, Operators: o.Operators, Viewers: o.Viewers, Vendors: o.Vendors,
+		Admins: o.Admins, Operators: o.Operators, Viewers: o.Viewers, Vendors: o.Vendors, VendorClaim: o.VendorClaim, HostedDomains: o.HostedDomains,
 	}}
 	cfg.ValidFor, _ = timetext.ParseDuration(o.ValidFor)
 	if o.CA == "" {

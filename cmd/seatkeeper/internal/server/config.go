@@ -313,6 +313,8 @@ access:
 #   vendors: []
 #   tenant_claim: ""
 #   all_tenants: []
+#   vendor_claim: ""
+#   hosted_domains: []
 
 # A server that other hosts can reach requires TLS, and either access tokens or client
 # certificates. Set this to true to let it start without them.

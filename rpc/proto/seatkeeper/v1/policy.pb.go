@@ -384,7 +384,7 @@ type PolicyGetResponse struct {
 	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	// The Raft term of that log entry.
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// The policy as YAML, if `with_text` was set.
+	// The policy as YAML, if `with_text` was set. It has the comments of the `text` that was applied.
 	Text          *string `protobuf:"bytes,4,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -458,7 +458,10 @@ type PolicyApplyRequest struct {
 	ExpectedVersion *uint64 `protobuf:"varint,2,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else the policy's `tenant`, or else
 	// "default".
-	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The YAML text that `policy` was read from, so that its comments are kept. It must describe the same policy. Without
+	// it, the current comments are kept only if the policy is unchanged.
+	Text          *string `protobuf:"bytes,4,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -514,6 +517,13 @@ func (x *PolicyApplyRequest) GetTenant() string {
 	return ""
 }
 
+func (x *PolicyApplyRequest) GetText() string {
+	if x != nil && x.Text != nil {
+		return *x.Text
+	}
+	return ""
+}
+
 // PolicyApplyResponse is the response from `Policies.PolicyApply`.
 type PolicyApplyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -526,7 +536,9 @@ type PolicyApplyResponse struct {
 	// The Raft term of that log entry.
 	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	// Possible mistakes in the policy, such as a rule for a feature that has no license.
-	Warnings      []*PolicyFinding `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*PolicyFinding `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Why the comments of the text, or of the previous policy, were not kept. Empty if none was lost.
+	CommentsLost  string `protobuf:"bytes,6,opt,name=comments_lost,json=commentsLost,proto3" json:"comments_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -594,6 +606,13 @@ func (x *PolicyApplyResponse) GetWarnings() []*PolicyFinding {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *PolicyApplyResponse) GetCommentsLost() string {
+	if x != nil {
+		return x.CommentsLost
+	}
+	return ""
 }
 
 // PolicyReserveRequest is the request for `Policies.PolicyReserve`.
@@ -1058,19 +1077,22 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x17\n" +
 	"\x04text\x18\x04 \x01(\tH\x00R\x04text\x88\x01\x01B\a\n" +
-	"\x05_text\"\xa0\x01\n" +
+	"\x05_text\"\xc2\x01\n" +
 	"\x12PolicyApplyRequest\x12-\n" +
 	"\x06policy\x18\x01 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12.\n" +
 	"\x10expected_version\x18\x02 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12\x16\n" +
-	"\x06tenant\x18\x03 \x01(\tR\x06tenantB\x13\n" +
-	"\x11_expected_version\"\xba\x01\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x17\n" +
+	"\x04text\x18\x04 \x01(\tH\x01R\x04text\x88\x01\x01B\x13\n" +
+	"\x11_expected_versionB\a\n" +
+	"\x05_text\"\xdf\x01\n" +
 	"\x13PolicyApplyResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x128\n" +
-	"\bwarnings\x18\x05 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bwarnings\"\xc6\x01\n" +
+	"\bwarnings\x18\x05 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bwarnings\x12#\n" +
+	"\rcomments_lost\x18\x06 \x01(\tR\fcommentsLost\"\xc6\x01\n" +
 	"\x14PolicyReserveRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06mirror\x18\x02 \x01(\tR\x06mirror\x12D\n" +

@@ -238,6 +238,7 @@ type Command struct {
 	//	*Command_RecordLogImports
 	//	*Command_SetPricesV6
 	//	*Command_SetProducts
+	//	*Command_ApplyPolicyWithText
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -811,6 +812,15 @@ func (x *Command) GetSetProducts() *SetProducts {
 	return nil
 }
 
+func (x *Command) GetApplyPolicyWithText() *ApplyPolicy {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ApplyPolicyWithText); ok {
+			return x.ApplyPolicyWithText
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1060,6 +1070,10 @@ type Command_SetProducts struct {
 	SetProducts *SetProducts `protobuf:"bytes,211,opt,name=set_products,json=setProducts,proto3,oneof"`
 }
 
+type Command_ApplyPolicyWithText struct {
+	ApplyPolicyWithText *ApplyPolicy `protobuf:"bytes,212,opt,name=apply_policy_with_text,json=applyPolicyWithText,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -1177,6 +1191,8 @@ func (*Command_RecordLogImports) isCommand_Kind() {}
 func (*Command_SetPricesV6) isCommand_Kind() {}
 
 func (*Command_SetProducts) isCommand_Kind() {}
+
+func (*Command_ApplyPolicyWithText) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3585,7 +3601,9 @@ type Policy struct {
 	Groups   []*PolicyGroup         `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	Rules    []*PolicyRule          `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
 	// Added in log version 4.
-	FoldCaseOf    []string `protobuf:"bytes,6,rep,name=fold_case_of,json=foldCaseOf,proto3" json:"fold_case_of,omitempty"`
+	FoldCaseOf []string `protobuf:"bytes,6,rep,name=fold_case_of,json=foldCaseOf,proto3" json:"fold_case_of,omitempty"`
+	// Added in log version 6.
+	Text          string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3660,6 +3678,13 @@ func (x *Policy) GetFoldCaseOf() []string {
 		return x.FoldCaseOf
 	}
 	return nil
+}
+
+func (x *Policy) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
 }
 
 type PolicyGroup struct {
@@ -5432,7 +5457,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xd1\x1f\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xa9 \n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5499,7 +5524,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"retireNode\x12T\n" +
 	"\x12record_log_imports\x18\xdc\x01 \x01(\v2#.seatkeeper.log.v1.RecordLogImportsH\x00R\x10recordLogImports\x12C\n" +
 	"\rset_prices_v6\x18\xd2\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\vsetPricesV6\x12D\n" +
-	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProductsB\x06\n" +
+	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProducts\x12V\n" +
+	"\x16apply_policy_with_text\x18\xd4\x01 \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\x13applyPolicyWithTextB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -5696,7 +5722,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\vApplyPolicy\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.seatkeeper.log.v1.PolicyR\x06policy\x12\x1a\n" +
 	"\bexpected\x18\x02 \x01(\x04R\bexpected\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\xe6\x01\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xfa\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1b\n" +
@@ -5704,7 +5730,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06groups\x18\x04 \x03(\v2\x1e.seatkeeper.log.v1.PolicyGroupR\x06groups\x123\n" +
 	"\x05rules\x18\x05 \x03(\v2\x1d.seatkeeper.log.v1.PolicyRuleR\x05rules\x12 \n" +
 	"\ffold_case_of\x18\x06 \x03(\tR\n" +
-	"foldCaseOf\"\x85\x01\n" +
+	"foldCaseOf\x12\x12\n" +
+	"\x04text\x18\a \x01(\tR\x04text\"\x85\x01\n" +
 	"\vPolicyGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05hosts\x18\x02 \x01(\bR\x05hosts\x12\x18\n" +
@@ -5984,44 +6011,45 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	57, // 58: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
 	59, // 59: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
 	61, // 60: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	3,  // 61: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 62: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 63: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 64: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 65: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 66: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 67: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 68: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 69: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 70: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 71: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 72: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 73: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 74: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 75: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 76: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 77: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 78: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 79: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 80: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 81: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 82: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 83: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 84: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 85: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 86: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 87: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 88: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51, // 89: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53, // 90: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // 91: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60, // 92: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62, // 93: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	94, // [94:94] is the sub-list for method output_type
-	94, // [94:94] is the sub-list for method input_type
-	94, // [94:94] is the sub-list for extension type_name
-	94, // [94:94] is the sub-list for extension extendee
-	0,  // [0:94] is the sub-list for field type_name
+	36, // 61: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,  // 62: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 63: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 64: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 65: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 66: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 67: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 68: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 69: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 70: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31, // 71: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 72: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 73: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 74: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 75: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 76: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32, // 77: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33, // 78: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 79: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34, // 80: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37, // 81: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38, // 82: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39, // 83: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 84: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 85: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 86: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 87: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 88: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42, // 89: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51, // 90: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53, // 91: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58, // 92: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60, // 93: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62, // 94: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	95, // [95:95] is the sub-list for method output_type
+	95, // [95:95] is the sub-list for method input_type
+	95, // [95:95] is the sub-list for extension type_name
+	95, // [95:95] is the sub-list for extension extendee
+	0,  // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6090,6 +6118,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_RecordLogImports)(nil),
 		(*Command_SetPricesV6)(nil),
 		(*Command_SetProducts)(nil),
+		(*Command_ApplyPolicyWithText)(nil),
 	}
 	file_seatkeeper_log_v1_log_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}

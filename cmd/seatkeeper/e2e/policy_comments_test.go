@@ -1,0 +1,25 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+)
+
+func TestAPolicyKeepsItsComments(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startStory(t, unshared("cad", 3, patientProfile))
+	const commented = "# Ann has left the company.\nexclude:\n  - {user: ann} # since März\n"
+	s.expect(t, cli.ExitOK, "policy apply --tenant lab "+write(t, "lab.yaml", commented), "version 1")
+	shown := s.expect(t, cli.ExitOK, "policy show --tenant lab", commented)
+	s.expect(t, cli.ExitOK, "policy apply "+write(t, "shown.yaml", shown), "tenant lab is already up to date")
+	asJSON := s.expect(t, cli.ExitOK, "policy show --tenant lab -o json")
+	s.expect(t, cli.ExitOK, "policy apply "+write(t, "same.json", asJSON), "tenant lab is already up to date")
+	s.expect(t, cli.ExitOK, "policy show --tenant lab", commented)
+	s.expect(t, cli.ExitOK, "policy apply "+write(t, "changed.json", strings.Replace(asJSON, `"ann"`, `"bob"`, 1)), "comments were not kept")
+	if shown := s.expect(t, cli.ExitOK, "policy show --tenant lab", "bob"); strings.Contains(shown, "Ann") {
+		t.Errorf("the comments of another policy are shown:\n%s", shown)
+	}
+}
