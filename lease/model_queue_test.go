@@ -299,6 +299,12 @@ func (s *queueStep) refusedRightly() error {
 	}
 	it, reason := c.Items[0], s.reply.Refusal.Reason
 	pool := s.before.pools[it.Feature]
+	claimed := slices.ContainsFunc(s.before.places, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
+	// These bookings name no user, so a cap applies to the job only when it starts, and the job may have to wait for it.
+	atCap := pool.verdict(c.Principal, it.Count) == lease.MaxReached || claimed && len(pool.rulesFor(lease.RuleMax, c.Principal)) > 0
+	if reason == lease.InQueue && atCap {
+		return nil
+	}
 	switch reason {
 	case lease.NoSeats, lease.InQueue, lease.ReservedForOthers:
 		for _, x := range s.before.bookings {
@@ -310,7 +316,7 @@ func (s *queueStep) refusedRightly() error {
 		}
 	case lease.MaxReached, lease.NotIncluded:
 		reclaimed := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended })
-		capClaimed := reason == lease.MaxReached && slices.ContainsFunc(s.before.places, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
+		capClaimed := reason == lease.MaxReached && claimed
 		if want := pool.verdict(c.Principal, it.Count); want != reason && !reclaimed && !capClaimed {
 			return fmt.Errorf("policy: %v, and the model says %q", s.reply.Refusal, want)
 		}

@@ -1,6 +1,10 @@
 package lease
 
-import "crypto/subtle"
+import (
+	"cmp"
+	"crypto/subtle"
+	"slices"
+)
 
 // A program that started before authentication was enabled has no access token, and cannot be given one while it runs.
 // Its session is therefore exempt: the API accepts the session's secret in place of a token for heartbeats and
@@ -14,17 +18,24 @@ func (ld *Ledger) ExemptSessions(index uint64) {
 	if !ld.applies(earlierSessionsAreExempt) {
 		return
 	}
+	var waiting []sessionSlot
 	ld.eachSession(func(slot sessionSlot, s *sessionRow) bool {
 		if s.Digest == (SecretDigest{}) {
 			return true
 		}
 		ld.setExempt(slot, true)
 		if len(ld.queue.ofSession[slot]) > 0 {
-			ld.endEntriesOf(slot, Left)
-			ld.dropEphemeral(slot)
+			waiting = append(waiting, slot)
 		}
 		return true
 	})
+	// The order of the slots depends on other tenants, so the requests leave in the order of their arrival.
+	arrival := func(slot sessionSlot) uint64 { return ld.entryAt(ld.queue.ofSession[slot][0]).Ticket }
+	slices.SortFunc(waiting, func(a, b sessionSlot) int { return cmp.Compare(arrival(a), arrival(b)) })
+	for _, slot := range waiting {
+		ld.endEntriesOf(slot, Left)
+		ld.dropEphemeral(slot)
+	}
 	ld.settle(index)
 }
 
