@@ -304,6 +304,8 @@ func TestProcedureClockIsWrong(t *testing.T) {
 	// While the clocks are ahead, the nodes' certificates may not be valid yet for the clients.
 	const unverifiedStatus = `curl -skL -H "Authorization: Bearer $(cat client.token)" https://10.9.0.1:7800/v1/status`
 	p.sh(applyLines("L-2", "mesh", "expiry: "+dayFromNow(365)))
+	p.sh("seatkeeper token create --role viewer --expires-in 90d >expiring.token")
+	const withExpiringToken = "(unset SEATKEEPER_CONFIG; SEATKEEPER_TOKEN_FILE=expiring.token seatkeeper leases)"
 
 	p.setClocks(10*time.Minute, 3)
 	p.says(status+" | grep alarm", "node-3", "clock")
@@ -325,8 +327,10 @@ func TestProcedureClockIsWrong(t *testing.T) {
 	p.says(status, "is ahead of the nodes' clocks")
 	p.says("seatkeeper doctor -q", "is ahead of the nodes' clocks", "operator confirm-date")
 	p.fails(checkout, "license_expired", time.Now().Add(jump).UTC().Format("2006-"))
+	p.fails(withExpiringToken, "expired")
 	p.sh(p.command("seatkeeper operator confirm-date", "2026-12-28", dayFromNow(0)))
 	p.sh(checkout)
+	p.sh(withExpiringToken)
 	p.until(status, "alarm", 0)
 	p.serves(3)
 }
