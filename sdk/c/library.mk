@@ -30,11 +30,13 @@ libs.windows := -lpthread
 shared.linux := -s -Wl,-soname,$(SONAME),-z,nodelete,-z,defs,-z,now,-Bsymbolic
 shared.darwin := -Wl,-install_name,@rpath/libseatkeeper.dylib '-Wl,-exported_symbol,_seatkeeper_*'
 shared.windows := -s -static -Wl,--out-implib,libseatkeeper.dll.a
-sources.linux := posix.c signals.c threads.c linux_memory.c linux_runtime.c
+sources.linux := posix.c signals.c threads.c linux_memory.c linux_runtime.c linux_watcher.c
 sources.darwin := posix.c signals.c threads.c
 sources.windows := windows.c
 # The Go runtime's calls to these functions go to seatkeeper_go_NAME in sdk/c/src instead.
 REDIRECTED := mmap pthread_create pthread_attr_getstacksize sigaction setenv unsetenv res_search
+# On Linux, the library depends on internals of the Go runtime. Add a version after "make sdk-test" has passed with it.
+TESTED_GO := go1.26
 
 os = $(firstword $(subst -, ,$1))
 arch = $(lastword $(subst -, ,$1))
@@ -68,7 +70,9 @@ core-%: sysroot-% always
 	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*)$(call sysroot,$*),CC='$(call compiler,$*)') \
 	  go build -buildmode=c-archive -buildvcs=false -ldflags=-w -o $(CURDIR)/$(STAGE)/$*/go.a ./core
 	@cd $(STAGE)/$* && $(if $(filter linux-%,$*),$(cross.$*)objcopy --redefine-sym __res_search=res_search go.a && \
+	  NM=$(cross.$*)nm $(CURDIR)/sdk/c/check-runtime.sh go.a $(call arch,$*) '$(TESTED_GO)' $(REDIRECTED) && \
 	  $(cross.$*)objcopy --remove-section .init_array $(foreach f,$(REDIRECTED),--redefine-sym $f=seatkeeper_go_$f) \
+	  --redefine-sym runtime.sigtable=seatkeeper_core_signals --globalize-symbol seatkeeper_core_signals \
 	  --redefine-sym _rt0_$(call arch,$*)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start,cp) go.a core.a
 
 # On Linux, libseatkeeper.so is a link to the versioned file. Linkers use it, and so do programs from earlier releases.

@@ -16,7 +16,7 @@ const cPrefix = packages + "/" + native
 // cHostScenarios put the C library into hosts that are hard on it. Each one must release all of its seats.
 var cHostScenarios = []struct {
 	name     string
-	repeated bool
+	repeated bool // false also for a scenario that repeats itself
 	run      func(m *machine)
 }{
 	{"a plug-in exports nothing of the library", false, pluginExportsOnlyItsOwn},
@@ -27,6 +27,23 @@ var cHostScenarios = []struct {
 	{"the variables of Go programs are ignored", false, goVariablesAreIgnored},
 	{"a signal releases the seats of all copies", true, signalReachesAllCopies},
 	{"a host's handler is not mistaken for a copy", false, hostHandlerIsKept},
+	{"the library's threads block the host's signals", true, threadsBlockSignals},
+	{"the build checks its assumptions about the Go runtime", false, buildChecksTheRuntime},
+	{"a POSIX timer reaches the host", true, succeeds("signals", "timer")},
+	{"a signalfd reports every child", true, succeeds("signals", "children")},
+	{"a profiler's handler runs only on the host's threads", true, succeeds("signals", "profiler")},
+	{"blocked signals stay pending", true, succeeds("signals", "blocked")},
+	{"an ignored SIGTERM changes nothing", true, succeeds("signals", "ignored")},
+	{"standard descriptors are closed before the first session", true, succeeds("daemon", "before-open")},
+	{"standard descriptors are closed before the first checkout", true, succeeds("daemon", "before-checkout")},
+	{"standard descriptors are closed after the checkout", false, descriptorsAreClosedLater},
+	{"the library prints nothing", true, libraryPrintsNothing},
+	{"quick_exit releases the seats", true, succeeds("ending", "quick")},
+	{"a host exits with its last thread", false, hostExitsWithItsLastThread},
+	{"a host with several copies exits with its last thread", false, pluginHostExitsWithItsLastThread},
+	{"SIGTERM ends a host whose main thread has exited", false, terminates("without-main")},
+	{"SIGTERM ends a host whose wait it interrupts", false, terminates("interrupted")},
+	{"SIGTERM ends a host whose library is stuck", false, terminates("stuck")},
 	{"each session reads the environment", false, environmentIsReadAgain},
 	{"a resource limit gives a seat or an error", true, limitsNeverAbort},
 	{"a forked child follows the parent's seat", true, childFollowsParent},

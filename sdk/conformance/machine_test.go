@@ -151,6 +151,11 @@ func (d *driver) exit() {
 func (d *driver) endBy(signal syscall.Signal) {
 	d.t.Helper()
 	must(d.t, d.cmd.Process.Signal(signal))
+	d.awaitEndBy(signal)
+}
+
+func (d *driver) awaitEndBy(signal syscall.Signal) {
+	d.t.Helper()
 	_ = d.cmd.Wait()
 	if status := d.cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != signal && status.ExitStatus() != 128+int(signal) {
 		d.t.Fatalf("after %v: %v", signal, d.cmd.ProcessState)

@@ -91,7 +91,7 @@ var importRules = []importRule{
 		why: "only cluster/history knows the format of the usage database"},
 	{from: "...", except: "cluster/transport", deny: "github.com/hashicorp/memberlist/...",
 		why: "gossip is only a hint for membership"},
-	{from: "...", except: "rpc/... cmd/... bench/... jepsen/... internal/proxytest", deny: "google.golang.org/grpc/... net/http/...",
+	{from: "...", except: "rpc/... cmd/... bench/... jepsen/... internal/proxytest sdk/c/core", deny: "google.golang.org/grpc/... net/http/...",
 		why: "only the API and its callers use gRPC or HTTP"},
 	{from: "...", except: "rpc/...", deny: "github.com/grpc-ecosystem/grpc-gateway/...",
 		why: "only the API translates between JSON and gRPC"},

@@ -54,15 +54,24 @@
  *     If a limit is too low, seatkeeper_open fails with the reason "system". You can raise the
  *     limit and call it again. Never close file descriptors that the library has opened.
  *
+ *     The library never uses the descriptors 0 to 2. If the program has closed one, the library
+ *     fills it with a placeholder on which reads or writes fail with EBADF. To reopen it, use
+ *     dup2 or freopen.
+ *
  *     After the first seatkeeper_open, the module that contains the library stays loaded even if
  *     the program calls dlclose.
  *
  * EXIT AND SIGNALS
  *     The library releases all seats when the program calls exit(), and before SIGINT, SIGTERM
  *     or SIGHUP terminates the process. It does not interfere with signals that the program
- *     handles, ignores or blocks. Install handlers for SIGCHLD and SIGPROF (on macOS, for all
- *     signals) with SA_ONSTACK, because they can run on the library's threads. If several
- *     plug-ins each contain a copy of the library, all copies release their seats.
+ *     handles, ignores or blocks. If several plug-ins each contain a copy of the library, all
+ *     copies release their seats. Close your sessions before you call exec or _exit.
+ *
+ *     On Linux, quick_exit() also releases the seats. If the main thread calls pthread_exit, the
+ *     process exits about a second after the program's last thread. The library's threads block
+ *     all signals except for faults such as SIGSEGV. A thread or process that a callback starts
+ *     inherits this mask. On macOS, install all signal handlers with SA_ONSTACK, because they
+ *     can run on the library's threads.
  *
  *     On Windows, the library releases all seats when the console window is closed. A DLL is
  *     notified of exit() too late to do so, so call atexit(seatkeeper_close_all) in your

@@ -15,6 +15,15 @@
  */
 void seatkeeper_core_start(int argc, char **argv);
 
+/* The Go runtime's table of signals, by number. ../check-runtime.sh checks its layout. */
+typedef struct {
+    int32_t flags;
+    const char *name;
+    size_t name_length;
+} go_signal;
+enum { GO_SIGNALS = 65 };
+extern go_signal seatkeeper_core_signals[GO_SIGNALS] __attribute__((visibility("hidden")));
+
 /* The arguments, environment and auxiliary vector for the Go runtime, in the kernel's layout. */
 static char **start_vector;
 static atomic_bool starting;
@@ -59,6 +68,27 @@ static bool has_free_descriptors(void) {
     return opened == NEEDED;
 }
 
+/*
+ * A fault in a callback must reach the program's handler, as the JVM and crash reporters expect.
+ * glibc sends two signals of its own to single threads, for example to implement setuid.
+ */
+static bool is_for_one_thread(int number) {
+    enum { GLIBC_SIGCANCEL = 32, GLIBC_SIGSETXID = 33 };
+    return number == SIGILL || number == SIGTRAP || number == SIGBUS || number == SIGFPE ||
+           number == SIGSEGV || number == GLIBC_SIGCANCEL || number == GLIBC_SIGSETXID;
+}
+
+/*
+ * Go's threads unblock each signal that has a certain flag in the table, such as SIGCHLD, SIGPROF
+ * and SIGRTMIN. They would then take these signals from the program. Go leaves a signal without
+ * flags alone.
+ */
+static void keep_signals_blocked(void) {
+    for (int number = 1; number < GO_SIGNALS; number++)
+        if (!is_for_one_thread(number))
+            seatkeeper_core_signals[number].flags = 0;
+}
+
 const seatkeeper_error *seatkeeper_start_runtime(void) {
     if (!has_free_descriptors())
         return &seatkeeper_no_files;
@@ -67,6 +97,7 @@ const seatkeeper_error *seatkeeper_start_runtime(void) {
         free(start_vector);
         return &seatkeeper_no_memory;
     }
+    keep_signals_blocked();
     starting = true;
     seatkeeper_core_start(1, start_vector);
     starting = false;
@@ -76,13 +107,11 @@ const seatkeeper_error *seatkeeper_start_runtime(void) {
 /* library.mk makes the Go runtime call the following functions instead of the C library's. */
 
 /*
- * At startup, the Go runtime installs handlers for SIGSEGV and other signals, and sets SA_ONSTACK
- * on all existing handlers. The JVM and .NET depend on their own handlers, so those changes are
- * dropped. SIGCHLD and SIGPROF are the exception, because Go's threads never block them.
+ * At startup, the Go runtime installs handlers for SIGSEGV and other faults, and sets SA_ONSTACK on
+ * existing handlers. The JVM and .NET depend on their own handlers, so those changes are dropped.
  */
 int seatkeeper_go_sigaction(int number, const struct sigaction *action, struct sigaction *old) {
-    bool dropped = starting && number != SIGCHLD && number != SIGPROF;
-    return sigaction(number, dropped ? NULL : action, old);
+    return sigaction(number, starting ? NULL : action, old);
 }
 
 /* Go keeps its own copy of the environment. Updating that copy must not change the program's. */

@@ -33,6 +33,12 @@ const seatkeeper_error *seatkeeper_platform_start(void *(*serve)(void *));
  */
 bool seatkeeper_platform_environment(char ***copy);
 
+/*
+ * Fills each of the descriptors 0 to 2 that is closed with a placeholder. Otherwise one of the
+ * library's connections or files could get that number, and receive the program's output.
+ */
+void seatkeeper_platform_guard_stdio(void);
+
 /* Returns whether this process was forked from one in which the library had started. */
 bool seatkeeper_platform_forked(void);
 
@@ -46,13 +52,19 @@ const seatkeeper_error *seatkeeper_platform_gone(void);
 void seatkeeper_platform_hook_signals(void);
 
 /*
- * Releases all seats before the calling thread lets a signal terminate the process. From then on,
- * library calls on other threads block. If they returned, the program would see a lost seat and
- * exit with its own status instead of the signal's.
+ * Makes library calls block, including the one in the exit handler. The program could otherwise see
+ * a lost seat or an interrupted system call, and exit with its own status instead of the signal's.
+ * A signal handler can call this function.
+ */
+void seatkeeper_announce_ending(void);
+
+/*
+ * Releases all seats before the calling thread lets a signal terminate the process. It returns
+ * after 3 seconds even if the Go runtime is stuck. From then on, calls on other threads block.
  */
 void seatkeeper_begin_ending(void);
 
-/* Unblocks the calls that seatkeeper_begin_ending blocked, because the process did not exit. */
+/* Unblocks the calls that these two functions blocked, because the process did not exit. */
 void seatkeeper_cancel_ending(void);
 
 #pragma GCC visibility pop

@@ -1,7 +1,8 @@
-/* Startup and fork detection for Linux and macOS. */
+/* Startup, fork detection and the standard descriptors for Linux and macOS. */
 #include "posix.h"
 
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -22,6 +23,7 @@ static _Atomic pid_t owner;
 /* The loader starts the Go runtime. */
 __attribute__((constructor)) static void note_runtime(void) {
     owner = getpid();
+    seatkeeper_platform_guard_stdio();
     seatkeeper_platform_pin();
 }
 
@@ -63,6 +65,22 @@ bool seatkeeper_platform_environment(char ***copy) {
     return *copy != NULL;
 }
 
+/*
+ * A placeholder is open in the wrong direction and is closed by exec. The program's reads and
+ * writes therefore fail with EBADF as they did before, and its children inherit nothing.
+ */
+void seatkeeper_platform_guard_stdio(void) {
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (fcntl(fd, F_GETFD) != -1)
+            continue;
+        int placeholder = open("/dev/null", (fd == STDIN_FILENO ? O_WRONLY : O_RDONLY) | O_CLOEXEC);
+        if (placeholder < 0)
+            placeholder = open("/", O_RDONLY | O_CLOEXEC); /* a chroot may have no /dev */
+        if (placeholder > STDERR_FILENO)
+            close(placeholder); /* another thread was faster */
+    }
+}
+
 static const seatkeeper_error *start_threads(void *(*serve)(void *)) {
     if (!seatkeeper_reserve_threads())
         return &seatkeeper_no_threads;
@@ -73,10 +91,15 @@ static const seatkeeper_error *start_threads(void *(*serve)(void *)) {
     }
     seatkeeper_run_thread(serve, NULL);
     seatkeeper_run_thread(seatkeeper_await_signals, NULL);
+#ifdef __linux__
+    seatkeeper_run_thread(seatkeeper_watch_program, NULL);
+    (void)at_quick_exit(seatkeeper_close_all); /* if this fails, the leases expire */
+#endif
     return NULL;
 }
 
 const seatkeeper_error *seatkeeper_platform_start(void *(*serve)(void *)) {
+    seatkeeper_platform_guard_stdio();
     if (!seatkeeper_open_signal_pipe())
         return &seatkeeper_no_files;
     pid_t owner_before = atomic_exchange(&owner, getpid());

@@ -29,6 +29,12 @@ const seatkeeper_error *seatkeeper_start_runtime(void);
 /* Sets aside the memory that the Go runtime needs on Linux. Returns false if a limit forbids it. */
 bool seatkeeper_reserve_memory(void);
 
+/* Marks the calling thread as one of the library's, for seatkeeper_watch_program on Linux. */
+void seatkeeper_name_thread(void);
+
+/* The main function of the thread that exits the process after the program's last thread. */
+void *seatkeeper_watch_program(void *unused);
+
 #pragma GCC visibility pop
 
 #endif

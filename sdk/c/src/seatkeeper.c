@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 
 void seatkeeper_core_begin(call *c);
 
@@ -22,9 +23,8 @@ typedef struct queued_call {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t arrived = PTHREAD_COND_INITIALIZER, survived = PTHREAD_COND_INITIALIZER;
 static queued_call *first, *last;
-static bool ending;
 
-static atomic_bool running;
+static atomic_bool running, ending;
 static _Atomic(deadline *) deadlines;
 static _Thread_local bool in_callback, is_ending_thread;
 
@@ -98,8 +98,17 @@ static void finish(call *c) {
     queued_call *queued = (queued_call *)c;
     pthread_mutex_lock(&lock);
     queued->done = true;
-    pthread_cond_signal(&queued->answered);
+    pthread_cond_broadcast(&queued->answered);
     pthread_mutex_unlock(&lock);
+}
+
+/* The caller must hold the lock. */
+static void enqueue(queued_call *queued) {
+    queued->next = NULL;
+    queued->done = false;
+    *(first ? &last->next : &first) = queued;
+    last = queued;
+    pthread_cond_signal(&arrived);
 }
 
 static void hand_over(queued_call *queued) {
@@ -107,9 +116,7 @@ static void hand_over(queued_call *queued) {
     pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     pthread_cond_init(&queued->answered, NULL);
     pthread_mutex_lock(&lock);
-    *(first ? &last->next : &first) = queued;
-    last = queued;
-    pthread_cond_signal(&arrived);
+    enqueue(queued);
     while (!queued->done)
         pthread_cond_wait(&queued->answered, &lock);
     while (ending && !is_ending_thread)
@@ -121,12 +128,18 @@ static void hand_over(queued_call *queued) {
     pthread_setcancelstate(cancel_state, &cancel_state);
 }
 
+static bool only_reads(operation op) {
+    return op == OP_REMAINING || op == OP_WAIT || op == OP_WAIT_VALID || op == OP_DETAIL;
+}
+
 static bool perform(call *c, seatkeeper_error *error) {
     const seatkeeper_error *gone = seatkeeper_platform_gone();
     if (gone)
         return fail(gone, error);
     if (!running)
         return c->op == OP_CLOSE || c->op == OP_CHECKIN || fail(&not_open, error);
+    if (!only_reads(c->op))
+        seatkeeper_platform_guard_stdio();
     c->finish = finish;
     c->from_callback = in_callback;
     queued_call queued = {.call = *c};
@@ -147,9 +160,27 @@ static void set_ending(bool value) {
     pthread_mutex_unlock(&lock);
 }
 
+void seatkeeper_announce_ending(void) { ending = true; }
+
 void seatkeeper_begin_ending(void) {
+    enum { LIMIT_SECONDS = 3 }; /* the Go part itself gives up after 2 seconds */
+    /* The call is static, because it can outlast this function. */
+    static queued_call closing = {.call = {.op = OP_CLOSE_ALL, .finish = finish},
+                                  .answered = PTHREAD_COND_INITIALIZER,
+                                  .done = true};
     set_ending(true);
-    seatkeeper_close_all();
+    if (!running || seatkeeper_platform_gone())
+        return;
+    seatkeeper_platform_guard_stdio();
+    struct timespec limit;
+    clock_gettime(CLOCK_REALTIME, &limit);
+    limit.tv_sec += LIMIT_SECONDS;
+    pthread_mutex_lock(&lock);
+    if (closing.done)
+        enqueue(&closing);
+    while (!closing.done && pthread_cond_timedwait(&closing.answered, &lock, &limit) == 0) {
+    }
+    pthread_mutex_unlock(&lock);
 }
 
 void seatkeeper_cancel_ending(void) { set_ending(false); }

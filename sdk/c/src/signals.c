@@ -31,6 +31,10 @@ static const library_copy this_copy = {replaced, end_by};
 static int signal_pipe[2];
 static atomic_bool has_signal_pipe;
 
+static bool is_ending_signal(int number) {
+    return number == SIGINT || number == SIGTERM || number == SIGHUP;
+}
+
 static void on_signal(int number, siginfo_t *info, void *context) {
     (void)info;
     if (number == 0) { /* the caller is copy_behind */
@@ -42,7 +46,10 @@ static void on_signal(int number, siginfo_t *info, void *context) {
     struct sigaction now;
     /* Do nothing if a newer handler chained to this one, because it may not intend to exit. */
     if (sigaction(number, NULL, &now) == 0 && now.sa_sigaction == on_signal) {
-        if (seatkeeper_platform_gone() || write(signal_pipe[1], &byte, 1) != 1) {
+        bool has_threads = !seatkeeper_platform_gone();
+        if (has_threads)
+            seatkeeper_announce_ending();
+        if (!has_threads || write(signal_pipe[1], &byte, 1) != 1) {
             sigaction(number, &replaced[number], NULL);
             raise(number);
         }
@@ -108,9 +115,9 @@ void *seatkeeper_await_signals(void *unused) {
     for (;;) {
         unsigned char number;
         ssize_t got = read(signal_pipe[0], &number, 1);
-        if (got == 1)
+        if (got == 1 && is_ending_signal(number))
             end_by(number);
-        else if (got == 0 || errno != EINTR)
+        if (got == 0 || (got < 0 && errno != EINTR))
             return unused;
     }
 }
@@ -149,8 +156,7 @@ void seatkeeper_platform_hook_signals(void) {
 }
 
 void seatkeeper_close_on_signal(int number) {
-    if (has_signal_pipe && !seatkeeper_platform_gone() &&
-        (number == SIGINT || number == SIGTERM || number == SIGHUP))
+    if (has_signal_pipe && !seatkeeper_platform_gone() && is_ending_signal(number))
         hook(number, true);
 }
 

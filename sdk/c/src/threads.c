@@ -5,14 +5,17 @@
 #include "posix.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #ifdef __linux__
 #include <link.h>
 
-enum { THREADS = 12 }; /* two for the C part; the Go runtime usually takes four to seven */
+enum { THREADS = 12 }; /* three for the C part; the Go runtime usually takes four to seven */
 #else
 enum { THREADS = 2 }; /* the Go runtime creates its own */
+
+void seatkeeper_name_thread(void) {}
 #endif
 
 /* Callbacks run on these stacks. The size does not depend on "ulimit -s". */
@@ -61,6 +64,7 @@ static bool create(pthread_t *id, void *(*run)(void *), void *argument) {
 
 static void *await_work(void *own) {
     const reserved_thread *thread = own;
+    seatkeeper_name_thread();
     pthread_mutex_lock(&lock);
     while (!thread->run && !releasing)
         pthread_cond_wait(&changed, &lock);
@@ -88,6 +92,24 @@ void seatkeeper_release_threads(void) {
     releasing = false;
 }
 
+static void *run_extra(void *own) {
+    reserved_thread thread = *(reserved_thread *)own;
+    free(own);
+    seatkeeper_name_thread();
+    return thread.run(thread.argument);
+}
+
+static bool create_extra(pthread_t *id, void *(*run)(void *), void *argument) {
+    reserved_thread *thread = malloc(sizeof *thread);
+    if (!thread)
+        return false;
+    *thread = (reserved_thread){.run = run, .argument = argument};
+    bool started = create(id, run_extra, thread);
+    if (!started)
+        free(thread);
+    return started;
+}
+
 void seatkeeper_run_thread(void *(*run)(void *), void *argument) {
     pthread_t id;
     pthread_mutex_lock(&lock);
@@ -100,7 +122,7 @@ void seatkeeper_run_thread(void *(*run)(void *), void *argument) {
         pthread_cond_broadcast(&changed);
     }
     pthread_mutex_unlock(&lock);
-    while (!reserved && !create(&id, run, argument))
+    while (!reserved && !create_extra(&id, run, argument))
         usleep(RETRY_MICROSECONDS); /* the only alternative is to abort the process */
     pthread_detach(id);
 }

@@ -21,6 +21,8 @@ void seatkeeper_platform_pin(void) {} /* pin_module has done it, because Go star
 
 void *seatkeeper_platform_share(size_t size) { return calloc(1, size); }
 
+void seatkeeper_platform_guard_stdio(void) {} /* Go uses handles, and no descriptors */
+
 bool seatkeeper_platform_forked(void) { return false; }
 
 bool seatkeeper_platform_environment(char ***copy) {

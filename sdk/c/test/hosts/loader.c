@@ -9,9 +9,11 @@
  *     handle SIGTERM                     replace only the handler in the current action
  *     handled SIGTERM                    report how often that handler was called
  *     watch FILE                         exit with the status 3 once the plug-in's seat is invalid
+ *     exit thread                        call pthread_exit, without a response
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,6 +63,8 @@ static const char *run(const char *command, const char *argument) {
             usleep(100);
         _exit(3);
     }
+    if (!strcmp(command, "exit"))
+        pthread_exit(NULL);
     return call(argument, command);
 }
 
