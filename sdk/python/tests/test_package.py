@@ -1,11 +1,13 @@
 """Python-specific tests. ../../conformance runs them with SEATKEEPER_ADDR set to a cluster."""
 
 import asyncio
+import gc
 import json
 import multiprocessing
 import os
 import pickle
 import unittest
+import warnings
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from urllib.request import urlopen
 
@@ -33,6 +35,30 @@ class Blocking(unittest.TestCase):
             with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
                 self.assertNotEqual(pool.submit(take_and_return).result(), seat.details().lease_id)
             self.assertRaises(TypeError, pickle.dumps, seat)
+
+    def test_an_unreferenced_seat_warns_and_stays_in_use(self) -> None:
+        with seatkeeper.Session() as session:
+            with self.assertWarnsRegex(ResourceWarning, "unclosed seat of 'single'"):
+                session.checkout("single")
+                gc.collect()
+            self.assertRaises(seatkeeper.NoSeatsError, seatkeeper.checkout, "single")
+        with self.assertWarnsRegex(ResourceWarning, "unclosed seat of 'many'"):
+            lease_id = seatkeeper.checkout("many").details().lease_id
+            gc.collect()
+        node = os.environ["SEATKEEPER_ADDR"].split(",")[0]
+        with urlopen(f"http://{node}/v1/leases") as response:
+            self.assertIn(str(lease_id), [lease["id"] for lease in json.load(response)["leases"]])
+
+    def test_a_closed_or_denied_seat_does_not_warn(self) -> None:
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            take_and_return()
+            self.assertRaises(seatkeeper.NoFeatureError, seatkeeper.checkout, "nothing")
+            with seatkeeper.Session() as session:
+                seat = session.checkout("many")
+            del seat
+            gc.collect()
+        self.assertEqual(caught, [])
 
     def test_reasons_have_their_classes(self) -> None:
         self.assertRaises(seatkeeper.NoFeatureError, seatkeeper.checkout, "nothing")
@@ -86,6 +112,13 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
             self.assertTrue(await seat.wait_valid())
         self.assertEqual([state async for state in changes], [])
         self.assertFalse(await seat.wait_valid())
+
+    async def test_a_block_that_does_not_name_its_seat_does_not_warn(self) -> None:
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            async with aio.checkout("many"):
+                gc.collect()
+        self.assertEqual(caught, [])
 
     async def test_borrow_and_return(self) -> None:
         async with aio.checkout("many") as seat:

@@ -49,6 +49,9 @@ class Seat(SeatHandle):
     Use it in a `with` statement to release it automatically. A seat is true in a boolean context
     while it is valid. Seats are thread-safe, but cannot be pickled. A forked child can check an
     inherited seat, but only the parent can renew or release it.
+
+    A seat that is garbage-collected without being closed stays in use, and Python issues a
+    `ResourceWarning`.
     """
 
     def wait_valid(self, timeout: float | timedelta = math.inf) -> bool:
@@ -165,7 +168,7 @@ class Session(SessionHandle):
             NoSeatsError: All seats are in use.
             SeatkeeperError: The checkout failed for another reason.
         """
-        seat = Seat(self._request(feature, count, wait))
+        seat = Seat(self, feature, self._request(feature, count, wait))
         try:
             while not seat._granted(_SLICE_MS):
                 pass
@@ -212,5 +215,5 @@ def checkout(
     except BaseException:
         session.close()
         raise
-    seat._own_session = session
+    seat._owns_session = True
     return seat

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import ctypes
 import enum
+import os
 import time
+import warnings
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -63,6 +65,7 @@ class Details:
 
 class Handle:
     _number: int
+    _closed = False
 
     def __reduce__(self) -> str:
         # In another process, the handle would refer to a different seat or session.
@@ -73,6 +76,7 @@ class SessionHandle(Handle):
     def __init__(self, **options: Unpack[Options]) -> None:
         texts = [*map(encode, spell(options)), None]
         self._number = call("open", (ctypes.c_char_p * len(texts))(*texts))
+        self._pid = os.getpid()
         release_at_worker_exit()
 
     def _request(self, feature: str, count: int, wait: float | timedelta) -> int:
@@ -80,14 +84,31 @@ class SessionHandle(Handle):
             raise SeatkeeperError("invalid", f"count {count} is out of range")
         return call("request", self._number, encode(feature), count, milliseconds(wait))
 
+    def _is_open(self) -> bool:
+        """Return False after `close`, and in a forked child, which cannot close the session."""
+        return not self._closed and self._pid == os.getpid()
+
     def _close(self) -> None:
+        self._closed = True
         library().seatkeeper_close(self._number, None)
 
 
 class SeatHandle(Handle):
-    def __init__(self, number: int) -> None:
+    def __init__(self, session: SessionHandle, feature: str, number: int) -> None:
         self._number = number
-        self._own_session: SessionHandle | None = None
+        self._session = session
+        self._feature = feature
+        self._owns_session = False
+
+    def __del__(self) -> None:
+        # The seat stays in use, because a program may rely on a checkout whose result it ignores.
+        if not self._closed and self._session._is_open():
+            warnings.warn(
+                f"unclosed seat of {self._feature!r}, which stays in use until its session is "
+                "closed or the process exits",
+                ResourceWarning,
+                stacklevel=2,
+            )
 
     @property
     def valid(self) -> bool:
@@ -192,7 +213,8 @@ class SeatHandle(Handle):
         return None if state is known else state
 
     def _close(self) -> None:
-        if self._own_session:
-            self._own_session._close()
+        self._closed = True
+        if self._owns_session:
+            self._session._close()
         else:
             library().seatkeeper_checkin(self._number, None)

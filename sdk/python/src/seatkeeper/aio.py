@@ -123,7 +123,7 @@ class Session(SessionHandle):
             NoSeatsError: All seats are in use.
             SeatkeeperError: The checkout failed for another reason.
         """
-        seat = Seat(self._request(feature, count, wait))
+        seat = Seat(self, feature, self._request(feature, count, wait))
         try:
             pause = _FIRST_PAUSE
             while not seat._granted(0):
@@ -168,4 +168,6 @@ async def checkout(
         SeatkeeperError: The checkout failed for another reason.
     """
     async with Session(**options) as session:
-        yield await session.checkout(feature, count=count, wait=wait)
+        # This reference prevents a ResourceWarning if the block does not name the seat.
+        seat = await session.checkout(feature, count=count, wait=wait)
+        yield seat
