@@ -93,7 +93,7 @@ sdk-dotnet: sdk-c $(DOTNET)
 # TypeScript, Java and C# are type-checked and analyzed by their compilers, as part of "make sdk".
 sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
 	@for module in c conformance; do (cd sdk/$$module; go vet ./...; $(CURDIR)/$(TOOLS)/staticcheck ./...); done
-	@shellcheck sdk/build-from-source.sh sdk/conformance/*.sh
+	@shellcheck sdk/build-from-source.sh sdk/c/check-runtime.sh sdk/conformance/*.sh
 	@cd sdk/python && $(PYTHON_TOOLS)/ruff format --no-cache --check && $(PYTHON_TOOLS)/ruff check --no-cache && \
 	  $(PYTHON_TOOLS)/mypy --cache-dir $(CURDIR)/$(STAGE)/mypy
 	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(ADDON_FLAGS) -Werror -fsyntax-only $(call addon_sources,$p);)
@@ -108,7 +108,7 @@ sdk-test: build sdk ## install each SDK package and run the conformance suite ag
 	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 $(SDK_TEST_FLAGS) . -platforms '$(CLIENT_PLATFORMS)'
 
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
-	@cd sdk/conformance && go test -count=1 -timeout 30m -run TestInstalls -v . -repository 'file://$(CURDIR)'
+	@cd sdk/conformance && go test -count=1 -timeout 30m -run 'TestInstalls|TestVendorGuide' -v . -repository 'file://$(CURDIR)'
 
 # Aliases for the former target names.
 .PHONY: clients clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test

@@ -142,6 +142,7 @@ func TestDocumentsNameMetricsThatExist(t *testing.T) {
 	pages := documents(t)
 	delete(pages, "docs/sdks.md") // the names of C begin alike
 	for page, text := range pages {
+		text = regexp.MustCompile("(?s)```c\n.*?```").ReplaceAllString(text, "")
 		for _, name := range regexp.MustCompile(`\bseatkeeper_[a-z_]+[a-z]\b`).FindAllString(text, -1) {
 			base := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, "")
 			library := strings.HasPrefix(name, "seatkeeper_raft") || strings.HasPrefix(name, "seatkeeper_memberlist")

@@ -30,6 +30,8 @@ func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// TestVendorGuide in sdk/conformance runs this section, because it needs the native library.
+	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
 	dir, port := t.TempDir(), takePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}
 	ours := strings.NewReplacer("seatkeeper dev ", fmt.Sprintf("seatkeeper dev --port %d ", port), client.DefaultAddress, loopback(port),

@@ -1,0 +1,139 @@
+package conformance_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// guide is a directory in which the test follows the manual.
+type guide struct {
+	*machine
+	root string
+}
+
+// TestVendorGuide builds the Python and C programs of the vendor guide with the guide's own commands, and runs them.
+func TestVendorGuide(t *testing.T) {
+	t.Parallel()
+	for _, program := range []struct {
+		name, section string
+		blocks        int // how many of the section's blocks of commands lead to the program
+	}{{"python", "### Python", 1}, {"pyinstaller", "### Python", 2}, {"c", "### C", 1}} {
+		t.Run(program.name, func(t *testing.T) {
+			if program.name == "pyinstaller" && *repository == "" {
+				t.Skip("run make sdk-test-installs")
+			}
+			t.Parallel()
+			g := followFirstSteps(t)
+			var last string
+			for _, block := range g.read("vendors.md", program.section)[:program.blocks] {
+				lines := strings.Split(block, "\n")
+				g.shell(strings.Join(lines[:len(lines)-1], "\n"))
+				last = lines[len(lines)-1]
+			}
+			g.exercise(last)
+		})
+	}
+	t.Run("key rotation follows the guide", func(t *testing.T) {
+		g := followFirstSteps(t)
+		g.shell(g.read("license-lifecycle.md", "## Rotate your key")[0])
+	})
+}
+
+// followFirstSteps creates the key and the license. A node with a free port replaces the guide's test cluster.
+func followFirstSteps(t *testing.T) *guide {
+	root, err := filepath.Abs("../..")
+	must(t, err)
+	g := &guide{&machine{folder: t.TempDir(), cluster: &cluster{t: t}}, root}
+	g.shell(g.read("vendors.md", "## 1. Create a signing key")[0])
+	key, err := os.ReadFile(filepath.Join(g.folder, "acme.verifier.key"))
+	must(t, err)
+	g.machine = g.onNewNode(vendor{key: strings.TrimSpace(string(key))})
+	g.shell(g.read("vendors.md", "## 2. Start a test cluster")[1])
+	sign := g.read("vendors.md", "## 3. Sign a license")[0]
+	// With a short lease, the test need not wait for minutes until a seat is lost.
+	g.shell("echo 'profile: lifespan 6s grace 3s' >>order.txt\n" + sign)
+	return g
+}
+
+// read writes the files that a section of the manual shows, and returns the section's blocks of commands.
+func (g *guide) read(page, heading string) (commands []string) {
+	text, err := os.ReadFile(filepath.Join(g.root, "docs", page))
+	must(g.t, err)
+	_, section, found := strings.Cut(string(text), "\n"+heading+"\n")
+	if !found {
+		g.t.Fatalf("%s has no heading %q", page, heading)
+	}
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, block := range regexp.MustCompile("(?s)(?:Write `([^`]+)`[^\n]*\n\n)?```\\w+\n(.*?)\n```").FindAllStringSubmatch(section, -1) {
+		if file := block[1]; file != "" {
+			must(g.t, os.WriteFile(filepath.Join(g.folder, file), []byte(block[2]+"\n"), 0o600))
+		} else {
+			commands = append(commands, block[2])
+		}
+	}
+	return commands
+}
+
+func (g *guide) bash(script string, settings ...string) *exec.Cmd {
+	script = strings.NewReplacer("/path/to/seatkeeper", strconv.Quote(g.root), "linux-amd64", native).Replace(script)
+	path := "PATH=" + filepath.Join(g.root, "bin") + ":" + os.Getenv("PATH")
+	cmd := g.program("", append(settings, path, "PYTHONUTF8=1")...)
+	cmd.Path, cmd.Args = "/bin/bash", []string{"bash", "-e", "-c", script}
+	return cmd
+}
+
+func (g *guide) shell(script string) {
+	g.t.Helper()
+	if out, err := g.bash(script).CombinedOutput(); err != nil {
+		g.t.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+}
+
+// exercise runs a program with the guide's command, which names the address of the guide's test cluster.
+func (g *guide) exercise(command string) {
+	const greeting = "licensed to Janée & Söhne"
+	run := func(address string) *exec.Cmd {
+		cmd := g.bash("exec env "+strings.Replace(command, "127.0.0.1:7800", address, 1)+" 2>&1", "SEATKEEPER_ADDR=")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // PyInstaller starts a second process
+		return cmd
+	}
+	program := g.startHost(run(g.Addresses[0]))
+	program.answers(greeting)
+	g.awaitLeases(1)
+	program.endBy(syscall.SIGTERM)
+	if leases := g.get("/v1/leases").Leases; len(leases) > 0 {
+		g.t.Fatalf("the program has not released its seat: %v", leases)
+	}
+
+	program = g.startHost(run(g.Addresses[0]))
+	program.answers(greeting)
+	group := -program.cmd.Process.Pid
+	must(g.t, syscall.Kill(group, syscall.SIGSTOP))
+	g.awaitLeases(0)
+	must(g.t, syscall.Kill(group, syscall.SIGCONT))
+	program.answers("saved your work")
+	program.answers("the seat is back")
+
+	g.command("kill", "--user", g.get("/v1/leases").Leases[0].User)
+	program.answers("saved your work")
+	program.answers("no license")
+	if _ = program.cmd.Wait(); program.cmd.ProcessState.ExitCode() != 1 {
+		g.t.Fatalf("after the loss of its seat: %v", program.cmd.ProcessState)
+	}
+
+	// Another key with the same name signs the same order for another cluster.
+	forger := g.newVendor("acme")
+	forged := &guide{g.onNewNode(forger), g.root}
+	forged.shell("seatkeeper license sign order.txt --out forged.lic --key " + strconv.Quote(forger.signerFile) + "\nseatkeeper license apply forged.lic")
+	out, err := run(forged.Addresses[0]).Output()
+	if lines := strings.Split(string(out), "\n"); err == nil || slices.Contains(lines, greeting) || !strings.Contains(lines[0], "sign") {
+		g.t.Fatalf("the program must reject the signature of a forged license: %v\n%s", err, out)
+	}
+}
