@@ -207,7 +207,12 @@ bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@
 
 .PHONY: test-slurm
-test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, and compare policy rules with "seatkeeper run" (needs root, slurmctld, slurmd and munge)
+test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, test remote licenses, and compare policy rules with "seatkeeper run" (needs root, Slurm with slurmdbd, and MariaDB)
+	@for program in slurmctld slurmd slurmdbd sbatch munged mariadbd mariadb-install-db ip unshare; do \
+	  [ "$$(id -u)" = 0 ] && command -v $$program >/dev/null || { \
+	    echo "$@ needs root and $$program: install the Debian packages slurmctld slurmd slurmdbd slurm-client munge mariadb-server iproute2" >&2; \
+	    echo "The tests start their own daemons, so you can disable the services of these packages." >&2; exit 1; }; \
+	done
 	@SEATKEEPER_SLURM_JOBS=$(or $(JOBS),500) go test -vet=off -count=1 -v -timeout 1h -run TestSlurm ./cmd/seatkeeper/e2e
 
 .PHONY: test-gridengine

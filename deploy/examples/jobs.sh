@@ -14,7 +14,8 @@ BOOK_FOR=15m
 PROJECT_FROM=
 HOST_DOMAIN=
 LICENSE_SERVER=
-JOB_PREFIX=
+# The prefix has its own file, because jobs need it and cannot read the settings. tr drops line ends and a byte order mark.
+JOB_PREFIX=$(command -p tr -cd '!-~' 2>/dev/null </etc/seatkeeper-job-prefix) || true
 # shellcheck source=/dev/null
 . "$SETTINGS"
 
@@ -102,7 +103,10 @@ scheduler() (
 # job_prolog SCHEDULER [ARGUMENT…] books a job's seats, and returns 0, LATER or NEVER.
 job_prolog() {
 	[ -n "$FEATURES" ] || return 0
-	answer=$(scheduler prolog "$@" 2>&1 </dev/null) && return 0
+	answer=$(scheduler prolog "$@" 2>&1 </dev/null) && {
+		case $answer in *'seatkeeper: warning:'*) logger -t seatkeeper-jobs -- "$answer" 2>/dev/null ;; esac
+		return 0
+	}
 	set -- $?
 	printf '%s\n' "$answer" >&2
 	logger -t seatkeeper-jobs -- "$answer" 2>/dev/null # most schedulers discard a script's output

@@ -71,7 +71,7 @@ func startFarm(t *testing.T, mirrored bool) *farm {
 // install copies the scripts to the farm's directory and writes their settings.
 func (f *farm) install(t *testing.T) {
 	examples := os.DirFS("../../../deploy/examples")
-	moved := strings.NewReplacer("/usr/share/seatkeeper", f.dir, "/etc/seatkeeper-jobs.env", f.dir+"/settings")
+	moved := strings.NewReplacer("/usr/share/seatkeeper", f.dir, "/etc/seatkeeper-jobs.env", f.dir+"/settings", "/etc/seatkeeper-job-prefix", f.dir+"/prefix")
 	if err := fs.WalkDir(examples, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err

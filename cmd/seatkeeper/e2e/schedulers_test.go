@@ -90,6 +90,8 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 		if !f.mirrored {
 			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
 			t.Run("editions", func(t *testing.T) { bookEditions(t, f) })
+			t.Run("job prefix", func(t *testing.T) { bookWithPrefix(t, f) })
+			t.Run("postponed PBS jobs", func(t *testing.T) { postponePBSJobs(t, f) })
 		}
 		t.Run("Slurm remote licenses", func(t *testing.T) { syncRemoteLicenses(t, f) })
 		for _, file := range []string{"github.yml", "gitlab.yml", "Jenkinsfile"} {
@@ -178,6 +180,45 @@ func bookReservedSeats(t *testing.T, f *farm) {
 	}
 }
 
+// bookWithPrefix checks that the prolog and the job agree on the name of the booking.
+func bookWithPrefix(t *testing.T, f *farm) {
+	f.put("prefix", "\ufeffeast-\r\n")
+	defer f.sh(t, 0, "rm prefix")
+	slurm := standInScheduler{
+		job:    "SLURM_CLUSTER_NAME=lab SLURM_JOB_ID=7 SLURM_JOB_USER=$(id -un) SLURM_JOB_LICENSES=solver",
+		prolog: "slurm/prolog", starter: "$(slurm/task-prolog);", epilog: "slurm/epilog",
+	}
+	for _, s := range append([]standInScheduler{slurm}, standInSchedulers...) {
+		for name, script := range s.commands {
+			f.standIn(name, "SEATS=1; "+script)
+		}
+		got := f.sh(t, 0, "export SEATS=1; export "+s.job+"; "+s.prolog+"; "+s.starter+
+			` echo "$SEATKEEPER_BOOKING"; seatkeeper run solver --booking "$SEATKEEPER_BOOKING" -- true && `+s.epilog)
+		if !strings.HasPrefix(got, "east-") {
+			t.Errorf("after %s, the job uses the booking %s", s.prolog, got)
+		}
+		f.waitFree(t, farmSeats)
+	}
+}
+
+// postponePBSJobs has a PBS server that does not let the execution host alter jobs.
+func postponePBSJobs(t *testing.T, f *farm) {
+	f.settings("WAIT=10ms")
+	defer f.settings("")
+	f.put("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
+	f.sh(t, 0, "seatkeeper policy apply policy.yaml")
+	defer f.sh(t, 0, "echo {} >policy.yaml; seatkeeper policy apply policy.yaml")
+	f.standIn("qstat", `printf '%s\n' "Job Id: $2" " Resource_List.solver = 1"`)
+	f.standIn("qalter", `echo "$3" >>"$FARM/altered"; echo "qalter: Unauthorized Request" >&2; exit 1`)
+	if got := f.sh(t, 2, "pbs/prologue 44.head ann 2>&1"); !strings.Contains(got, "operators") {
+		t.Errorf("the prologue does not name the missing permission: %s", got)
+	}
+	f.sh(t, 2, "pbs/prologue '45[1].head' ann")
+	if got := f.sh(t, 0, "cat altered"); got != "44.head\n" {
+		t.Errorf("qalter was run for %q, but PBS cannot alter a subjob", got)
+	}
+}
+
 var extendedBookings = flag.Int("bookings", 20, "how many bookings the test of the scheduler scripts extends")
 
 func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
@@ -236,7 +277,11 @@ func bookEditions(t *testing.T, f *farm) {
 
 // syncRemoteLicenses has stand-ins for a Slurm with slurmdbd, which counts two seats too few.
 func syncRemoteLicenses(t *testing.T, f *farm) {
-	f.standIn("sacctmgr", `echo "$@" >>"$FARM/changes"`)
+	f.standIn("sacctmgr", `case $* in
+		*"show resource"*) cat "$FARM/count" ;;
+		*) echo "$@" >>"$FARM/changes" ;;
+	esac`)
+	f.put("count", "3\n")
 	f.standIn("squeue", "")
 	f.standIn("sinfo", "")
 	f.standIn("scontrol", `case $* in
@@ -249,6 +294,10 @@ func syncRemoteLicenses(t *testing.T, f *farm) {
 	f.until(t, "rm -f changes; slurm/sync; grep count=5 changes") // a mirror may still list the last job
 	if got := f.sh(t, 0, "cat changes"); got != want {
 		t.Errorf("sync runs\n%swant\n%s", got, want)
+	}
+	f.put("count", "6\n") // this Slurm cluster has half of the site's licenses
+	if got := f.sh(t, 0, "rm changes; slurm/sync; cat changes"); strings.Contains(got, "count=") {
+		t.Errorf("sync lowers the site's count of 6:\n%s", got)
 	}
 }
 

@@ -89,17 +89,22 @@ func rerunInNamespaces(t *testing.T, programs ...string) {
 }
 
 func startSlurm(t *testing.T, f *farm) {
-	f.put("slurm.conf", strings.ReplaceAll(slurmConf, "FARM", f.dir))
+	configureSlurm(t, f, slurmConf)
+	startSlurmDaemons(t, f)
+}
+
+// configureSlurm writes slurm.conf and starts munged, which all of Slurm's programs need.
+func configureSlurm(t *testing.T, f *farm, conf string) {
+	f.put("slurm.conf", strings.ReplaceAll(conf, "FARM", f.dir))
 	f.sh(t, 0, "umask 077; mkdir state spool; head -c 128 /dev/urandom >munge.key")
 	f.scriptEnv = append(slices.Clip(f.scriptEnv), "export SLURM_CONF="+f.dir+"/slurm.conf") // Slurm does not pass it to the prolog
 	f.settings("")
-	for _, daemon := range []struct{ line, ready string }{
-		{"munged --foreground --force --key-file=$PWD/munge.key --socket=$PWD/munge --pid-file=$PWD/munge.pid --seed-file=$PWD/munge.seed", "test -S munge"},
-		{"slurmctld -D", "scontrol ping | grep UP"},
-		{"slurmd -D", "sinfo --noheader --format=%t | grep -x idle"},
-	} {
-		f.daemon(t, daemon.line, daemon.ready)
-	}
+	f.daemon(t, "munged --foreground --force --key-file=$PWD/munge.key --socket=$PWD/munge --pid-file=$PWD/munge.pid --seed-file=$PWD/munge.seed", "test -S munge")
+}
+
+func startSlurmDaemons(t *testing.T, f *farm) {
+	f.daemon(t, "slurmctld -D", "scontrol ping | grep UP")
+	f.daemon(t, "slurmd -D", "sinfo --noheader --format=%t | grep -x idle")
 }
 
 // slurmRunsMany has jobs of two programs each begin while all seats are taken outside Slurm.

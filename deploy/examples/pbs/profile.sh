@@ -2,4 +2,5 @@
 # Sets SEATKEEPER_BOOKING, so that a job's programs use its booked seats. PBS starts each job in a
 # login shell, which reads this file. Jobs that use csh or are submitted with "qsub -- PROGRAM" do
 # not read it, and must set the variable themselves.
-[ -z "${PBS_JOBID:-}" ] || export SEATKEEPER_BOOKING="pbs-$PBS_JOBID"
+# shellcheck disable=SC2155 # the prefix is optional
+[ -z "${PBS_JOBID:-}" ] || export SEATKEEPER_BOOKING="$(command -p tr -cd '!-~' 2>/dev/null </etc/seatkeeper-job-prefix)pbs-$PBS_JOBID"

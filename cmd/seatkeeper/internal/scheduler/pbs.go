@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -78,7 +79,13 @@ func (p pbs) starting(ctx context.Context, args []string) (*job, error) {
 }
 
 func (p pbs) report(ctx context.Context, args []string, r *refusal) error {
-	return p.postpone(ctx, args[0], r)
+	if strings.Contains(args[0], "[") { // PBS refuses to alter a subjob of an array
+		return nil
+	}
+	if err := p.postpone(ctx, args[0], r); err != nil {
+		return fmt.Errorf("cannot postpone the job: %w; check that root on this host is one of the PBS server's operators", err)
+	}
+	return nil
 }
 
 func (p pbs) active(ctx context.Context) (names []string, err error) {

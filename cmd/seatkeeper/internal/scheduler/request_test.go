@@ -47,6 +47,27 @@ func TestSlurmRequests(t *testing.T) {
 	}
 }
 
+func TestSlurmLicensesMatchRegardlessOfCase(t *testing.T) {
+	for _, c := range []struct{ features, license, configured, server, want string }{
+		{features: "FlowSim", license: "flowsim@seatkeeper", want: "FlowSim"},
+		{features: "FlowSim", license: "FLOWSIM", want: "FlowSim"},
+		{features: "FlowSim", license: "flowsim@db", server: "DB", want: "FlowSim"},
+		{features: "FlowSim", license: "flowsim@othersite", configured: "flowsim@seatkeeper", want: ""},
+		{features: "FlowSim flowsim", license: "flowsim@seatkeeper", want: "flowsim"},
+		{features: "FlowSim flowsim", license: "FlowSim", want: "FlowSim"},
+		{features: "FlowSim FLOWSIM", license: "flowsim@seatkeeper", want: ""},
+	} {
+		defined, err := parseResources(strings.Fields(c.features))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := slurm{&site{resources: defined, licenseServer: c.server}}
+		if got := s.featureOf([]slurmLicense{{name: c.configured}})(c.license); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
 func TestFirstNodeOfSlurm(t *testing.T) {
 	for list, want := range map[string]string{"a,b": "a", "n[07-12,15],login": "n07", "rack[1,2]n[3-4]": "rack1n3", "": ""} {
 		if got := firstNode(list); got != want {

@@ -68,6 +68,15 @@ func checkPlainName(name string) error {
 
 func (r resources) names() []string { return slices.Sorted(maps.Keys(r)) }
 
+// matching returns the resource that has the given name, or else those whose names differ from it only in case. Slurm
+// stores the names of remote licenses in lower case.
+func (r resources) matching(name string) []string {
+	if r[name] != nil {
+		return []string{name}
+	}
+	return slices.DeleteFunc(r.names(), func(other string) bool { return !strings.EqualFold(other, name) })
+}
+
 // item returns a request for seats of a resource.
 func (r resources) item(name string, count int32) *pb.Item {
 	it := proto.CloneOf(r[name])

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -56,7 +57,10 @@ func (s slurm) starting(ctx context.Context, _ []string) (*job, error) {
 		s.warn(err)
 	}
 	featureOf := s.featureOf(configured)
-	r, err := parseSlurm(requested, featureOf)
+	r, err := parseSlurm(requested, func(license string) string {
+		s.warn(s.checkLicense(license))
+		return featureOf(license)
+	})
 	if err != nil || !r.needsSeats() {
 		return &job{}, err
 	}
@@ -79,21 +83,42 @@ func (s slurm) starting(ctx context.Context, _ []string) (*job, error) {
 	return j, nil
 }
 
+// isOwnServer reports whether a server name is that of Seatkeeper's remote licenses.
+func (s slurm) isOwnServer(server string) bool {
+	return strings.EqualFold(server, cmp.Or(s.licenseServer, defaultLicenseServer))
+}
+
 // featureOf returns a function that maps a Slurm license to its feature, or to "" if the license is not Seatkeeper's.
 // Unless --license-server is set, a remote license of any server counts if it is the only way to request the feature.
 func (s slurm) featureOf(configured []slurmLicense) func(license string) string {
-	server := cmp.Or(s.licenseServer, defaultLicenseServer)
 	return func(license string) string {
-		feature, at, remote := strings.Cut(license, "@")
-		if s.resources[feature] == nil {
+		name, server, remote := strings.Cut(license, "@")
+		matches := s.resources.matching(name)
+		if len(matches) != 1 {
 			return ""
 		}
-		isOurs := func(l slurmLicense) bool { return l.name == feature || l.name == feature+"@"+server }
-		if remote && at != server && (s.licenseServer != "" || slices.ContainsFunc(configured, isOurs)) {
+		isOurs := func(l slurmLicense) bool {
+			name, server, remote := strings.Cut(l.name, "@")
+			return slices.Equal(s.resources.matching(name), matches) && (!remote || s.isOwnServer(server))
+		}
+		if remote && !s.isOwnServer(server) && (s.licenseServer != "" || slices.ContainsFunc(configured, isOurs)) {
 			return ""
 		}
-		return feature
+		return matches[0]
 	}
+}
+
+// checkLicense returns an error if a license seems to be Seatkeeper's, but no seats can be booked for it.
+func (s slurm) checkLicense(license string) error {
+	name, server, _ := strings.Cut(license, "@")
+	switch matches := s.resources.matching(name); {
+	case len(matches) > 1:
+		return fmt.Errorf("no seats are booked for the Slurm license %s, because it matches %s: choose one in FEATURES, as in %s=%s",
+			license, strings.Join(matches, " and "), name, s.resources[matches[0]].Feature)
+	case len(matches) == 0 && s.isOwnServer(server):
+		return fmt.Errorf("no seats are booked for the Slurm license %s, because it matches no feature: add its feature to FEATURES", license)
+	}
+	return nil
 }
 
 // parseSlurm parses a value of --licenses, such as "solver@db:2,mesh" or "solver:2|mesh".

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,9 @@ func (s slurm) sync(ctx context.Context, c *cli.Conn) (map[string]int64, error) 
 	if err != nil {
 		return nil, err
 	}
+	for _, l := range configured {
+		s.warn(s.checkLicense(l.name))
+	}
 	featureOf := s.featureOf(configured)
 	jobs, err := s.pendingJobs(ctx, featureOf)
 	s.warn(err)
@@ -38,6 +42,7 @@ func (s slurm) sync(ctx context.Context, c *cli.Conn) (map[string]int64, error) 
 	for _, feature := range s.resources.names() {
 		licenses := slices.DeleteFunc(slices.Clone(configured), func(l slurmLicense) bool { return featureOf(l.name) != feature })
 		if len(licenses) == 0 {
+			s.warn(fmt.Errorf("no Slurm license matches %s, so jobs cannot request it: add the license to Slurm, or remove it from FEATURES", feature))
 			continue
 		}
 		free[feature], err = s.free(ctx, c, feature, placements(ownersOf(jobs, feature), hosts))
@@ -68,9 +73,8 @@ func (s slurm) offer(ctx context.Context, feature string, licenses []slurmLicens
 	for _, l := range licenses {
 		if l.total > seats {
 			blocked = append(blocked, fmt.Sprintf("%s:%d", l.name, l.total-seats))
-		} else if _, server, remote := strings.Cut(l.name, "@"); remote && l.total < seats { // more seats were licensed
-			_, err := s.run(ctx, "sacctmgr", "--immediate", "modify", "resource", "where", "name="+feature, "server="+server, "set", fmt.Sprint("count=", seats))
-			grown = errors.Join(grown, err)
+		} else if name, server, remote := strings.Cut(l.name, "@"); remote && l.total < seats {
+			grown = errors.Join(grown, s.raiseCount(ctx, name, server, seats))
 		}
 	}
 	name, list := "seatkeeper-"+feature, "Licenses="+strings.Join(blocked, ",")
@@ -85,6 +89,24 @@ func (s slurm) offer(ctx context.Context, feature string, licenses []slurmLicens
 		_, err = s.run(ctx, "scontrol", "create", "ReservationName="+name, list, "StartTime=now", "Duration=infinite", "Users=root", "Flags=LICENSE_ONLY,IGNORE_JOBS")
 	}
 	return errors.Join(grown, err)
+}
+
+// raiseCount raises the site's count of a remote license if more seats have been licensed. It reads the count from
+// slurmdbd, because the total that scontrol lists is only this Slurm cluster's share of it.
+func (s slurm) raiseCount(ctx context.Context, name, server string, seats int64) error {
+	out, err := s.run(ctx, "sacctmgr", "--noheader", "--parsable2", "show", "resource", "where", "name="+name, "server="+server, "format=count")
+	if err != nil {
+		return err
+	}
+	count, err := strconv.ParseInt(strings.TrimSpace(out), 10, 64)
+	if err != nil {
+		return fmt.Errorf("cannot read the count of the Slurm license %s@%s: sacctmgr printed %.80q", name, server, out)
+	}
+	if count >= seats {
+		return nil
+	}
+	_, err = s.run(ctx, "sacctmgr", "--immediate", "modify", "resource", "where", "name="+name, "server="+server, "set", fmt.Sprint("count=", seats))
+	return err
 }
 
 // postponeBlocked moves the start time of jobs that Slurm would start although their owners cannot get the free seats,
