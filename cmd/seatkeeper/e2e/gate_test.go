@@ -160,6 +160,37 @@ func TestAGateWithTheWrongRoleWaitsForANewToken(t *testing.T) {
 	}
 }
 
+func TestOrphanedBookingsAreListedAndCanceled(t *testing.T) {
+	inFull(t)
+	s := startKubeSite(t, "")
+	s.applyLicense(s.admin, unshared("cad", 3, patientProfile))
+	c := &kubeCase{s.kube.In("removed"), s}
+	c.Create("finished", "cad")
+	c.Create("running", "cad")
+	gate := start(t, environment(s.gateEnv), append([]string{"gate", "kubernetes", "--name", "old"}, s.kube.GateFlags...)...)
+	c.await("the admissions", "true", func() string { return fmt.Sprint(c.List()[0].MayRun() && c.List()[1].MayRun()) })
+	gate.signal(os.Kill)
+	gate.exitCode()
+	c.Finish("finished", "Succeeded")
+	s.cli(0, s.gateEnv, "booking", "create", "k8s:elsewhere:removed:1", "cad", "--for", "1h")
+	orphans := func(flags ...string) string {
+		out, _ := s.cli(0, s.gateEnv, slices.Concat([]string{"gate", "orphans", "--name", "old"}, s.kube.GateFlags, flags)...)
+		return out
+	}
+	if out := orphans("--namespace", "default", "--cancel"); strings.Contains(out, "k8s:") {
+		t.Errorf("the namespace default has orphans:\n%s", out)
+	}
+	for _, out := range []string{orphans(), orphans("--cancel")} {
+		if strings.Count(out, "k8s:") != 1 || !strings.Contains(out, "pod removed/finished") {
+			t.Errorf("want only the booking of the finished pod:\n%s", out)
+		}
+	}
+	if out, _ := s.cli(0, s.gateEnv, "booking", "list"); strings.Count(out, "k8s:") != 2 || strings.Contains(out, "finished") {
+		t.Errorf("want the bookings of the running pod and of the other cluster:\n%s", out)
+	}
+	s.cli(cli.ExitUsage, s.gateEnv, append([]string{"gate", "orphans", "--cancel"}, s.kube.GateFlags...)...)
+}
+
 // readinessOf returns a function that fetches the status code and the text of a gate's /readyz.
 func readinessOf(t *testing.T, gate *process) func() string {
 	var address []string

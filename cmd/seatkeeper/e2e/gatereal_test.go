@@ -76,7 +76,8 @@ func TestGateWithARealControlPlane(t *testing.T) {
 		test func(*kubeCase)
 	}{
 		{"jobs", testGateWholeJobs}, {"priority", testGatePriority}, {"refused-patch", testGateRefusedPatch}, {"start-timeout", testGateStartTimeout},
-		{"rolling-update", testGateRollingUpdate}, {"replicas", testGateReplicas}, {"restart", testGateAPIServerRestart}, {"policy", testGatePolicy},
+		{"rolling-update", testGateRollingUpdate}, {"replicas", testGateReplicas}, {"restart", testGateAPIServerRestart},
+		{"failed-indexes", testGateFailedIndexes}, {"renamed", testGateRenamed}, {"policy", testGatePolicy},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			s.kube.Call(http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, step.name))
@@ -94,8 +95,10 @@ type kubeCase struct {
 	site *kubeSite
 }
 
-func (c *kubeCase) startGate(flags ...string) *process {
-	gate := start(c.T, environment(c.site.gateEnv), slices.Concat([]string{"gate", "kubernetes", "--name", "test", "--namespace", c.Namespace,
+func (c *kubeCase) startGate(flags ...string) *process { return c.startNamedGate("test", flags...) }
+
+func (c *kubeCase) startNamedGate(name string, flags ...string) *process {
+	gate := start(c.T, environment(c.site.gateEnv), slices.Concat([]string{"gate", "kubernetes", "--name", name, "--namespace", c.Namespace,
 		"--leader-election", c.Namespace + "/gate"}, c.site.kube.GateFlags, flags)...)
 	c.T.Cleanup(func() {
 		if c.T.Failed() {
@@ -177,6 +180,41 @@ func testGateWholeJobs(c *kubeCase) {
 	c.awaitScheduled(`(queue-\S+ ?){2}`)
 	c.finishAll()
 	c.awaitScheduled(`queue-\S+`)
+	c.finishAll()
+	c.awaitNoBookings()
+}
+
+func testGateFailedIndexes(c *kubeCase) {
+	c.startGate()
+	c.CreateJob("a", 6, "cad", `{"spec": {"backoffLimitPerIndex": 0}}`)
+	c.awaitScheduled(`(a-\S+ ?){6}`)
+	pods := c.scheduled()
+	for _, name := range pods[1:] {
+		c.Finish(name, "Failed")
+	}
+	c.await("the seats of the failed indexes", "^9\n", func() string { return c.output("free", "cad") })
+	c.Finish(pods[0], "Succeeded")
+	c.awaitNoBookings()
+}
+
+func testGateRenamed(c *kubeCase) {
+	old := c.startNamedGate("old")
+	c.Create("finished", "mesh")
+	c.CreateJob("job", 2, "cad")
+	c.awaitScheduled(`finished (job-\S+ ?){2}`)
+	old.signal(syscall.SIGTERM)
+	old.exitCode()
+	c.Finish("finished", "Succeeded")
+	orphans := slices.Concat([]string{"gate", "orphans", "--name", "old", "--cancel"}, c.site.kube.GateFlags)
+	if out := c.output(orphans...); !strings.Contains(out, "pod renamed/finished") || strings.Contains(out, "job renamed/job") {
+		c.T.Errorf("want only the booking of the finished pod:\n%s", out)
+	}
+	c.startGate()
+	c.Create("next", "mesh=2")
+	c.awaitScheduled(`(job-\S+ ){2}next`)
+	if free := c.output("free", "cad"); free != "8\n" {
+		c.T.Errorf("two pods have one of ten seats each, but this many are free: %s", free)
+	}
 	c.finishAll()
 	c.awaitNoBookings()
 }

@@ -21,14 +21,15 @@ func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error)
 	if w.awaitsResume() {
 		err = g.patchJob(ctx, w.job, fields{refusedKey: nil}, w.job.resumeSpec())
 	}
+	booking := g.refOf(w.id).id
 	// A pod without a scheduling gate that was booked afterwards only lacks the annotation.
-	pods := slices.DeleteFunc(slices.Clone(w.admitted), func(p *watchedPod) bool { return p.Metadata.Annotations[bookingKey] == w.id })
+	pods := slices.DeleteFunc(slices.Clone(w.admitted), func(p *watchedPod) bool { return p.Metadata.Annotations[bookingKey] == booking })
 	for _, p := range append(pods, w.ready[:min(len(w.ready), max(0, capacity-len(w.admitted)))]...) {
 		spec := fields{"schedulingGates": nil}
 		if others := p.otherGates(); len(others) > 0 {
 			spec["schedulingGates"] = others
 		}
-		if err = g.patchPod(ctx, p, fields{bookingKey: w.id, refusedKey: nil}, spec); err != nil && !outdated(err) {
+		if err = g.patchPod(ctx, p, fields{bookingKey: booking, refusedKey: nil}, spec); err != nil && !outdated(err) {
 			break
 		}
 		inUse = true // after a conflict, another gate process may have admitted the pod

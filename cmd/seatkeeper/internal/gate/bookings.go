@@ -29,45 +29,72 @@ type seatState struct {
 
 func (s *seatState) has(id string) bool { return s.bookings[id] != nil || s.entries[id] != 0 }
 
-// readSeats lists the queue entries before the bookings, so that an entry that becomes a booking meanwhile is not
-// missed.
-func (g *gate) readSeats(ctx context.Context) (*seatState, error) {
-	s := &seatState{map[string]*pb.Booking{}, map[string]uint64{}}
-	for page := (&pb.QueueListRequest{Tenant: g.tenant}); ; {
-		answer, err := g.queue.QueueList(ctx, page)
+// A bookingRef identifies a booking or a queue entry.
+type bookingRef struct{ tenant, id string }
+
+// listSeats returns the bookings and the tickets of the queue entries of a tenant. An empty tenant means all tenants that
+// the access token may see. It lists the entries first, so that an entry that becomes a booking meanwhile is not missed.
+func listSeats(ctx context.Context, queue pb.QueueClient, tenant string) (map[bookingRef]*pb.Booking, map[bookingRef]uint64, error) {
+	bookings, entries := map[bookingRef]*pb.Booking{}, map[bookingRef]uint64{}
+	for page := (&pb.QueueListRequest{Tenant: tenant}); ; {
+		answer, err := queue.QueueList(ctx, page)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, place := range answer.Places {
-			if g.owns(place.Books) {
-				s.entries[place.Books] = place.Ticket
-			}
+			entries[bookingRef{place.Tenant, place.Books}] = place.Ticket
 		}
 		if page.PageToken = answer.NextPageToken; page.PageToken == "" {
 			break
 		}
 	}
-	for page := (&pb.BookingListRequest{Tenant: g.tenant}); ; {
-		answer, err := g.queue.BookingList(ctx, page)
+	for page := (&pb.BookingListRequest{Tenant: tenant}); ; {
+		answer, err := queue.BookingList(ctx, page)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, b := range answer.Bookings {
-			if g.owns(b.Id) {
-				s.bookings[b.Id] = b
-				delete(s.entries, b.Id)
-			}
+			ref := bookingRef{b.Tenant, b.Id}
+			bookings[ref] = b
+			delete(entries, ref)
 		}
 		if page.PageToken = answer.NextPageToken; page.PageToken == "" {
-			return s, nil
+			return bookings, entries, nil
 		}
 	}
+}
+
+// readSeats returns the gate's own and inherited bookings and queue entries.
+func (g *gate) readSeats(ctx context.Context) (*seatState, error) {
+	tenant := g.tenant
+	for _, ref := range g.inherited {
+		if ref.tenant != g.tenant {
+			tenant = ""
+		}
+	}
+	bookings, entries, err := listSeats(ctx, g.queue, tenant)
+	if err != nil {
+		return nil, err
+	}
+	s := &seatState{map[string]*pb.Booking{}, map[string]uint64{}}
+	for ref, b := range bookings {
+		if id, ok := g.ownID(ref.id); ok && g.refOf(id) == ref {
+			s.bookings[id] = b
+		}
+	}
+	for ref, ticket := range entries {
+		if id, ok := g.ownID(ref.id); ok && g.refOf(id) == ref {
+			s.entries[id] = ticket
+		}
+	}
+	return s, nil
 }
 
 // The hold method books seats, or extends the booking if there are no items. If the seats are not free, the workload
 // stays in the wait queue for the given time. A time of 0 removes it from the queue.
 func (g *gate) hold(ctx context.Context, w *workload, items []*pb.Item, queueTime time.Duration) error {
-	request := &pb.BookingHoldRequest{Tenant: g.tenant, Id: w.id, Items: items, ForMs: uint64(bookingDuration.Milliseconds()), QueueMs: uint32(queueTime.Milliseconds())}
+	ref := g.refOf(w.id)
+	request := &pb.BookingHoldRequest{Tenant: ref.tenant, Id: ref.id, Items: items, ForMs: uint64(bookingDuration.Milliseconds()), QueueMs: uint32(queueTime.Milliseconds())}
 	if items != nil {
 		label := w.subject.String() // Kubernetes names are ASCII
 		request.Job, request.Label = g.identity(w), label[:min(len(label), lease.MaxNameLen)]
@@ -91,7 +118,8 @@ func (g *gate) shrink(ctx context.Context, w *workload, b *pb.Booking) (*pb.Book
 	if w.job == nil || invalid != nil || w.size >= w.capacity(b) || time.Now().Before(w.nextShrink) {
 		return b, nil
 	}
-	response, err := g.queue.BookingHold(ctx, &pb.BookingHoldRequest{Tenant: g.tenant, Id: w.id, Items: items, Shrink: true, ForMs: uint64(bookingDuration.Milliseconds())})
+	ref := g.refOf(w.id)
+	response, err := g.queue.BookingHold(ctx, &pb.BookingHoldRequest{Tenant: ref.tenant, Id: ref.id, Items: items, Shrink: true, ForMs: uint64(bookingDuration.Milliseconds())})
 	if generalFailure(err) {
 		return b, err
 	}
@@ -104,7 +132,8 @@ func (g *gate) shrink(ctx context.Context, w *workload, b *pb.Booking) (*pb.Book
 // The cancel method cancels a booking or queue entry. If revoke is true, it also revokes any leases that killed
 // programs still hold on the booked seats.
 func (g *gate) cancel(ctx context.Context, id string, revoke bool) error {
-	_, err := g.queue.BookingCancel(ctx, &pb.BookingCancelRequest{Tenant: g.tenant, Id: id, TakeBack: revoke})
+	ref := g.refOf(id)
+	_, err := g.queue.BookingCancel(ctx, &pb.BookingCancelRequest{Tenant: ref.tenant, Id: ref.id, TakeBack: revoke})
 	return ignoreUnknownBooking(err)
 }
 

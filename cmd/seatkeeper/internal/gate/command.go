@@ -69,29 +69,43 @@ needs permissions for Leases. See docs/kubernetes.md.`,
 	f := cmd.Flags()
 	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; must be unique within the tenant")
 	f.StringSliceVar(&o.namespaces, "namespace", nil, "namespaces to watch, comma separated (default all)")
-	f.StringVar(&o.server, "server", "", "URL of the Kubernetes API server (required outside a pod)")
-	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the bearer token for the Kubernetes API server")
-	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file for verifying the Kubernetes API server")
 	f.StringVar(&o.userFrom, "user-from", fromPod, "source of the user that the policy evaluates: pod, namespace or service-account")
 	f.StringVar(&o.projectFrom, "project-from", fromPod, "source of the project that the policy evaluates: pod, namespace or service-account")
 	f.DurationVar(&o.startTimeout, "start-timeout", 0, "evict a pod that has not started this long after it got its seats (default: never)")
 	f.StringSliceVar(&o.beforeGates, "before-gate", nil, "scheduling gates of other controllers not to wait for, comma separated (needs --start-timeout)")
 	f.StringVar(&o.leaderElection, "leader-election", "", "NAMESPACE/NAME of the Kubernetes Lease with which replicas elect the active one (default: no election)")
 	f.StringVar(&o.listen, "listen", "", "address for /healthz, /readyz and /metrics, such as :7810 (default: none)")
-	cli.InputPath.Mark(cmd, "server-token-file", "server-cacert")
+	o.addServerFlags(cmd)
 	parent := &cobra.Command{
 		Use:   "gate",
 		Short: "Delay jobs until their seats are booked",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	parent.AddCommand(cmd)
+	parent.AddCommand(cmd, orphansCommand(a))
 	return parent
 }
 
-func (o options) run(ctx context.Context, a *cli.App) error {
-	if !nameForm.MatchString(o.name) { // --name has no default, because two gates with the same name would cancel each other's bookings
+// addServerFlags adds the flags for the connection to the Kubernetes API server.
+func (o *options) addServerFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.server, "server", "", "URL of the Kubernetes API server (required outside a pod)")
+	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the bearer token for the Kubernetes API server")
+	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file for verifying the Kubernetes API server")
+	cli.InputPath.Mark(cmd, "server-token-file", "server-cacert")
+}
+
+// checkName validates --name. It has no default, because two gates with the same name would cancel each other's bookings.
+func (o options) checkName() error {
+	if !nameForm.MatchString(o.name) {
 		return cli.Usagef("invalid --name %q: name this Kubernetes cluster with 1 to 20 lowercase letters, digits and dashes", o.name)
+	}
+	return nil
+}
+
+func (o options) run(ctx context.Context, a *cli.App) error {
+	if err := o.checkName(); err != nil {
+		return err
 	}
 	for _, source := range [][2]string{{"--user-from", o.userFrom}, {"--project-from", o.projectFrom}} {
 		if !slices.Contains([]string{fromPod, fromNamespace, fromServiceAccount}, source[1]) {

@@ -9,6 +9,8 @@
 //     fetched after the gate saw its booking. The one exception is a pod that is stuck in Terminating.
 //   - The gate revokes leases only if the pods are known to be gone.
 //
+// After a change of its name or tenant, the gate recognizes its earlier bookings by their UIDs, and keeps using them.
+//
 // The second rule holds only while no other process admits pods, because a booking and a pod cannot be changed in one
 // transaction. Replicas therefore elect a leader. If two processes are active anyway, a pod can briefly lack its booking,
 // and the next pass books its seats again as soon as they are free.

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,10 +23,6 @@ const (
 	// permission. An API server that has just started denies requests until it has loaded the Roles.
 	permissionGrace = time.Minute
 )
-
-// The prefixes of booking IDs. Jobs have their own, because an earlier release of the gate cancels every booking that
-// has the prefix of pods but no pod.
-const podPrefix, jobPrefix = "k8s:", "k8sjob:"
 
 type settings struct {
 	name, tenant          string
@@ -68,6 +63,9 @@ func (c *controller) run(ctx context.Context) {
 		for _, g := range gates {
 			running.Go(func() { g.run(ctx) })
 		}
+		if c.namespaces[0] != "" {
+			running.Go(func() { c.sweep(ctx) })
+		}
 		running.Wait()
 	}
 	if c.electionLease.Name == "" {
@@ -96,6 +94,9 @@ type gate struct {
 	jobs     map[string]*job
 	tooLarge map[string]bool      // the UIDs of Jobs that can never get all of their seats, so that their pods are booked separately
 	progress map[string]*progress // by booking ID; includes the bookings that still have to be canceled
+	// inherited holds the bookings that were made under another name or tenant. Everywhere else, the gate knows them by
+	// the IDs that it would give them, which are the keys.
+	inherited map[string]bookingRef
 
 	seatsRead     time.Time // when a pass last read the bookings
 	hadJobs       bool      // the gate has been allowed to watch Jobs
@@ -111,16 +112,6 @@ type watchedPod struct {
 	unstarted time.Time // since when the pod has had its seats without starting
 	ownerless time.Time // since when the pod's Job has been unknown
 	nextEvict time.Time // when to repeat an eviction
-}
-
-// The prefix method returns the text that the booking IDs of a namespace start with. An empty namespace means all
-// namespaces.
-func (g *gate) prefix(kind, namespace string) string {
-	return strings.TrimSuffix(kind+g.name+":"+namespace, ":") + ":"
-}
-
-func (g *gate) owns(id string) bool {
-	return strings.HasPrefix(id, g.prefix(podPrefix, g.namespace)) || strings.HasPrefix(id, g.prefix(jobPrefix, g.namespace))
 }
 
 // The run method retries every failure, including rejected credentials, because an access token can be replaced and a
@@ -150,15 +141,9 @@ func (g *gate) run(ctx context.Context) {
 func (g *gate) round(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	seats, err := g.readSeats(ctx)
+	others, err := g.listOwnership(ctx)
 	if err != nil {
 		return err
-	}
-	for id := range seats.bookings {
-		g.progressOf(id)
-	}
-	for id := range seats.entries {
-		g.progressOf(id)
 	}
 	watchDone := make(chan error, 2)
 	pods, err := g.followPods(ctx, watchDone)
@@ -169,6 +154,7 @@ func (g *gate) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	g.inherit(others)
 	ticks := time.NewTicker(pollInterval)
 	defer ticks.Stop()
 	for due := true; ; {

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -133,7 +134,7 @@ func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 // The run method runs a gate with the given connections until ctx is canceled.
 func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.ClientConnInterface) {
 	settings := w.settings
-	settings.name, settings.tenant = "prod", lease.DefaultTenant
+	settings.name, settings.tenant = cmp.Or(settings.name, "prod"), cmp.Or(settings.tenant, lease.DefaultTenant)
 	c := newController(settings, &kubernetes{http: &http.Client{Transport: kube}, server: w.URL}, pb.NewQueueClient(cluster),
 		func(context.Context) error { return nil }, // the cluster has no authentication
 		slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))

@@ -2,8 +2,10 @@ package gate
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // admitKey is the annotation that says whether a Job is admitted as a whole. Without it, a parallel Job is admitted as
@@ -24,8 +26,9 @@ type job struct {
 		Template    pod
 	}
 	Status struct {
-		Succeeded  int
-		Conditions []jobCondition
+		Succeeded     int
+		FailedIndexes string // the indexes that Kubernetes does not retry, such as "1,3-5"
+		Conditions    []jobCondition
 	}
 }
 
@@ -60,7 +63,21 @@ func (j *job) size() int {
 	if j.Spec.Completions == nil { // a work queue does not replace the pods that have succeeded
 		return max(0, j.Spec.Parallelism-j.Status.Succeeded)
 	}
-	return max(0, min(j.Spec.Parallelism, *j.Spec.Completions-j.Status.Succeeded))
+	return max(0, min(j.Spec.Parallelism, *j.Spec.Completions-j.Status.Succeeded-countIndexes(j.Status.FailedIndexes)))
+}
+
+// countIndexes returns how many indexes a list such as "1,3-5" has.
+func countIndexes(list string) (count int) {
+	for interval := range strings.SplitSeq(list, ",") {
+		var first, last int
+		switch fields, _ := fmt.Sscanf(interval, "%d-%d", &first, &last); fields {
+		case 1:
+			count++
+		case 2:
+			count += last - first + 1
+		}
+	}
+	return count
 }
 
 // The template method returns the Job's pod template, completed with the namespace and annotations of the Job.

@@ -77,6 +77,25 @@ func TestAJobBooksAndReturnsTheEditionsThatItNames(t *testing.T) {
 	})
 }
 
+func TestAJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.License("mesh", 6)
+		w.CreateJob("a", 6, "mesh", `{"spec": {"backoffLimitPerIndex": 0}}`)
+		w.CreatePodsOf("a", "0", "1", "2", "3", "4", "5")
+		w.start(immortal)
+		w.want("a-0 a-1 a-2 a-3 a-4 a-5", 1, 0)
+		for _, name := range []string{"a-1", "a-3", "a-4", "a-5"} {
+			w.Finish(name, "Failed")
+		}
+		w.Finish("a-2", "Succeeded")
+		w.PatchJob("a", `{"status": {"succeeded": 1, "failedIndexes": "1,3-5"}}`)
+		w.want("a-0", 1, 0)
+		if got := w.bookings()[0].Lines[0].Count; got != 1 {
+			t.Errorf("%d seats are booked for one pod", got)
+		}
+	})
+}
+
 func TestASuspendedJobIsResumedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.Create("first", "cad")

@@ -73,6 +73,7 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 			more = true // the seats may have gone to a waiting workload
 		}
 		delete(g.progress, id)
+		delete(g.inherited, id)
 	}
 	if more {
 		return true, nil
@@ -103,6 +104,9 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 // The advance method takes the next step for one workload.
 func (p *pass) advance(ctx context.Context, w *workload) error {
 	b := p.seats.bookings[w.id]
+	if p.refOf(w.id).tenant != p.tenant && (b == nil || len(w.admitted) == 0) {
+		return p.leaveFormerTenant(ctx, w)
+	}
 	if w.evicted && len(w.admitted) == 0 { // replacement pods join the end of the queue
 		w.evicted, w.nextRequest = false, time.Time{}
 		return p.yield(ctx, w, "its pods were evicted")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -59,10 +58,6 @@ func (g *gate) progressOf(id string) *progress {
 	return g.progress[id]
 }
 
-func (g *gate) podID(p *pod) string {
-	return g.prefix(podPrefix, p.Metadata.Namespace) + p.Metadata.UID
-}
-
 func (w *workload) awaitsResume() bool { return w.job != nil && w.job.awaitsResume() }
 
 // wantsSeats reports whether the workload could use its seats now.
@@ -108,7 +103,7 @@ func (g *gate) blockers(p *pod) (names []string) {
 
 func (g *gate) add(w *workload, p *watchedPod) {
 	switch {
-	case len(g.blockers(p.pod)) > 0 && (p.gated() || p.Metadata.Annotations[bookingKey] != w.id):
+	case len(g.blockers(p.pod)) > 0 && (p.gated() || p.Metadata.Annotations[bookingKey] != g.refOf(w.id).id):
 		w.blocked = append(w.blocked, p)
 	case p.gated():
 		w.ready = append(w.ready, p)
@@ -130,10 +125,7 @@ func (g *gate) workloads(ctx context.Context, seats *seatState) map[string]*work
 	// undecided holds the gated pods of each Job. separate counts its pods that have their own booking or queue entry.
 	undecided, separate := map[string][]*watchedPod{}, map[string]int{}
 	for _, p := range slices.SortedFunc(maps.Values(g.pods), func(a, b *watchedPod) int { return compareAge(&a.Metadata, &b.Metadata) }) {
-		id, owner := g.podID(p.pod), p.jobUID()
-		if shared := p.Metadata.Annotations[bookingKey]; !p.gated() && strings.HasPrefix(shared, g.prefix(jobPrefix, p.Metadata.Namespace)) {
-			id = shared
-		}
+		id, owner := cmp.Or(g.sharedID(p.pod), g.podID(p.pod)), p.jobUID()
 		j, known := g.jobs[owner]
 		free := p.gated() && !seats.has(id)
 		switch {
@@ -174,7 +166,7 @@ func (g *gate) workloads(ctx context.Context, seats *seatState) map[string]*work
 
 // groupJob adds a Job's gated pods to the Job's workload, and returns those that must be booked separately.
 func (g *gate) groupJob(ctx context.Context, all map[string]*workload, j *job, gated []*watchedPod, separate int, seats *seatState) (rest []*watchedPod) {
-	id := g.prefix(jobPrefix, j.Metadata.Namespace) + j.Metadata.UID
+	id := g.jobID(j)
 	w := all[id]
 	switch {
 	case j.size() == 0:

@@ -130,6 +130,7 @@ var tenantArgs = map[string]string{
 	"price list": "", "price remove": "cad", "price set": "cad 1", "usage renewal": "",
 	"usage imports list": "", "usage imports remove": "1",
 	"price products": "", "price remove-product": "cad", "price import": "CSV",
+	"gate orphans":     "--name farm --server http://kubernetes.invalid",
 	"scheduler prolog": "custom j ann cad --features cad", "scheduler epilog": "custom j", "scheduler extend": "custom", "scheduler free": "custom cad",
 }
 

@@ -90,7 +90,7 @@ checks them out.`,
 			if err != nil {
 				return cli.APIError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+			return a.Print(answer, func(t *cli.Table) { DrawBookings(t, []*pb.Booking{answer.Booking}) })
 		},
 	}
 	cmd.Flags().IntVarP(&count, "count", "n", 1, countHelp)
@@ -166,7 +166,7 @@ func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, sp
 	if err != nil {
 		return signals.orElse(cli.APIError(err))
 	}
-	return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+	return a.Print(answer, func(t *cli.Table) { DrawBookings(t, []*pb.Booking{answer.Booking}) })
 }
 
 // DialForBooking returns a connection whose request timeout allows HoldBooking to wait for the given time.
@@ -214,7 +214,8 @@ func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingH
 	return answer, err
 }
 
-func drawBookings(t *cli.Table, list []*pb.Booking) {
+// DrawBookings fills a table with one row for each booked feature.
+func DrawBookings(t *cli.Table, list []*pb.Booking) {
 	labeled := slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label != "" })
 	row := func(label string, cells ...any) {
 		if labeled {
@@ -262,7 +263,7 @@ func bookingListCommand(a *cli.App) *cobra.Command {
 					if len(answer.Bookings) == 0 {
 						a.WarnOfUnknownName(cmd.Context(), c, "")
 					}
-					return a.Print(answer, func(t *cli.Table) { drawBookings(t, answer.Bookings) })
+					return a.Print(answer, func(t *cli.Table) { DrawBookings(t, answer.Bookings) })
 				}
 			}
 		},
@@ -292,7 +293,7 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+			return a.Print(answer, func(t *cli.Table) { DrawBookings(t, []*pb.Booking{answer.Booking}) })
 		},
 	}
 	cmd.Flags().BoolVar(&takeBack, "take-back", false, "also revoke the leases on the booked seats; use this after the job has exited, to clean up after killed programs")
