@@ -126,7 +126,7 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	variable := regexp.MustCompile(`\bSEATKEEPER_[A-Z_]*[A-Z]\b`)
-	for _, dir := range []string{"../..", "../../../../rpc/client", "../../../../deploy"} {
+	for _, dir := range []string{"../..", "../../../../rpc/client", "../../../../deploy", "../../../../sdk/c/include"} {
 		err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 			if err == nil && d.Name() == "testdata" {
 				return fs.SkipDir
