@@ -41,7 +41,7 @@ WEB_TOOLS := tools/web/node_modules
 # The messages in this file are on the hot path, so they get generated encoders (vtprotobuf).
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto
 OPENAPI := rpc/gateway/openapi.json
-API_REFERENCE := docs/api-reference.md
+API_REFERENCE := docs/reference/api-reference.md
 OPENAPI_TOOLS := $(CURDIR)/$(TOOLS)/openapi
 GO_FILES = $(shell git ls-files -co --exclude-standard -- '*.go')
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
@@ -144,10 +144,10 @@ peers-build:
 	@cd jepsen/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
-bench: build peers-build ## benchmark against etcd and Redis and write docs/benchmarks.md; SECTIONS=fleet,throughput and ROUNDS=2 for less, QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
+bench: build peers-build ## benchmark against etcd and Redis and write docs/reference/benchmarks.md; SECTIONS=fleet,throughput and ROUNDS=2 for less, QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
 	@$(if $(findstring throughput,$(or $(SECTIONS),throughput)),command -v redis-server >/dev/null,true) || { echo 'redis-server is missing; install it with apt-get install redis-server' >&2; exit 1; }
 	@bin/peers compare $(if $(RESUME),-resume) $(if $(SECTIONS),-sections $(SECTIONS)) $(if $(ROUNDS),-rounds $(ROUNDS)) -seatkeeper bin/seatkeeper \
-	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
+	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/reference/benchmarks.md -plots docs/bench)
 
 .PHONY: bench-limits
 bench-limits: ## measure how long operations hold the state machine's lock at the limits, under a 1 GiB memory cap (Linux)

@@ -99,7 +99,7 @@ func (n *Node) disputed() dispute {
 
 func (d dispute) alarms() (out []string) {
 	for _, id := range d.members {
-		out = append(out, fmt.Sprintf("node %s: its replicated state differs from this node's; the node that disagrees with the quorum exits and must be rebuilt (see docs/troubleshooting.md)", id))
+		out = append(out, fmt.Sprintf("node %s: its replicated state differs from this node's; the node that disagrees with the quorum exits and must be rebuilt (see docs/operate/troubleshooting.md)", id))
 	}
 	if d.undecided {
 		out = append(out, "the cluster is unavailable because its nodes have different replicated states and no quorum agrees on one; start the nodes that are down")
@@ -138,7 +138,7 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		// Exit only after two comparisons in a row have failed, so that the other nodes have time to see the divergence
 		// and raise an alarm.
 		if quorumDisagrees && v.quorumDisagrees() {
-			n.invalidateAndExit(fmt.Sprintf("this node's replicated state has diverged: %d of %d voters agree on a different state at log entry %d (if other nodes were reverted to VM snapshots, this node has the changes that they lost; see docs/disaster-recovery.md)",
+			n.invalidateAndExit(fmt.Sprintf("this node's replicated state has diverged: %d of %d voters agree on a different state at log entry %d (if other nodes were reverted to VM snapshots, this node has the changes that they lost; see docs/operate/disaster-recovery.md)",
 				v.against, v.voters, upTo))
 			return
 		}

@@ -270,7 +270,7 @@ func (n *Node) checkClusterOfBackup(id string, o RestoreOptions) error {
 	case fsm.IsRehearsal(id):
 		return errors.New("a rehearsal made the backup; restore a backup of the real cluster")
 	case !o.TakeClusterID:
-		return fmt.Errorf("it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md", id, own)
+		return fmt.Errorf("it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/operate/disaster-recovery.md", id, own)
 	}
 	return nil
 }

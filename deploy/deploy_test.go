@@ -15,11 +15,11 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// documented are the metrics of docs/metrics.md, which a test of the program compares with
+// documented are the metrics of docs/reference/metrics.md, which a test of the program compares with
 // what a cluster exposes.
 func documented(t *testing.T) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func documented(t *testing.T) map[string]string {
 		kinds[m[1]] = m[2]
 	}
 	if len(kinds) < 30 {
-		t.Fatalf("docs/metrics.md lists %d metrics", len(kinds))
+		t.Fatalf("docs/reference/metrics.md lists %d metrics", len(kinds))
 	}
 	return kinds
 }
@@ -79,7 +79,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 		}
 		tried = append(tried, text...)
 	}
-	page, err := os.ReadFile("../docs/monitoring.md")
+	page, err := os.ReadFile("../docs/operate/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 		for _, r := range g.Rules {
 			n++
 			if names := unknown(kinds, r.Expr); names != nil {
-				t.Errorf("%s names %v, which docs/metrics.md does not", r.Alert, names)
+				t.Errorf("%s names %v, which docs/reference/metrics.md does not", r.Alert, names)
 			}
 			if r.Annotations["summary"] == "" || r.Annotations["action"] == "" || r.Labels["severity"] == "" {
 				t.Errorf("%s lacks a summary, an action or a severity", r.Alert)
@@ -98,7 +98,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 				t.Errorf("no case of the rules' tests makes %s fire", r.Alert)
 			}
 			if !bytes.Contains(page, []byte("**"+r.Alert+"**")) {
-				t.Errorf("docs/monitoring.md does not say what to do about %s", r.Alert)
+				t.Errorf("docs/operate/monitoring.md does not say what to do about %s", r.Alert)
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 
 // The rules know the nodes by the name of their job, so the documents must give them that.
 func TestDocumentedScrapeHasTheJobThatTheRulesAskFor(t *testing.T) {
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestDocumentedScrapeHasTheJobThatTheRulesAskFor(t *testing.T) {
 		}
 		for _, m := range regexp.MustCompile(`job=\\?"([^"\\]+)`).FindAllStringSubmatch(string(text), -1) {
 			if m[1] != scrape.Configs[0].Job && m[1] != "$job" {
-				t.Errorf("%s asks for job %q, docs/metrics.md makes %q", file, m[1], scrape.Configs[0].Job)
+				t.Errorf("%s asks for job %q, docs/reference/metrics.md makes %q", file, m[1], scrape.Configs[0].Job)
 			}
 		}
 	}
@@ -186,13 +186,13 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 		for _, x := range p.Targets {
 			graphs++
 			if names := unknown(kinds, x.Expr); names != nil {
-				t.Errorf("panel %q names %v, which docs/metrics.md does not", p.Title, names)
+				t.Errorf("panel %q names %v, which docs/reference/metrics.md does not", p.Title, names)
 			}
 		}
 	}
 	for _, v := range board.Templating.List {
 		if names := unknown(kinds, v.Query); names != nil {
-			t.Errorf("a variable names %v, which docs/metrics.md does not", names)
+			t.Errorf("a variable names %v, which docs/reference/metrics.md does not", names)
 		}
 	}
 	if graphs < 20 {
@@ -247,8 +247,8 @@ func TestPackageHasTheAgentsFiles(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if _, err := os.Stat(stageManual(t, "../docs") + "/agent.md"); err != nil || !strings.Contains(string(text), "bin/packages/manual/*.md") {
-		t.Errorf("nfpm.yaml does not pack docs/agent.md (%v)", err)
+	if _, err := os.Stat(stageManual(t, "../docs") + "/integrate/agent.md"); err != nil || !strings.Contains(string(text), "bin/packages/manual,") {
+		t.Errorf("nfpm.yaml does not pack docs/integrate/agent.md (%v)", err)
 	}
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Implements make test-runbook. Installs the package with dpkg on four clean Debian roots, and
-# runs the procedures of docs/membership.md, docs/disaster-recovery.md and docs/upgrades.md on
+# runs the procedures of docs/operate/membership.md, docs/operate/disaster-recovery.md and docs/operate/upgrades.md on
 # them. Without root, the script only unpacks the package.
 set -euo pipefail
 deb=$PWD/$1

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 // manualDir is where the packages install the manual.
@@ -89,11 +90,16 @@ func TestStagingTurnsOnlyLinksToTheSourceTreeIntoText(t *testing.T) {
 		"[`lease/proof`](../lease/proof), [sdk/c](../sdk/c)\n":            "`lease/proof` (in the source tree), `sdk/c` (in the source tree)\n",
 	} {
 		source := t.TempDir()
-		if err := os.WriteFile(filepath.Join(source, "page.md"), []byte(page), 0o600); err != nil {
+		nested := strings.ReplaceAll(page, "(../", "(../../")
+		files := fstest.MapFS{"index.md": {Data: []byte(page)}, "guides/page.md": {Data: []byte(nested)}}
+		if err := os.CopyFS(source, files); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := os.ReadFile(filepath.Join(stageManual(t, source), "page.md")); err != nil || string(got) != want {
-			t.Errorf("%q was staged as %q (%v), want %q", page, got, err, want)
+		staged := stageManual(t, source)
+		for name := range files {
+			if got, err := os.ReadFile(filepath.Join(staged, name)); err != nil || string(got) != want {
+				t.Errorf("%q was staged in %s as %q (%v), want %q", page, name, got, err, want)
+			}
 		}
 	}
 }

@@ -54,7 +54,6 @@ contents:
     file_info: {mode: 0750}
   - {dst: /usr/lib/seatkeeper, type: dir}
   - {dst: /usr/lib/seatkeeper/bin, type: dir}
-  - {dst: /usr/share/doc/seatkeeper, type: dir}
   - {dst: /usr/share/doc/seatkeeper/examples, type: dir}
   # Put this directory first in PATH for scripts that call FlexNet's tools.
   - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmutil, type: symlink}
@@ -88,14 +87,7 @@ contents:
   - {src: deploy/grafana/seatkeeper.json, dst: /usr/share/doc/seatkeeper/grafana.json, file_info: {mode: 0644}}
   - {src: bin/third-party.txt, dst: /usr/share/doc/seatkeeper/copyright, file_info: {mode: 0644}}
   # The whole manual, as deploy/stage-manual.sh prepares it.
-  - {src: bin/packages/manual/*.md, dst: /usr/share/doc/seatkeeper/, file_info: {mode: 0644}}
-  - {dst: /usr/share/doc/seatkeeper/images, type: dir}
-  - {src: bin/packages/manual/images/*, dst: /usr/share/doc/seatkeeper/images/, file_info: {mode: 0644}}
-  - {dst: /usr/share/doc/seatkeeper/bench, type: dir}
-  - {src: bin/packages/manual/bench/*, dst: /usr/share/doc/seatkeeper/bench/, file_info: {mode: 0644}}
-  # Earlier releases installed these two pages, and their alert rules refer to RUNBOOK.md.
-  - {src: troubleshooting.md, dst: /usr/share/doc/seatkeeper/RUNBOOK.md, type: symlink}
-  - {src: monitoring.md, dst: /usr/share/doc/seatkeeper/alarms.md, type: symlink}
+  - {src: bin/packages/manual, dst: /usr/share/doc/seatkeeper, type: tree}
   - {src: deploy/examples/client.sh, dst: /usr/share/doc/seatkeeper/examples/client.sh, file_info: {mode: 0755}}
   - {src: deploy/examples/sidecar.yaml, dst: /usr/share/doc/seatkeeper/examples/sidecar.yaml, file_info: {mode: 0644}}
   - {dst: /usr/share/doc/seatkeeper/examples/load-balancers, type: dir}

@@ -157,16 +157,13 @@ var inPackages = map[string]string{
 	"usr/lib/systemd/system/seatkeeper.service": "0644", "usr/lib/systemd/system/seatkeeper-agent.service": "0644",
 	"usr/lib/systemd/user/seatkeeper-agent.service": "0644", "usr/lib/sysusers.d/seatkeeper.conf": "0644", "usr/lib/systemd/system/seatkeeper-mirror@.service": "0644",
 	"usr/share/bash-completion/completions/seatkeeper": "0644", "usr/share/fish/vendor_completions.d/seatkeeper.fish": "0644",
-	"usr/share/doc/seatkeeper/RUNBOOK.md": "", "usr/share/doc/seatkeeper/alarms.md": "", "usr/share/doc/seatkeeper/copyright": "0644",
+	"usr/share/doc/seatkeeper/copyright": "0644",
 	"usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
 	"usr/share/doc/seatkeeper/examples/client.sh": "0755", "usr/share/doc/seatkeeper/examples/sidecar.yaml": "0644",
 	"usr/share/seatkeeper/jobs.sh":                      "0644",
 	"usr/lib/systemd/system/seatkeeper-extend@.service": "0644", "usr/lib/systemd/system/seatkeeper-extend@.timer": "0644",
 	"usr/lib/systemd/system/seatkeeper-slurm-sync.service": "0644", "usr/lib/systemd/system/seatkeeper-slurm-sync.timer": "0644",
 }
-
-// renamedPages are the symbolic links that keep the paths of pages from earlier releases working.
-var renamedPages = map[string]string{manualDir + "/RUNBOOK.md": "troubleshooting.md", manualDir + "/alarms.md": "monitoring.md"}
 
 // Each package of each machine: these files, this owner, these modes, one date, and a manual
 // page for every command.
@@ -193,7 +190,7 @@ func TestPackagesHoldTheseFilesAndNoOthers(t *testing.T) {
 			for _, page := range pages {
 				want["usr/share/man/man1/"+page+".gz"] = "0644"
 			}
-			for _, name := range filesIn(t, "../docs") {
+			for _, name := range filesIn(t, stageManual(t, "../docs")) {
 				want[manualDir+"/"+name] = "0644"
 			}
 			for _, name := range filesIn(t, "load-balancers") {
@@ -216,7 +213,7 @@ func holds(t *testing.T, files map[string]packaged, want map[string]string) {
 	date := files["usr/bin/seatkeeper"].date
 	for name, mode := range want {
 		got, ok := files[name]
-		link := renamedPages[name]
+		link := ""
 		if strings.Contains(name, "seatkeeper/bin/lm") {
 			link = "/usr/bin/seatkeeper"
 		}

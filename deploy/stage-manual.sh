@@ -4,14 +4,26 @@
 # installed, so they become plain text that names the file in the source tree.
 set -eu
 
+rm -rf "$2"
 mkdir -p "$2"
 cp -R "$1/." "$2"
-for page in "$1"/*.md; do
+rm -f "$2"/*.go
+for page in "$1"/*.md "$1"/*/*.md; do
+  name=${page#"$1"/}
+  case $name in
+    */*) outside='\.\./\.\./' ;;
+    *) outside='\.\./' ;;
+  esac
   # The loop reads the whole page first, because a link's text can span lines. The first substitution
   # handles links whose text is the path itself, so that the path is not repeated.
   # shellcheck disable=SC2016 # the backticks are Markdown
   sed -e ':read' -e '$!N' -e '$!b read' \
-    -e 's|\[`\{0,1\}\([^][`]*\)`\{0,1\}\](\.\./\1)|`\1` (in the source tree)|g' \
-    -e 's|\[\([^][]*\)\](\.\./\([^)#]*\)[^)]*)|\1 (`\2` in the source tree)|g' \
-    "$page" >"$2/${page##*/}"
+    -e 's|\[`\{0,1\}\([^][`]*\)`\{0,1\}\]('"$outside"'\1)|`\1` (in the source tree)|g' \
+    -e 's|\[\([^][]*\)\]('"$outside"'\([^)#]*\)[^)]*)|\1 (`\2` in the source tree)|g' \
+    "$page" >"$2/$name"
 done
+
+# Alert rules that sites have copied from earlier packages refer to these two files.
+echo 'See [Troubleshooting](operate/troubleshooting.md).' >"$2/RUNBOOK.md"
+echo 'See [Monitoring](operate/monitoring.md).' >"$2/alarms.md"
+chmod -R u=rwX,go=rX "$2"

@@ -65,7 +65,7 @@ func TestAPIPageHasEveryGRPCOnlyCallWithItsRoles(t *testing.T) {
 			want[fmt.Sprintf("%s.%s", m.Parent().Name(), m.Name())] = onPage(auth.Rules[fullName(m)])
 		}
 	}
-	comparePage(t, "docs/api.md", "([A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
+	comparePage(t, "docs/reference/api.md", "([A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
 }
 
 func TestAPIPageHasEveryRole(t *testing.T) {
@@ -76,7 +76,7 @@ func TestAPIPageHasEveryRole(t *testing.T) {
 		}
 		want[role.String()] = ""
 	}
-	comparePage(t, "docs/authentication.md", "([a-z]+)` \\| [^|]+ \\| [^|]+ \\|$", want)
+	comparePage(t, "docs/deploy/authentication.md", "([a-z]+)` \\| [^|]+ \\| [^|]+ \\|$", want)
 }
 
 func TestAPIPageHasEveryReason(t *testing.T) {
@@ -88,5 +88,5 @@ func TestAPIPageHasEveryReason(t *testing.T) {
 		}
 		want[string(reason)] = fmt.Sprintf("%d %s %s", look.HTTP, apierror.CodeName(look.Code), flexNet)
 	}
-	comparePage(t, "docs/errors.md", "([a-z_]+)` \\| (\\d+) \\| `([A-Z_]+)` \\| (\\S+) \\| [^|]+ \\| [^|]+ \\|$", want)
+	comparePage(t, "docs/reference/errors.md", "([a-z_]+)` \\| (\\d+) \\| `([A-Z_]+)` \\| (\\S+) \\| [^|]+ \\| [^|]+ \\|$", want)
 }

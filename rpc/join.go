@@ -34,7 +34,7 @@ type Enrollment interface {
 var errNoTLS = errors.New("TLS is disabled")
 
 func (s *Server) cannotEnroll(cause error) error {
-	return apierror.Invalid(fmt.Sprintf("join tokens need the CA's key on every node, but on %s, %v: set up new nodes by hand, or switch to automatic certificates (see docs/tls.md)",
+	return apierror.Invalid(fmt.Sprintf("join tokens need the CA's key on every node, but on %s, %v: set up new nodes by hand, or switch to automatic certificates (see docs/deploy/tls.md)",
 		s.cfg.Node.ID(), cause))
 }
 

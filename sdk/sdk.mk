@@ -1,4 +1,4 @@
-# Builds libseatkeeper and the language packages that wrap it (see docs/sdks.md). The Makefile includes this file.
+# Builds libseatkeeper and the language packages that wrap it (see docs/integrate/sdks.md). The Makefile includes this file.
 
 CLIENTS := bin/clients
 # Packages are built from copies in this directory, so that version numbers and libraries stay out of the source tree.

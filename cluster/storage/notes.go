@@ -112,7 +112,7 @@ func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 		found = max(found, v)
 	}
 	if found > understands {
-		return 0, fmt.Errorf("data directory %s uses log version %d, but this build supports only up to %d: install the version that last ran here, or a later one; to downgrade, restore a backup from before the upgrade (see docs/upgrades.md)",
+		return 0, fmt.Errorf("data directory %s uses log version %d, but this build supports only up to %d: install the version that last ran here, or a later one; to downgrade, restore a backup from before the upgrade (see docs/operate/upgrades.md)",
 			d.path, found, understands)
 	}
 	return max(marked, fsm.FirstVersion), nil

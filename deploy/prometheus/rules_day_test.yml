@@ -19,14 +19,14 @@ tests:
         alertname: SeatkeeperCertificateEndsSoon
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, use: node}
-            exp_annotations: {summary: "A certificate of n1 (node) expires in less than 14 days", action: "Install a new certificate and reload the node. Clients are not interrupted. See docs/tls.md#rotate-certificates"}
+            exp_annotations: {summary: "A certificate of n1 (node) expires in less than 14 days", action: "Install a new certificate and reload the node. Clients are not interrupted. See docs/deploy/tls.md#rotate-certificates"}
       - eval_time: 25h
         alertname: SeatkeeperUpgradeUnfinished
         exp_alerts:
           - exp_labels: {severity: info}
-            exp_annotations: {summary: "The nodes have supported different log versions for a day", action: "Run seatkeeper operator upgrade to see which node to upgrade next. See docs/upgrades.md#upgrade-a-cluster"}
+            exp_annotations: {summary: "The nodes have supported different log versions for a day", action: "Run seatkeeper operator upgrade to see which node to upgrade next. See docs/operate/upgrades.md#upgrade-a-cluster"}
       - eval_time: 25h
         alertname: SeatkeeperBackupOld
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The newest backup is more than a day old", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/disaster-recovery.md#back-up-the-cluster"}
+            exp_annotations: {summary: "The newest backup is more than a day old", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/disaster-recovery.md#back-up-the-cluster"}

@@ -56,17 +56,17 @@ tests:
         alertname: SeatkeeperNodeDown
         exp_alerts:
           - exp_labels: {severity: warning, job: seatkeeper, instance: n3}
-            exp_annotations: {summary: "n3 is unreachable", action: "Check the node's log. The cluster keeps serving while a quorum is running. See docs/membership.md#a-node-is-down"}
+            exp_annotations: {summary: "n3 is unreachable", action: "Check the node's log. The cluster keeps serving while a quorum is running. See docs/operate/membership.md#a-node-is-down"}
       - eval_time: 3m
         alertname: SeatkeeperQuorumAtRisk
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "The cluster will stop if one more voter fails", action: "Run seatkeeper operator autopilot state to find the failed node, and start or replace it now. See docs/membership.md#a-node-is-down"}
+            exp_annotations: {summary: "The cluster will stop if one more voter fails", action: "Run seatkeeper operator autopilot state to find the failed node, and start or replace it now. See docs/operate/membership.md#a-node-is-down"}
       - eval_time: 7m
         alertname: SeatkeeperMemberUnhealthy
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The leader reports an unhealthy member", action: "Run seatkeeper operator autopilot state to see which member is unreachable or lagging, and since when. See docs/membership.md#a-node-is-down"}
+            exp_annotations: {summary: "The leader reports an unhealthy member", action: "Run seatkeeper operator autopilot state to see which member is unreachable or lagging, and since when. See docs/operate/membership.md#a-node-is-down"}
   - name: one of five nodes is down, and the quorum is not at risk
     interval: 15s
     input_series:
@@ -96,7 +96,7 @@ tests:
         alertname: SeatkeeperNoLeader
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "The cluster has no leader, so all checkouts fail", action: "Run seatkeeper status to see which nodes are reachable. A quorum of the nodes must reach each other on the Raft port. See docs/troubleshooting.md#no-leader"}
+            exp_annotations: {summary: "The cluster has no leader, so all checkouts fail", action: "Run seatkeeper status to see which nodes are reachable. A quorum of the nodes must reach each other on the Raft port. See docs/operate/troubleshooting.md#no-leader"}
   - name: the leader changes frequently
     interval: 1m
     input_series:
@@ -106,7 +106,7 @@ tests:
         alertname: SeatkeeperLeaderChanges
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The leader changed more than three times in ten minutes", action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/monitoring.md#alerts"}
+            exp_annotations: {summary: "The leader changed more than three times in ten minutes", action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/operate/monitoring.md#alerts"}
   - name: commits are slow, and the leader was unable to commit for a while
     interval: 1m
     input_series:
@@ -119,12 +119,12 @@ tests:
         alertname: SeatkeeperCommitSlow
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "More than 1% of log entries take longer than 0.25 s to commit", action: "Check the nodes' disks, because every commit waits for an fsync on a quorum of the nodes. See docs/troubleshooting.md#a-disk-is-full-slow-or-failing"}
+            exp_annotations: {summary: "More than 1% of log entries take longer than 0.25 s to commit", action: "Check the nodes' disks, because every commit waits for an fsync on a quorum of the nodes. See docs/operate/troubleshooting.md#a-disk-is-full-slow-or-failing"}
       - eval_time: 15m
         alertname: SeatkeeperTimeLost
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The current leader was unable to commit for more than ten seconds in total", action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/monitoring.md#alerts"}
+            exp_annotations: {summary: "The current leader was unable to commit for more than ten seconds in total", action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/operate/monitoring.md#alerts"}
   - name: a node's state has diverged, and the node has exited
     interval: 15s
     input_series:
@@ -136,7 +136,7 @@ tests:
         alertname: SeatkeeperLedgersDiffer
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "A node's replicated state differs from that of the other nodes", action: "Run seatkeeper status to identify the node, and rebuild it. See docs/troubleshooting.md#the-state-of-a-node-has-diverged"}
+            exp_annotations: {summary: "A node's replicated state differs from that of the other nodes", action: "Run seatkeeper status to identify the node, and rebuild it. See docs/operate/troubleshooting.md#the-state-of-a-node-has-diverged"}
   - name: a lagging node, a nearly full disk, an active alarm, a failed backup and a server bug
     interval: 1m
     input_series:
@@ -151,27 +151,27 @@ tests:
         alertname: SeatkeeperNodeBehind
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "A node is more than 10,000 log entries behind", action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/monitoring.md#alerts"}
+            exp_annotations: {summary: "A node is more than 10,000 log entries behind", action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/operate/monitoring.md#alerts"}
       - eval_time: 8m
         alertname: SeatkeeperDiskLow
         exp_alerts:
           - exp_labels: {severity: critical, instance: n2}
-            exp_annotations: {summary: "The data disk of n2 is nearly full", action: "Free some space. If the disks of all nodes are nearly full, new checkouts are refused. See docs/troubleshooting.md#a-disk-is-full-slow-or-failing"}
+            exp_annotations: {summary: "The data disk of n2 is nearly full", action: "Free some space. If the disks of all nodes are nearly full, new checkouts are refused. See docs/operate/troubleshooting.md#a-disk-is-full-slow-or-failing"}
       - eval_time: 8m
         alertname: SeatkeeperAlarm
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/monitoring.md#alarms"}
+            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/operate/monitoring.md#alarms"}
       - eval_time: 8m
         alertname: SeatkeeperBackupFails
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 cannot write its backups", action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/disaster-recovery.md#back-up-the-cluster"}
+            exp_annotations: {summary: "n1 cannot write its backups", action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/disaster-recovery.md#back-up-the-cluster"}
       - eval_time: 8m
         alertname: SeatkeeperBug
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "A request triggered a bug in the server on n1", action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/monitoring.md#alerts"}
+            exp_annotations: {summary: "A request triggered a bug in the server on n1", action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/operate/monitoring.md#alerts"}
   - name: a pool is full, is overused, has a wait queue and expires soon
     interval: 1m
     input_series:
@@ -187,27 +187,27 @@ tests:
         alertname: SeatkeeperPoolFull
         exp_alerts:
           - exp_labels: {severity: info, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "cad 1 (t) has had no free seat for 15 minutes", action: "Run seatkeeper leases --feature cad to see who holds the seats. See docs/troubleshooting.md#all-seats-are-in-use"}
+            exp_annotations: {summary: "cad 1 (t) has had no free seat for 15 minutes", action: "Run seatkeeper leases --feature cad to see who holds the seats. See docs/operate/troubleshooting.md#all-seats-are-in-use"}
       - eval_time: 40m
         alertname: SeatkeeperPoolOverused
         exp_alerts:
           - exp_labels: {severity: warning, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "cad 1 (t) has more seats in use than are currently licensed", action: "Check whether a license shrank or expired, or whether overdraft seats are in use. Wait for seats to be released, or apply a new license. See docs/troubleshooting.md#a-license-must-be-replaced"}
+            exp_annotations: {summary: "cad 1 (t) has more seats in use than are currently licensed", action: "Check whether a license shrank or expired, or whether overdraft seats are in use. Wait for seats to be released, or apply a new license. See docs/operate/troubleshooting.md#a-license-must-be-replaced"}
       - eval_time: 40m
         alertname: SeatkeeperRequestsWait
         exp_alerts:
           - exp_labels: {severity: info, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "The wait queue for cad (t) has not been empty for 30 minutes", action: "Run seatkeeper queue to list the waiting requests. Consider more seats, a cap per user or a shorter linger time. See docs/troubleshooting.md#all-seats-are-in-use"}
+            exp_annotations: {summary: "The wait queue for cad (t) has not been empty for 30 minutes", action: "Run seatkeeper queue to list the waiting requests. Consider more seats, a cap per user or a shorter linger time. See docs/operate/troubleshooting.md#all-seats-are-in-use"}
       - eval_time: 40m
         alertname: SeatkeeperLicenceEndsSoon
         exp_alerts:
           - exp_labels: {severity: warning, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "5 seats of cad 1 (t) expire in less than 14 days", action: "Ask the vendor for a new license file, and install it with seatkeeper license apply. No restart is needed. See docs/troubleshooting.md#a-license-must-be-replaced"}
+            exp_annotations: {summary: "5 seats of cad 1 (t) expire in less than 14 days", action: "Ask the vendor for a new license file, and install it with seatkeeper license apply. No restart is needed. See docs/operate/troubleshooting.md#a-license-must-be-replaced"}
       - eval_time: 40m
         alertname: SeatkeeperOverloaded
         exp_alerts:
           - exp_labels: {severity: warning, class: ask, limit: tenant}
-            exp_annotations: {summary: "Requests of class ask are being refused because of overload (limit: tenant)", action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/troubleshooting.md#the-cluster-is-overloaded"}
+            exp_annotations: {summary: "Requests of class ask are being refused because of overload (limit: tenant)", action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"}
   - name: a healthy cluster neither hides nor shares the alerts of others
     interval: 1m
     input_series:
@@ -258,7 +258,7 @@ tests:
         alertname: SeatkeeperClustersMixed
         exp_alerts:
           - exp_labels: {severity: warning, job: seatkeeper, cluster: a}
-            exp_annotations: {summary: "Several clusters have the same labels, so they can hide each other's alerts", action: "Give the scrape targets of each cluster their own value of the cluster label. See docs/metrics.md#monitor-several-clusters"}
+            exp_annotations: {summary: "Several clusters have the same labels, so they can hide each other's alerts", action: "Give the scrape targets of each cluster their own value of the cluster label. See docs/reference/metrics.md#monitor-several-clusters"}
   - name: one gate loses a replica, one cannot read a namespace, and one disappears
     interval: 1m
     input_series:
@@ -274,14 +274,14 @@ tests:
         alertname: SeatkeeperGateDown
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
-            exp_annotations: {summary: "No Kubernetes gate is running, so pods that need seats cannot start", action: "Check the gate's pods and their log. See docs/kubernetes.md#monitor-the-gate"}
+            exp_annotations: {summary: "No Kubernetes gate is running, so pods that need seats cannot start", action: "Check the gate's pods and their log. See docs/integrate/kubernetes.md#monitor-the-gate"}
       - eval_time: 15m
         alertname: SeatkeeperGateFailing
         exp_alerts:
           - exp_labels: {severity: critical, cluster: b, scope: team2}
-            exp_annotations: {summary: "The Kubernetes gate cannot process the pods of namespace team2", action: "Read the cause in the gate's log or at /readyz. See docs/kubernetes.md#monitor-the-gate"}
+            exp_annotations: {summary: "The Kubernetes gate cannot process the pods of namespace team2", action: "Read the cause in the gate's log or at /readyz. See docs/integrate/kubernetes.md#monitor-the-gate"}
       - eval_time: 15m
         alertname: SeatkeeperGateUpdatesRefused
         exp_alerts:
           - exp_labels: {severity: warning, cluster: b, scope: cad, operation: patch}
-            exp_annotations: {summary: "Kubernetes refuses to let the gate patch pods or Jobs in namespace cad", action: "Read the cause in the gate's log, and check its Role and the admission policies. See docs/kubernetes.md#monitor-the-gate"}
+            exp_annotations: {summary: "Kubernetes refuses to let the gate patch pods or Jobs in namespace cad", action: "Read the cause in the gate's log, and check its Role and the admission policies. See docs/integrate/kubernetes.md#monitor-the-gate"}

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Creates the service accounts, and lets the server read its configuration directory. An upgrade does not
-# restart a running node, because the operator must restart the nodes one at a time (see upgrades.md).
+# restart a running node, because the operator must restart the nodes one at a time (see docs/operate/upgrades.md).
 set -e
 if command -v systemd-sysusers >/dev/null 2>&1; then
   systemd-sysusers /usr/lib/sysusers.d/seatkeeper.conf
@@ -16,5 +16,5 @@ fi
 if [ ! -e /etc/seatkeeper/seatkeeper.yaml ]; then
   echo "Seatkeeper is installed but not configured. To create a cluster, run: seatkeeper init"
   echo "To add this host to a cluster, run the join command that init printed on the first host."
-  echo "For details, see /usr/share/doc/seatkeeper/install.md."
+  echo "For details, see /usr/share/doc/seatkeeper/deploy/install.md."
 fi

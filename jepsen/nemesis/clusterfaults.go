@@ -229,7 +229,7 @@ func Named(names ...string) ([]Family, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("unknown fault %q; docs/testing.md lists the names", name)
+			return nil, fmt.Errorf("unknown fault %q; contributing/testing.md lists the names", name)
 		}
 	}
 	return list, nil

@@ -50,7 +50,7 @@ type comparison struct {
 func compare(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
 	seatkeeper := flags.String("seatkeeper", "bin/seatkeeper", "Seatkeeper binary to measure")
-	out := flags.String("out", "docs/benchmarks.md", "Markdown file to write")
+	out := flags.String("out", "docs/reference/benchmarks.md", "Markdown file to write")
 	plots := flags.String("plots", "docs/bench", "directory for the plots, which the page links to with a relative path")
 	keep := flags.String("keep", "bin/bench.json", "JSON file in which to save the results of this run")
 	from := flags.String("from", "", "generate the sections from this file of saved results, without measuring")

@@ -8,6 +8,6 @@
 //
 //	peers run -system etcd|redis …        benchmark one system and print a report
 //	peers fleet …                         benchmark etcd with separate programs, as "seatkeeper bench fleet" does
-//	peers compare …                       benchmark all systems, write docs/benchmarks.md and the plots
+//	peers compare …                       benchmark all systems, write docs/reference/benchmarks.md and the plots
 //	peers builds BEFORE AFTER cycle …     alternate between two Seatkeeper builds and print the ratios
 package main

@@ -135,7 +135,7 @@ const notComparable = `
 - With more than 60 clients, the cycle and heartbeat benchmarks spread them over several Seatkeeper tenants, because a node limits the requests of each tenant.
 - All traffic uses the loopback interface, and the nodes share CPUs and a disk. Separate machines would give different rates and ratios.
 - Seatkeeper's nodes run with the same timer slack as in the packaged systemd service, and are slower without it. The
-  [RPC design notes](../rpc/DESIGN.md) explain why.
+  [RPC design notes](../../rpc/DESIGN.md) explain why.
 - Other license servers are not measured, because they are not available as packages.`
 
 const howToRun = `

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// docs/policy.md has a row for each section and each field of a rule. Its examples make one policy.
+// docs/administer/policy.md has a row for each section and each field of a rule. Its examples make one policy.
 func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../docs/policy.md")
+	text, err := os.ReadFile("../../docs/administer/policy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,12 +24,12 @@ func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
 		policy += row[1] + ": " + row[2] + "\n"
 	}
 	compareKeys(t, listed, reflect.TypeFor[policyFile]())
-	src, err := Read("docs/policy.md", []byte(policy))
+	src, err := Read("docs/administer/policy.md", []byte(policy))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if found := src.Policy.Faults(); len(found) > 0 {
-		t.Errorf("the examples of docs/policy.md: %v", found)
+		t.Errorf("the examples of docs/administer/policy.md: %v", found)
 	}
 
 	listed = map[string]bool{}
@@ -46,11 +46,11 @@ func compareKeys(t *testing.T, listed map[string]bool, of reflect.Type) {
 	for i := range of.NumField() {
 		key, _, _ := strings.Cut(of.Field(i).Tag.Get("yaml"), ",")
 		if !listed[key] {
-			t.Errorf("docs/policy.md does not list %s", key)
+			t.Errorf("docs/administer/policy.md does not list %s", key)
 		}
 		delete(listed, key)
 	}
 	for key := range listed {
-		t.Errorf("docs/policy.md lists %s, which no policy has", key)
+		t.Errorf("docs/administer/policy.md lists %s, which no policy has", key)
 	}
 }

@@ -12,7 +12,7 @@
 // license tokens or belongs to a suite, the same check applies to the pool of tokens or suite seats.
 //
 // The program has to trust the cluster to give each seat number to only one holder. The program must also trust the
-// cluster's list of the entitlements in each pool. See docs/security.md for the consequences. To detect cloned
+// cluster's list of the entitlements in each pool. See docs/reference/security.md for the consequences. To detect cloned
 // clusters, the program remembers the cluster's last known log position in a Mark.
 //
 // License dates are checked against the cluster's date. Expiry is also checked against the caller's clock, with a

@@ -2,7 +2,7 @@ package agent
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// metrics holds the agent's Prometheus metrics, which docs/metrics.md lists.
+// metrics holds the agent's Prometheus metrics, which docs/reference/metrics.md lists.
 type metrics struct {
 	requests *prometheus.CounterVec
 	refused  *prometheus.CounterVec

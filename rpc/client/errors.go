@@ -38,7 +38,7 @@ const (
 )
 
 // Sentinel errors for use with [errors.Is]. Each sentinel matches any [*Error] that has the corresponding reason.
-// docs/errors.md describes the reasons.
+// docs/reference/errors.md describes the reasons.
 var (
 	ErrNoSeats           error = reasonError(lease.NoSeats)
 	ErrNoFeature         error = reasonError(lease.NoFeature)

@@ -32,7 +32,7 @@ func TestVendorGuide(t *testing.T) {
 			t.Parallel()
 			g := followFirstSteps(t)
 			var last string
-			for _, block := range g.read("vendors.md", program.section)[:program.blocks] {
+			for _, block := range g.read("integrate/vendors.md", program.section)[:program.blocks] {
 				lines := strings.Split(block, "\n")
 				g.shell(strings.Join(lines[:len(lines)-1], "\n"))
 				last = lines[len(lines)-1]
@@ -42,7 +42,7 @@ func TestVendorGuide(t *testing.T) {
 	}
 	t.Run("key rotation follows the guide", func(t *testing.T) {
 		g := followFirstSteps(t)
-		g.shell(g.read("license-lifecycle.md", "## Rotate your key")[0])
+		g.shell(g.read("integrate/license-lifecycle.md", "## Rotate your key")[0])
 	})
 }
 
@@ -51,12 +51,12 @@ func followFirstSteps(t *testing.T) *guide {
 	root, err := filepath.Abs("../..")
 	must(t, err)
 	g := &guide{&machine{folder: t.TempDir(), cluster: &cluster{t: t}}, root}
-	g.shell(g.read("vendors.md", "## 1. Create a signing key")[0])
+	g.shell(g.read("integrate/vendors.md", "## 1. Create a signing key")[0])
 	key, err := os.ReadFile(filepath.Join(g.folder, "acme.verifier.key"))
 	must(t, err)
 	g.machine = g.onNewNode(vendor{key: strings.TrimSpace(string(key))})
-	g.shell(g.read("vendors.md", "## 2. Start a test cluster")[1])
-	sign := g.read("vendors.md", "## 3. Sign a license")[0]
+	g.shell(g.read("integrate/vendors.md", "## 2. Start a test cluster")[1])
+	sign := g.read("integrate/vendors.md", "## 3. Sign a license")[0]
 	// With a short lease, the test need not wait for minutes until a seat is lost.
 	g.shell("echo 'profile: lifespan 6s grace 3s' >>order.txt\n" + sign)
 	return g

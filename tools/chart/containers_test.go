@@ -244,7 +244,7 @@ func (h *host) publish(port string, to string) {
 	}()
 }
 
-// page is a section of docs/containers.md whose commands are run as they stand there.
+// page is a section of docs/deploy/containers.md whose commands are run as they stand there.
 type page struct {
 	t      *testing.T
 	dir    string
@@ -256,13 +256,13 @@ type page struct {
 
 func openPage(t *testing.T, title, dir string, moved ...string) *page {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/containers.md")
+	text, err := os.ReadFile("../../docs/deploy/containers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, found := strings.Cut(string(text), "\n## "+title+"\n")
 	if !found {
-		t.Fatalf("docs/containers.md has no section %q", title)
+		t.Fatalf("docs/deploy/containers.md has no section %q", title)
 	}
 	rest, _, _ = strings.Cut(rest, "\n## ")
 	p := &page{t: t, dir: dir, bin: t.TempDir(), moved: strings.NewReplacer(moved...), state: filepath.Join(t.TempDir(), "state")}
@@ -292,7 +292,7 @@ func (p *page) run(block string) string {
 	cmd.Dir, cmd.Env = p.dir, []string{"PATH=" + p.bin + ":" + os.Getenv("PATH"), "HOME=" + p.dir}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		p.t.Fatalf("the commands of docs/containers.md fail: %v\n%s\n%s", err, block, out)
+		p.t.Fatalf("the commands of docs/deploy/containers.md fail: %v\n%s\n%s", err, block, out)
 	}
 	return string(out)
 }

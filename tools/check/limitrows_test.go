@@ -1,6 +1,6 @@
 package check_test
 
-// limitRows maps each constant that docs/limits.md documents to the first cell of its row.
+// limitRows maps each constant that docs/reference/limits.md documents to the first cell of its row.
 var limitRows = map[string]string{
 	"lease.MaxItems":            "Features in one checkout",
 	"lease.MaxCount":            "Seats of one feature in a checkout or a license entry",

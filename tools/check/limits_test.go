@@ -51,11 +51,11 @@ const Microsecond, Millisecond, Second, Minute, Hour Duration = 1e3, 1e6, 1e9, 6
 	return new(types.Config).Check(path, set, []*ast.File{file}, nil)
 }
 
-// docs/limits.md must list every exported limit of the licensing rules and the API, because clients and
+// docs/reference/limits.md must list every exported limit of the licensing rules and the API, because clients and
 // operators can reach them, and every value on the page must match the code. The limits of fsm and cluster
 // are exported only for other packages. TestEveryConfigKeyIsDocumented checks the configurable limits.
 func TestEveryLimitIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("docs/limits.md")
+	page, err := os.ReadFile("docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,11 +69,11 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^\| ([^|]+) \| ([0-9.,]+) ?([A-Za-z]*) \|[^|]*\|$`).FindAllStringSubmatch(limits, -1) {
 		n, err := strconv.ParseFloat(strings.ReplaceAll(m[2], ",", ""), 64)
 		if err != nil || units[m[3]] == 0 {
-			t.Errorf("docs/limits.md: %q is %s %s, which is not a number with a known unit", m[1], m[2], m[3])
+			t.Errorf("docs/reference/limits.md: %q is %s %s, which is not a number with a known unit", m[1], m[2], m[3])
 		}
 		name, ok := constants[m[1]]
 		if !ok {
-			t.Errorf("docs/limits.md: the row %q is repeated or has no constant in limitRows", m[1])
+			t.Errorf("docs/reference/limits.md: the row %q is repeated or has no constant in limitRows", m[1])
 			continue
 		}
 		listed[name] = n * units[m[3]]
@@ -81,7 +81,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 	}
 	for name, row := range limitRows {
 		if _, ok := listed[name]; !ok {
-			t.Errorf("docs/limits.md has no row %q for %s", row, name)
+			t.Errorf("docs/reference/limits.md has no row %q for %s", row, name)
 		}
 	}
 	check := types.Config{IgnoreFuncBodies: true, Importer: timeOnly{}, Error: func(error) {}}
@@ -97,14 +97,14 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 			got, there := listed[full]
 			switch {
 			case there && got != value:
-				t.Errorf("%s is %s in the code, and not what docs/limits.md says", full, c.Val())
+				t.Errorf("%s is %s in the code, and not what docs/reference/limits.md says", full, c.Val())
 			case !there && strings.HasPrefix(name, "Max") && patterns("lease/... rpc").match(dir):
-				t.Errorf("%s = %s is not in docs/limits.md: add a row to the page and an entry to limitRows", full, c.Val())
+				t.Errorf("%s = %s is not in docs/reference/limits.md: add a row to the page and an entry to limitRows", full, c.Val())
 			}
 			delete(listed, full)
 		}
 	}
 	for name := range listed {
-		t.Errorf("docs/limits.md lists %s, which no longer exists in the code", name)
+		t.Errorf("docs/reference/limits.md lists %s, which no longer exists in the code", name)
 	}
 }

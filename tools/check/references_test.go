@@ -137,17 +137,17 @@ func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
 	}
 }
 
-// The list in docs/metrics.md is compared with what nodes expose.
+// The list in docs/reference/metrics.md is compared with what nodes expose.
 func TestDocumentsNameMetricsThatExist(t *testing.T) {
 	pages := documents(t)
-	delete(pages, "docs/sdks.md") // the names of C begin alike
+	delete(pages, "docs/integrate/sdks.md") // the names of C begin alike
 	for page, text := range pages {
 		text = regexp.MustCompile("(?s)```c\n.*?```").ReplaceAllString(text, "")
 		for _, name := range regexp.MustCompile(`\bseatkeeper_[a-z_]+[a-z]\b`).FindAllString(text, -1) {
 			base := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, "")
 			library := strings.HasPrefix(name, "seatkeeper_raft") || strings.HasPrefix(name, "seatkeeper_memberlist")
-			if !library && !strings.Contains(pages["docs/metrics.md"], "| `"+base+"` |") {
-				t.Errorf("%s names %s, which docs/metrics.md does not list", page, name)
+			if !library && !strings.Contains(pages["docs/reference/metrics.md"], "| `"+base+"` |") {
+				t.Errorf("%s names %s, which docs/reference/metrics.md does not list", page, name)
 			}
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// threatTests pairs each threat in docs/security.md with a test that fails without the defense.
+// threatTests pairs each threat in docs/reference/security.md with a test that fails without the defense.
 var threatTests = []struct{ test, threat string }{
 	{"TestPrintedSeatsAreNotGenuineOnARealServer", "A customer signs their own license, possibly to add seats to a genuine pool"},
 	{"TestNoChangedProofIsAccepted", "A proof is modified, replayed or taken from another client"},
@@ -81,7 +81,7 @@ func TestEveryDocumentedThreatHasATest(t *testing.T) {
 		}
 	}
 	tested := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(documents(t)["docs/security.md"], -1) {
+	for _, m := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(documents(t)["docs/reference/security.md"], -1) {
 		tested[m[1]] = m[1] == "Threat" // the table header needs no test
 	}
 	for _, x := range threatTests {
@@ -89,13 +89,13 @@ func TestEveryDocumentedThreatHasATest(t *testing.T) {
 			t.Errorf("threatTests names %s, which does not exist", x.test)
 		}
 		if _, listed := tested[x.threat]; !listed {
-			t.Errorf("docs/security.md has no row %q: update threatTests", x.threat)
+			t.Errorf("docs/reference/security.md has no row %q: update threatTests", x.threat)
 		}
 		tested[x.threat] = true
 	}
 	for threat, ok := range tested {
 		if !ok {
-			t.Errorf("docs/security.md lists %q without a test: add one to threatTests", threat)
+			t.Errorf("docs/reference/security.md lists %q without a test: add one to threatTests", threat)
 		}
 	}
 }

@@ -20,7 +20,7 @@ This page lists every route of the HTTP API with its parameters and fields. Ever
 - A request can omit any field that is not described as required. An omitted field counts as 0, false or empty, unless its description gives a default.
 - A response always has every field, except those whose type is marked *optional*.
 - The types ` + "`uint64` and `int64`" + ` are decimal strings in JSON. The type ` + "`bytes`" + ` is a base64 string.
-- The Roles column lists the [roles](authentication.md#roles) that can make a request. A dash means that it needs no access token. A † means
+- The Roles column lists the [roles](../deploy/authentication.md#roles) that can make a request. A dash means that it needs no access token. A † means
   that the request concerns the whole cluster, so the access token must not be scoped to a tenant.
 
 The [error responses](#error-responses) and the [objects](#objects) that several routes share follow the routes.

@@ -116,7 +116,7 @@ func indented(page string) (blocks []string) {
 func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
-	text, err := os.ReadFile("../../../docs/agent.md")
+	text, err := os.ReadFile("../../../docs/integrate/agent.md")
 	if err != nil {
 		t.Fatal(err)
 	}

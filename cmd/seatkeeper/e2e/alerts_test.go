@@ -254,7 +254,7 @@ func (s *secureStory) applyEndingLicense(env map[string]string) {
 // labelled compares the labels that a rule names with those of the series.
 func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 	t.Helper()
-	doc, err := os.ReadFile("../../../docs/metrics.md")
+	doc, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

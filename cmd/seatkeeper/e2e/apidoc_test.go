@@ -28,7 +28,7 @@ func TestAPIPageShowsRealResponses(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
 	}
-	page := string(readAll(t, "../../../docs/api.md"))
+	page := string(readAll(t, "../../../docs/reference/api.md"))
 	examples := regexp.MustCompile("```sh\n([^`]+)```\n\n```json\n([^`]+)```").FindAllStringSubmatch(page, -1)
 	if blocks := strings.Count(page, "```json"); len(examples) != blocks || blocks == 0 {
 		t.Fatalf("only %d of the %d responses follow a command", len(examples), blocks)

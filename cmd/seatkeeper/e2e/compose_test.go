@@ -133,16 +133,16 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 	}
 }
 
-// installBlocks are the shell blocks of a section of docs/install-by-hand.md.
+// installBlocks are the shell blocks of a section of docs/deploy/install-by-hand.md.
 func installBlocks(t *testing.T, title string) []string {
 	t.Helper()
-	return shellBlocks(sectionOf(t, "docs/install-by-hand.md", title))
+	return shellBlocks(sectionOf(t, "docs/deploy/install-by-hand.md", title))
 }
 
-// containerBlocks are the shell blocks of a section of docs/containers.md.
+// containerBlocks are the shell blocks of a section of docs/deploy/containers.md.
 func containerBlocks(t *testing.T, title string) []string {
 	t.Helper()
-	return shellBlocks(sectionOf(t, "docs/containers.md", title))
+	return shellBlocks(sectionOf(t, "docs/deploy/containers.md", title))
 }
 
 func sectionOf(t *testing.T, document, title string) string {
@@ -206,7 +206,7 @@ func (f *followed) run(block string) string {
 	return string(out)
 }
 
-// The section of docs/containers.md is followed to the letter, but that node's addresses are loopback's
+// The section of docs/deploy/containers.md is followed to the letter, but that node's addresses are loopback's
 // and that processes stand for the containers, with their command lines and variables.
 func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
 	inFull(t)

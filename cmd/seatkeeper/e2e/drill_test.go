@@ -230,7 +230,7 @@ func (d *drill) changeConfig(n, from *dev.Node, change func(*config.Config)) {
 	}
 }
 
-// loseAndReplace follows "Replace a node" in docs/membership.md.
+// loseAndReplace follows "Replace a node" in docs/operate/membership.md.
 func (d *drill) loseAndReplace() {
 	d.t.Helper()
 	leader := d.ready(d.admin)

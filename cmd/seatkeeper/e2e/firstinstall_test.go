@@ -80,9 +80,9 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 		t.Errorf("the page ends with\n%s", out)
 	}
 	for _, next := range []struct{ page, section, want string }{
-		{"docs/authentication.md", "Manage access tokens", " ann "},
-		{"docs/authentication.md", "Client certificates", "pki/ann-key.pem"},
-		{"docs/tenants.md", "Create a tenant", "\nlab "},
+		{"docs/deploy/authentication.md", "Manage access tokens", " ann "},
+		{"docs/deploy/authentication.md", "Client certificates", "pki/ann-key.pem"},
+		{"docs/administer/tenants.md", "Create a tenant", "\nlab "},
 	} {
 		if out := page.run(shellBlocks(sectionOf(t, next.page, next.section))[0]); !strings.Contains(out, next.want) {
 			t.Errorf("%s, %q: the output lacks %q:\n%s", next.page, next.section, next.want, out)
@@ -102,7 +102,7 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 }
 
 func TestTLSPageCreatesTheFilesThatItLists(t *testing.T) {
-	section := sectionOf(t, "docs/tls.md", "Create certificates")
+	section := sectionOf(t, "docs/deploy/tls.md", "Create certificates")
 	dir := t.TempDir()
 	newFollowed(t, dir).run(shellBlocks(section)[0])
 	files, err := os.ReadDir(filepath.Join(dir, "pki"))
@@ -111,7 +111,7 @@ func TestTLSPageCreatesTheFilesThatItLists(t *testing.T) {
 	}
 	for _, file := range files {
 		if !strings.Contains(section, "| `pki/"+file.Name()+"` |") {
-			t.Errorf("docs/tls.md does not list %s", file.Name())
+			t.Errorf("docs/deploy/tls.md does not list %s", file.Name())
 		}
 	}
 }

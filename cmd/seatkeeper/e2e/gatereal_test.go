@@ -267,7 +267,7 @@ func testGateStartTimeout(c *kubeCase) {
 // rolloutStrategy returns the Deployment strategy that the manual recommends for a full pool, as JSON.
 func rolloutStrategy(t *testing.T) []byte {
 	t.Helper()
-	section := sectionOf(t, "docs/kubernetes.md", "Rolling updates on a full pool")
+	section := sectionOf(t, "docs/integrate/kubernetes.md", "Rolling updates on a full pool")
 	example := regexp.MustCompile("(?s)```yaml\nspec:\n  strategy:\n(.*?)```").FindStringSubmatch(section)
 	if example == nil {
 		t.Fatalf("the manual shows no Deployment strategy:\n%s", section)

@@ -89,7 +89,7 @@ func newBalancedSite(t *testing.T) *balancedSite {
 echo "$SEATKEEPER_TOKEN" >admin.token
 seatkeeper token create --role client >client.token`)
 
-	certificate := shellBlocks(sectionOf(t, "docs/load-balancers.md", "Certificates"))[0]
+	certificate := shellBlocks(sectionOf(t, "docs/deploy/load-balancers.md", "Certificates"))[0]
 	s.sh(strings.Replace(certificate, " --host licenses.example.com", hosts, 1) + `
 mkdir /etc/haproxy /etc/nginx
 cat pki/balancer.pem pki/balancer-key.pem >/etc/haproxy/seatkeeper.pem

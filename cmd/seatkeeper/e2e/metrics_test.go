@@ -11,10 +11,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// testMetrics compares what a node that has worked exposes with docs/metrics.md, by which
+// testMetrics compares what a node that has worked exposes with docs/reference/metrics.md, by which
 // alert rules and dashboards go.
 func testMetrics(t *testing.T, ready dev.Ready) {
-	text, err := os.ReadFile("../../../docs/metrics.md")
+	text, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 	for name, kind := range told {
 		library := strings.HasPrefix(name, "seatkeeper_raft_") || strings.HasPrefix(name, "seatkeeper_memberlist_")
 		if listed[name] != kind && !(library && listed[name] == "") {
-			t.Errorf("%s is a %s, docs/metrics.md has %q", name, kind, listed[name])
+			t.Errorf("%s is a %s, docs/reference/metrics.md has %q", name, kind, listed[name])
 		}
 	}
 	for name, kind := range listed {
@@ -46,7 +46,7 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 		}
 		always++
 		if _, ok := told[name]; !ok && !strings.HasPrefix(name, "seatkeeper_raft_") {
-			t.Errorf("the node does not export %s; if it is optional or belongs to another process, its labels in docs/metrics.md must be (none)", name)
+			t.Errorf("the node does not export %s; if it is optional or belongs to another process, its labels in docs/reference/metrics.md must be (none)", name)
 		}
 	}
 	if always < 20 {

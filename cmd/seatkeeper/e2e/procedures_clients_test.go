@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The tests in this file follow the sections of docs/troubleshooting.md about clients and seats.
+// The tests in this file follow the sections of docs/operate/troubleshooting.md about clients and seats.
 
 // fromClient has the flags with which a machine that is not a node finds the cluster.
 const fromClient = " --addr https://10.9.0.1:7800 --cacert /mnt/admin/ca.pem"

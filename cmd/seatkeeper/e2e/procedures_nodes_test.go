@@ -25,7 +25,7 @@ import (
 	chaos "github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// The tests in this file follow the sections of docs/troubleshooting.md about nodes.
+// The tests in this file follow the sections of docs/operate/troubleshooting.md about nodes.
 
 func TestProcedureNoLeader(t *testing.T) {
 	p := startProcedure(t, "No leader")

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The tests in this file follow the sections of docs/disaster-recovery.md about reverted VMs and rehearsals.
+// The tests in this file follow the sections of docs/operate/disaster-recovery.md about reverted VMs and rehearsals.
 
 // revert puts back the data directory that snapshotVMs has saved. The node is down afterward.
 const revert = powerCut + "; rm -r /var/lib/seatkeeper; cp -a /root/snapshot /var/lib/seatkeeper"

@@ -9,7 +9,7 @@ import (
 
 // raftPeerRace matches a data race inside the Raft library that its callers cannot prevent. When a follower's address
 // changes, the leader replaces the follower's record while a replication goroutine reads the record without the lock.
-// That goroutine uses only the server ID, which does not change, or logs the record. See docs/dependencies.md.
+// That goroutine uses only the server ID, which does not change, or logs the record. See contributing/dependencies.md.
 var raftPeerRace = regexp.MustCompile(`(?m)^(?:Previous w|W)rite at .*\n\s+github.com/hashicorp/raft\.\(\*Raft\)\.startStopReplication\(\)$`)
 
 // raftPeerRead matches the reading side of raftPeerRace.

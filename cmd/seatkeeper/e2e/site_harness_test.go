@@ -179,7 +179,10 @@ func (s *site) step(name string, do func()) {
 }
 
 // procedurePages are the pages of the manual whose procedures the site tests follow.
-var procedurePages = []string{"troubleshooting.md", "membership.md", "disaster-recovery.md", "upgrades.md", "tls.md", "authentication.md", "install-by-hand.md"}
+var procedurePages = []string{
+	"operate/troubleshooting.md", "operate/membership.md", "operate/disaster-recovery.md", "operate/upgrades.md",
+	"deploy/tls.md", "deploy/authentication.md", "deploy/install-by-hand.md",
+}
 
 // section returns the text under a second-level heading, which must be on exactly one of the procedurePages.
 func (s *site) section(title string) string {
@@ -209,7 +212,7 @@ func (s *site) quote(title, prefix string) string {
 	return strings.ReplaceAll(strings.Trim(codes[at], "`"), "\n", " ")
 }
 
-// install follows docs/install-by-hand.md, with pairs of old and new text, and gives ann a seat.
+// install follows docs/deploy/install-by-hand.md, with pairs of old and new text, and gives ann a seat.
 func (s *site) install(changes ...string) {
 	s.t.Helper()
 	// The longer timeout keeps a busy machine from electing in the middle of a command.

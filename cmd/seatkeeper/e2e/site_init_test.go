@@ -24,11 +24,11 @@ func asClient(script string) string {
 // siteProfile has frequent heartbeats, and a grace period that outlasts any procedure.
 var siteProfile = lease.Profile{Lifespan: 3 * time.Second, Grace: 10 * time.Minute}
 
-// initAndJoin follows "Create a cluster" in docs/install.md. The administrator's shell then uses a copy of admin.yaml
+// initAndJoin follows "Create a cluster" in docs/deploy/install.md. The administrator's shell then uses a copy of admin.yaml
 // and knows all nodes, and ann runs a program that holds one of the five seats of cad.
 func (s *site) initAndJoin() {
 	s.t.Helper()
-	blocks := shellBlocks(sectionOf(s.t, "docs/install.md", "Create a cluster"))
+	blocks := shellBlocks(sectionOf(s.t, "docs/deploy/install.md", "Create a cluster"))
 	key := s.signLicense(licensed("cad", 5, siteProfile))
 	token := joinTokenText.FindString(s.sh(on(blocks[0], 1)))
 	// The longer timeout keeps a busy machine from electing in the middle of a command. The other nodes inherit it.

@@ -90,7 +90,7 @@ func surface(t *testing.T, root, program string) (list []string) {
 		collect(own, `\\fB(-[\w-]+)\\fP`, "flag "+command+" $1")
 	}
 	collect(output("config", "show"), `(?m)^([a-z]\S*) `, "key $1")
-	for _, text := range textsOf(t, root+"/docs/metrics.md") { // another test compares it with running nodes
+	for _, text := range textsOf(t, root+"/docs/reference/metrics.md") { // another test compares it with running nodes
 		collect(text, "(?m)^\\| `(seatkeeper_\\w+)` \\| (\\w+)", "metric $1 $2")
 	}
 	for _, text := range textsOf(t, root+"/rpc/proto/gateway.yaml") {

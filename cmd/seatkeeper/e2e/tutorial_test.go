@@ -80,7 +80,7 @@ func TestTutorialIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	var blocks strings.Builder
-	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(readAll(t, "../../../docs/tutorial.md")), -1) {
+	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(readAll(t, "../../../docs/start/tutorial.md")), -1) {
 		blocks.WriteString(m[1])
 	}
 	commands, ok := strings.CutPrefix(blocks.String(), "make dev\n")

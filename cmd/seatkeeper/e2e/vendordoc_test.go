@@ -26,7 +26,7 @@ func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs/vendors.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/integrate/vendors.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 # The defaults create a secure three-node cluster with TLS, access tokens and encrypted gossip.
-# They need two Secrets. To create them, follow "Kubernetes" in docs/containers.md.
+# They need two Secrets. To create them, follow "Kubernetes" in docs/deploy/containers.md.
 
 image:
   repository: seatkeeper
@@ -121,7 +121,7 @@ serviceMonitor:
   # Prometheus uses the nodes' certificate, with which it could impersonate a node.
   certSecret: ""
 
-# The gate delays the scheduling of pods until their seats are booked. See docs/kubernetes.md.
+# The gate delays the scheduling of pods until their seats are booked. See docs/integrate/kubernetes.md.
 gate:
   enabled: false
   # A name for this Kubernetes cluster. It must be unique among the Kubernetes clusters that use the tenant.

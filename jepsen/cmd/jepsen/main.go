@@ -1,4 +1,4 @@
-// Command jepsen runs Seatkeeper's chaos harness. See docs/testing.md.
+// Command jepsen runs Seatkeeper's chaos harness. See contributing/testing.md.
 //
 //	jepsen run      inject each fault once (needs root)
 //	jepsen short    inject a fixed set of faults and a few chosen by the seed (needs root)

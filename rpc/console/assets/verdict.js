@@ -22,10 +22,10 @@ const LAG = 5000;
 
 // REMEDY holds the suggested fix for each kind of finding.
 const REMEDY = {
-  leader: 'Start enough of the stopped nodes to restore quorum. If they are permanently lost, see docs/disaster-recovery.md.',
-  away: 'Start the node, and it will catch up. If it is permanently lost, replace it (see docs/membership.md).',
+  leader: 'Start enough of the stopped nodes to restore quorum. If they are permanently lost, see docs/operate/disaster-recovery.md.',
+  away: 'Start the node, and it will catch up. If it is permanently lost, replace it (see docs/operate/membership.md).',
   behind: 'A recently replaced node catches up by itself. Otherwise its disk or network may be too slow. Run: seatkeeper doctor',
-  differ: 'Stop the node whose state differs from the others, and replace it (see docs/membership.md).',
+  differ: 'Stop the node whose state differs from the others, and replace it (see docs/operate/membership.md).',
   licence: 'Upload a new license file from the vendor on the Licenses page.',
   over: 'New checkouts are denied until seats are released.',
   full: 'Check who holds the seats.',

@@ -44,7 +44,7 @@ variable gives an address. To disconnect, delete the file that the command names
 With --machine or --file, all users can read the saved string, so its access
 token must have the role client.
 
-See docs/workstations.md.`,
+See docs/use/workstations.md.`,
 		Example: `  seatkeeper connect skc_AbCd
   seatkeeper connect - --machine <connection.txt`,
 		Annotations: cli.Traits(cli.OwnSettings),

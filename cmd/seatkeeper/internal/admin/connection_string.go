@@ -50,7 +50,7 @@ With --new-token, the string includes a new access token with the role client.
 With --token-file, it includes an existing one. It never includes your own.
 With --tenant, it selects that tenant, and a new token is scoped to it.
 
-See docs/workstations.md.`,
+See docs/use/workstations.md.`,
 		Example: `  seatkeeper connection-string --new-token --description workstations
   seatkeeper connection-string --new-token --tenant lab --user ann
   seatkeeper connection-string --address licenses.example.com`,

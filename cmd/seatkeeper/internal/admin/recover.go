@@ -44,7 +44,7 @@ The command refuses to run if a quorum of the voters responds, or if the node
 that owns this data is running elsewhere. The recovered node repeats this check
 when it first starts, and shuts down permanently if the other nodes are back.
 
-See docs/disaster-recovery.md.`,
+See docs/operate/disaster-recovery.md.`,
 		Example:     `  seatkeeper operator recover --config /etc/seatkeeper/seatkeeper.yaml --dry-run`,
 		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings),
 		Args:        cobra.NoArgs,

@@ -265,7 +265,7 @@ running. That flag is for restoring into a new cluster that replaces a lost one.
 The new cluster then takes over the lost cluster's ID, to which licenses may be
 bound. To test a backup on another cluster, use --rehearsal instead.
 
-See docs/disaster-recovery.md.`,
+See docs/operate/disaster-recovery.md.`,
 		Example: `  seatkeeper snapshot restore cluster.backup
   gunzip < cluster.backup.gz | seatkeeper snapshot restore - --yes`,
 		Annotations: cli.Traits(cli.HighImpact),
@@ -349,7 +349,7 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []
 		}
 	}
 	if r.CaDiffers {
-		a.Warnf("the backup was made by a cluster with another CA, so clients that trust only that CA cannot connect: give them this cluster's CA certificate, or switch the nodes to the old CA (see docs/tls.md)")
+		a.Warnf("the backup was made by a cluster with another CA, so clients that trust only that CA cannot connect: give them this cluster's CA certificate, or switch the nodes to the old CA (see docs/deploy/tls.md)")
 	}
 	if len(r.TrustedKeysAdded) > 0 {
 		a.Warnf("the cluster now also trusts these vendor keys from the backup: %s; remove any that you no longer trust with `seatkeeper license untrust ID`", strings.Join(r.TrustedKeysAdded, ", "))

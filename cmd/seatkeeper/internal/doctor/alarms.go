@@ -20,33 +20,33 @@ var alarmFindings = map[string]Finding{
 	cluster.FaultConfig:       {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
 	cluster.FaultBackup:       {Level: LevelFail, Check: "backup", Do: "on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"},
 	cluster.FaultBootstrap:    {Level: LevelWarn, Check: "config/bootstrap", Do: "set bootstrap_expect to the number of voters, list the other nodes in join, and restart the node"},
-	cluster.FaultDataDir:      {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/membership.md)"},
+	cluster.FaultDataDir:      {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/operate/membership.md)"},
 	cluster.FaultMTU:          {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
 	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
-	cluster.FaultUnreachable:  {Level: LevelFail, Check: "reach/raft", Do: "allow TCP connections from the other nodes to that address in the firewall; if the address is not the node's own, correct the advertise settings in its config and restart it (see docs/troubleshooting.md)"},
-	cluster.FaultRetired:      {Level: LevelFail, Check: "cluster/retired", Do: "stop the node and disable its service; if it should be a member again, run seatkeeper operator raft admit-peer on the cluster (see docs/membership.md)"},
-	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/history.md)"},
-	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/history.md)"},
-	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, stop the waiting nodes and run seatkeeper operator recover on one of them (see docs/disaster-recovery.md)"},
-	cluster.FaultOverwritten:  {Level: LevelFail, Check: "cluster/overwritten", Do: "read the copy and repeat the changes that were lost, then replace the node (see docs/disaster-recovery.md)"},
-	cluster.AlarmRehearsal:    {Level: LevelWarn, Check: "cluster/rehearsal", Do: "delete this cluster when the test is over (see docs/disaster-recovery.md)"},
+	cluster.FaultUnreachable:  {Level: LevelFail, Check: "reach/raft", Do: "allow TCP connections from the other nodes to that address in the firewall; if the address is not the node's own, correct the advertise settings in its config and restart it (see docs/operate/troubleshooting.md)"},
+	cluster.FaultRetired:      {Level: LevelFail, Check: "cluster/retired", Do: "stop the node and disable its service; if it should be a member again, run seatkeeper operator raft admit-peer on the cluster (see docs/operate/membership.md)"},
+	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/reports/history.md)"},
+	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/reports/history.md)"},
+	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, stop the waiting nodes and run seatkeeper operator recover on one of them (see docs/operate/disaster-recovery.md)"},
+	cluster.FaultOverwritten:  {Level: LevelFail, Check: "cluster/overwritten", Do: "read the copy and repeat the changes that were lost, then replace the node (see docs/operate/disaster-recovery.md)"},
+	cluster.AlarmRehearsal:    {Level: LevelWarn, Check: "cluster/rehearsal", Do: "delete this cluster when the test is over (see docs/operate/disaster-recovery.md)"},
 	cluster.AlarmTrustedKeys:  {Level: LevelFail, Check: "config/trusted_keys", Do: "run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"},
 	cluster.AlarmSettings:     {Level: LevelWarn, Check: "config/shared", Do: "compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to access or notify, and restart it after any other change"},
 	cluster.AlarmName:         {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
 
-	cluster.AlarmJoin:        {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/troubleshooting.md); otherwise replace the node (see docs/membership.md)"},
-	cluster.AlarmDisk:        {Do: "check whether the disk is full, slow or failing (see docs/troubleshooting.md)"},
-	cluster.AlarmVersion:     {Do: "run seatkeeper operator upgrade to see which node to upgrade next (see docs/upgrades.md)"},
-	cluster.AlarmLedger:      {Do: "find the node whose state has diverged and replace it (see docs/troubleshooting.md)"},
-	cluster.AlarmClock:       {Do: "check the clocks of the nodes (see docs/troubleshooting.md)"},
-	lease.AlarmCalendar:      {Do: "correct the clocks of the nodes; if the alarm remains, run seatkeeper operator confirm-date (see docs/troubleshooting.md)"},
-	lease.AlarmRestored:      {Do: "wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires (to lift a fence early, see docs/disaster-recovery.md)"},
+	cluster.AlarmJoin:        {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/operate/troubleshooting.md); otherwise replace the node (see docs/operate/membership.md)"},
+	cluster.AlarmDisk:        {Do: "check whether the disk is full, slow or failing (see docs/operate/troubleshooting.md)"},
+	cluster.AlarmVersion:     {Do: "run seatkeeper operator upgrade to see which node to upgrade next (see docs/operate/upgrades.md)"},
+	cluster.AlarmLedger:      {Do: "find the node whose state has diverged and replace it (see docs/operate/troubleshooting.md)"},
+	cluster.AlarmClock:       {Do: "check the clocks of the nodes (see docs/operate/troubleshooting.md)"},
+	lease.AlarmCalendar:      {Do: "correct the clocks of the nodes; if the alarm remains, run seatkeeper operator confirm-date (see docs/operate/troubleshooting.md)"},
+	lease.AlarmRestored:      {Do: "wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires (to lift a fence early, see docs/operate/disaster-recovery.md)"},
 	lease.AlarmFenceLifted:   {Do: "make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have expired"},
 	lease.AlarmReclaimed:     {Do: "stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"},
-	lease.AlarmSoftLimit:     {Do: "run seatkeeper leases to see who holds the seats (see docs/troubleshooting.md)"},
+	lease.AlarmSoftLimit:     {Do: "run seatkeeper leases to see who holds the seats (see docs/operate/troubleshooting.md)"},
 	lease.AlarmMirror:        {Do: "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"},
-	lease.AlarmOverUse:       {Do: "wait until the excess seats are released, or revoke their leases (see docs/troubleshooting.md)"},
-	lease.AlarmBookingUnused: {Do: "check why the jobs do not check out their seats, and cancel the jobs that cannot start (see docs/schedulers.md)"},
+	lease.AlarmOverUse:       {Do: "wait until the excess seats are released, or revoke their leases (see docs/operate/troubleshooting.md)"},
+	lease.AlarmBookingUnused: {Do: "check why the jobs do not check out their seats, and cancel the jobs that cannot start (see docs/integrate/schedulers.md)"},
 	lease.AlarmGrace:         {Do: renewAdvice},
 	lease.AlarmRevoked:       {Do: "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"},
 }
@@ -80,7 +80,7 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 				x.What += " (" + about.Faults[a.Kind] + ")"
 			}
 			x.Level, x.Check = cmp.Or(x.Level, LevelWarn), cmp.Or(x.Check, "alarm")
-			x.Do = cmp.Or(x.Do, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn and see docs/monitoring.md")
+			x.Do = cmp.Or(x.Do, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn and see docs/operate/monitoring.md")
 			d.add(x)
 		}
 	}

@@ -72,5 +72,5 @@ func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 		d.ok("clients", "", "%s", what)
 		return
 	}
-	d.warn("clients", "", what, "check whether their programs are killed, or their machines sleep or lose the network; seatkeeper usage --host HOST shows when it happened (see docs/troubleshooting.md)")
+	d.warn("clients", "", what, "check whether their programs are killed, or their machines sleep or lose the network; seatkeeper usage --host HOST shows when it happened (see docs/operate/troubleshooting.md)")
 }

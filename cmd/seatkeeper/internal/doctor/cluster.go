@@ -204,13 +204,13 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 	leaders := d.leaders(nodes)
 	switch {
 	case len(leaders) == 0 && len(missing) == 0:
-		d.Fail("quorum", "", fmt.Sprintf("no leader, although all voters (%d) are reachable", voters), "look for the cause in the other findings and in the nodes' logs (see docs/troubleshooting.md)")
+		d.Fail("quorum", "", fmt.Sprintf("no leader, although all voters (%d) are reachable", voters), "look for the cause in the other findings and in the nodes' logs (see docs/operate/troubleshooting.md)")
 	case len(leaders) == 0:
 		d.Fail("quorum", "", fmt.Sprintf("no leader: %d of %d voters reachable, but a quorum is %d; unreachable: %s", there, voters, voters/2+1, strings.Join(missing, ", ")),
-			"start the missing nodes and make sure that they can reach each other's Raft port; if they are permanently lost, see docs/disaster-recovery.md")
+			"start the missing nodes and make sure that they can reach each other's Raft port; if they are permanently lost, see docs/operate/disaster-recovery.md")
 	case len(missing) > 0:
 		d.warn("quorum", "", fmt.Sprintf("%s is the leader, but not all %d voters are reachable from this host; unreachable: %s", leaders[0], voters, strings.Join(missing, ", ")),
-			fmt.Sprintf("bring them back online, because the cluster needs %d of %d voters; replace any node that is permanently lost (see docs/membership.md)", voters/2+1, voters))
+			fmt.Sprintf("bring them back online, because the cluster needs %d of %d voters; replace any node that is permanently lost (see docs/operate/membership.md)", voters/2+1, voters))
 	default:
 		d.ok("quorum", "", "%s is the leader; all voters (%d) are reachable", leaders[0], voters)
 	}
@@ -230,7 +230,7 @@ func (d *Doctor) checkVotes(ctx context.Context, api pb.MembershipClient) {
 		for _, s := range state.Servers {
 			if s.Id == w.Id {
 				what, do, _ := strings.Cut(w.Why, "; ")
-				d.warn("quorum/vote", w.Name, what, cmp.Or(do, "wait")+" (see docs/membership.md)")
+				d.warn("quorum/vote", w.Name, what, cmp.Or(do, "wait")+" (see docs/operate/membership.md)")
 			}
 		}
 	}
@@ -265,7 +265,7 @@ func (d *Doctor) checkVersions(nodes []*Visit) {
 	if len(by) < 2 {
 		return
 	}
-	d.warn("version", "", "nodes run different versions: "+describeByValue(by), "finish the upgrade one node at a time, followers first (see docs/upgrades.md)")
+	d.warn("version", "", "nodes run different versions: "+describeByValue(by), "finish the upgrade one node at a time, followers first (see docs/operate/upgrades.md)")
 }
 
 // describeByValue lists the nodes that have each value, as in "v1 on node-1, node-2; v2 on node-3".
@@ -349,7 +349,7 @@ func (d *Doctor) checkGossipKeys(nodes []*Visit) {
 		return
 	}
 	d.Fail("gossip/key", "", "the gossip keys differ: "+describeByValue(by),
-		"set the same gossip.key in every node's config and restart; if a key rotation is in progress, finish it (see docs/tls.md)")
+		"set the same gossip.key in every node's config and restart; if a key rotation is in progress, finish it (see docs/deploy/tls.md)")
 }
 
 // raftTimeoutOf returns a node's Raft timeout. Older releases do not report their Raft timeout, so doctor assumes the

@@ -118,7 +118,7 @@ func (d *Doctor) checkCertificate() {
 }
 
 const futureCertAdvice = "if this host's clock is behind, correct it; if the certificate was created while a clock was ahead, " +
-	"replace it, for a CA with seatkeeper tls ca create (see \"A node is waiting to start\" in docs/troubleshooting.md)"
+	"replace it, for a CA with seatkeeper tls ca create (see \"A node is waiting to start\" in docs/operate/troubleshooting.md)"
 
 // checkServerAccepts reports any other reason why the server would refuse its TLS files.
 func (d *Doctor) checkServerAccepts() {
@@ -177,7 +177,7 @@ func (d *Doctor) checkOwnDisk(ctx context.Context) {
 	}
 	dir := d.Server.DataDir
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		d.warn("disk", d.Server.Name, fmt.Sprintf("data_dir %s does not exist; either the node has never run on this host or its data was lost", dir), "a node with no data joins as a new member, so replace the old member if there was one (see docs/membership.md)")
+		d.warn("disk", d.Server.Name, fmt.Sprintf("data_dir %s does not exist; either the node has never run on this host or its data was lost", dir), "a node with no data joins as a new member, so replace the old member if there was one (see docs/operate/membership.md)")
 		return
 	}
 	t := d.TryDir(ctx, dir)

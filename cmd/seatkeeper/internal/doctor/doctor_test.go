@@ -320,7 +320,7 @@ var plantedFaults = []plantedFault{
 		plant: func(w *doctorWorld) { w.nodes[1].who.Limits = &pb.ProcessLimits{OpenFiles: 1024, Connections: 524} },
 		level: doctor.LevelWarn, check: "limits", what: "limits it to 524 connections", do: "LimitNOFILE"},
 	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].who.Alarms = []string{"the calendar jumped"} },
-		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/monitoring.md"},
+		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/operate/monitoring.md"},
 	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].who.HistoryTrouble = "it has a gap" },
 		level: doctor.LevelWarn, check: "history", what: "on node-2 is incomplete", do: "another node"},
 	{name: "gossip that hears nothing", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },
@@ -441,7 +441,7 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelWarn, check: "config/mode", what: "is writable by its group (mode 0660)", do: "chmod 600", code: 1},
 	{name: "data directory that is not there", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Name, c.DataDir = "node-9", filepath.Join(w.dir, "nosuch") })}
-	}, level: doctor.LevelWarn, check: "disk", what: "does not exist; either the node has never run on this host or its data was lost", do: "docs/membership.md", code: 1},
+	}, level: doctor.LevelWarn, check: "disk", what: "does not exist; either the node has never run on this host or its data was lost", do: "docs/operate/membership.md", code: 1},
 	{name: "a client's certificate for a node", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "ann", Client: true}, 9000*time.Hour, time.Now())
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, key, filepath.Join(w.dir, "ca.pem") })}
@@ -578,11 +578,11 @@ func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
 	}
 }
 
-// Each finding that docs/troubleshooting.md quotes must be, in full, a finding that doctor reports for
+// Each finding that docs/operate/troubleshooting.md quotes must be, in full, a finding that doctor reports for
 // one of the planted faults.
 func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../../docs/troubleshooting.md")
+	text, err := os.ReadFile("../../../../docs/operate/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -610,7 +610,7 @@ func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
 					}
 				}
 			}
-			t.Errorf("docs/troubleshooting.md quotes %q, but for the matching planted faults doctor reports %q", q[3], reported)
+			t.Errorf("docs/operate/troubleshooting.md quotes %q, but for the matching planted faults doctor reports %q", q[3], reported)
 		})
 	}
 }

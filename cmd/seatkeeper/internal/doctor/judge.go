@@ -27,7 +27,7 @@ import (
 // comes early enough to arrange a renewal.
 const expirySoon = admin.ExpirySoon
 
-const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/tls.md)"
+const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/deploy/tls.md)"
 
 func renewCertAdvice(name string) string {
 	return "run seatkeeper tls cert renew " + name + " in the CA's directory, install the new files (key first), and run systemctl reload seatkeeper"
@@ -88,7 +88,7 @@ func (d *Doctor) internalPort(v *Visit) string {
 }
 
 // passGRPC is the advice for a proxy that passes only HTTP/1.1.
-const passGRPC = "configure the proxy at that address to pass TCP or gRPC through (see docs/load-balancers.md)"
+const passGRPC = "configure the proxy at that address to pass TCP or gRPC through (see docs/deploy/load-balancers.md)"
 
 func (d *Doctor) checkHandshake(v *Visit) {
 	if v.plainText || strings.Contains(v.tlsErr.Error(), "first record does not look like") {
@@ -247,7 +247,7 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	case strings.Contains(a.Message, cli.NotGRPC):
 		d.Fail("api", v.address, v.address+" "+cli.NotGRPC, passGRPC)
 	case strings.Contains(a.Message, "too old"):
-		d.warn("version", v.address, fmt.Sprintf("%s runs a version that is too old to be examined", target), "upgrade the nodes one at a time (see docs/upgrades.md)")
+		d.warn("version", v.address, fmt.Sprintf("%s runs a version that is too old to be examined", target), "upgrade the nodes one at a time (see docs/operate/upgrades.md)")
 	case strings.Contains(a.Message, "certificate required"), v.healthErr != nil && strings.Contains(v.healthErr.Error(), "certificate required"):
 		d.Fail("tls/client", v.address, v.address+" requires a client certificate", "set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY (seatkeeper tls cert create NAME --client)")
 	default:

@@ -19,7 +19,7 @@ func (d *Doctor) checkDisk(node string, p *pb.DiskProbe) {
 	free := float64(p.FreeBytes) / float64(max(p.TotalBytes, 1))
 	low := p.GetNearlyFull() || p.NearlyFull == nil && free < legacyLowSpace
 	space := fmt.Sprintf("%s: %s has %s free of %s (%d %%)", node, p.Dir, sizeText(p.FreeBytes), sizeText(p.TotalBytes), int(free*100))
-	const do = "free space or enlarge the disk (see docs/troubleshooting.md)"
+	const do = "free space or enlarge the disk (see docs/operate/troubleshooting.md)"
 	switch {
 	case p.TotalBytes == 0:
 	case low:
@@ -38,7 +38,7 @@ func (d *Doctor) checkDisk(node string, p *pb.DiskProbe) {
 		return
 	}
 	if p.Error != "" {
-		d.Fail("disk", node, fmt.Sprintf("%s: the disk of %s cannot be used: %s", node, p.Dir, p.Error), "check the kernel log (dmesg) and the disk; if the disk has failed, replace the node (see docs/membership.md)")
+		d.Fail("disk", node, fmt.Sprintf("%s: the disk of %s cannot be used: %s", node, p.Dir, p.Error), "check the kernel log (dmesg) and the disk; if the disk has failed, replace the node (see docs/operate/membership.md)")
 		return
 	}
 	if p.Fsyncs == 0 {

@@ -19,7 +19,7 @@ func (d *Doctor) checkBackups(nodes []*Visit) {
 	}
 	if leader.Backups.Dir == "" {
 		d.warn("backup", leader.Name, fmt.Sprintf("no automatic backups are written, because the leader %s has no backups.dir", leader.Name),
-			"set backups.dir on every node and restart them one at a time (see docs/disaster-recovery.md); ignore this if you run seatkeeper snapshot save regularly")
+			"set backups.dir on every node and restart them one at a time (see docs/operate/disaster-recovery.md); ignore this if you run seatkeeper snapshot save regularly")
 		return
 	}
 	newest := nodeWithNewestBackup(nodes)
@@ -57,6 +57,6 @@ func (d *Doctor) checkMissingVoters() {
 	leader := d.leading()
 	if what := admin.MissingVoters(len(leader.GetRaftState().GetMembers()), leader.GetWantedVoters()); what != "" {
 		d.warn("quorum/missing", "", what,
-			"add the other nodes (see docs/membership.md); if the cluster is complete, lower voters or bootstrap_expect on every node and restart them one at a time")
+			"add the other nodes (see docs/operate/membership.md); if the cluster is complete, lower voters or bootstrap_expect on every node and restart them one at a time")
 	}
 }

@@ -128,7 +128,7 @@ func (d *Doctor) checkCauses(nodes []*Visit, names map[string]string) (explained
 				if !moved[p.Id] {
 					moved[p.Id] = true
 					d.Fail("reach/moved", names[p.Id], fmt.Sprintf("%s is now at %s, but %s still tries to reach it at %s", names[p.Id], now, v.Who.Name, p.Address),
-						"put the node's current address in its advertise settings and in join on all nodes, then restart it (see docs/membership.md)")
+						"put the node's current address in its advertise settings and in join on all nodes, then restart it (see docs/operate/membership.md)")
 				}
 			}
 		}

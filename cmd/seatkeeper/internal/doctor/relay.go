@@ -85,7 +85,7 @@ func (d *Doctor) checkHidden(v *Visit) {
 		i := slices.IndexFunc(d.visits, func(o *Visit) bool { return o.relayTo == v.member })
 		what = fmt.Sprintf("%s, and the node could not be examined through %s: %s", what, d.visits[i].address, plainError(d.visits[i].whoErr))
 		if errors.Is(d.visits[i].whoErr, errNoRelay) {
-			d.warn("version", name, what, "upgrade the nodes (see docs/upgrades.md), or run seatkeeper doctor on a node")
+			d.warn("version", name, what, "upgrade the nodes (see docs/operate/upgrades.md), or run seatkeeper doctor on a node")
 		} else {
 			d.Fail("api", v.address, what, "run seatkeeper doctor --config FILE on that node")
 		}

@@ -37,7 +37,7 @@ func (d *Doctor) checkReplication() {
 		if m.Voter {
 			what += ", so it cannot help to commit entries"
 		}
-		d.warn("lag/stalled", names[m.Id], what, "check the node's disk and the network path from the leader to its Raft port (see docs/troubleshooting.md)")
+		d.warn("lag/stalled", names[m.Id], what, "check the node's disk and the network path from the leader to its Raft port (see docs/operate/troubleshooting.md)")
 	}
 }
 

@@ -24,7 +24,7 @@ func (d *Doctor) checkLogVersion(nodes []*Visit) {
 		if u := v.Who.LogVersionUnderstood; u > 0 && u < highest {
 			held = true
 			d.warn("version/log", v.Who.Name, fmt.Sprintf("%s supports log version %d, but other nodes support %d; the cluster stays at version %d and rejects operations that need a newer one", v.Who.Name, u, highest, at),
-				"upgrade the node; seatkeeper operator upgrade shows which node is next (see docs/upgrades.md)")
+				"upgrade the node; seatkeeper operator upgrade shows which node is next (see docs/operate/upgrades.md)")
 		}
 	}
 	switch silent := d.silentMembers(nodes); {
@@ -33,7 +33,7 @@ func (d *Doctor) checkLogVersion(nodes []*Visit) {
 		d.ok("version/log", "", "the log is at version %d, which all nodes support", at)
 	case len(silent) > 0:
 		d.warn("version/log", "", fmt.Sprintf("the log stays at version %d although all reachable nodes support %d; the cluster is waiting for %s", at, highest, strings.Join(silent, ", ")),
-			"start the node, or remove it from the cluster (see docs/membership.md)")
+			"start the node, or remove it from the cluster (see docs/operate/membership.md)")
 	}
 }
 

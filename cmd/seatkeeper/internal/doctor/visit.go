@@ -322,7 +322,7 @@ func explainDialError(v *Visit) (what, do string) {
 	var timeout net.Error
 	switch err := v.dialErr; {
 	case viaProxy(err):
-		return err.Error(), "check the proxy settings (see docs/proxies.md)"
+		return err.Error(), "check the proxy settings (see docs/use/proxies.md)"
 	case strings.Contains(err.Error(), "refused"):
 		return fmt.Sprintf("nothing is listening on %s (connection refused)", v.address),
 			fmt.Sprintf("on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE; if the node is running, api.bind is probably 127.0.0.1 or uses a port other than %s", port)

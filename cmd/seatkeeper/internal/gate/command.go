@@ -51,7 +51,7 @@ The command needs a Seatkeeper access token with the scheduler role, and
 Kubernetes permissions to list, watch and patch pods. Whole Jobs, Events and
 evictions need further permissions. Inside a pod, the command uses the pod's
 service account. To run more than one replica, set --leader-election, which
-needs permissions for Leases. See docs/kubernetes.md.`,
+needs permissions for Leases. See docs/integrate/kubernetes.md.`,
 		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),
 		Args:        cobra.NoArgs,

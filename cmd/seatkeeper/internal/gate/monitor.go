@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// A monitor holds the health and the metrics of all namespaces. docs/metrics.md lists the metrics.
+// A monitor holds the health and the metrics of all namespaces. docs/reference/metrics.md lists the metrics.
 type monitor struct {
 	registry                         *prometheus.Registry
 	active                           prometheus.Gauge

@@ -96,7 +96,7 @@ func Manifest(parts ...string) string {
 	return string(text)
 }
 
-// Template returns a pod template with a scheduling gate, like the example in docs/kubernetes.md.
+// Template returns a pod template with a scheduling gate, like the example in docs/integrate/kubernetes.md.
 func Template(seats string, patches ...string) string {
 	return Manifest(append([]string{fmt.Sprintf(`{"metadata": {"annotations": {"seatkeeper.dev/seats": %q}},
 		"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}], "restartPolicy": "Never", "containers": [{"name": "job", "image": "job", "env": [

@@ -35,7 +35,7 @@ Pass a config file like this one with --config:
 
 A second process with the same config file runs as a standby. If no process
 delivers a report for the time set in mirror.stale, the cluster stops granting
-the mirrored seats. See docs/mirror.md.`,
+the mirrored seats. See docs/flexnet/mirror.md.`,
 		Example:     `  seatkeeper mirror --config mirror.yaml`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),
 		Args:        cobra.NoArgs,

@@ -84,7 +84,7 @@ func resolve(root *cobra.Command, words []string) error {
 func documents(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
-	for _, pattern := range []string{"README.md", "docs/*.md", "deploy/examples/*.*", "deploy/examples/*/*"} {
+	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md", "contributing/*.md", "deploy/examples/*.*", "deploy/examples/*/*"} {
 		found, err := filepath.Glob(filepath.Join("../../../..", pattern))
 		if err != nil {
 			t.Fatal(err)
@@ -144,7 +144,7 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, test := range []string{"../../../../fsm/invariants/properties_test.go", "../../../../internal/proptest/property.go"} { // docs/testing.md names theirs
+	for _, test := range []string{"../../../../fsm/invariants/properties_test.go", "../../../../internal/proptest/property.go"} { // contributing/testing.md names theirs
 		for _, v := range variable.FindAllString(string(readAll(t, test)), -1) {
 			there[v] = true
 		}

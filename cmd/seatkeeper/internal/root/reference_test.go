@@ -16,10 +16,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-var update = flag.Bool("write-reference", false, "rewrite docs/cli-reference.md")
+var update = flag.Bool("write-reference", false, "rewrite docs/reference/cli-reference.md")
 
 func TestTheCommandReferenceIsCurrent(t *testing.T) {
-	const page = "../../../../docs/cli-reference.md"
+	const page = "../../../../docs/reference/cli-reference.md"
 	want := commandReference(root.Command(&cli.App{}))
 	if *update {
 		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
@@ -27,7 +27,7 @@ func TestTheCommandReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	if string(readAll(t, page)) != want {
-		t.Error("docs/cli-reference.md does not match the help of the commands; run make gen")
+		t.Error("docs/reference/cli-reference.md does not match the help of the commands; run make gen")
 	}
 }
 

@@ -60,7 +60,7 @@ and --state-dir.
 SIGTERM stops the agent. It keeps the seats for its next run (--on-exit keep) or
 releases them (--on-exit return). SIGHUP reloads the config file. Changes to
 log.level, agent.on_exit, agent.trusted_users and the limits take effect
-immediately, and other changes need a restart. See docs/agent.md.`,
+immediately, and other changes need a restart. See docs/integrate/agent.md.`,
 		Example: `  seatkeeper agent
   seatkeeper agent --socket /run/seatkeeper-agent/agent.sock --socket-mode 0666`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service),

@@ -379,7 +379,7 @@ notify:
   command: []
   # Additional HTTP headers, such as {Authorization: Bearer TOKEN}.
   headers: {}
-  # A file with a template for the body. The manual's page webhooks.md has templates for
+  # A file with a template for the body. docs/operate/webhooks.md has templates for
   # Alertmanager, Slack, Microsoft Teams and Google Chat.
   template: ""
   # Also send a notification when a problem is resolved.
@@ -405,7 +405,7 @@ client:
   # The default is the tenant of the access token, or else {{.Client.Tenant}}.
   # tenant: lab
 
-# Settings for "seatkeeper agent", which also uses the client section. See docs/agent.md.
+# Settings for "seatkeeper agent", which also uses the client section. See docs/integrate/agent.md.
 agent:
   # socket: /run/seatkeeper-agent/agent.sock
   # Use 0600 for the agent's user only, 0660 to add socket_group, or 0666 for all local users.
@@ -440,7 +440,7 @@ agent:
   waiting_per_user: {{.Agent.WaitingPerUser}}
 
 # Settings for "seatkeeper mirror", which mirrors one third-party license server and also uses the
-# client section. See docs/mirror.md.
+# client section. See docs/flexnet/mirror.md.
 mirror:
   # name: old
   # command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]

@@ -14,8 +14,8 @@ import (
 
 const (
 	repository = "../../../.."
-	configPage = repository + "/docs/configuration.md"
-	limitsPage = repository + "/docs/limits.md"
+	configPage = repository + "/docs/reference/configuration.md"
+	limitsPage = repository + "/docs/reference/limits.md"
 )
 
 // rowsOf are the rows of a page whose first cell is a name of this form, by that name.
@@ -61,19 +61,19 @@ func TestEveryConfigKeyIsDocumented(t *testing.T) {
 			reloaded = "no"
 		}
 		if want := "| " + value + " | " + reloaded + " | "; !strings.HasPrefix(rows[f.Key], want) {
-			t.Errorf("docs/configuration.md: want | `%s` %swith what it means, not %q", f.Key, want, rows[f.Key])
+			t.Errorf("docs/reference/configuration.md: want | `%s` %swith what it means, not %q", f.Key, want, rows[f.Key])
 		}
 		if limit.MatchString(f.Key) && limits[f.Key] == "" {
-			t.Errorf("docs/limits.md has no row that says what happens at the limit %s", f.Key)
+			t.Errorf("docs/reference/limits.md has no row that says what happens at the limit %s", f.Key)
 		}
 		delete(rows, f.Key)
 		delete(limits, f.Key)
 	}
 	for key := range rows {
-		t.Errorf("docs/configuration.md lists %s, which is no key", key)
+		t.Errorf("docs/reference/configuration.md lists %s, which is no key", key)
 	}
 	for key := range limits {
-		t.Errorf("docs/limits.md lists %s, which is no key", key)
+		t.Errorf("docs/reference/limits.md lists %s, which is no key", key)
 	}
 }
 
@@ -120,12 +120,12 @@ func TestEveryVariableIsDocumented(t *testing.T) {
 	}
 	for name, wanted := range known {
 		if wanted && rows[name] == "" {
-			t.Errorf("docs/configuration.md has no row for %s", name)
+			t.Errorf("docs/reference/configuration.md has no row for %s", name)
 		}
 	}
 	for name := range rows {
 		if !known[name] {
-			t.Errorf("docs/configuration.md lists %s, which nothing reads or sets", name)
+			t.Errorf("docs/reference/configuration.md lists %s, which nothing reads or sets", name)
 		}
 	}
 }

@@ -30,7 +30,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Policies manages each tenant's policy, which controls who may use which features and how many seats. See
-// docs/policy.md.
+// docs/administer/policy.md.
 type PoliciesClient interface {
 	// PolicyGet returns the tenant's current policy. If the tenant has none, the returned version is 0.
 	PolicyGet(ctx context.Context, in *PolicyGetRequest, opts ...grpc.CallOption) (*PolicyGetResponse, error)
@@ -96,7 +96,7 @@ func (c *policiesClient) PolicyCheck(ctx context.Context, in *PolicyCheckRequest
 // for forward compatibility.
 //
 // Policies manages each tenant's policy, which controls who may use which features and how many seats. See
-// docs/policy.md.
+// docs/administer/policy.md.
 type PoliciesServer interface {
 	// PolicyGet returns the tenant's current policy. If the tenant has none, the returned version is 0.
 	PolicyGet(context.Context, *PolicyGetRequest) (*PolicyGetResponse, error)

@@ -282,7 +282,7 @@ type PreviewItem struct {
 	Free int32 `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`
 	// The position that the request would get in the wait queue. 0 if it would be granted or if waiting would not help.
 	Position uint32 `protobuf:"varint,60,opt,name=position,proto3" json:"position,omitempty"`
-	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/errors.md for the list.
+	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/reference/errors.md for the list.
 	Detail *string `protobuf:"bytes,9,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
 	// The policy rule that caused the refusal, in words. Omitted if no rule did.
 	Rule          *string `protobuf:"bytes,10,opt,name=rule,proto3,oneof" json:"rule,omitempty"`

@@ -1004,7 +1004,7 @@ type RefusedItem struct {
 	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	// True if repeating the request cannot succeed until something else changes, such as the license or the policy.
 	Final bool `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`
-	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/errors.md for the list.
+	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/reference/errors.md for the list.
 	Detail *string `protobuf:"bytes,7,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
 	// The policy rule that caused the refusal, in words. Omitted if no rule did.
 	Rule          *string `protobuf:"bytes,8,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
@@ -2230,7 +2230,7 @@ func (x *NotLeader) GetLeader() string {
 // Problem is the error detail of every refusal. A JSON error response has the same fields.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A stable reason code, such as "no_seats". Programs should check this field. See docs/errors.md for the list.
+	// A stable reason code, such as "no_seats". Programs should check this field. See docs/reference/errors.md for the list.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// True if repeating the request cannot succeed until something else changes, such as the license or the policy.
 	Final bool `protobuf:"varint,2,opt,name=final,proto3" json:"final,omitempty"`
@@ -2244,7 +2244,7 @@ type Problem struct {
 	Session *Session `protobuf:"bytes,61,opt,name=session,proto3" json:"session,omitempty"`
 	// The ticket of the request's queue entry, for use in `QueueLeave`. 0 if the request has no entry.
 	Ticket uint64 `protobuf:"varint,62,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/errors.md for the list.
+	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/reference/errors.md for the list.
 	Detail *string `protobuf:"bytes,5,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
 	// The policy rule that caused the refusal, in words. Omitted if no rule did.
 	Rule          *string `protobuf:"bytes,6,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
