@@ -11,7 +11,11 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/docs"
+	"github.com/seatkeeper/seatkeeper/rpc/console/manual"
 )
 
 //go:embed assets
@@ -20,6 +24,9 @@ var embedded embed.FS
 // Path is the URL path of the dashboard. The path ends with a slash.
 const Path = "/ui/"
 
+// manualPath is the URL path of the manual. A pointer such as docs/README.md is a valid link from the dashboard.
+const manualPath = Path + "docs/"
+
 // policy is the Content-Security-Policy. The page may load only the dashboard's scripts and styles, and may connect
 // only to the node that served it. A script that is injected through a user or host name therefore cannot run.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; " +
@@ -27,8 +34,9 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect
 
 // Console serves the dashboard under Path.
 type Console struct {
-	files map[string]file
-	hub   *hub
+	files  map[string]file
+	hub    *hub
+	manual http.Handler
 }
 
 // file is an embedded asset with its content type and ETag.
@@ -40,7 +48,7 @@ type file struct {
 // New returns a Console that gets its data from the given handler of the node's public API. When the stopping channel
 // is closed, the Console closes all event streams.
 func New(api http.Handler, stopping <-chan struct{}) *Console {
-	c := &Console{files: map[string]file{}, hub: newHub(api, stopping)}
+	c := &Console{files: map[string]file{}, hub: newHub(api, stopping), manual: http.StripPrefix(manualPath, manual.New(docs.Files))}
 	err := fs.WalkDir(embedded, "assets", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -72,8 +80,8 @@ func contentType(name string) string {
 	return mime.TypeByExtension(path.Ext(name))
 }
 
-// ServeHTTP serves the page, its assets and its event stream. It allows only GET and HEAD, because the page makes all
-// changes through the API.
+// ServeHTTP serves the page, its assets, its event stream and the manual. It allows only GET and HEAD, because the page
+// makes all changes through the API.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	secure(w.Header())
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -81,10 +89,18 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "only GET and HEAD are allowed", http.StatusMethodNotAllowed)
 		return
 	}
+	if strings.HasPrefix(r.URL.Path, manualPath) {
+		c.manual.ServeHTTP(w, r)
+		return
+	}
 	name := r.URL.Path[min(len(Path), len(r.URL.Path)):]
 	switch name {
 	case "events":
 		c.hub.serve(w, r)
+		return
+	case "docs":
+		w.Header().Set("Location", "docs/") // relative, as in Redirect
+		w.WriteHeader(http.StatusFound)
 		return
 	case "":
 		name = "index.html"

@@ -55,6 +55,20 @@ func TestFilesAreServedWithTheirTypeAndUnderThePolicy(t *testing.T) {
 	}
 }
 
+func TestTheManualIsServedUnderTheDashboardsPolicy(t *testing.T) {
+	c := New(http.NotFoundHandler(), nil)
+	want := get(t, c, "/ui/").Header().Get("Content-Security-Policy")
+	for path, kind := range map[string]string{"/ui/docs/": "text/html", "/ui/docs/search?q=seat": "text/html", "/ui/docs/images/overview.png": "image/png"} {
+		w := get(t, c, path)
+		if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), kind) || w.Header().Get("Content-Security-Policy") != want {
+			t.Errorf("%s: %d with %v", path, w.Code, w.Header())
+		}
+	}
+	if w := get(t, c, "/ui/docs"); w.Header().Get("Location") != "docs/" {
+		t.Errorf("/ui/docs: %d with %v, want a relative redirect", w.Code, w.Header())
+	}
+}
+
 // assets calls each with every embedded file.
 func assets(t *testing.T, each func(name, text string)) {
 	t.Helper()

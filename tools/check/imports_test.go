@@ -53,7 +53,7 @@ var importRules = []importRule{
 		why: "random programs need nothing but the state machine"},
 	{from: "cluster/...", only: "lease/... fsm/... cluster/... internal/...",
 		why: "a node replicates commands regardless of how they arrive"},
-	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/...",
+	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/... docs",
 		why: "the API does not depend on the programs that use it"},
 
 	// Boundaries within the server.

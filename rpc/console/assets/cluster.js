@@ -1,5 +1,5 @@
 // The Cluster section shows each member's own status, its health according to gossip, and the cluster's alarms.
-import { h, setText, Rows, card } from './dom.js';
+import { h, setText, setMessage, Rows, card } from './dom.js';
 import { number, nodeName } from './format.js';
 import { Table } from './table.js';
 import { pageOf } from './link.js';
@@ -29,7 +29,10 @@ function columns(app) {
 export function cluster(app) {
   const members = new Table('Members', columns(app), { key: (n) => n.id });
   const list = h('ul', { class: 'alarms' });
-  const alarms = new Rows(list, (/** @type {string} */ text) => text, (text) => ({ el: h('li', { text }), update() {} }));
+  const alarms = new Rows(list, (/** @type {string} */ text) => text, () => {
+    const el = h('li');
+    return { el, update: (text) => setMessage(el, text) };
+  });
   const none = h('p', { class: 'empty', text: 'No active alarms.' });
   const figures = h('dl', { class: 'facts' });
   const facts = new Rows(figures, (/** @type {[string, string]} */ [name]) => name, ([name]) => {

@@ -1,5 +1,5 @@
 // Confirmation dialogs, which are shown before every change.
-import { h, setText, button, report } from './dom.js';
+import { h, setMessage, button, report } from './dom.js';
 /** @import { App } from './app.js' */
 /** @import { Child } from './dom.js' */
 
@@ -33,14 +33,14 @@ export function confirm(app, { id, title, yes, no = 'Cancel', danger, run }, ...
   form.addEventListener('submit', async (e) => {
     e.preventDefault();
     accept.disabled = true;
-    setText(wrong, '');
+    setMessage(wrong, '');
     try {
       const outcome = await run();
       el.close();
       report(outcome);
       app.refresh();
     } catch (err) {
-      setText(wrong, `Request failed: ${app.explain(err)}`);
+      setMessage(wrong, `Request failed: ${app.explain(err)}`);
       if (!el.open) report(wrong.textContent);
       accept.disabled = false;
       decline.focus();

@@ -43,6 +43,16 @@ export function setText(el, value) {
   if (el.textContent !== text) el.textContent = text;
 }
 
+// POINTER matches a pointer to the manual, such as docs/operate/membership.md#a-node-is-down. It is also a relative URL.
+const POINTER = /\b(docs\/[a-z]+\/[a-z-]+\.md(?:#[a-z0-9_-]+)?)/;
+
+/** setMessage sets an element's text like setText, and turns its pointers to the manual into links. @param {Element} el @param {string} message */
+export function setMessage(el, message) {
+  const text = message.replace(INVISIBLE, '\ufffd');
+  if (el.textContent === text) return;
+  el.replaceChildren(...text.split(POINTER).map((part, i) => (i % 2 ? h('a', { href: part, target: 'manual', text: part }) : part)));
+}
+
 /**
  * setAttr sets an attribute, or removes it if the value is null, undefined or false.
  * @param {Element} el @param {string} name @param {unknown} value
@@ -93,7 +103,7 @@ export class Rows {
 
 /** report shows the result of an action until the user dismisses it or leaves the section. @param {string} text */
 export function report(text) {
-  setText(byId('said'), text);
+  setMessage(byId('said'), text);
   byId('dismiss').hidden = !text;
 }
 

@@ -1,5 +1,5 @@
 // The Alerts card lists the problems that verdict.js found, each with a suggested fix.
-import { h, setText, setAttr, button, card, labelled, report, Rows } from './dom.js';
+import { h, setText, setMessage, setAttr, button, card, labelled, report, Rows } from './dom.js';
 import { DAY, day, number, plural } from './format.js';
 import { now } from './clock.js';
 import { choice } from './filters.js';
@@ -46,7 +46,7 @@ function row(app, finding) {
     setText(link, f.text);
     setAttr(link, 'href', f.to);
     const advice = app.isClient ? '' : f.remedy;
-    setText(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : advice);
+    setMessage(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : advice);
     setText(act, note ? 'Unsilence' : 'Silence…');
     setAttr(act, 'aria-label', `${act.textContent} ${f.text}`);
     act.hidden = !app.may('POST /v1/notes') || (f.about === 'cluster' && f.level === 'bad');

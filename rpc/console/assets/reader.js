@@ -1,6 +1,6 @@
 // Loads one part of the page from the API, and shows a message if the result is empty, incomplete, stale or not
 // allowed for the user's role.
-import { h, setText, setAttr, LOADING } from './dom.js';
+import { h, setMessage, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
 import { now } from './clock.js';
 import { coverageNotice } from './coverage.js';
@@ -24,7 +24,7 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
 
   /** @param {string} text */
   function remark(text, wrong = false) {
-    setText(note, text);
+    setMessage(note, text);
     note.classList.toggle('error', wrong);
   }
 

@@ -1,0 +1,141 @@
+// Package manual renders the Markdown pages of the manual as HTML, with navigation and search.
+//
+// A page has the same path as its file, so relative links work both here and in the repository. The pages need no
+// script, and all their links are relative, so that a reverse proxy may serve them under any path.
+package manual
+
+import (
+	"bytes"
+	_ "embed"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+)
+
+const (
+	indexPage  = "README.md"
+	searchPage = "search"
+)
+
+//go:embed page.html
+var layoutText string
+
+// Handler serves the manual. The path of a request must be relative to the manual's root.
+type Handler struct {
+	files fs.FS
+	load  func() (*site, error)
+}
+
+// New returns a Handler for the given files. It reads them when the first page is requested.
+func New(files fs.FS) *Handler {
+	return &Handler{files: files, load: sync.OnceValues(func() (*site, error) { return loadSite(files) })}
+}
+
+// site is the rendered manual.
+type site struct {
+	pages  map[string]*page
+	menu   []menuGroup
+	layout *template.Template
+}
+
+// menuGroup is a section of the index, with the pages that it lists.
+type menuGroup struct {
+	Title string
+	Pages []*page
+}
+
+func loadSite(files fs.FS) (*site, error) {
+	layout, err := template.New("page").Parse(layoutText)
+	if err != nil {
+		return nil, err
+	}
+	s := &site{pages: map[string]*page{}, layout: layout}
+	err = fs.WalkDir(files, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".md" {
+			return err
+		}
+		source, err := fs.ReadFile(files, name)
+		if err != nil {
+			return err
+		}
+		s.pages[name], err = renderPage(name, source)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	index, ok := s.pages[indexPage]
+	if !ok {
+		return nil, fmt.Errorf("%s is missing", indexPage)
+	}
+	for _, section := range index.Sections {
+		s.addToMenu(section)
+	}
+	return s, nil
+}
+
+// addToMenu adds a section of the index to the menu, if its list items begin with links to pages.
+func (s *site) addToMenu(section section) {
+	group := menuGroup{Title: section.Title}
+	for _, target := range section.listed {
+		if p, ok := s.pages[target]; ok {
+			group.Pages = append(group.Pages, p)
+		}
+	}
+	if len(group.Pages) > 0 {
+		s.menu = append(s.menu, group)
+	}
+}
+
+// view is the input of the layout.
+type view struct {
+	// Root is the relative URL of the manual's root.
+	Root    string
+	Title   string
+	Menu    []menuGroup
+	Page    *page
+	Query   string
+	Results []result
+	Message string
+}
+
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	name := r.URL.Path
+	if ext := path.Ext(name); ext == ".png" || ext == ".svg" {
+		http.ServeFileFS(w, r, h.files, name)
+		return
+	}
+	s, err := h.load()
+	if err != nil {
+		http.Error(w, "cannot render the manual: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
+	if name == "" {
+		name = indexPage
+	}
+	v := view{Root: "./" + strings.Repeat("../", strings.Count(name, "/")), Menu: s.menu, Page: s.pages[name]}
+	status := http.StatusOK
+	switch {
+	case v.Page != nil:
+		v.Title = v.Page.Title
+	case name == searchPage:
+		status = s.answer(&v, r.URL.Query().Get("q"))
+	default:
+		status = http.StatusNotFound
+		v.Title = "Page not found"
+		v.Message = "The manual has no such page. Search for its subject, or choose a page from the contents."
+	}
+	var body bytes.Buffer
+	if err := s.layout.Execute(&body, v); err != nil {
+		http.Error(w, "cannot render the page: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Cache-Control", "no-cache")
+	w.WriteHeader(status)
+	_, _ = body.WriteTo(w) // an error means that the browser has disconnected
+}

@@ -1,0 +1,138 @@
+package manual_test
+
+import (
+	"html"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/seatkeeper/seatkeeper/docs"
+	"github.com/seatkeeper/seatkeeper/rpc/console/manual"
+)
+
+// root is where the tests serve the manual. It is below a subpath, as behind a reverse proxy.
+const root = "/proxy/ui/docs/"
+
+func get(h http.Handler, target string) (status int, body string) {
+	w := httptest.NewRecorder()
+	http.StripPrefix(root, h).ServeHTTP(w, httptest.NewRequest(http.MethodGet, target, nil))
+	return w.Code, w.Body.String()
+}
+
+func filesOf(pages map[string]string) fs.FS {
+	files := fstest.MapFS{}
+	for name, text := range pages {
+		files[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	return files
+}
+
+func TestEveryPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
+	h := manual.New(docs.Files)
+	bodies := map[string]string{}
+	fetch := func(target string) string {
+		if _, ok := bodies[target]; !ok {
+			status, body := get(h, target)
+			if status != http.StatusOK {
+				t.Errorf("%s: status %d", target, status)
+			}
+			bodies[target] = body
+		}
+		return bodies[target]
+	}
+	_, menu, _ := strings.Cut(fetch(root), `<nav id="contents"`)
+	pages, err := fs.Glob(docs.Files, "*/*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("found %d pages: %v", len(pages), err)
+	}
+	for _, name := range pages {
+		if n := strings.Count(menu, `href="./`+name+`"`); n != 1 {
+			t.Errorf("the menu lists %s %d times; give it one line in docs/README.md", name, n)
+		}
+	}
+	for _, name := range append(pages, "README.md") {
+		base := &url.URL{Path: root + name}
+		for _, m := range regexp.MustCompile(` (?:href|src)="([^"]*)"`).FindAllStringSubmatch(fetch(base.Path), -1) {
+			link, err := base.Parse(html.UnescapeString(m[1]))
+			switch {
+			case err != nil:
+				t.Errorf("%s links to %s: %v", name, m[1], err)
+			case link.IsAbs() || path.Dir(link.Path) == path.Dir(path.Dir(root)) && path.Ext(link.Path) != ".md":
+				// a website, or the dashboard and its styles
+			case !strings.HasPrefix(link.Path, root):
+				t.Errorf("%s links to %s, which is outside the manual", name, m[1])
+			case !strings.Contains(fetch(link.Path), ` id="`+link.Fragment+`"`) && link.Fragment != "":
+				t.Errorf("%s links to %s, which is no heading", name, m[1])
+			}
+		}
+	}
+}
+
+func TestPagesRenderWithoutScriptsOrLinksToTheSourceTree(t *testing.T) {
+	h := manual.New(filesOf(map[string]string{
+		"README.md": "# Manual\n\n## Guides\n\n- [Page](a/page.md): an example.\n",
+		"a/page.md": "# Page\n\n## The `run` command\n\n## The `run` command\n\n<script>alert(1)</script>\n\n" +
+			"See [the *notes*](../../lease/DESIGN.md#x) and [`sdk/c`](../../sdk/c).\n\n| a |\n|--:|\n| 1 |\n",
+	}))
+	_, body := get(h, root+"a/page.md")
+	for _, want := range []string{
+		`id="the-run-command"`, `id="the-run-command-1"`, `<td align="right">1</td>`, `href="./../a/page.md" aria-current="page"`,
+		"See the <em>notes</em> (lease/DESIGN.md in the source tree) and <code>sdk/c</code> (in the source tree).",
+	} {
+		if !strings.Contains(body, want) {
+			t.Errorf("the page lacks %s:\n%s", want, body)
+		}
+	}
+	if strings.Contains(body, "<script") || strings.Contains(body, " style=") {
+		t.Errorf("the page has a script or a style that the content security policy forbids:\n%s", body)
+	}
+	for _, missing := range []string{"a/none.md", "a/", "a/none.png", "docs.go"} {
+		if status, _ := get(h, root+missing); status != http.StatusNotFound {
+			t.Errorf("%s: status %d, want 404", missing, status)
+		}
+	}
+}
+
+func search(h http.Handler, query string) (status int, body string, links []string) {
+	status, body = get(h, root+"search?q="+url.QueryEscape(query))
+	for _, m := range regexp.MustCompile(`<h2><a href="([^"]+)"`).FindAllStringSubmatch(body, -1) {
+		links = append(links, m[1])
+	}
+	return status, body, links
+}
+
+func TestSearchFindsTheSectionsWithAllWords(t *testing.T) {
+	h := manual.New(filesOf(map[string]string{
+		"README.md": "# Manual\n",
+		"a/one.md":  "# One\n\n## Backups\n\nRestore a backup on a *new* host.\n\n## Hosts\n\n| Key |\n|---|\n| `limits.connections` |\n",
+		"a/two.md":  "# Two\n\n## Restore a backup\n\n" + strings.Repeat("é ", 200) + "Restore <b> from `<file>`. " + strings.Repeat("é ", 200),
+	}))
+	for query, want := range map[string]string{
+		"How do I RESTORE a backup?": "a/two.md#restore-a-backup a/one.md#backups",
+		"restore new host":           "a/one.md#backups",
+		"limits.connections":         "a/one.md#hosts",
+		"restore connections":        "",
+		" ":                          "",
+	} {
+		if _, _, links := search(h, query); strings.Join(links, " ") != want {
+			t.Errorf("%q found %q, want %q", query, links, want)
+		}
+	}
+	if _, body, _ := search(h, "<file>"); !strings.Contains(body, "from <mark>&lt;file&gt;</mark>. é é") {
+		t.Errorf("the excerpt does not show the match as text:\n%s", body)
+	}
+	if _, body, _ := search(h, `"><script>x</script>`+"\xff"); strings.Contains(body, "<script") {
+		t.Errorf("the query became markup:\n%s", body)
+	}
+	for length, want := range map[int]int{manual.MaxQuery: http.StatusOK, manual.MaxQuery + 1: http.StatusBadRequest} {
+		if status, _, _ := search(h, strings.Repeat("é", length)); status != want {
+			t.Errorf("a query of %d characters: status %d, want %d", length, status, want)
+		}
+	}
+}
