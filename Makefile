@@ -154,10 +154,14 @@ bench-limits: ## measure how long operations hold the state machine's lock at th
 	go test -c -o bin/lease.test ./lease
 	ulimit -d 1048576 && bin/lease.test -test.run '^$$' -test.bench '^BenchmarkLimits$$' -test.benchtime 5x
 
+# The time zone in which it is now between 14:00 and 15:00, when the sample site is busy.
+AFTERNOON_ZONE = Etc/GMT$(shell printf %+d $$((($$(date -u +%-H) + 22) % 24 - 12)))
+
 .PHONY: screenshots
 screenshots: ## regenerate the dashboard's screenshots in docs/images from a real cluster (needs Chromium)
 	@command -v chromium chromium-browser google-chrome chrome >/dev/null || { echo 'Chromium is missing: apt-get install chromium' >&2; exit 1; }
-	@CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestScreenshotsOfTheManual$$' $(E2E)
+	@export TZ=$(AFTERNOON_ZONE); [ "$$(date +%u)" -le 5 ] || { echo 'the sample site is idle at weekends; run this on a weekday' >&2; exit 1; }; \
+	  CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestScreenshotsOfTheManual$$' $(E2E)
 
 .PHONY: third-party
 third-party: ## collect the license texts of all linked libraries in bin/third-party.txt

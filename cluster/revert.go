@@ -177,7 +177,7 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, 
 			}
 		} else if overdue && unreachable == nil {
 			p := n.required.Load()
-			heldBack = fmt.Errorf("%s has committed entry %d of term %d, but this node's log ends with entry %d of term %d; start that node, or see \"Reverted VM snapshots\" in docs/operate/disaster-recovery.md",
+			heldBack = fmt.Errorf("%s has committed entry %d of term %d, but this node's log ends with entry %d of term %d; start that node, or see docs/operate/disaster-recovery.md#reverted-vm-snapshots",
 				p.ID, p.Committed.Index, p.Committed.Term, last.Index, last.Term)
 		}
 		n.SetFault(FaultHeldBack, heldBack)

@@ -1,6 +1,6 @@
 # Runs a three-node cluster on one host. The cluster does not survive the loss of that host. For high
 # availability, run one node on each of three hosts, with the packages or the Helm chart.
-# To create the files in secrets/, follow "Docker Compose" in docs/deploy/containers.md.
+# To create the files in secrets/, follow docs/deploy/containers.md#docker-compose.
 name: seatkeeper
 
 x-node: &node

@@ -3,6 +3,7 @@ package check_test
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -64,6 +65,24 @@ func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
 	}
 	if checked < 20 {
 		t.Errorf("%d links in %d documents: the pattern misses them", checked, len(pages))
+	}
+}
+
+// Messages, help texts, alert rules, units and scripts point to the manual. Released test data keeps its old pointers.
+func TestPointersToTheManualLeadSomewhere(t *testing.T) {
+	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
+		"--", ":!*/testdata/released/*", ":!deploy/*_test.go").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages := documents(t)
+	for line := range strings.FieldsSeq(string(found)) {
+		file, pointer, _ := strings.Cut(line, ":")
+		page, fragment, _ := strings.Cut(strings.Replace(pointer, "/usr/share/doc/seatkeeper", "docs", 1), "#")
+		text, ok := pages[page]
+		if !ok || fragment != "" && !anchors(text)[fragment] {
+			t.Errorf("%s points to %s, which the manual does not have", file, pointer)
+		}
 	}
 }
 

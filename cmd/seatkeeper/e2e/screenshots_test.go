@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 
@@ -41,6 +42,9 @@ func TestScreenshotsOfTheManual(t *testing.T) {
 	for n := 1; n <= 5; n++ {
 		ask("cad", "design", n, "")
 		ask("solver", "analysis", n, "")
+		if sample {
+			time.Sleep(25 * time.Second) // so that the leases in the picture have different ages
+		}
 	}
 	if sample {
 		ask("cfd", "analysis", 6, "")

@@ -1,5 +1,5 @@
 # The defaults create a secure three-node cluster with TLS, access tokens and encrypted gossip.
-# They need two Secrets. To create them, follow "Kubernetes" in docs/deploy/containers.md.
+# They need two Secrets. To create them, follow docs/deploy/containers.md#kubernetes.
 
 image:
   repository: seatkeeper

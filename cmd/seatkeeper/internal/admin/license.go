@@ -40,7 +40,7 @@ sends the output of "request" to the vendor.
 }
 
 const exampleDocument = `A license document has a header and one entry for each feature. See
-docs/administer/licenses.md for all fields.
+docs/reference/license-format.md for all fields.
 
     seatkeeper-license/1
     license: acme-2026-001

@@ -91,7 +91,7 @@ Otherwise your commands send their access token to the host.`,
 		accessTokenStep(list.Tokens),
 		`Replace the gossip key, and set the new one as gossip.key on the remaining nodes:
     seatkeeper operator gossip rotate-key`,
-		`Replace the CA, as "Rotate the CA" in docs/deploy/tls.md describes. Start with:
+		`Replace the CA, as docs/deploy/tls.md#rotate-the-ca describes. Start with:
     seatkeeper tls ca create --dir next
 You must hand out the new CA, or new connection strings, to all clients. Print
 the strings after the old CA is gone, because older ones still trust the host:

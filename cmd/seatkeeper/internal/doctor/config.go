@@ -118,7 +118,7 @@ func (d *Doctor) checkCertificate() {
 }
 
 const futureCertAdvice = "if this host's clock is behind, correct it; if the certificate was created while a clock was ahead, " +
-	"replace it, for a CA with seatkeeper tls ca create (see \"A node is waiting to start\" in docs/operate/troubleshooting.md)"
+	"replace it, for a CA with seatkeeper tls ca create (see docs/operate/troubleshooting.md#a-node-is-waiting-to-start)"
 
 // checkServerAccepts reports any other reason why the server would refuse its TLS files.
 func (d *Doctor) checkServerAccepts() {
