@@ -46,7 +46,11 @@ func (t Timeline) countBefore(date Date) int {
 // Otherwise, it replaces the entries from that date on.
 func (t Timeline) with(value int64, from, now Date) Timeline {
 	if from != 0 {
-		return joinEntries(t[:t.countBefore(from)], Timeline{{From: from, Value: value, Explicit: true}})
+		earlier := t[:t.countBefore(from)]
+		if len(earlier) == 0 && len(t) > 0 && !t[0].Explicit { // the oldest value has also applied before the start date
+			earlier = Timeline{{From: from - 1, Value: t[0].Value}}
+		}
+		return joinEntries(earlier, Timeline{{From: from, Value: value, Explicit: true}})
 	}
 	past := t[:t.countBefore(now+1)]
 	future := t[len(past):]

@@ -52,6 +52,14 @@ func TestTheMostSpecificPriceWins(t *testing.T) {
 	w.equalText("price of another variant", cents, int64(2))
 }
 
+func TestAStartDateBeforeTheFirstPriceKeepsTheEarlierMonths(t *testing.T) {
+	w := newWorld(t)
+	w.wait(100 * day)
+	w.must(priceFrom(0, 100))
+	w.must(priceFrom(startOf(time.April, 1), 200))
+	w.equalText("prices", w.monthlyPrices(), []int64{100, 100, 200, 200, 200})
+}
+
 func TestAStartDateReplacesTheLaterPrices(t *testing.T) {
 	w := newWorld(t)
 	w.must(priceFrom(0, 100))

@@ -17,7 +17,7 @@ func findings(in *Input, r *Result) (list []string) {
 	rec := in.Recommendation
 	if rec.Low < rec.High {
 		list = append(list, fmt.Sprintf("You need %d to %d seats: %d if the ambiguous attempts were retries, and %d if they were separate jobs. "+
-			"To remove this uncertainty, give each job an instance ID.", rec.Low, rec.High, rec.Low, rec.High))
+			"An instance ID for each job removes this uncertainty, but a debug log has none.", rec.Low, rec.High, rec.Low, rec.High))
 	}
 	if rec.Interactive > 0 {
 		note := fmt.Sprintf("Batch accounts made %.0f%% of the requests. Interactive users need %s.",

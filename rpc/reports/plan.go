@@ -181,7 +181,8 @@ func (x *planning) recommend(rows []*row) error {
 			}
 		}
 		if row.feature == nil && (len(row.parts) > 1 || row.Feature != x.feature) && row.Recommended != nil {
-			a.Notes = append(a.Notes, fmt.Sprintf("%s is bought as a part of %s. The renewal report recommends %s of %s.", x.feature, row.Feature, seatsText(row), row.Feature))
+			a.Notes = append(a.Notes, fmt.Sprintf("%s is bought as a part of %s. The renewal report recommends %s of %s for %s.",
+				x.feature, row.Feature, seatsText(row), row.Feature, row.label()))
 		}
 	}
 	if len(pools) == 0 {
@@ -260,14 +261,16 @@ func seatsText(x *row) string {
 
 func (x *planning) readRecords(r reader, f history.Filter) error {
 	in := &x.in
-	selected := func(p *hv1.Pool, h *hv1.Holder, date int64) bool {
-		if p.Feature != x.feature || !f.MatchesHolder(h) || x.exclusions.has(lease.Date(date)) {
+	selected := func(p *hv1.Pool, h *hv1.Holder, start, end int64) bool {
+		// As in the recommendation, a lease that outlasts an excluded period still takes up seats.
+		excluded := x.exclusions.has(lease.Date(start)) && x.exclusions.has(lease.Date(end))
+		if p.Feature != x.feature || !f.MatchesHolder(h) || excluded {
 			return false
 		}
 		return p.Vendor == "" || slices.Contains(x.replayed, x.find(p))
 	}
 	add := func(l *hv1.Lease) bool {
-		return !selected(r.Locate(l.Index, l.Pool), l.Holder, l.Start) || lease.Date(l.Start) >= in.To || in.AddLease(new(history.UsageOf(l)))
+		return !selected(r.Locate(l.Index, l.Pool), l.Holder, l.Start, l.Date) || lease.Date(l.Start) >= in.To || in.AddLease(new(history.UsageOf(l)))
 	}
 	if err := r.LiveLeases(f, add); err != nil {
 		return err
@@ -276,7 +279,7 @@ func (x *planning) readRecords(r reader, f history.Filter) error {
 		return err
 	}
 	return r.Attempts(history.Listing{Filter: f, From: in.From, To: in.To}, func(d *hv1.Denial) bool {
-		return !selected(r.Locate(d.Index, d.Pool), d.Holder, d.Date) || in.AddDenial(new(history.DenialOf(d)))
+		return !selected(r.Locate(d.Index, d.Pool), d.Holder, d.Date, d.Date) || in.AddDenial(new(history.DenialOf(d)))
 	})
 }
 

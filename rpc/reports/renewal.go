@@ -67,8 +67,9 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		answer.From = decode.FormatDate(q.From)
 		answer.To = decode.FormatDate(to)
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
-		answer.Notes = renewalNotes(report, rows, costs != nil)
+		answer.Notes = renewalNotes(report, rows)
 		if costs != nil {
+			answer.Notes = append(answer.Notes, costNotes(rows, to-costs.from)...)
 			answer.Costs, err = costs.finish()
 		}
 		return err
@@ -76,7 +77,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 }
 
 // renewalNotes returns the limitations that concern a report as a whole.
-func renewalNotes(s *survey, rows []*row, costs bool) (notes []string) {
+func renewalNotes(s *survey, rows []*row) (notes []string) {
 	note := func(concerns func(*row) bool, text string) {
 		if slices.ContainsFunc(rows, concerns) {
 			notes = append(notes, text)
@@ -87,7 +88,7 @@ func renewalNotes(s *survey, rows []*row, costs bool) (notes []string) {
 		fmt.Sprintf("No seats are recommended for rows that have less than %d days of usage data in the period.", minObserved/history.Day))
 	note(func(x *row) bool { return x.GetRecommendedLow() < x.GetRecommendedHigh() },
 		"A range means that some attempts from one user and host may have been either retries or separate jobs. The saving is that of its high end. "+
-			"To remove this uncertainty, give each job an instance ID.")
+			"An instance ID for each job removes this uncertainty, but a debug log has none.")
 	note(func(x *row) bool { return x.Recommended != nil && len(x.Warnings) > 0 }, "Rows with a warning have no saving, and are left out of the total saving.")
 	note((*row).GetLowerBound, "The denials and recommended seats of mirrored pools are lower bounds, because no debug log covers a part of the period.")
 	note(func(x *row) bool { return x.assumedCapacity },
@@ -96,9 +97,6 @@ func renewalNotes(s *survey, rows []*row, costs bool) (notes []string) {
 		"The number of licensed seats was not recorded for a part of the period. Hours at capacity leave that part out.")
 	note(func(x *row) bool { return x.SeatsUnknown && x.PaidBy == "" },
 		"A debug log does not state what you bought. Enter the seats and prices with seatkeeper price import.")
-	if costs && !slices.ContainsFunc(rows, func(x *row) bool { return x.Price != nil }) {
-		notes = append(notes, "No pool in this report has a price, so there are no costs to divide.")
-	}
 	return notes
 }
 

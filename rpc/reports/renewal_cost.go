@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
@@ -61,6 +62,7 @@ type costReport struct {
 	survey *survey
 	by     hv1.Part
 	zone   *time.Location
+	from   lease.Date
 	months []lease.Date // the edges of the remaining months
 	used   map[featureKey]map[string]int64
 	names  int
@@ -75,7 +77,7 @@ func newCostReport(s *survey, by hv1.Part, from, to lease.Date, zone *time.Locat
 	}
 	s.query.Cuts = months
 	s.query.Parts = []hv1.Part{by}
-	return &costReport{survey: s, by: by, zone: zone, months: months, used: map[featureKey]map[string]int64{}}, nil
+	return &costReport{survey: s, by: by, zone: zone, from: from, months: months, used: map[featureKey]map[string]int64{}}, nil
 }
 
 // add counts the usage of a piece. It does nothing if the report is nil.
@@ -114,6 +116,31 @@ func (c *costReport) finish() ([]*pb.RenewalCost, error) {
 		return nil, errTooManySums
 	}
 	return c.rows, nil
+}
+
+// costNotes returns the limitations of the costs for a period of the given length.
+func costNotes(rows []*row, period lease.Date) (notes []string) {
+	priced := slices.DeleteFunc(slices.Clone(rows), func(x *row) bool { return x.Price == nil })
+	if len(priced) == 0 {
+		return []string{"No pool in this report has a price, so there are no costs to divide."}
+	}
+	var withoutSeats []string
+	unobserved := false
+	for _, x := range priced {
+		if x.SeatsUnknown {
+			withoutSeats = append(withoutSeats, x.Feature)
+		} else if x.observed < period-history.Day {
+			unobserved = true
+		}
+	}
+	if len(withoutSeats) > 0 {
+		notes = append(notes, fmt.Sprintf("The costs leave out %s, because the seats on each server are unknown. Enter them with seatkeeper price import.",
+			strings.Join(slices.Compact(withoutSeats), ", ")))
+	}
+	if unobserved {
+		notes = append(notes, "The cost of unused features also includes the time for which a row has no usage data. Those features may have been used.")
+	}
+	return notes
 }
 
 // month is the part of a calendar month that a report covers.

@@ -500,6 +500,62 @@ func TestALogAndTheProductsGiveACompleteReport(t *testing.T) {
 	s.want("10 4", p.Licensed, p.Recommended)
 }
 
+func TestAMisspelledFeatureOfAProductGetsAWarning(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.unmirrored("acme", "27000@lic")
+	l.everyDay("draw", 2, 9*hour)
+	l.everyDay("mesh", 7, 9*hour)
+	s.importFebruary(l)
+	for second, warnings := range map[string]int{"meshh": 1, "retired_feature": 0} {
+		s.Apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: []lease.ProductChange{
+			{Vendor: "acme", Name: "Suite", Features: []string{"draw", second}, Seats: new(int64(8)), Cents: new(int64(1200_00))}}})
+		row := s.row(inFebruary(&pb.RenewalRequest{Feature: "Suite"}))
+		s.want(fmt.Sprint(warnings, warnings > 0), len(row.Warnings), row.AnnualSaving == nil)
+	}
+}
+
+func TestCostsSayWhatTheyLack(t *testing.T) {
+	s := newEmptySite(t)
+	for _, server := range []string{"27000@eu", "27000@us"} {
+		l := s.unmirrored("acme", server)
+		l.everyDay("cad", 1, 9*hour)
+		s.importFebruary(l)
+	}
+	s.Apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: []lease.ProductChange{
+		{Vendor: "acme", Name: "CAD", Features: []string{"cad"}, Seats: new(int64(8)), Cents: new(int64(1200_00))},
+		{Vendor: "omega", Name: "FEA", Features: []string{"fea"}, Seats: new(int64(1)), Cents: new(int64(1200_00))}}})
+	_, answer := s.renewal(inFebruary(&pb.RenewalRequest{CostBy: "user"}))
+	wantWarning(t, answer.Notes, "The costs leave out CAD")
+	wantWarning(t, answer.Notes, "also includes the time for which a row has no usage data")
+}
+
+func TestAnEstimateNamesTheUserWhoseRetriesCausedIt(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 3})
+	l.everyDay("sim", 3, 9*hour)
+	for i := range lease.Date(200) {
+		l.deny("sim", "robot", february+10*hour+i*25*second)
+	}
+	s.importFebruary(l)
+	wantWarning(t, s.row(inFebruary(&pb.RenewalRequest{})).Warnings, `"robot"`)
+}
+
+func TestThePlanKeepsTheLeasesThatOutlastAnExcludedPeriod(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 20})
+	l.everyDay("sim", 3, 9*hour)
+	day := february + 10*history.Day
+	for range 10 {
+		l.use("sim", "robot", day+hour, 40*hour)
+	}
+	s.importFebruary(l)
+	for days, want := range map[lease.Date]string{1: "13 13", 2: "3 3"} {
+		period := stamp(day.Time()) + "/" + stamp((day + days*history.Day).Time())
+		p := s.plan(&pb.PlanRequest{Feature: "sim", Seats: []int32{20}, To: stamp(march.Time()), ExcludePeriods: []string{period}})
+		s.want(want, p.Recommended, p.Outcomes[len(p.Outcomes)-1].Peak)
+	}
+}
+
 // roundedCosts returns February's costs in whole units, because the checkouts of a log begin some milliseconds apart.
 func roundedCosts(s *site) (list []string) {
 	_, answer := s.renewal(inFebruary(&pb.RenewalRequest{CostBy: "user"}))

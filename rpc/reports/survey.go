@@ -202,6 +202,9 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 		if err := s.judge(x, r, c, history.Dates(s.query.From, to)); err != nil {
 			return nil, c, err
 		}
+		if x.product != nil {
+			s.checkSpelling(x, rows)
+		}
 	}
 	c.External = slices.DeleteFunc(c.External, func(g history.ExternalGap) bool { return !s.selectsServer(g.Server) })
 	return s.selected(rows), c, nil

@@ -7,10 +7,12 @@ import (
 	"math"
 	"math/big"
 	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
+	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
@@ -20,6 +22,8 @@ const (
 	manyTimes = 3
 	// A user who causes most denials gets a warning if there are at least manyDenials.
 	manyDenials = 10
+	// Two names that differ by at most maxTypos letters may be meant to be the same.
+	maxTypos = 2
 )
 
 // judge fills in the figures of a row, and says how far they can be trusted. The row's parts must have been judged.
@@ -136,11 +140,13 @@ func (s *survey) measure(x *row) {
 		x.need.High = max(x.need.High, least)
 	}
 	x.checkPeak(x.licensed)
-	if peak := max(int(u.peak), 1); x.need.High >= manyTimes*peak && x.need.High >= peak+manyTimes {
+	peak := max(int(u.peak), 1)
+	estimated := x.need.High >= manyTimes*peak && x.need.High >= peak+manyTimes
+	if estimated {
 		x.warn("The need of up to %d seats is several times the peak of %d. It is an estimate from the requests that got no seat.", x.need.High, u.peak)
 	}
 	for _, user := range slices.Sorted(maps.Keys(u.shortagesOf)) {
-		if n := u.shortagesOf[user]; u.shortages >= manyDenials && 2*n > u.shortages {
+		if n := u.shortagesOf[user]; (estimated || u.shortages >= manyDenials) && 2*n > u.shortages {
 			x.warn("The user %q caused %d of the %d denials. If that was a runaway program, exclude the user or the period.", user, n, u.shortages)
 		}
 	}
@@ -254,6 +260,22 @@ func (s *survey) describeProduct(x, busiest *row) {
 	}
 	if !slices.ContainsFunc(x.pools(), func(p *row) bool { return p.use.used() || len(p.feature.licensed) > 0 }) {
 		x.warn("No license, mirror or debug log of the period has any of its features. Check their spelling.")
+	}
+}
+
+// checkSpelling warns if a product lacks a feature that is in no product and is spelled almost like one of its own. A
+// feature without records is not enough for a warning, because a product may list features that nobody uses.
+func (s *survey) checkSpelling(x *row, all []*row) {
+	for _, name := range x.Features {
+		if len(s.features[tenantFeature{x.Tenant, name}]) > 0 {
+			continue
+		}
+		for _, other := range all {
+			candidate := other.feature != nil && other.PaidBy == "" && other.Tenant == x.Tenant && other.Vendor == x.Vendor
+			if candidate && strictyaml.EditDistance(strings.ToLower(name), strings.ToLower(other.Feature)) <= maxTypos {
+				x.warn("Its feature %q has no license and no use, but %q has. Check the spelling.", name, other.Feature)
+			}
+		}
 	}
 }
 

@@ -154,6 +154,18 @@ func TestAMissingFileLeavesAGap(t *testing.T) {
 	s.want("old 10T19:59-10T21:00 normal, bob 10T23:00-11T01:00 normal, ann 10T20:00-11T06:00 timeout", s.leases())
 }
 
+func TestTheDaysBeforeARestartAreAGap(t *testing.T) {
+	s := newSite(t, march)
+	run := func(day int) string {
+		return fmt.Sprintf(" 8:00:00 (lmgrd) FlexNet Licensing (v11) started on lic (linux) (2/%d/2025)\n", day) +
+			" 9:00:00 (acme) OUT: \"cad\" ann@ws1\n10:00:00 (acme) IN: \"cad\" ann@ws1\n"
+	}
+	s.load(Options{}, run(3)+run(20))
+	s.wantSums("user", "ann 2 120m 1 0/0")
+	r := must(s.reports.UsageSums(t.Context(), &pb.UsageSumsRequest{From: "2025-02-04T00:00:00Z", To: "2025-02-20T09:00:00Z"}))
+	s.want("not_logged 02-04T00:00 02-20T08:00", gapsOf(r.Coverage))
+}
+
 func TestImportedHoldersGetTheirGroups(t *testing.T) {
 	s := newSite(t, march)
 	s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Groups: []lease.PolicyGroup{{Name: "design", Members: []string{"ann", "bob"}}}}})

@@ -1,6 +1,7 @@
 package debuglog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -20,6 +21,8 @@ const (
 	maxQuoted   = 160
 	// maxDisorder is how far a line may lie before the previous one. It is then moved forward in time.
 	maxDisorder = 2 * time.Hour
+	// maxDowntime is the longest silence before a start of lmgrd that still counts as observed time.
+	maxDowntime = 2 * day
 )
 
 // millis is a time in Unix milliseconds, or a length of time.
@@ -76,11 +79,8 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 	if !first.IsZero() {
 		r.clock.now = first
 	}
-	f := &fileState{first: r.clock.now.UnixMilli(), continues: first.IsZero(), next: map[*daemon]millis{}, restarts: map[string]restart{}}
-	f.last, f.alive = f.first, f.first
-	if r.file, r.first = f, min(r.first, f.first); r.first == 0 {
-		r.first = f.first
-	}
+	f := r.beginFile(r.clock.now.UnixMilli())
+	f.continues = first.IsZero()
 	number, dated := 0, false
 	err := eachLine(contents, r.Encoding, func(text string, guessed bool) error {
 		if number++; number%1024 == 0 && r.ctx.Err() != nil {
@@ -104,6 +104,12 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 		if f.continues && !dated {
 			f.first, dated = max(f.first, at), true
 		}
+		if l.kind == started && l.vendor == "" && at > f.last+maxDowntime.Milliseconds() {
+			if err := r.endFile(name); err != nil {
+				return err
+			}
+			f = r.beginFile(at)
+		}
 		if at < f.last-maxDisorder.Milliseconds() {
 			r.summary.reject(name, number, "(earlier than the lines before it) "+text)
 			return nil
@@ -118,13 +124,25 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 		r.last = max(r.last, at)
 		return r.apply(&l, at)
 	})
+	return cmp.Or(err, r.endFile(name))
+}
+
+// beginFile begins a file, or the part of a file that follows a long downtime of the server.
+func (r *reader) beginFile(first millis) *fileState {
+	r.file = &fileState{first: first, last: first, alive: first, next: map[*daemon]millis{}, restarts: map[string]restart{}}
+	r.first = min(cmp.Or(r.first, first), first)
+	return r.file
+}
+
+func (r *reader) endFile(name string) error {
+	f := r.file
 	for d := range f.next {
 		d.end = max(d.end, f.last)
 	}
-	if err == nil && f.host != "" {
-		err = r.noteHost(name, f)
+	if f.host == "" {
+		return nil
 	}
-	return err
+	return r.noteHost(name, f)
 }
 
 // noteHost refuses a file that overlaps a file of another host, because its lines would be taken for repeated ones.
