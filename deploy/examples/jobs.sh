@@ -14,8 +14,8 @@ BOOK_FOR=15m
 PROJECT_FROM=
 HOST_DOMAIN=
 LICENSE_SERVER=
-# The prefix has its own file, because jobs need it and cannot read the settings. tr drops line ends and a byte order mark.
-JOB_PREFIX=$(command -p tr -cd '!-~' 2>/dev/null </etc/seatkeeper-job-prefix) || true
+# The prefix has its own file, because jobs need it and cannot read the settings. The filters drop comments, line ends and a byte order mark.
+JOB_PREFIX=$(command -p sed 's/#.*//' /etc/seatkeeper-job-prefix 2>/dev/null | command -p tr -cd '!-~') || true
 # shellcheck source=/dev/null
 . "$SETTINGS"
 

@@ -52,7 +52,7 @@ func CommentedText(text string, p lease.Policy) (string, error) {
 		}
 		text = text[:start] + string(line) + text[start:]
 		if src, err = readStored(text); err != nil {
-			return "", errors.New("the text cannot be stored without the key tenant")
+			return "", errors.New("the key tenant cannot be added to this layout; add it to the file yourself")
 		}
 	}
 	if !Same(src.Policy, p) {

@@ -178,5 +178,5 @@ func (r *Rules) checkDomain(c claims, user string) error {
 	if len(r.HostedDomains) == 0 || slices.ContainsFunc(r.HostedDomains, listed) {
 		return nil
 	}
-	return fmt.Errorf("the account %s does not belong to a domain in oidc.hosted_domains; sign in with your organization's account", user)
+	return fmt.Errorf("the account %s is not managed by a domain in oidc.hosted_domains; sign in with your organization's account", user)
 }

@@ -11,7 +11,7 @@ func TestAPolicyKeepsItsComments(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("cad", 3, patientProfile))
-	const commented = "# Ann has left the company.\nexclude:\n  - {user: ann} # since März\n"
+	const commented = "# Ann\thas left the company.\nexclude:\n  - {user: ann} # since März\n"
 	s.expect(t, cli.ExitOK, "policy apply --tenant lab "+write(t, "lab.yaml", commented), "version 1")
 	shown := s.expect(t, cli.ExitOK, "policy show --tenant lab", commented)
 	s.expect(t, cli.ExitOK, "policy apply "+write(t, "shown.yaml", shown), "tenant lab is already up to date")
@@ -22,4 +22,5 @@ func TestAPolicyKeepsItsComments(t *testing.T) {
 	if shown := s.expect(t, cli.ExitOK, "policy show --tenant lab", "bob"); strings.Contains(shown, "Ann") {
 		t.Errorf("the comments of another policy are shown:\n%s", shown)
 	}
+	s.expect(t, cli.ExitOK, "policy apply "+write(t, "mixed.yaml", commented+"# caf\xe9\n"), "save the file as UTF-8")
 }

@@ -182,7 +182,7 @@ func bookReservedSeats(t *testing.T, f *farm) {
 
 // bookWithPrefix checks that the prolog and the job agree on the name of the booking.
 func bookWithPrefix(t *testing.T, f *farm) {
-	f.put("prefix", "\ufeffeast-\r\n")
+	f.put("prefix", "\ufeff# This is the site in the east.\r\neast-\r\n")
 	defer f.sh(t, 0, "rm prefix")
 	slurm := standInScheduler{
 		job:    "SLURM_CLUSTER_NAME=lab SLURM_JOB_ID=7 SLURM_JOB_USER=$(id -un) SLURM_JOB_LICENSES=solver",

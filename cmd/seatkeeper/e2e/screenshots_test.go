@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 
@@ -42,9 +41,6 @@ func TestScreenshotsOfTheManual(t *testing.T) {
 	for n := 1; n <= 5; n++ {
 		ask("cad", "design", n, "")
 		ask("solver", "analysis", n, "")
-		if sample {
-			time.Sleep(25 * time.Second) // so that the leases in the picture have different ages
-		}
 	}
 	if sample {
 		ask("cfd", "analysis", 6, "")
@@ -54,19 +50,24 @@ func TestScreenshotsOfTheManual(t *testing.T) {
 	if code, _, stderr := s.cli(t, "kill", "--user", "analysis-07", "--yes"); code != 0 {
 		t.Fatal(stderr)
 	}
-	p.look(1366, 640, false)
+	p.look(1500, 640, false) // wide enough for the costs of 13 months
+	if sample {
+		p.inZone(os.Getenv("TZ"))
+	}
 	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
 	for _, page := range []struct{ url, file, shows string }{
 		{"overview", "overview", "solver: no seats available"},
-		{"leases", "leases", "design-05"},
-		{"denials?days=7&only=true", "denials", "analysis-07"},
+		{"leases", "", "design-05"},
+		{"denials?days=7&only=true", "", "analysis-07"},
 		{"renewal", "renewal", label},
-		{"feature?name=cad&days=365", "feature", label},
+		{"feature?name=cad&days=365", "", label},
 		{"user?name=analysis-07&days=7", "user", "revoked by an operator"},
 	} {
 		p.script(`location.hash = %q`, page.url)
 		p.see("main", page.shows)
 		p.loaded()
-		p.screenshot(page.file)
+		if page.file != "" {
+			p.screenshot(page.file)
+		}
 	}
 }

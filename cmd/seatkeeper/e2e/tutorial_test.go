@@ -65,9 +65,27 @@ func wantPrinted(t *testing.T, printed string, failures int, texts ...string) {
 func TestReadmeIsFollowedToTheLetter(t *testing.T) {
 	t.Parallel()
 	page := string(readAll(t, "../../../README.md"))
-	_, rest, _ := strings.Cut(page, "In another terminal:\n\n")
-	commands, _, _ := strings.Cut(rest, "\n\n")
-	wantPrinted(t, followPage(t, commands), 0, "HANDLE", "cad", `"fencing_token"`)
+	_, rest, _ := strings.Cut(page, "```console\n")
+	transcript, _, _ := strings.Cut(rest, "```")
+	var commands, shown strings.Builder
+	for line := range strings.Lines(transcript) {
+		if command, ok := strings.CutPrefix(line, "$ "); ok {
+			commands.WriteString(command)
+		} else {
+			shown.WriteString(line)
+		}
+	}
+	printed := followPage(t, commands.String())
+	wantPrinted(t, printed, 1, "LEASE")
+	// IDs, secrets and fencing tokens differ from run to run.
+	normalize := func(text string) string {
+		text = regexp.MustCompile(`(?m)^exit code .*$`).ReplaceAllString(text, "")
+		text = regexp.MustCompile(`\b[0-9a-f]{2,}\b|\dm\d+s`).ReplaceAllString(text, "N")
+		return strings.Join(strings.Fields(text), " ")
+	}
+	if normalize(printed) != normalize(shown.String()) {
+		t.Errorf("the README shows\n%s\nbut its commands print\n%s", &shown, printed)
+	}
 
 	_, rest, _ = strings.Cut(page, "```go\n")
 	example, _, _ := strings.Cut(rest, "```")

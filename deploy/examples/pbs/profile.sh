@@ -3,4 +3,4 @@
 # login shell, which reads this file. Jobs that use csh or are submitted with "qsub -- PROGRAM" do
 # not read it, and must set the variable themselves.
 # shellcheck disable=SC2155 # the prefix is optional
-[ -z "${PBS_JOBID:-}" ] || export SEATKEEPER_BOOKING="$(command -p tr -cd '!-~' 2>/dev/null </etc/seatkeeper-job-prefix)pbs-$PBS_JOBID"
+[ -z "${PBS_JOBID:-}" ] || export SEATKEEPER_BOOKING="$(command -p sed 's/#.*//' /etc/seatkeeper-job-prefix 2>/dev/null | command -p tr -cd '!-~')pbs-$PBS_JOBID"

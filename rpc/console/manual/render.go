@@ -51,7 +51,7 @@ func renderPage(name string, source []byte) (*page, error) {
 
 // scrollable lets wide tables and code blocks scroll by themselves, also with the keyboard.
 func scrollable(body string) string {
-	return strings.NewReplacer("<table>", `<div class="scroll" tabindex="0"><table>`, "</table>", "</table></div>", "<pre>", `<pre tabindex="0">`).Replace(body)
+	return strings.NewReplacer("<table>", `<div class="table" tabindex="0"><table>`, "</table>", "</table></div>", "<pre>", `<pre tabindex="0">`).Replace(body)
 }
 
 // splitSections divides a page at its headings, and gives each heading its anchor.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -100,6 +101,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				a.Warnf("%s is larger than %d KiB, so its comments are not kept", args[0], lease.MaxPolicyText>>10)
 			} else if src.Text != "" && len(src.Text) <= lease.MaxPolicyText {
 				req.Text = &src.Text
+			}
+			if strings.ContainsRune(src.Text, utf8.RuneError) {
+				a.Warnf("%s has unreadable characters, which are stored as %c; save the file as UTF-8 and apply it again", args[0], utf8.RuneError)
 			}
 			if cmd.Flags().Changed("expect-version") {
 				v := uint64(expected)
@@ -302,7 +306,7 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 				} else {
 					t.Text("# version %d", answer.Policy.Version)
 				}
-				fmt.Fprint(t.W, cmp.Or(commented, string(text)))
+				fmt.Fprint(a.Stdout, cmp.Or(commented, string(text))) // the table would expand tabs
 			})
 		},
 	}

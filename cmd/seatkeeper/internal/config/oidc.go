@@ -3,6 +3,7 @@ package config
 import (
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
@@ -63,6 +64,11 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	}
 	if o.VendorClaim != "" && len(o.Vendors) == 0 {
 		bad("oidc.vendor_claim", "needs oidc.vendors, because it applies only to users with the role vendor")
+	}
+	for _, domain := range o.HostedDomains {
+		if !strings.Contains(domain, ".") || strings.ContainsAny(domain, "@*/: ") {
+			bad("oidc.hosted_domains", "%q is not a domain name such as example.com", domain)
+		}
 	}
 }
 

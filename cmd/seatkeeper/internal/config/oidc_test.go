@@ -13,6 +13,8 @@ func TestHalfASignInIsRefused(t *testing.T) {
 		"oidc.client_id": func(c *Config) { c.OIDC.ClientID = "" },
 		"1m to 720h":     func(c *Config) { c.OIDC.ValidFor = "0s" },
 		"no user could":  func(c *Config) { c.OIDC.Viewers = nil },
+		"oidc.vendors":   func(c *Config) { c.OIDC.VendorClaim = "company" },
+		"not a domain":   func(c *Config) { c.OIDC.HostedDomains = []string{"@example.com"} },
 		"tenant_claim":   func(c *Config) { c.OIDC.AllTenants = []string{"it"} },
 	} {
 		c := Default()

@@ -155,6 +155,9 @@ func (o options) listOrphans(ctx context.Context, a *cli.App, cancel bool) error
 	if err != nil {
 		return cli.APIError(err)
 	}
+	if len(byNamespace) == 0 {
+		a.Warnf("no booking belongs to a gate named %s", o.name)
+	}
 	var all []*pb.Booking
 	var unreadable error
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
