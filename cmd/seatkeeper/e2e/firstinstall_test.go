@@ -101,8 +101,8 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	}
 }
 
-func TestTLSPageCreatesTheFilesThatItLists(t *testing.T) {
-	section := sectionOf(t, "docs/deploy/tls.md", "Create certificates")
+func TestCertificateSectionCreatesTheFilesThatItLists(t *testing.T) {
+	section := sectionOf(t, "docs/deploy/install-by-hand.md", "Create certificates")
 	dir := t.TempDir()
 	newFollowed(t, dir).run(shellBlocks(section)[0])
 	files, err := os.ReadDir(filepath.Join(dir, "pki"))
@@ -111,7 +111,7 @@ func TestTLSPageCreatesTheFilesThatItLists(t *testing.T) {
 	}
 	for _, file := range files {
 		if !strings.Contains(section, "| `pki/"+file.Name()+"` |") {
-			t.Errorf("docs/deploy/tls.md does not list %s", file.Name())
+			t.Errorf("docs/deploy/install-by-hand.md does not list %s", file.Name())
 		}
 	}
 }
