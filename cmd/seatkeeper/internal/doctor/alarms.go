@@ -46,7 +46,7 @@ var alarmFindings = map[string]Finding{
 	lease.AlarmSoftLimit:     {Do: "run seatkeeper leases to see who holds the seats (see docs/operate/troubleshooting.md)"},
 	lease.AlarmMirror:        {Do: "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"},
 	lease.AlarmOverUse:       {Do: "wait until the excess seats are released, or revoke their leases (see docs/operate/troubleshooting.md)"},
-	lease.AlarmBookingUnused: {Do: "check why the jobs do not check out their seats, and cancel the jobs that cannot start (see docs/integrate/schedulers.md)"},
+	lease.AlarmBookingUnused: {Do: "check why the jobs do not check out their seats, and cancel the jobs that cannot start (see docs/integrate/bookings.md)"},
 	lease.AlarmGrace:         {Do: renewAdvice},
 	lease.AlarmRevoked:       {Do: "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"},
 }
