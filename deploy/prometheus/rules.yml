@@ -138,14 +138,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot write its backups"
-          action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/disaster-recovery.md#back-up-the-cluster"
+          action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/backups.md#back-up-the-cluster"
       - alert: SeatkeeperBackupOld
         expr: time() - max by (job, namespace, cluster) (seatkeeper_backup_last_timestamp_seconds > 0) > 86400
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The newest backup is more than a day old"
-          action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/disaster-recovery.md#back-up-the-cluster"
+          action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/backups.md#back-up-the-cluster"
       - alert: SeatkeeperAlarm
         expr: |
           max by (job, namespace, cluster, kind) (seatkeeper_alarms_raised)

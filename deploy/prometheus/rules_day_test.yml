@@ -29,4 +29,4 @@ tests:
         alertname: SeatkeeperBackupOld
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The newest backup is more than a day old", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/disaster-recovery.md#back-up-the-cluster"}
+            exp_annotations: {summary: "The newest backup is more than a day old", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/backups.md#back-up-the-cluster"}

@@ -166,7 +166,7 @@ tests:
         alertname: SeatkeeperBackupFails
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 cannot write its backups", action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/disaster-recovery.md#back-up-the-cluster"}
+            exp_annotations: {summary: "n1 cannot write its backups", action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/backups.md#back-up-the-cluster"}
       - eval_time: 8m
         alertname: SeatkeeperBug
         exp_alerts:

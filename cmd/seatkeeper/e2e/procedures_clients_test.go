@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The tests in this file follow the sections of docs/operate/troubleshooting.md about clients and seats.
+// The tests in this file follow docs/use/denied.md, and the sections of docs/operate/troubleshooting.md about clients and seats.
 
 // fromClient has the flags with which a machine that is not a node finds the cluster.
 const fromClient = " --addr https://10.9.0.1:7800 --cacert /mnt/admin/ca.pem"
@@ -28,8 +28,14 @@ func TestProcedureUserWasDeniedASeat(t *testing.T) {
 	p.sh(asClient("seatkeeper checkout cad -n 4 --user dora --host ws3"))
 	p.fails(asClient("seatkeeper checkout cad --user bob --host ws2"), "no_seats")
 	p.says(p.command("seatkeeper denials"), "REASON", "excluded", "user eve may not use cad", "version", "no_seats")
+
+	p = p.procedure("Find the reason")
 	p.says(asClient(p.command("seatkeeper preview", "FEATURE", "cad")), "5 of 5")
+	p.sh("seatkeeper token create --role client --user bob >bob.token")
+	p.says(on("export SEATKEEPER_TOKEN_FILE=/mnt/admin/bob.token; "+p.command("seatkeeper denials")+fromClient, 4), "REASON", "no_seats")
 	p.says(asClient(p.command("seatkeeper doctor -q")), "WARN  pool: cad", "skipped")
+
+	p = p.procedure("A user was denied a seat")
 	p.says(withToken("operator", p.command("seatkeeper doctor -q")+fromClient, 4), "WARN  pool: cad", "no seats available (5 licensed", "do:")
 
 	p.sh(signLines("L-2", "cad", "expiry: never"))
@@ -164,7 +170,7 @@ func TestProcedureReachableOnlyOnLocalhost(t *testing.T) {
 	p.fails(asClient(p.command("seatkeeper doctor -q")+second), "connection refused")
 	p.fails(on(p.command("seatkeeper doctor -q --config"), 2), "FAIL  bind: bound to loopback only: node-2")
 	p.sh(on("cp /root/config "+nodeConfig+restartNode, 2))
-	p.says(p.command("seatkeeper members"), "10.9.0.2:7800")
+	p.says("seatkeeper members", "10.9.0.2:7800")
 
 	p.sh(on("ip rule add to 10.9.0.254 sport 7800 blackhole", 2))
 	p.fails(asClient(p.command("seatkeeper doctor -q")+second), "no response from 10.9.0.2:7800 within 2s")

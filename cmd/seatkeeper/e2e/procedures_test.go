@@ -16,7 +16,9 @@ import (
 var runProcedures = flag.Bool("procedures", false, "run the procedures of the manual, as make test-procedures does")
 
 // testedPages are the pages of the manual on which every section must have a test.
-var testedPages = []string{"operate/troubleshooting.md", "operate/membership.md", "operate/disaster-recovery.md"}
+var testedPages = []string{
+	"operate/troubleshooting.md", "operate/membership.md", "operate/backups.md", "operate/disaster-recovery.md", "use/denied.md",
+}
 
 // sectionsWithoutSteps gives the reason for each section that has no test.
 var sectionsWithoutSteps = map[string]string{

@@ -180,8 +180,8 @@ func (s *site) step(name string, do func()) {
 
 // procedurePages are the pages of the manual whose procedures the site tests follow.
 var procedurePages = []string{
-	"operate/troubleshooting.md", "operate/membership.md", "operate/disaster-recovery.md", "operate/upgrades.md",
-	"deploy/tls.md", "deploy/authentication.md", "deploy/install-by-hand.md",
+	"operate/troubleshooting.md", "operate/membership.md", "operate/backups.md", "operate/disaster-recovery.md", "operate/upgrades.md",
+	"use/denied.md", "deploy/tls.md", "deploy/authentication.md", "deploy/install-by-hand.md",
 }
 
 // section returns the text under a second-level heading, which must be on exactly one of the procedurePages.

@@ -19,7 +19,7 @@ func (d *Doctor) checkBackups(nodes []*Visit) {
 	}
 	if leader.Backups.Dir == "" {
 		d.warn("backup", leader.Name, fmt.Sprintf("no automatic backups are written, because the leader %s has no backups.dir", leader.Name),
-			"set backups.dir on every node and restart them one at a time (see docs/operate/disaster-recovery.md); ignore this if you run seatkeeper snapshot save regularly")
+			"set backups.dir on every node and restart them one at a time (see docs/operate/backups.md); ignore this if you run seatkeeper snapshot save regularly")
 		return
 	}
 	newest := nodeWithNewestBackup(nodes)

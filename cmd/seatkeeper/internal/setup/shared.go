@@ -69,7 +69,7 @@ func (h *host) placeBackups(ctx context.Context, c *config.Config) {
 	b := &c.Backups
 	switch dir := b.Dir; {
 	case dir == "":
-		h.app.Warnf("the cluster has no automatic backups: set backups.dir on every node (see docs/operate/disaster-recovery.md)")
+		h.app.Warnf("the cluster has no automatic backups: set backups.dir on every node (see docs/operate/backups.md)")
 	case !filepath.IsAbs(dir):
 		b.Dir = filepath.Join(c.DataDir, filepath.Base(dir))
 	case !h.nodeCanWrite(ctx, dir):
