@@ -82,7 +82,7 @@ func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 	for _, name := range fieldNames(reflect.TypeFor[lease.Entitlement](), "") {
 		change, known := attributes[name]
 		if !known {
-			t.Errorf("%s is new: add it to attributes. Also give it a limit in Entitlement.Check, a place in docs/administer/licenses.md, and show it in "+
+			t.Errorf("%s is new: add it to attributes. Also give it a limit in Entitlement.Check, a place in docs/reference/license-format.md, and show it in "+
 				"cmd/seatkeeper/internal/admin and, if it is one of lease.Terms, in entitledPB", name)
 		}
 		if change == nil {

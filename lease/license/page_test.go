@@ -10,22 +10,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// docs/administer/licenses.md has a row for each field, whose example the parser takes, and a whole document.
+// docs/reference/license-format.md has a row for each field, whose example the parser takes, and a whole document.
 func TestEveryFieldOfALicenseIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../docs/administer/licenses.md")
+	text, err := os.ReadFile("../../docs/reference/license-format.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	header, blocks, _ := strings.Cut(string(text), "### Entry fields")
+	header, blocks, _ := strings.Cut(string(text), "## Entry fields")
 	compareRows(t, "header", header, headerKeys)
 	compareRows(t, "block", blocks, featureKeys)
 
 	sample := regexp.MustCompile("(?s)```\n(" + formatName + ".*?)```").FindSubmatch(text)
 	if sample == nil {
-		t.Fatal("docs/administer/licenses.md has no document")
+		t.Fatal("docs/reference/license-format.md has no document")
 	}
 	if _, err := Parse(sample[1]); err != nil {
-		t.Errorf("the document of docs/administer/licenses.md: %v", err)
+		t.Errorf("the document of docs/reference/license-format.md: %v", err)
 	}
 }
 
@@ -35,14 +35,14 @@ func compareRows[T lease.License | lease.Entitlement](t *testing.T, part, page s
 		listed = append(listed, row[1])
 		at := slices.IndexFunc(keys, func(k key[T]) bool { return k.name == row[1] })
 		if at < 0 {
-			t.Errorf("docs/administer/licenses.md lists %s for the %s, which has no such field", row[1], part)
+			t.Errorf("docs/reference/license-format.md lists %s for the %s, which has no such field", row[1], part)
 		} else if err := keys[at].set(new(T), row[2]); err != nil {
-			t.Errorf("docs/administer/licenses.md: the example of %s: %v", row[1], err)
+			t.Errorf("docs/reference/license-format.md: the example of %s: %v", row[1], err)
 		}
 	}
 	for _, k := range keys {
 		if !slices.Contains(listed, k.name) {
-			t.Errorf("docs/administer/licenses.md does not list the field %s of the %s", k.name, part)
+			t.Errorf("docs/reference/license-format.md does not list the field %s of the %s", k.name, part)
 		}
 	}
 }

@@ -10,5 +10,5 @@
 // how a token is verified.
 //
 // The caller supplies the current time. A user who sets the clock back can extend a borrow token's life;
-// docs/use/borrow.md describes the countermeasures.
+// docs/reference/security.md describes the countermeasures.
 package offline
