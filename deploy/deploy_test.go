@@ -79,7 +79,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 		}
 		tried = append(tried, text...)
 	}
-	page, err := os.ReadFile("../docs/operate/monitoring.md")
+	page, err := os.ReadFile("../docs/reference/alarms.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 				t.Errorf("no case of the rules' tests makes %s fire", r.Alert)
 			}
 			if !bytes.Contains(page, []byte("**"+r.Alert+"**")) {
-				t.Errorf("docs/operate/monitoring.md does not say what to do about %s", r.Alert)
+				t.Errorf("docs/reference/alarms.md does not say what to do about %s", r.Alert)
 			}
 		}
 	}

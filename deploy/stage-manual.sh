@@ -25,5 +25,5 @@ done
 
 # Alert rules that sites have copied from earlier packages refer to these two files.
 echo 'See [Troubleshooting](operate/troubleshooting.md).' >"$2/RUNBOOK.md"
-echo 'See [Monitoring](operate/monitoring.md).' >"$2/alarms.md"
+echo 'See [Alarms and alerts](reference/alarms.md).' >"$2/alarms.md"
 chmod -R u=rwX,go=rX "$2"

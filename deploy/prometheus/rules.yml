@@ -1,4 +1,4 @@
-# Prometheus alert rules for Seatkeeper. docs/operate/monitoring.md explains each alert, and docs/reference/metrics.md lists the metrics.
+# Prometheus alert rules for Seatkeeper. docs/reference/alarms.md explains each alert, and docs/reference/metrics.md lists the metrics.
 # The tests in this directory check the rules with promtool.
 #
 # All nodes report the same pool metrics, although a follower may lag, so the rules take the maximum over the nodes.
@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The leader changed more than three times in ten minutes"
-          action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/operate/monitoring.md#alerts"
+          action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/reference/alarms.md#alerts"
       - alert: SeatkeeperCommitSlow
         expr: histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(seatkeeper_cluster_commit_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -66,14 +66,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The current leader was unable to commit for more than ten seconds in total"
-          action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/operate/monitoring.md#alerts"
+          action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/reference/alarms.md#alerts"
       - alert: SeatkeeperNodeBehind
         expr: max by (job, namespace, cluster) (seatkeeper_applied_index offset 1m) - min by (job, namespace, cluster) (seatkeeper_applied_index) > 10000
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "A node is more than 10,000 log entries behind"
-          action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/operate/monitoring.md#alerts"
+          action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/reference/alarms.md#alerts"
       - alert: SeatkeeperLedgersDiffer
         expr: max by (job, namespace, cluster) (seatkeeper_cluster_ledgers_differing) > 0
         labels: {severity: critical}
@@ -155,7 +155,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster has an active alarm{{ with $labels.kind }}: {{ . }}{{ end }}"
-          action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/operate/monitoring.md#alarms"
+          action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/reference/alarms.md#alarms"
       - alert: SeatkeeperClustersMixed
         expr: count by (job, namespace, cluster) (max by (job, namespace, cluster, cluster_id) (seatkeeper_cluster_info)) > 1
         for: 10m
@@ -168,7 +168,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A request triggered a bug in the server on {{ $labels.instance }}"
-          action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/operate/monitoring.md#alerts"
+          action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/reference/alarms.md#alerts"
       - alert: SeatkeeperGateDown
         expr: max by (job, namespace, cluster) (last_over_time(seatkeeper_gate_up[1d])) unless max by (job, namespace, cluster) (seatkeeper_gate_up)
         for: 5m

@@ -106,7 +106,7 @@ tests:
         alertname: SeatkeeperLeaderChanges
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The leader changed more than three times in ten minutes", action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/operate/monitoring.md#alerts"}
+            exp_annotations: {summary: "The leader changed more than three times in ten minutes", action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/reference/alarms.md#alerts"}
   - name: commits are slow, and the leader was unable to commit for a while
     interval: 1m
     input_series:
@@ -124,7 +124,7 @@ tests:
         alertname: SeatkeeperTimeLost
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The current leader was unable to commit for more than ten seconds in total", action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/operate/monitoring.md#alerts"}
+            exp_annotations: {summary: "The current leader was unable to commit for more than ten seconds in total", action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/reference/alarms.md#alerts"}
   - name: a node's state has diverged, and the node has exited
     interval: 15s
     input_series:
@@ -151,7 +151,7 @@ tests:
         alertname: SeatkeeperNodeBehind
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "A node is more than 10,000 log entries behind", action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/operate/monitoring.md#alerts"}
+            exp_annotations: {summary: "A node is more than 10,000 log entries behind", action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/reference/alarms.md#alerts"}
       - eval_time: 8m
         alertname: SeatkeeperDiskLow
         exp_alerts:
@@ -161,7 +161,7 @@ tests:
         alertname: SeatkeeperAlarm
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/operate/monitoring.md#alarms"}
+            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/reference/alarms.md#alarms"}
       - eval_time: 8m
         alertname: SeatkeeperBackupFails
         exp_alerts:
@@ -171,7 +171,7 @@ tests:
         alertname: SeatkeeperBug
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "A request triggered a bug in the server on n1", action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/operate/monitoring.md#alerts"}
+            exp_annotations: {summary: "A request triggered a bug in the server on n1", action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/reference/alarms.md#alerts"}
   - name: a pool is full, is overused, has a wait queue and expires soon
     interval: 1m
     input_series:

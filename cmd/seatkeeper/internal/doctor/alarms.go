@@ -80,7 +80,7 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 				x.What += " (" + about.Faults[a.Kind] + ")"
 			}
 			x.Level, x.Check = cmp.Or(x.Level, LevelWarn), cmp.Or(x.Check, "alarm")
-			x.Do = cmp.Or(x.Do, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn and see docs/operate/monitoring.md")
+			x.Do = cmp.Or(x.Do, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn and see docs/reference/alarms.md")
 			d.add(x)
 		}
 	}

@@ -320,7 +320,7 @@ var plantedFaults = []plantedFault{
 		plant: func(w *doctorWorld) { w.nodes[1].who.Limits = &pb.ProcessLimits{OpenFiles: 1024, Connections: 524} },
 		level: doctor.LevelWarn, check: "limits", what: "limits it to 524 connections", do: "LimitNOFILE"},
 	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].who.Alarms = []string{"the calendar jumped"} },
-		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/operate/monitoring.md"},
+		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/reference/alarms.md"},
 	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].who.HistoryTrouble = "it has a gap" },
 		level: doctor.LevelWarn, check: "history", what: "on node-2 is incomplete", do: "another node"},
 	{name: "gossip that hears nothing", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },

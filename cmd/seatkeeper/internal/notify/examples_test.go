@@ -185,13 +185,13 @@ func TestAlertmanagerFiresAndResolves(t *testing.T) {
 }
 
 func TestTheManualShowsTheTestedTemplates(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/operate/notifications.md")
+	manual, err := os.ReadFile("../../../../docs/reference/notifications.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"alertmanager", "slack", "teams", "google-chat"} {
 		if text, err := os.ReadFile(examples + name + ".tmpl"); err != nil || !strings.Contains(string(manual), string(text)) {
-			t.Errorf("docs/operate/notifications.md does not contain %s.tmpl (%v)", name, err)
+			t.Errorf("docs/reference/notifications.md does not contain %s.tmpl (%v)", name, err)
 		}
 	}
 }

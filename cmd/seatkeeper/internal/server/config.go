@@ -379,7 +379,7 @@ notify:
   command: []
   # Additional HTTP headers, such as {Authorization: Bearer TOKEN}.
   headers: {}
-  # A file with a template for the body. docs/operate/notifications.md has templates for
+  # A file with a template for the body. docs/reference/notifications.md has templates for
   # Alertmanager, Slack, Microsoft Teams and Google Chat.
   template: ""
   # Also send a notification when a problem is resolved.
