@@ -195,3 +195,24 @@ func TestSectionsThatWereNotMeasuredKeepTheirText(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestTextOutsideTheSectionsIsKept(t *testing.T) {
+	const head, tail = "# Title\n\nAn introduction.\n\n<!-- section failover -->\n", "<!-- end of section failover -->\n\n## Another figure\n"
+	got := string(page(saved{"failover": {}}, head+"an outdated figure\n"+tail, "bench"))
+	if !strings.HasPrefix(got, head+"\n## Failover\n") || !strings.HasSuffix(got, tail) || strings.Contains(got, "outdated") {
+		t.Errorf("want only the failover section replaced, but got\n%s", got)
+	}
+}
+
+// A section without its markers would be appended to the page a second time.
+func TestTheManualHasTheMarkersOfEverySection(t *testing.T) {
+	text, err := os.ReadFile("../../docs/reference/benchmarks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range sectionNames() {
+		if strings.Count(string(text), "section "+name+" -->\n") != 2 {
+			t.Errorf("the page does not have exactly one pair of markers for the section %s", name)
+		}
+	}
+}

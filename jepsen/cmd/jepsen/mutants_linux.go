@@ -43,7 +43,7 @@ func (c *cli) mutants(ctx context.Context) int {
 		return c.only != "" && !slices.Contains(strings.Split(c.only, ","), m.Name)
 	})
 	if len(list) == 0 {
-		return c.fail("unknown mutant %q; contributing/testing.md lists the names", c.only)
+		return c.fail("unknown mutant %q; jepsen/run/mutants.go lists the names", c.only)
 	}
 	fmt.Fprintf(c.out, "Testing %d mutants with seed %d. Each scenario first runs without a mutant.\n", len(list), c.seed)
 	var rows []mutantRow
