@@ -293,13 +293,16 @@ gen-openapi = PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template
   mkdir -p $(dir $1/$(OPENAPI) $1/$(API_REFERENCE)) && \
   CGO_ENABLED=0 go run ./tools/openapi bin/openapi/api.swagger.json rpc/proto/openapi.base.yaml $1/$(OPENAPI) $1/$(API_REFERENCE)
 
+# The tests of these packages write the reference pages. Several write to the same page, so they run one at a time.
+REFERENCE_PACKAGES = ./cluster ./rpc/agent ./rpc/apierror ./rpc/metrics $(addprefix ./cmd/seatkeeper/internal/,gate root server)
+
 .PHONY: gen
-gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate the Go code and the OpenAPI document from the .proto files, and the API and command references
+gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate the Go code and the OpenAPI document from the .proto files, and the reference pages
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.yaml
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.hot.yaml --path $(HOT_PROTO)
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate fsm/proto --template fsm/proto/buf.gen.yaml
 	@$(call gen-openapi,.)
-	@CGO_ENABLED=0 go test -count=1 ./cmd/seatkeeper/internal/root -run TestTheCommandReferenceIsCurrent -write-reference
+	@CGO_ENABLED=0 go test -count=1 -p 1 $(REFERENCE_PACKAGES) -run 'ReferenceIsCurrent$$' -write-reference
 
 .PHONY: gen-check
 gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code and documents match the .proto files

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
 
@@ -77,16 +76,4 @@ func TestAPIPageHasEveryRole(t *testing.T) {
 		want[role.String()] = ""
 	}
 	comparePage(t, "docs/deploy/authentication.md", "([a-z]+)` \\| [^|]+ \\| [^|]+ \\|$", want)
-}
-
-func TestAPIPageHasEveryReason(t *testing.T) {
-	want := map[string]string{}
-	for reason, look := range apierror.Forms {
-		flexNet := "–"
-		if n := reason.FlexNetNumber(); n != 0 {
-			flexNet = fmt.Sprint(n)
-		}
-		want[string(reason)] = fmt.Sprintf("%d %s %s", look.HTTP, apierror.CodeName(look.Code), flexNet)
-	}
-	comparePage(t, "docs/reference/errors.md", "([a-z_]+)` \\| (\\d+) \\| `([A-Z_]+)` \\| (\\S+) \\| [^|]+ \\| [^|]+ \\|$", want)
 }

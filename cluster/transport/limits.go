@@ -51,12 +51,12 @@ func NewMetrics(reg prometheus.Registerer) (m *Metrics, close func() error, err 
 	const ns, sub = "seatkeeper", "cluster"
 	m = &Metrics{
 		open: prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
-			Name: "connections", Help: "Open incoming connections on the node-to-node ports, by port (raft, gossip)."}, []string{"port"}),
+			Name: "connections", Help: "Open incoming connections on the `raft` and `gossip` ports."}, []string{"port"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: ns,
 			Subsystem: sub,
 			Name:      "refused_total",
-			Help:      "Connections closed and packets dropped on the node-to-node ports, by port (raft, gossip, packets) and by the limit reached (rate, count, size, greeting).",
+			Help:      "Connections closed and packets dropped on the node-to-node ports. The port is `raft`, `gossip` (TCP) or `packets` (gossip over UDP). The limit is `rate`, `count`, `size` or `greeting`.",
 		},
 			[]string{"port", "limit"}),
 	}

@@ -16,29 +16,29 @@ func newMetrics(reg prometheus.Registerer, a *Agent) (*metrics, error) {
 	const ns, sub = "seatkeeper", "agent"
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "requests_total",
-			Help: "requests handled by the agent, by path and HTTP status"}, []string{"path", "status"}),
+			Help: "Completed requests, by path and HTTP status."}, []string{"path", "status"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "refused_total",
-			Help: "requests rejected because an agent limit was reached, by limit"}, []string{"limit"}),
+			Help: "Requests that were refused because a limit was reached. The limit is `sessions`, `sessions_per_user`, `connections`, `in_flight` or `waiting`."}, []string{"limit"}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "ended_total",
-			Help: "sessions closed, by reason"}, []string{"why"}),
+			Help: "Closed sessions, by reason."}, []string{"why"}),
 		resumed: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "resumed_total",
-			Help: "sessions from the previous run that the agent tried to resume at startup, by outcome"}, []string{"outcome"}),
+			Help: "Attempts at startup to resume sessions from the agent's previous run, by outcome."}, []string{"outcome"}),
 		lost: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "lost_total",
-			Help: "leases that were lost while their session was still open"}),
+			Help: "Leases that were lost while their session was still open."}),
 		writes: prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: ns, Subsystem: sub, Name: "state_write_seconds",
-			Help: "time to write one session to the state directory, including fsync", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)}),
+			Help: "Time to write one session to the state directory, including the fsync.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)}),
 	}
 	gauge := func(name, help string, read func() int) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: name, Help: help},
 			func() float64 { return float64(read()) })
 	}
 	for _, c := range []prometheus.Collector{m.requests, m.refused, m.ended, m.resumed, m.lost, m.writes,
-		gauge("sessions", "open sessions", func() int { return a.counts().Sessions }),
-		gauge("sessions_resuming", "sessions that are still being resumed after a restart of the agent", func() int { return a.counts().Resuming }),
-		gauge("leases", "leases that are currently valid", func() int { return a.counts().Leases }),
-		gauge("connections", "open client connections", a.conns.count),
-		gauge("in_flight", "requests being handled", a.calls.count),
-		gauge("waiting", "requests that are waiting for seats or watching for a change", a.waits.count),
+		gauge("sessions", "Open sessions. The setting `agent.sessions` limits them.", func() int { return a.counts().Sessions }),
+		gauge("sessions_resuming", "Sessions that are waiting for the cluster's confirmation after an agent restart.", func() int { return a.counts().Resuming }),
+		gauge("leases", "Leases that are currently valid.", func() int { return a.counts().Leases }),
+		gauge("connections", "Open connections on the agent's socket. The setting `agent.connections` limits them.", a.conns.count),
+		gauge("in_flight", "Requests that the agent is handling. The setting `agent.in_flight` limits them.", a.calls.count),
+		gauge("waiting", "Requests that are waiting for seats or watching for a change. The setting `agent.waiting` limits them.", a.waits.count),
 	} {
 		if err := reg.Register(c); err != nil {
 			return nil, err

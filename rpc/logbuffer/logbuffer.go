@@ -63,9 +63,9 @@ type Watcher struct {
 func New(keep hclog.Level) *Buffer {
 	b := &Buffer{keep: keep, lines: make([]logLine, Lines), watchers: map[*Watcher]struct{}{},
 		reading: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "watchers",
-			Help: "Number of clients that are following this node's log."}),
+			Help: "Clients that are following this node's log with `seatkeeper monitor`. A node allows at most 8."}),
 		dropped: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "dropped_lines_total",
-			Help: "Log lines dropped because a client that follows the log read too slowly. Such a client is disconnected."})}
+			Help: "Log lines that a `seatkeeper monitor` client missed because it read too slowly. The node disconnects such a client."})}
 	b.format = hclog.NewSinkAdapter(&hclog.LoggerOptions{Level: hclog.Trace, Output: &b.buf})
 	b.updateLeastLevel()
 	return b

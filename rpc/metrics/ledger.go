@@ -40,22 +40,22 @@ func NewLedger(read func(func(*lease.Ledger)) fsm.Status, nodeAlarms func() []le
 	}
 	return &poolMetrics{
 		read: read, nodeAlarms: nodeAlarms,
-		total:    pool("seats", "Seats currently licensed in the pool."),
-		inUse:    pool("seats_in_use", "Seats currently in use in the pool."),
+		total:    pool("seats", "Seats that are currently licensed in the pool."),
+		inUse:    pool("seats_in_use", "Seats that are currently in use in the pool."),
 		reserved: pool("seats_reserved", "Unused seats that are withheld for reservations and bookings."),
-		booked:   pool("seats_booked", "Seats that are booked for jobs and not checked out. They are included in seatkeeper_pool_seats_reserved."),
+		booked:   pool("seats_booked", "Seats that are booked for jobs and not checked out. They are included in `seatkeeper_pool_seats_reserved`."),
 		queued:   pool("queued", "Requests in the pool's wait queue."),
-		expiring: pool("leases_expiring", "Leases that have missed their heartbeat and are in their grace period."),
-		expiry:   pool("expiry_timestamp_seconds", "Unix time at which the pool next loses seats to license expiry. Absent if no seats expire."),
-		ending:   pool("seats_ending", "Seats that expire at the time given by seatkeeper_pool_expiry_timestamp_seconds."),
+		expiring: pool("leases_expiring", "Leases whose heartbeat is overdue and that are in their grace period."),
+		expiry:   pool("expiry_timestamp_seconds", "Unix time at which the pool next loses seats to the expiry of an unrenewed license. The series is absent if no seats expire."),
+		ending:   pool("seats_ending", "Seats that expire at the time given by `seatkeeper_pool_expiry_timestamp_seconds`."),
 		sessions: whole("sessions", "Open sessions."),
-		unleased: whole("sessions_unleased", "Sessions that have never held a lease, including recently closed ones."),
+		unleased: whole("sessions_unleased", "Sessions that have never had a lease, because their requests were denied or are still queued, including recently closed ones. All tenants without a license share one limit on such sessions."),
 		leases:   whole("leases", "Current leases."),
-		alarms:   whole("alarms", "Active alarms, as shown by seatkeeper status."),
-		unlisted: whole("pools_unlisted", "Pools that have no per-pool metrics because the limit on exported pools was reached."),
+		alarms:   whole("alarms", "Active alarms, as shown by `seatkeeper status`."),
+		unlisted: whole("pools_unlisted", "Pools that have no series because the limit of 1,000 pools, or of 10,000 mirrored pools, was reached."),
 		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Active alarms, by kind.", []string{"kind"}, nil),
 		info:     prometheus.NewDesc("seatkeeper_cluster_info", "Always 1. The label gives the ID of this node's cluster.", []string{"cluster_id"}, nil),
-		applied:  whole("applied_index", "Index of the last Raft log entry that this node has applied."),
+		applied:  whole("applied_index", "Index of the last log entry that this node has applied."),
 	}
 }
 
@@ -172,7 +172,7 @@ type certificateEnds struct {
 // NewCertificateEnds returns a collector for the expiry times of the certificates in use.
 func NewCertificateEnds(read func() map[string][]*x509.Certificate) prometheus.Collector {
 	return &certificateEnds{read, prometheus.NewDesc("seatkeeper_tls_certificate_expiry_timestamp_seconds",
-		"Unix time at which this node's certificate (use=node), its API certificate (use=api) or its earliest-expiring CA certificate (use=ca) expires.",
+		"Unix time at which a certificate expires. The label is `node` for `tls.cert`, `api` for `tls.api_cert`, and `ca` for the CA certificate that expires first. A certificate that the node renews itself is not listed. Without TLS, there are no series.",
 		[]string{"use"}, nil)}
 }
 

@@ -16,7 +16,7 @@ type mirrorAges struct {
 // process is running.
 func NewMirrors(read func(func(*lease.Ledger)) fsm.Status) prometheus.Collector {
 	return &mirrorAges{read, prometheus.NewDesc("seatkeeper_mirror_report_age_seconds",
-		"Seconds since the mirror last received a report from the third-party license server.", []string{"tenant", "mirror"}, nil)}
+		"Time since the third-party license server last responded to its mirror.", []string{"tenant", "mirror"}, nil)}
 }
 
 func (c *mirrorAges) Describe(to chan<- *prometheus.Desc) { to <- c.age }

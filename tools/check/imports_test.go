@@ -65,7 +65,7 @@ var importRules = []importRule{
 		why: "these parts of the API reach the node only through the request handlers"},
 	{from: sharedCommandPackages, only: sharedCommandPackages + " lease/... fsm/... cluster/... rpc/... internal/...",
 		why: "helpers that all commands share must not depend on a command"},
-	{from: "...", except: "jepsen/...", deny: "cluster/sim rpc/rpctest rpc/client/clienttest internal/porttest internal/proxytest jepsen/...",
+	{from: "...", except: "jepsen/...", deny: "cluster/sim rpc/rpctest rpc/client/clienttest internal/doctest internal/porttest internal/proxytest jepsen/...",
 		why: "test support must not be linked into the product"},
 	{from: "...", except: "fsm/internal/generator", deny: "internal/proptest",
 		why: "test support must not be linked into the product"},

@@ -71,6 +71,7 @@ var limitRows = map[string]string{
 	"lease.MaxAllProductBytes":  "Names in the products of all tenants together",
 	"productfile.MaxFile":       "Size of a product file",
 	"productfile.maxTitleRows":  "Rows above the header of a product file",
+	"manual.MaxQuery":           "Length of a search in the manual, in characters",
 	"console.maxViewers":        "Visible dashboard tabs per node",
 	"metrics.maxMirroredSeries": "Mirrored pools that have their own series in `/metrics`",
 	"metrics.maxPoolSeries":     "Pools that have their own series in `/metrics`",

@@ -18,7 +18,7 @@ import (
 // limitPackages define the limits of a server.
 var limitPackages = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "internal/connection", "rpc/reports", "rpc/signin",
 	"cmd/seatkeeper/internal/config", "cmd/seatkeeper/internal/productfile", "cmd/seatkeeper/internal/notify", "cmd/seatkeeper/internal/payload",
-	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/admission", "rpc/auth", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
+	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/admission", "rpc/auth", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/console/manual", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
 
 // packageFiles returns the non-test files of the package in dir.
 func packageFiles(t *testing.T, dir string) []*ast.File {
@@ -53,13 +53,13 @@ const Microsecond, Millisecond, Second, Minute, Hour Duration = 1e3, 1e6, 1e9, 6
 
 // docs/reference/limits.md must list every exported limit of the licensing rules and the API, because clients and
 // operators can reach them, and every value on the page must match the code. The limits of fsm and cluster
-// are exported only for other packages. TestEveryConfigKeyIsDocumented checks the configurable limits.
+// are exported only for other packages.
 func TestEveryLimitIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	limits, _, _ := strings.Cut(string(page), "\n## Cost at the limits\n") // that table has measurements
+	limits, _, _ := strings.Cut(string(page), "\n## Connections\n") // the tables from there on list no constants
 	units := map[string]float64{"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "s": 1e9, "min": 60e9, "h": 3600e9, "days": 24 * 3600e9}
 	constants := map[string]string{}
 	for name, row := range limitRows {

@@ -129,27 +129,3 @@ func TestCommandsDoWhatTheySay(t *testing.T) {
 		}
 	}
 }
-
-// variable matches the parts of a command's output that differ between runs: times, durations, IDs and other numbers.
-var variable = regexp.MustCompile(`[\w:.-]*\d[\w:.-]*`)
-
-// The examples on the page about the command line are a transcript of a development cluster.
-func TestCommandLinePageShowsRealOutput(t *testing.T) {
-	inFull(t)
-	t.Parallel()
-	var commands, want strings.Builder
-	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(string(readAll(t, "../../../docs/reference/cli.md")), -1) {
-		for line := range strings.Lines(block[1]) {
-			if command, ok := strings.CutPrefix(line, "$ "); ok {
-				commands.WriteString(strings.TrimSpace(command) + " || true\n")
-			} else {
-				want.WriteString(line)
-			}
-		}
-	}
-	got := followPage(t, "mkdir /tmp/tutorial; cd /tmp/tutorial; export SEATKEEPER_ADDR=127.0.0.1:7810\n"+commands.String())
-	words := func(text string) []string { return strings.Fields(variable.ReplaceAllString(text, "N")) }
-	if want.Len() == 0 || !slices.Equal(words(got), words(want.String())) {
-		t.Errorf("the commands in docs/reference/cli.md print:\n%s", got)
-	}
-}

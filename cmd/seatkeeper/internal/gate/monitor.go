@@ -44,11 +44,11 @@ func newMonitor(namespaces []string) *monitor {
 	}
 	m := &monitor{registry: registry, health: map[string]error{},
 		active:    promauto.With(registry).NewGauge(prometheus.GaugeOpts{Name: "seatkeeper_gate_active", Help: "1 if this replica manages pods, and 0 if it is on standby."}),
-		up:        gauge("seatkeeper_gate_up", "1 if the gate can use both Kubernetes and Seatkeeper."),
-		wholeJobs: gauge("seatkeeper_gate_whole_jobs", "1 if the gate may watch Jobs."),
+		up:        gauge("seatkeeper_gate_up", "1 if the gate can use both Kubernetes and Seatkeeper, and otherwise 0."),
+		wholeJobs: gauge("seatkeeper_gate_whole_jobs", "1 if the gate may watch Jobs, and 0 if it books all seats pod by pod."),
 		waiting:   gauge("seatkeeper_gate_waiting", "Pods and whole Jobs that have no booking."),
 		bookings:  gauge("seatkeeper_gate_bookings", "Pods and whole Jobs that have a booking."),
-		failures:  counter("seatkeeper_gate_failures_total", "Failed operations.", "scope", "operation"),
+		failures:  counter("seatkeeper_gate_failures_total", "Failed operations. The operation is `patch`, `evict`, `event`, or `sync` for a failure that affects the whole scope.", "scope", "operation"),
 		evictions: counter("seatkeeper_gate_evictions_total", "Pods that were evicted because they did not start.", "scope"),
 	}
 	for _, namespace := range namespaces {

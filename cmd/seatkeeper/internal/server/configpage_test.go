@@ -2,20 +2,23 @@ package server
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/doctest"
 )
 
 const (
 	repository = "../../../.."
 	configPage = repository + "/docs/reference/configuration.md"
-	limitsPage = repository + "/docs/reference/limits.md"
+	runPage    = repository + "/docs/use/run.md"
 )
 
 // rowsOf are the rows of a page whose first cell is a name of this form, by that name.
@@ -32,18 +35,34 @@ func rowsOf(t *testing.T, file, name string) map[string]string {
 	return rows
 }
 
-// Each key has a row with the default that it has and with what SIGHUP does to it. Those of limits
-// have one in the page of limits too.
-func TestEveryConfigKeyIsDocumented(t *testing.T) {
-	rows, limits := rowsOf(t, configPage, "[a-z_.]+"), rowsOf(t, limitsPage, "[a-z_.]+")
-	limit := regexp.MustCompile(`^(limits|snapshots|disk)\.`)
-	withTLS := func() *config.Loaded {
-		l := &config.Loaded{Config: config.Default(), Origin: map[string]string{}}
-		l.TLS.Cert, l.TLS.Key, l.TLS.CA = "cert", "key", "ca" // with TLS begun, another file is read
-		return l
-	}
-	defaults := (&config.Loaded{Config: config.Default()}).Fields()
-	for i, f := range defaults {
+// configTables lists the top-level keys of each table of the page.
+var configTables = map[string]string{
+	"node":           "name cluster_name data_dir bootstrap_expect voters join trusted_keys insecure",
+	"addresses":      "api trusted_proxies raft gossip",
+	"authentication": "tls acl access",
+	"sso":            "oidc",
+	"limits":         "limits",
+	"storage":        "snapshots disk history backups",
+	"notifications":  "notify",
+	"logs":           "log audit debug_log debug_log_file tracing",
+	"client":         "client",
+	"agent":          "agent",
+	"mirror":         "mirror",
+}
+
+// deprecatedKeys are still accepted, but neither "config init" nor the page offers them.
+var deprecatedKeys = []string{"log_store", "mirror.key"}
+
+func TestTheConfigReferenceIsCurrent(t *testing.T) {
+	descriptions := keyDescriptions()
+	rows := map[string][][]string{}
+	for i, f := range (&config.Loaded{Config: config.Default()}).Fields() {
+		if slices.Contains(deprecatedKeys, f.Key) {
+			continue
+		}
+		if descriptions[f.Key] == "" {
+			t.Errorf("config.yaml.tmpl does not describe %s", f.Key)
+		}
 		value := "`" + f.Text() + "`"
 		if f.Text() == "" {
 			value = "–"
@@ -51,30 +70,79 @@ func TestEveryConfigKeyIsDocumented(t *testing.T) {
 		if f.Key == "name" {
 			value = "host name"
 		}
-		old, next := withTLS(), withTLS()
-		change(next.Fields()[i].Value)
-		reloaded := "yes"
-		switch section, _, _ := strings.Cut(f.Key, "."); {
-		case section == "client":
-			reloaded = "–" // of commands, which read it at their start
-		case section == "agent" && reflect.DeepEqual(next.Agent.Settings(), old.Agent.Settings()), len(revertRestartOnly(next, old)) > 0:
-			reloaded = "no"
-		}
-		if want := "| " + value + " | " + reloaded + " | "; !strings.HasPrefix(rows[f.Key], want) {
-			t.Errorf("docs/reference/configuration.md: want | `%s` %swith what it means, not %q", f.Key, want, rows[f.Key])
-		}
-		if limit.MatchString(f.Key) && limits[f.Key] == "" {
-			t.Errorf("docs/reference/limits.md has no row that says what happens at the limit %s", f.Key)
-		}
-		delete(rows, f.Key)
-		delete(limits, f.Key)
+		section, _, _ := strings.Cut(f.Key, ".")
+		rows[section] = append(rows[section], []string{"`" + f.Key + "`", value, reloadable(section, i), descriptions[f.Key]})
+		delete(descriptions, f.Key)
 	}
-	for key := range rows {
-		t.Errorf("docs/reference/configuration.md lists %s, which is no key", key)
+	for key := range descriptions {
+		t.Errorf("config.yaml.tmpl describes %s, which is not a key", key)
 	}
-	for key := range limits {
-		t.Errorf("docs/reference/limits.md lists %s, which is no key", key)
+	for region, sections := range configTables {
+		var table [][]string
+		for section := range strings.FieldsSeq(sections) {
+			table = append(table, rows[section]...)
+			delete(rows, section)
+		}
+		doctest.Table(t, configPage, region, []string{"Key", "Default", "Reloadable", "Description"}, table)
 	}
+	for section := range rows {
+		t.Errorf("configTables has no table for %s", section)
+	}
+}
+
+// keyDescriptions returns the comment above each key in the template of "config init". A key may be commented out.
+func keyDescriptions() map[string]string {
+	keyLine := regexp.MustCompile(`^(?:# )?( *)(?:# )?([a-z_]+):( .*)?$`)
+	descriptions := map[string]string{}
+	var section string
+	var comment []string
+	for line := range strings.SplitSeq(configText, "\n") {
+		m := keyLine.FindStringSubmatch(line)
+		if m == nil && line != "" {
+			comment = append(comment, strings.TrimLeft(line, "# "))
+			continue
+		}
+		if m != nil {
+			indent, key, value := m[1], m[2], m[3]
+			if indent != "" {
+				key = section + "." + key
+			}
+			if value == "" {
+				section = key
+			} else {
+				descriptions[key] = strings.Join(comment, " ")
+			}
+		}
+		comment = nil
+	}
+	return descriptions
+}
+
+// reloadable changes the setting with the given index, and reports whether a reload would apply the change.
+func reloadable(section string, index int) string {
+	withTLS := func() *config.Loaded {
+		l := &config.Loaded{Config: config.Default(), Origin: map[string]string{}}
+		l.TLS.Cert, l.TLS.Key, l.TLS.CA = "cert", "key", "ca" // the files are reloadable only if TLS is already on
+		return l
+	}
+	old, next := withTLS(), withTLS()
+	change(next.Fields()[index].Value)
+	switch {
+	case section == "client":
+		return "–" // commands read these keys each time they run
+	case section == "agent" && reflect.DeepEqual(next.Agent.Settings(), old.Agent.Settings()), len(revertRestartOnly(next, old)) > 0:
+		return "no"
+	}
+	return "yes"
+}
+
+func TestTheMetricsReferenceIsCurrent(t *testing.T) {
+	metrics := doctest.Metrics{NoLabels: "(none)"}
+	c := config.Default()
+	if _, err := newBackupScheduler(&c, nil, nil, &metrics); err != nil {
+		t.Fatal(err)
+	}
+	metrics.Table(t, repository+"/docs/reference/metrics.md", "backups")
 }
 
 // change gives a setting another value.
@@ -98,6 +166,7 @@ func change(v reflect.Value) {
 // Variables are named after their keys; each other one that the program or the SDK knows has a row.
 func TestEveryVariableIsDocumented(t *testing.T) {
 	rows := rowsOf(t, configPage, "SEATKEEPER_[A-Z_]+")
+	maps.Copy(rows, rowsOf(t, runPage, "SEATKEEPER_[A-Z_]+"))
 	ofKeys := map[string]bool{"SEATKEEPER_": true}
 	for _, f := range (&config.Loaded{}).Fields() {
 		ofKeys["SEATKEEPER_"+strings.ToUpper(strings.ReplaceAll(f.Key, ".", "_"))] = true
@@ -125,7 +194,7 @@ func TestEveryVariableIsDocumented(t *testing.T) {
 	}
 	for name := range rows {
 		if !known[name] {
-			t.Errorf("docs/reference/configuration.md lists %s, which nothing reads or sets", name)
+			t.Errorf("the manual lists %s, which nothing reads or sets", name)
 		}
 	}
 }
