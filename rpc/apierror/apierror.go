@@ -79,7 +79,7 @@ var Forms = map[lease.Reason]Form{
 		"Request fewer seats."},
 	lease.InQueue: {202, codes.ResourceExhausted, "the request is queued",
 		"The request is waiting in the queue.",
-		"Keep the returned `session` alive, and repeat the checkout with that session and the same items. See docs/administer/queue.md#wait-over-http."},
+		"Keep the returned `session` alive, and repeat the checkout with that session and the same items. See docs/reference/api.md#wait-for-a-seat."},
 	lease.BookingUnknown: {404, codes.NotFound, "no such booking: it was canceled or has expired",
 		"The booking was canceled or has expired.",
 		"Book the seats again, or omit the `booking` field."},
