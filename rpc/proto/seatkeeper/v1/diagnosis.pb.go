@@ -515,7 +515,7 @@ func (x *ProviderProbe) GetUnreachable() bool {
 // Alarm is a condition that needs an operator's attention. Its kind and subject stay the same for as long as it lasts.
 type Alarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The kind of alarm. See docs/operate/monitoring.md for the list.
+	// The kind of alarm. See docs/reference/alarms.md for the list.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// What the alarm is about. It is a server ID, or a string that starts with TENANT/FEATURE (TENANT/MIRROR for a
 	// mirror). Empty means the whole cluster.
