@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -206,7 +207,7 @@ func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.Wh
 
 func tokenPB(x access.Token, today lease.Date) *pb.AccessToken {
 	return &pb.AccessToken{Id: x.ID, Role: x.Role.String(), Tenant: x.Tenant, User: x.User, Vendor: x.Vendor, Description: x.Description,
-		Created: date(x.Created), Expires: date(x.Expires), Expired: x.Expired(today)}
+		Created: encode.Date(x.Created), Expires: encode.Date(x.Expires), Expired: x.Expired(today)}
 }
 
 // author returns the caller's name, which is recorded as the author of a license or policy change. It returns "" while

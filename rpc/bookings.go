@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -29,7 +30,7 @@ func (h *queueService) BookingCreate(ctx context.Context, r *pb.BookingCreateReq
 	if err != nil {
 		return nil, err
 	}
-	return &pb.BookingCreateResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term,
+	return &pb.BookingCreateResponse{Booking: encode.Booking(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term,
 		Replayed: applied.Reply.Replayed}, nil
 }
 
@@ -53,7 +54,7 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 	} else if err != nil {
 		return nil, err
 	}
-	return &pb.BookingHoldResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.BookingHoldResponse{Booking: encode.Booking(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
 // completeBooking records who asks for a booking. Until all nodes are upgraded, the booking is made without its job,
@@ -157,26 +158,8 @@ func (h *queueService) killBookedLeases(ctx context.Context, tenant, id string) 
 	return nil
 }
 
-func bookingPB(x *lease.Booking) *pb.Booking {
-	if x == nil {
-		return nil
-	}
-	out := &pb.Booking{Id: x.ID, User: x.Only.User, Host: x.Only.Host, Project: x.Only.Project, By: x.By, Since: date(x.Since),
-		RemainingMs: uint64(x.Remaining.Milliseconds()), Tenant: x.Tenant, Label: x.Job.Label}
-	if job := x.Job.Identity; job != (lease.Principal{}) {
-		out.Job = &pb.JobIdentity{User: job.User, Host: job.Host, Project: job.Project, Ip: job.IP}
-	}
-	for _, l := range x.Lines {
-		out.Items = append(out.Items, &pb.BookedItem{
-			Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used),
-			RequestedVersion: l.RequestedVersion, Accept: decode.FormatAccept(l.Accept),
-		})
-	}
-	return out
-}
-
 func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest) (*pb.BookingListResponse, error) {
-	after, err := cursorOf(r.GetPageToken())
+	after, err := decode.Cursor(r.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +179,7 @@ func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest
 		answer.NextPageToken = strconv.FormatUint(last, 36)
 	}
 	for i := range list {
-		answer.Bookings = append(answer.Bookings, bookingPB(&list[i]))
+		answer.Bookings = append(answer.Bookings, encode.Booking(&list[i]))
 	}
 	return answer, nil
 }
@@ -214,5 +197,5 @@ func (h *queueService) BookingCancel(ctx context.Context, r *pb.BookingCancelReq
 	if err != nil {
 		return nil, err
 	}
-	return &pb.BookingCancelResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.BookingCancelResponse{Booking: encode.Booking(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
 }

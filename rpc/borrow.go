@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -153,7 +154,7 @@ func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 		asked = new(proof.ForToken(text))
 	}
 	set, err := json.Marshal(jwks(keys))
-	return issued{lease: leasePB(l), text: text, until: date(l.Until), jwks: string(set), proof: h.s.prove(asked, a),
+	return issued{lease: encode.Lease(l), text: text, until: encode.Date(l.Until), jwks: string(set), proof: h.s.prove(asked, a),
 		renewAfter: uint64(max(0, l.Remaining/BorrowRenewAfter).Milliseconds())}, err
 }
 
@@ -243,7 +244,7 @@ func (h *borrowing) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.ReturnBorrowResponse{Released: releasedPB(nil, applied.Reply.Released)[0], RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.ReturnBorrowResponse{Released: encode.Released(nil, applied.Reply.Released)[0], RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
 func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest) (*pb.RevokeBorrowResponse, error) {
@@ -280,15 +281,15 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 	released := applied.Reply.Released
 	for _, l := range applied.Reply.Leases {
 		if l.State != lease.Lingering {
-			answer.Quarantined = entryPB(l)
+			answer.Quarantined = encode.LeaseEntry(l)
 			continue
 		}
 		// The lease has ended, but its seats stay in use for the linger time, as they do after a check-in.
 		released = []lease.Released{{Ref: l.Ref, Feature: l.Feature, Count: l.Count, Reason: lease.ReleasedByAdmin}}
-		answer.Lingering = stillInUsePB(l)
+		answer.Lingering = encode.StillInUse(l)
 	}
 	if len(released) > 0 {
-		answer.Released = releasedPB(nil, released)[0]
+		answer.Released = encode.Released(nil, released)[0]
 	}
 	return answer, nil
 }
@@ -303,7 +304,7 @@ func (h *borrowing) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*p
 	answer := &pb.BorrowKeysResponse{}
 	for i, k := range keys {
 		answer.Keys = append(answer.Keys, &pb.BorrowKey{Kid: k.Kid, X: offline.NewKey(k.Kid, k.Public).X, Signs: i == len(keys)-1,
-			Created: date(k.Created), ValidUntil: date(k.Last)})
+			Created: encode.Date(k.Created), ValidUntil: encode.Date(k.Last)})
 	}
 	return answer, nil
 }

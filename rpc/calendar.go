@@ -7,6 +7,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -32,5 +33,5 @@ func (h *clusterService) ConfirmDate(ctx context.Context, r *pb.ConfirmDateReque
 		return nil, err
 	}
 	_, calendar := h.s.cfg.Node.Access()
-	return &pb.ConfirmDateResponse{Calendar: date(calendar), RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.ConfirmDateResponse{Calendar: encode.Date(calendar), RaftIndex: applied.Index, Term: applied.Term}, nil
 }

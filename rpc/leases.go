@@ -11,20 +11,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// cursorOf parses a page token. An empty page token selects the first page.
-func cursorOf(token string) (uint64, error) {
-	if token == "" {
-		return 0, nil
-	}
-	cursor, err := strconv.ParseUint(token, 36, 64)
-	if err != nil {
-		return 0, decode.ErrPageToken
-	}
-	return cursor, nil
-}
 
 func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.LeasesResponse, error) {
 	filter, err := filterOf(r)
@@ -38,7 +27,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	if r.GetSort() != "" || r.GetSearch() != "" || r.GetTotals() || r.GetOffset() > 0 {
 		return h.searchLeases(ctx, r, filter, size)
 	}
-	cursor, err := cursorOf(r.GetPageToken())
+	cursor, err := decode.Cursor(r.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +37,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.LeasesResponse{Leases: entriesPB(found), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	answer := &pb.LeasesResponse{Leases: encode.LeaseEntries(found), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if next != 0 {
 		answer.NextPageToken = strconv.FormatUint(next, 36)
 	}
@@ -66,7 +55,7 @@ func (h *clusterService) searchLeases(ctx context.Context, r *pb.LeasesRequest, 
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LeasesResponse{Leases: entriesPB(page.Leases), NextPageToken: page.Next, Totals: page.Totals, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}, nil
+	return &pb.LeasesResponse{Leases: encode.LeaseEntries(page.Leases), NextPageToken: page.Next, Totals: page.Totals, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}, nil
 }
 
 func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
@@ -119,10 +108,10 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	}
 	answer := &pb.KillResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetDryRun() {
-		answer.Killed = entriesPB(found)
+		answer.Killed = encode.LeaseEntries(found)
 		for i, d := range lingers {
 			if d > 0 {
-				answer.Killed[i].LingerMs = new(millis(d))
+				answer.Killed[i].LingerMs = new(encode.Millis(d))
 			}
 		}
 		return answer, nil
@@ -142,25 +131,15 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 			ended[e.Ref] = true
 		}
 		for _, l := range applied.Reply.Leases {
-			answer.Killed = append(answer.Killed, stillInUsePB(l))
+			answer.Killed = append(answer.Killed, encode.StillInUse(l))
 		}
 		for _, l := range chunk {
 			if ended[l.Ref] { // the others had already expired or been released
-				answer.Killed = append(answer.Killed, entryPB(l))
+				answer.Killed = append(answer.Killed, encode.LeaseEntry(l))
 			}
 		}
 	}
 	return answer, nil
-}
-
-// stillInUsePB encodes a revoked lease whose seats remain in use. The seats stay in use either until the borrow period
-// expires, or for the linger time that the license requires.
-func stillInUsePB(l lease.Lease) *pb.LeaseEntry {
-	x := entryPB(l)
-	if l.State == lease.Lingering {
-		x.LingerMs = new(x.RemainingMs)
-	}
-	return x
 }
 
 // rejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.

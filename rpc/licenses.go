@@ -3,8 +3,6 @@ package rpc
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -12,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -66,15 +65,15 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 		return nil, refusal
 	}
 	answer := &pb.LicenseCheckResponse{
-		License:  LicenseMessage(l, standings, now),
-		Before:   poolsPB(before),
-		After:    poolsPB(after),
+		License:  encode.License(l, standings, now),
+		Before:   encode.Pools(before),
+		After:    encode.Pools(after),
 		Warnings: view.InstallWarnings(&l),
 	}
 	installed, current := view.LicensesOf(l.Tenant)
 	for i, old := range installed {
 		if old.Vendor == l.Vendor && old.ID == l.ID {
-			answer.Replaces = LicenseMessage(old, current[i], now)
+			answer.Replaces = encode.License(old, current[i], now)
 		}
 	}
 	return answer, nil
@@ -90,7 +89,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 		return nil, err
 	}
 	return &pb.LicenseApplyResponse{
-		License:   LicenseMessage(l, nil, view.Header().Calendar),
+		License:   encode.License(l, nil, view.Header().Calendar),
 		RaftIndex: applied.Index,
 		Term:      applied.Term,
 		Warnings:  view.InstallWarnings(&l),
@@ -128,7 +127,7 @@ func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListReque
 		if !selected(l) {
 			continue
 		}
-		shown := LicenseMessage(l, standings[i], st.Calendar)
+		shown := encode.License(l, standings[i], st.Calendar)
 		if r.GetId() != "" {
 			shown.File = l.Text
 		}
@@ -136,7 +135,7 @@ func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListReque
 	}
 	for _, l := range view.Revocations(r.GetTenant()) {
 		if selected(l) {
-			answer.Revocations = append(answer.Revocations, LicenseMessage(l, nil, st.Calendar))
+			answer.Revocations = append(answer.Revocations, encode.License(l, nil, st.Calendar))
 		}
 	}
 	return answer, nil
@@ -163,69 +162,4 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 		return nil, err
 	}
 	return &pb.LicenseRemoveResponse{RaftIndex: applied.Index, Term: applied.Term, Warnings: view.RemovalWarnings(cmd)}, nil
-}
-
-// LicenseMessage converts a license to its API message. The standings argument gives the state of each feature, such as
-// valid or expired. If no states are given, they are derived from each feature's start and expiry dates.
-func LicenseMessage(l lease.License, standings []lease.Standing, now lease.Date) *pb.License {
-	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued),
-		Final: l.Final, Revoked: l.Revoked, SignedBy: strings.Fields(l.Provenance().Keys)}
-	for i := range l.Entitlements {
-		e := &l.Entitlements[i]
-		state := e.StandingAt(now)
-		if i < len(standings) {
-			state = standings[i]
-		}
-		f := &pb.LicenseFeature{
-			Feature: e.Feature, Version: e.Version, Count: int32(e.Count),
-			Start: date(e.Start), Expiry: date(e.Expiry), Serial: e.Serial, LifespanMs: millis(e.Profile.Lifespan),
-			GraceMs: millis(e.Profile.Grace), Share: license.FormatShare(e.Share), State: state.String(),
-			Uncounted: e.Uncounted, GraceDays: uint32(e.GraceDays), Overdraft: int32(e.Overdraft), BorrowHours: uint32(e.BorrowHours),
-			LingerMs: millis(e.LingerMin), IdleFloorMs: millis(e.IdleFloor), MinCheckoutMs: millis(e.MinCheckout),
-			MaxLeaseTimeMs: millis(e.MaxLeaseTime), NoBorrowReclaim: e.NoBorrowReclaim, EndAtExpiry: e.EndAtExpiry,
-			Lineage: &pb.LicenseLineage{Issued: date(e.Issued), Supersedes: e.Supersedes, Tz: license.FormatZone(e.Zone), Variant: e.Variant, Attributes: e.Attributes},
-		}
-		if e.GraceDays > 0 {
-			f.Lineage.GraceEnd = date(e.GraceEnd())
-		}
-		if e.Draw.Of != "" {
-			f.Tokens = &pb.LicenseTokens{Feature: e.Draw.Of, Cost: int32(e.Draw.Cost)}
-		}
-		if parts := e.Package.Components; len(parts) > 0 {
-			f.Package = &pb.LicensePackage{Suite: e.Package.Suite}
-			for _, c := range parts {
-				f.Package.Components = append(f.Package.Components, &pb.LicenseComponent{Feature: c.Feature, Version: c.Version, Count: int32(c.Count)})
-			}
-		}
-		out.Features = append(out.Features, f)
-	}
-	return out
-}
-
-// addLicenseTerms adds a pool's license terms and computed seat counts to its API message.
-func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
-	out.Uncounted = p.Uncounted
-	out.OverUse = int32(p.OverUse)
-	out.InGrace = int32(p.InGrace)
-	out.GraceEnd = date(p.GraceEnd)
-	free := int32(p.Free)
-	out.HeldBack = int32(p.HeldBack)
-	out.Free = &free
-	out.Packages = p.Packages
-	out.Drawn = int32(p.Drawn)
-	out.LicensedOverdraft = int32(p.LicensedOverdraft)
-	out.BorrowHours = uint32(p.BorrowHours)
-	if d := p.Draw; d.Of != "" {
-		out.Draw = &pb.PoolDraw{Feature: d.Of, Cost: int32(d.Cost), Per: int32(d.Per), Suite: d.Suite}
-	}
-	out.Terms = &pb.PoolTerms{
-		Variant: p.Variant, LingerMs: millis(p.LingerMin), IdleFloorMs: millis(p.IdleFloor), MinCheckoutMs: millis(p.MinCheckout), Suite: p.Suite,
-		MaxLeaseTimeMs: millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim, EndAtExpiry: p.EndAtExpiry,
-	}
-	for _, x := range p.Provenances {
-		out.Terms.SignedBy = append(out.Terms.SignedBy, strings.Fields(x.Keys)...)
-		out.Terms.Bound = out.Terms.Bound || x.Bound
-	}
-	out.Terms.SignedBy = slices.Compact(slices.Sorted(slices.Values(out.Terms.SignedBy)))
-	return out
 }

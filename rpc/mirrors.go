@@ -6,13 +6,13 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -46,7 +46,7 @@ func mirrorMessages(b *lease.Ledger, tenant string) (list []*pb.MirrorStatus) {
 			Name:        m.Name,
 			Running:     m.Running,
 			Overdue:     m.Overdue,
-			ReportAgeMs: ageMillis(m.ReportAge),
+			ReportAgeMs: encode.AgeMillis(m.ReportAge),
 			Stale:       m.Stale,
 			NoReport:    m.NoReport,
 			Pools:       uint32(pools),
@@ -61,7 +61,7 @@ func (h *mirrorService) MirrorClaim(ctx context.Context, r *pb.MirrorClaimReques
 	if err != nil {
 		return nil, err
 	}
-	cmd := lease.ClaimMirror{Tenant: tenant, Name: r.GetName(), Process: r.GetProcess(), StaleAfter: duration(uint64(r.GetStaleAfterMs())),
+	cmd := lease.ClaimMirror{Tenant: tenant, Name: r.GetName(), Process: r.GetProcess(), StaleAfter: decode.Duration(uint64(r.GetStaleAfterMs())),
 		AnyHost: r.GetAnyHost(), HasReport: r.GetHasReport(), By: callerOf(ctx).Name}
 	if refusal := cmd.Check(); refusal != nil {
 		return nil, refusal
@@ -86,7 +86,7 @@ func (h *mirrorService) MirrorPools(ctx context.Context, r *pb.MirrorPoolsReques
 	if err != nil {
 		return nil, err
 	}
-	cursor, err := cursorOf(r.GetPageToken())
+	cursor, err := decode.Cursor(r.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
@@ -101,8 +101,8 @@ func (h *mirrorService) MirrorPools(ctx context.Context, r *pb.MirrorPoolsReques
 	}
 	for i := range page {
 		p := &page[i]
-		response.Pools = append(response.Pools, &pb.StoredPool{Key: externalKeyPB(p.ExternalKey), Facts: externalFactsPB(&p.ExternalFacts),
-			Listed: p.Listed, MissingMs: ageMillis(p.Missing), Checkouts: p.Checkouts})
+		response.Pools = append(response.Pools, &pb.StoredPool{Key: encode.ExternalKey(p.ExternalKey), Facts: encode.ExternalFacts(&p.ExternalFacts),
+			Listed: p.Listed, MissingMs: encode.AgeMillis(p.Missing), Checkouts: p.Checkouts})
 	}
 	return response, nil
 }
@@ -116,12 +116,12 @@ func (h *mirrorService) MirrorUpdate(ctx context.Context, r *pb.MirrorUpdateRequ
 		return nil, apierror.Invalid(fmt.Sprintf("an update can have at most %d KiB; send the changes in several requests", wire.MaxMirrorUpdate>>10))
 	}
 	cmd := lease.UpdateMirror{Tenant: tenant, Name: r.GetName(), Claim: r.GetClaim(), Revision: r.GetRevision(),
-		Complete: r.GetComplete(), ReportAge: duration(uint64(r.GetReportAgeMs())), Resign: r.GetResign()}
+		Complete: r.GetComplete(), ReportAge: decode.Duration(uint64(r.GetReportAgeMs())), Resign: r.GetResign()}
 	for _, key := range slices.Sorted(maps.Keys(r.GetProblems())) {
 		cmd.Problems = append(cmd.Problems, lease.MirrorProblem{Key: key, Text: r.GetProblems()[key]})
 	}
 	for i, x := range r.GetPools() {
-		change, err := externalChangeOf(x)
+		change, err := decode.ExternalChange(x)
 		if err != nil {
 			return nil, apierror.Invalid(fmt.Sprintf("pools[%d]: %v", i, err))
 		}
@@ -154,5 +154,3 @@ func (h *mirrorService) MirrorRemove(ctx context.Context, r *pb.MirrorRemoveRequ
 	}
 	return response, nil
 }
-
-func ageMillis(d time.Duration) uint64 { return uint64(max(0, d.Milliseconds())) }

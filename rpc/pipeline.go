@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -360,7 +361,7 @@ func (p *pipeline) response(r *pb.PipelineResponse, list []*piped) (n int, lost 
 	r.Answers = slices.Grow(r.Answers, len(list))
 	for weight := 0; n < len(list) && weight < answerWeight; n++ {
 		var a *pb.PipelineAnswer
-		r.Answers, a = appendReused(r.Answers)
+		r.Answers, a = encode.AppendReused(r.Answers)
 		x := list[n]
 		x.answer(p.s, a)
 		if a.NotLeader != nil {

@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -33,7 +32,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 		return nil, err
 	}
 	p = lease.SitePolicy(p)
-	answer := &pb.PolicyGetResponse{Policy: policyPB(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	answer := &pb.PolicyGetResponse{Policy: encode.Policy(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetWithText() {
 		text, err := policyfile.Write(p)
 		if err != nil {
@@ -45,7 +44,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 }
 
 func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyRequest) (*pb.PolicyApplyResponse, error) {
-	p, err := policyOf(r, r.GetPolicy())
+	p, err := decode.Policy(r, r.GetPolicy())
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +88,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { view = fsm.Freeze(b) }) // this node has just applied the policy
 	for _, f := range view.ExplainPolicy(p) {
 		if f.Severity == lease.FindingWarning {
-			answer.Warnings = append(answer.Warnings, findingPB(f))
+			answer.Warnings = append(answer.Warnings, encode.Finding(f))
 		}
 	}
 	return answer, nil
@@ -115,7 +114,7 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	if r.Text != nil {
 		return h.checkText(ctx, r)
 	}
-	p, err := policyOf(r, r.GetPolicy())
+	p, err := decode.Policy(r, r.GetPolicy())
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +129,7 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	}
 	answer := &pb.PolicyCheckResponse{Version: lease.SitePolicy(stored).Version, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	for _, f := range view.ExplainPolicy(p) {
-		answer.Findings = append(answer.Findings, findingPB(f))
+		answer.Findings = append(answer.Findings, encode.Finding(f))
 	}
 	return answer, nil
 }
@@ -145,7 +144,7 @@ func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest)
 		f := &pb.PolicyFinding{Group: -1, Rule: -1, Severity: string(lease.FindingError), Means: wrong.Message, Line: new(int32(max(1, wrong.Row)))}
 		return &pb.PolicyCheckResponse{Findings: []*pb.PolicyFinding{f}}, nil
 	}
-	policy := policyPB(src.Policy)
+	policy := encode.Policy(src.Policy)
 	answer, err := h.PolicyCheck(ctx, &pb.PolicyCheckRequest{Policy: policy, Tenant: r.GetTenant()})
 	if err != nil {
 		return nil, err
@@ -155,92 +154,4 @@ func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest)
 		f.Line = new(int32(src.PlaceOf(int(f.Rule), int(f.Group)).Line))
 	}
 	return answer, nil
-}
-
-// policyOf decodes the policy of a request. The tenant is taken from the request. If the request names no tenant, it is
-// taken from the policy.
-func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, err error) {
-	if x == nil {
-		return p, apierror.Invalid("policy is missing")
-	}
-	named := r.GetTenant()
-	if named != "" && x.GetTenant() != "" && named != x.GetTenant() {
-		return p, apierror.Invalid("the policy and the request name different tenants")
-	}
-	if named == "" {
-		p.Tenant, err = decode.Tenant(x)
-	} else {
-		p.Tenant, err = decode.Tenant(r)
-	}
-	if err != nil {
-		return p, err
-	}
-	p.FoldCase = x.GetIgnoreCase()
-	p.FoldCaseOf = x.GetIgnoreCaseOf()
-	for _, g := range x.GetGroups() {
-		p.Groups = append(p.Groups, lease.PolicyGroup{
-			Name:     g.GetName(),
-			Hosts:    g.GetHosts(),
-			Members:  g.GetMembers(),
-			Priority: int(g.GetPriority()),
-			Vendor:   g.GetVendor(),
-		})
-	}
-	for i, rule := range x.GetRules() {
-		kind, ok := lease.RuleKindOf(rule.GetKind())
-		if !ok {
-			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: unknown rule kind %.40q", i, rule.GetKind()))
-		}
-		var who lease.Subject
-		if rule.GetWhoType() != "" || rule.GetWho() != "" {
-			if who.Type, ok = lease.SubjectTypeOf(rule.GetWhoType()); !ok {
-				return p, apierror.Invalid(fmt.Sprintf("rules[%d]: invalid who_type %.40q; use user, host, display, internet, project, group or host_group",
-					i, rule.GetWhoType()))
-			}
-			who.Name = rule.GetWho()
-		}
-		per, ok := lease.SubjectTypeOf(rule.GetPer())
-		if !ok && rule.GetPer() != "" {
-			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: invalid per %.40q; use user or host", i, rule.GetPer()))
-		}
-		p.Rules = append(p.Rules, lease.Rule{
-			Kind: kind, Feature: rule.GetFeature(), Who: who, Seats: int(rule.GetSeats()), Vendor: rule.GetVendor(), Per: per,
-			Time: duration(rule.GetTimeMs()), Grace: duration(rule.GetGraceMs()),
-		})
-	}
-	return p, nil
-}
-
-// duration converts milliseconds to a duration. Values that would overflow become the maximum duration.
-func duration(ms uint64) time.Duration {
-	if ms > math.MaxInt64/uint64(time.Millisecond) {
-		return math.MaxInt64
-	}
-	return time.Duration(ms) * time.Millisecond
-}
-
-func policyPB(p lease.Policy) *pb.Policy {
-	x := &pb.Policy{Tenant: p.Tenant, Version: p.Version, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
-	for _, g := range p.Groups {
-		x.Groups = append(x.Groups, &pb.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int32(g.Priority), Vendor: g.Vendor})
-	}
-	for _, r := range p.Rules {
-		x.Rules = append(x.Rules, &pb.PolicyRule{
-			Kind: r.Kind.String(), Feature: r.Feature, WhoType: r.Who.Type.String(), Who: r.Who.Name, Seats: int32(r.Seats),
-			TimeMs: uint64(r.Time.Milliseconds()), GraceMs: uint64(r.Grace.Milliseconds()), Vendor: r.Vendor, Per: r.Per.String(),
-		})
-	}
-	return x
-}
-
-func findingPB(f lease.Finding) *pb.PolicyFinding {
-	return &pb.PolicyFinding{Group: int32(f.Group), Rule: int32(f.Rule), Severity: string(f.Severity), Means: f.Means, Now: f.Now}
-}
-
-func reservedPB(list []lease.Reservation) []*pb.PoolReservation {
-	var out []*pb.PoolReservation
-	for _, x := range list {
-		out = append(out, &pb.PoolReservation{WhoType: x.For.Type.String(), Who: x.For.Name, Seats: int32(x.Seats), Of: int32(x.Of)})
-	}
-	return out
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -50,36 +51,15 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.QueueListResponse{External: externalQueuesPB(external), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	answer := &pb.QueueListResponse{External: encode.ExternalQueues(external), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if more {
 		last := places[len(places)-1]
 		answer.NextPageToken = fmt.Sprintf(queuePageToken, last.Priority, last.Ticket)
 	}
 	for _, p := range places {
-		answer.Places = append(answer.Places, placePB(p))
+		answer.Places = append(answer.Places, encode.QueueEntry(p))
 	}
 	return answer, nil
-}
-
-func placePB(p lease.QueueEntry) *pb.QueuePlace {
-	return &pb.QueuePlace{
-		Position:    uint32(p.Position),
-		Ticket:      p.Ticket,
-		Handle:      uint32(p.Handle),
-		Items:       queueItemsPB(p.Items),
-		User:        p.Principal.User,
-		Host:        p.Principal.Host,
-		Display:     p.Principal.Display,
-		SessionId:   p.Session.String(),
-		Tenant:      p.Tenant,
-		Priority:    int32(p.Priority),
-		Since:       date(p.Since),
-		RemainingMs: millis(p.Remaining),
-		Booking:     p.Booking,
-		Books:       p.Books,
-		Label:       p.Label,
-		Aside:       p.Aside,
-	}
 }
 
 func (h *queueService) QueueCancel(ctx context.Context, r *pb.QueueCancelRequest) (*pb.QueueCancelResponse, error) {
@@ -94,14 +74,7 @@ func (h *queueService) QueueCancel(ctx context.Context, r *pb.QueueCancelRequest
 	if err != nil {
 		return nil, err
 	}
-	return &pb.QueueCancelResponse{Place: placePB(*applied.Reply.Place), RaftIndex: applied.Index, Term: applied.Term}, nil
-}
-
-func queueItemsPB(items []lease.Item) (out []*pb.Item) {
-	for _, it := range items {
-		out = append(out, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count), Accept: decode.FormatAccept(it.Accept)})
-	}
-	return out
+	return &pb.QueueCancelResponse{Place: encode.QueueEntry(*applied.Reply.Place), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
 func (h *queueService) QueueLeave(ctx context.Context, r *pb.QueueLeaveRequest) (*pb.QueueLeaveResponse, error) {
@@ -113,14 +86,5 @@ func (h *queueService) QueueLeave(ctx context.Context, r *pb.QueueLeaveRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return &pb.QueueLeaveResponse{Released: releasedPB(nil, applied.Reply.Released), RaftIndex: applied.Index, Term: applied.Term}, nil
-}
-
-func refusedPB(list []lease.Refused) (out []*pb.RefusedItem) {
-	for _, x := range list {
-		out = append(out, &pb.RefusedItem{Feature: x.Item.Feature, Version: x.Item.Version, Count: int32(x.Item.Count),
-			Reason: string(x.Refusal.Reason), Message: x.Refusal.Message, Final: x.Refusal.Final,
-			Detail: apierror.DetailOf(x.Refusal), Rule: apierror.RuleOf(x.Refusal)})
-	}
-	return out
+	return &pb.QueueLeaveResponse{Released: encode.Released(nil, applied.Reply.Released), RaftIndex: applied.Index, Term: applied.Term}, nil
 }

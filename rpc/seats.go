@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -50,16 +51,16 @@ func (h *seats) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.Checko
 }
 
 func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
-	session := sessionPB(a.Reply.Session)
+	session := encode.Session(a.Reply.Session)
 	session.Secret = minted
 	x := pb.CheckoutResponseFromVTPool()
 	x.Session = session
-	x.Leases = leasesPB(x.Leases, a.Reply.Leases)
-	x.Refused = refusedPB(a.Reply.Refused)
+	x.Leases = encode.Leases(x.Leases, a.Reply.Leases)
+	x.Refused = encode.Refused(a.Reply.Refused)
 	x.RaftIndex = a.Index
 	x.Term = a.Term
 	x.Replayed = a.Reply.Replayed
-	x.Lost = lostPB(a.Reply.Lost)
+	x.Lost = encode.Lost(a.Reply.Lost)
 	return x
 }
 
@@ -155,14 +156,14 @@ func renewOf(r *pb.RenewRequest) (lease.Renew, error) {
 		return lease.Renew{}, err
 	}
 	held, err := decode.Refs(nil, r.GetHeld())
-	return lease.Renew{Session: session, Held: held, Idle: duration(r.GetIdleMs())}, err
+	return lease.Renew{Session: session, Held: held, Idle: decode.Duration(r.GetIdleMs())}, err
 }
 
 func renewPB(a cluster.Applied) *pb.RenewResponse {
 	x := pb.RenewResponseFromVTPool()
-	x.Session = sessionPB(a.Reply.Session)
-	x.Leases = leasesPB(x.Leases, a.Reply.Leases)
-	x.Lost = lostPB(a.Reply.Lost)
+	x.Session = encode.Session(a.Reply.Session)
+	x.Leases = encode.Leases(x.Leases, a.Reply.Leases)
+	x.Lost = encode.Lost(a.Reply.Lost)
 	x.RaftIndex, x.Term = a.Index, a.Term
 	return x
 }
@@ -219,7 +220,7 @@ func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
 
 func checkinPB(a cluster.Applied) *pb.CheckinResponse {
 	x := pb.CheckinResponseFromVTPool()
-	x.Released = releasedPB(x.Released, a.Reply.Released)
+	x.Released = encode.Released(x.Released, a.Reply.Released)
 	x.RaftIndex = a.Index
 	x.Term = a.Term
 	x.Replayed = a.Reply.Replayed
@@ -261,7 +262,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 	}
 	answer := &pb.PreviewResponse{
 		Granted:   granted,
-		Items:     previewPB(items),
+		Items:     encode.Preview(items),
 		RaftIndex: st.AppliedIndex,
 		Term:      st.AppliedTerm,
 	}
@@ -286,7 +287,7 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 	tenantMatches := r.GetTenant() == "" || r.GetTenant() == found.Tenant
 	if valid && tenantMatches && callerOf(ctx).MaySee(found.Vendor) {
 		answer.Valid = true
-		answer.Lease = leasePB(found)
+		answer.Lease = encode.Lease(found)
 	}
 	return answer, nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -36,8 +37,8 @@ func renewBatchPB(a cluster.Applied) *pb.RenewBatchResponse {
 		r := &a.Reply.Renewed[i]
 		x.Results = append(x.Results, renewResult(r))
 		x.HeldSums = append(x.HeldSums, r.HeldSum)
-		x.RemainingMs = append(x.RemainingMs, millis(r.Remaining))
-		x.GraceMs = append(x.GraceMs, millis(r.Grace))
+		x.RemainingMs = append(x.RemainingMs, encode.Millis(r.Remaining))
+		x.GraceMs = append(x.GraceMs, encode.Millis(r.Grace))
 	}
 	return x
 }

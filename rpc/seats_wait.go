@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -241,7 +242,7 @@ func queuedAnswer(a cluster.Applied, secret string, err error) error {
 	if !isQueued(err) || a.Reply.Place == nil {
 		return err
 	}
-	session := sessionPB(a.Reply.Session)
+	session := encode.Session(a.Reply.Session)
 	session.Secret = secret
 	return &apierror.QueuedError{Refusal: err.(*lease.Refusal), Place: a.Reply.Place, Session: session}
 }

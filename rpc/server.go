@@ -111,7 +111,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.SetClientSettings(cfg.Clients)
-	s.reports = reports.New(cfg.Node, policyOf)
+	s.reports = reports.New(cfg.Node, decode.Policy)
 	s.reports.AwaitPrices = s.awaitPrices
 	// gRPC calls run on reusable worker goroutines, whose stacks have already grown to the size that a call needs. A
 	// new goroutine for each call would have to grow its stack twice before it reaches the state machine. When all

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -63,9 +64,9 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		ClusterKey:    key,
 		Epoch:         st.Epoch.Index,
 		Nodes:         h.nodes(ctx, st),
-		Pools:         poolsPB(pools),
+		Pools:         encode.Pools(pools),
 		ClusterTimeMs: uint64(max(int64(st.Now)/1e6, 0)),
-		Calendar:      date(st.Calendar),
+		Calendar:      encode.Date(st.Calendar),
 		Alarms:        lease.AlarmTexts(alarms),
 		Raised:        diagnosis.AlarmMessages(alarms),
 		RaftIndex:     st.AppliedIndex,

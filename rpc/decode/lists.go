@@ -2,6 +2,8 @@ package decode
 
 import (
 	"fmt"
+	"math"
+	"strconv"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -44,4 +46,24 @@ func FormatDate(c lease.Date) string {
 		return ""
 	}
 	return c.Time().Format(time.RFC3339)
+}
+
+// Duration converts milliseconds to a duration. Values that would overflow become the maximum duration.
+func Duration(ms uint64) time.Duration {
+	if ms > math.MaxInt64/uint64(time.Millisecond) {
+		return math.MaxInt64
+	}
+	return time.Duration(ms) * time.Millisecond
+}
+
+// Cursor parses a page token. An empty page token selects the first page.
+func Cursor(token string) (uint64, error) {
+	if token == "" {
+		return 0, nil
+	}
+	cursor, err := strconv.ParseUint(token, 36, 64)
+	if err != nil {
+		return 0, ErrPageToken
+	}
+	return cursor, nil
 }

@@ -61,7 +61,7 @@ var importRules = []importRule{
 		why: "only the node and the offline commands access a data directory"},
 	{from: "cluster/storage cluster/records cluster/history cluster/backupfile", deny: "cluster/transport", transitive: true,
 		why: "stored data must be readable without a network"},
-	{from: "rpc/admission rpc/console rpc/decode rpc/gateway rpc/listener", deny: "fsm/... cluster/...",
+	{from: "rpc/admission rpc/console rpc/decode rpc/encode rpc/gateway rpc/listener", deny: "fsm/... cluster/...",
 		why: "these parts of the API reach the node only through the request handlers"},
 	{from: sharedCommandPackages, only: sharedCommandPackages + " lease/... fsm/... cluster/... rpc/... internal/...",
 		why: "helpers that all commands share must not depend on a command"},

@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -255,7 +255,7 @@ trusts, run "license apply FILE --dry-run".`,
 			if err := license.Check(l, l.Cluster, now); err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
-			return a.Print(rpc.LicenseMessage(l, nil, now), func(t *cli.Table) {
+			return a.Print(encode.License(l, nil, now), func(t *cli.Table) {
 				contents := cli.Plural(len(l.Entitlements), "feature")
 				if l.Revoked {
 					contents = "a revocation"
@@ -295,7 +295,7 @@ func licenseInspectCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
-			m := rpc.LicenseMessage(l, nil, lease.DateOf(time.Now()))
+			m := encode.License(l, nil, lease.DateOf(time.Now()))
 			return a.Print(m, func(t *cli.Table) {
 				if signedBy == "" {
 					signedBy = "nobody"

@@ -1,4 +1,4 @@
-package rpc
+package encode
 
 import (
 	"maps"
@@ -78,7 +78,7 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 // because this package sees all of them.
 func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
-	shown := []*pb.License{LicenseMessage(licenseWith(plain), nil, someDay)}
+	shown := []*pb.License{License(licenseWith(plain), nil, someDay)}
 	for _, name := range fieldNames(reflect.TypeFor[lease.Entitlement](), "") {
 		change, known := attributes[name]
 		if !known {
@@ -98,9 +98,9 @@ func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 			if got := ledgerWith(t, e).Licenses("")[0].Entitlements; !reflect.DeepEqual(got, l.Entitlements) {
 				t.Error("the log loses it: see fsm/entitlement.go; a licence that has it must be a new kind of command")
 			}
-			message := LicenseMessage(l, nil, someDay)
+			message := License(l, nil, someDay)
 			if slices.ContainsFunc(shown, func(m *pb.License) bool { return proto.Equal(m, message) }) {
-				t.Error("the API does not show it: see LicenseMessage")
+				t.Error("the API does not show it: see License in rpc/encode")
 			}
 			shown = append(shown, message)
 

@@ -1,0 +1,34 @@
+// Package encode converts the types of package lease to API messages. It is the counterpart of package decode.
+// The package does not depend on a node, so commands can also use it to print local files in the API's format.
+package encode
+
+import (
+	"math"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+)
+
+// Millis converts d to milliseconds. It rounds down, so that a client never overestimates the time it has left.
+func Millis(d time.Duration) uint32 {
+	return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32))
+}
+
+func Date(c lease.Date) string { return decode.FormatDate(c) }
+
+// AppendReused appends an empty message to a list, and returns the list and the message. To avoid an allocation, it
+// reuses a message that is left in the slice's spare capacity.
+func AppendReused[M any](list []*M) ([]*M, *M) {
+	n := len(list)
+	if n == cap(list) {
+		list = append(list, nil)
+	}
+	list = list[:n+1]
+	if list[n] == nil {
+		list[n] = new(M)
+	}
+	return list, list[n]
+}
+
+func AgeMillis(d time.Duration) uint64 { return uint64(max(0, d.Milliseconds())) }

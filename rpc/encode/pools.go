@@ -1,0 +1,73 @@
+package encode
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func Pools(pools []lease.PoolStatus) []*pb.PoolStatus {
+	out := make([]*pb.PoolStatus, len(pools))
+	for i, p := range pools {
+		out[i] = addLicenseTerms(&pb.PoolStatus{
+			Feature:          p.Feature,
+			Version:          p.Version,
+			Total:            int32(p.Total),
+			InUse:            int32(p.InUse),
+			Reserved:         int32(p.Reserved),
+			Booked:           int32(p.Booked),
+			ReservedFor:      reservedPB(p.ReservedFor),
+			OverdraftAllowed: int32(p.OverdraftAllowed),
+			Queued:           int32(p.Queued),
+			Vendor:           p.Vendor,
+			Expiry:           Date(p.Expiry),
+			Tz:               license.FormatZone(p.Zone),
+			Expiring:         int32(p.Expiring),
+			Tenant:           p.Tenant,
+			External:         externalPoolPB(p.External),
+		}, &pools[i])
+		for _, e := range p.Ends {
+			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: Date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: Date(e.GraceEnd)})
+		}
+	}
+	return out
+}
+
+// addLicenseTerms adds a pool's license terms and computed seat counts to its API message.
+func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
+	out.Uncounted = p.Uncounted
+	out.OverUse = int32(p.OverUse)
+	out.InGrace = int32(p.InGrace)
+	out.GraceEnd = Date(p.GraceEnd)
+	free := int32(p.Free)
+	out.HeldBack = int32(p.HeldBack)
+	out.Free = &free
+	out.Packages = p.Packages
+	out.Drawn = int32(p.Drawn)
+	out.LicensedOverdraft = int32(p.LicensedOverdraft)
+	out.BorrowHours = uint32(p.BorrowHours)
+	if d := p.Draw; d.Of != "" {
+		out.Draw = &pb.PoolDraw{Feature: d.Of, Cost: int32(d.Cost), Per: int32(d.Per), Suite: d.Suite}
+	}
+	out.Terms = &pb.PoolTerms{
+		Variant: p.Variant, LingerMs: Millis(p.LingerMin), IdleFloorMs: Millis(p.IdleFloor), MinCheckoutMs: Millis(p.MinCheckout), Suite: p.Suite,
+		MaxLeaseTimeMs: Millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim, EndAtExpiry: p.EndAtExpiry,
+	}
+	for _, x := range p.Provenances {
+		out.Terms.SignedBy = append(out.Terms.SignedBy, strings.Fields(x.Keys)...)
+		out.Terms.Bound = out.Terms.Bound || x.Bound
+	}
+	out.Terms.SignedBy = slices.Compact(slices.Sorted(slices.Values(out.Terms.SignedBy)))
+	return out
+}
+
+func reservedPB(list []lease.Reservation) []*pb.PoolReservation {
+	var out []*pb.PoolReservation
+	for _, x := range list {
+		out = append(out, &pb.PoolReservation{WhoType: x.For.Type.String(), Who: x.For.Name, Seats: int32(x.Seats), Of: int32(x.Of)})
+	}
+	return out
+}
