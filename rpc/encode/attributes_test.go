@@ -83,7 +83,7 @@ func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 		change, known := attributes[name]
 		if !known {
 			t.Errorf("%s is new: add it to attributes. Also give it a limit in Entitlement.Check, a place in docs/reference/license-format.md, and show it in "+
-				"cmd/seatkeeper/internal/admin and, if it is one of lease.Terms, in entitledPB", name)
+				"cmd/seatkeeper/internal/view and, if it is one of lease.Terms, in entitledPB", name)
 		}
 		if change == nil {
 			continue

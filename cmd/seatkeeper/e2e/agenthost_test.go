@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tokens"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
@@ -325,7 +325,7 @@ func TestAgentOnASecureCluster(t *testing.T) {
 	s.ready(asAdmin)
 	s.applyLicense(asAdmin, unshared("cad", 3, patientProfile))
 	out, _ := s.cli(0, asAdmin, "token", "create", "--role", "client", "-o", "json")
-	var made admin.NewToken
+	var made tokens.NewToken
 	if err := json.Unmarshal([]byte(out), &made); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/backups"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -104,7 +104,7 @@ func save(t *testing.T, s *story, file string) {
 		t.Errorf("save --force: %d, %s", code, stderr)
 	}
 	code, stdout, stderr = s.cli(t, "snapshot", "inspect", "-o", "json", file)
-	var seen admin.SnapshotInfo
+	var seen backups.SnapshotInfo
 	if err := json.Unmarshal([]byte(stdout), &seen); code != cli.ExitOK || err != nil {
 		t.Fatalf("inspect: %d, %v, %s", code, err, stderr)
 	}

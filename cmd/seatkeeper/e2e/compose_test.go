@@ -20,7 +20,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 )
 
 // composeFile is what deploy/compose/compose.yaml uses of the format; a key that is not
@@ -104,11 +104,11 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 			t.Errorf("%s: image %s: the version must be said, and by whoever starts it", name, s.Image)
 		}
 		grace, err := time.ParseDuration(s.StopGracePeriod)
-		if least := server.TransferTimeout + server.DrainTimeout + server.StopTimeout; err != nil || grace <= least {
+		if least := localnode.TransferTimeout + localnode.DrainTimeout + localnode.StopTimeout; err != nil || grace <= least {
 			t.Errorf("%s: stop_grace_period %s: a stop takes up to %s", name, s.StopGracePeriod, least)
 		}
-		if timeout, err := time.ParseDuration(s.Healthcheck.Timeout); err != nil || timeout <= server.HealthTimeout {
-			t.Errorf("%s: the health check's timeout %s must outlast the command's own, %s", name, s.Healthcheck.Timeout, server.HealthTimeout)
+		if timeout, err := time.ParseDuration(s.Healthcheck.Timeout); err != nil || timeout <= localnode.HealthTimeout {
+			t.Errorf("%s: the health check's timeout %s must outlast the command's own, %s", name, s.Healthcheck.Timeout, localnode.HealthTimeout)
 		}
 		if !s.ReadOnly || !slices.Contains(s.CapDrop, "ALL") || len(s.SecurityOpt) == 0 {
 			t.Errorf("%s may do more than it needs", name)

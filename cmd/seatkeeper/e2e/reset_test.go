@@ -10,10 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -62,16 +61,16 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 			continue
 		}
 		refused("run `seatkeeper acl bootstrap --reset", "--reset", "--data-dir", n.Dir)
-		if _, err := os.Stat(filepath.Join(n.Dir, server.ResetFile)); err == nil {
+		if _, err := os.Stat(filepath.Join(n.Dir, localnode.ResetFile)); err == nil {
 			t.Errorf("%s keeps the proof", n.Name)
 		}
 	}
 
 	// A stranger tries with a token of its own while the proof for another lies there; an
 	// old proof opens nothing either.
-	_, mine, mySum := admin.MintToken()
-	text, theirs, theirSum := admin.MintToken()
-	path, err := server.WriteReset(leads.Dir, theirs, theirSum)
+	_, mine, mySum := cli.MintToken()
+	text, theirs, theirSum := cli.MintToken()
+	path, err := localnode.WriteReset(leads.Dir, theirs, theirSum)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +84,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 	if err := ask("", nil); err == nil {
 		t.Error("a reset without a token of the caller's is made")
 	}
-	old := time.Now().Add(-2 * server.ResetLife)
+	old := time.Now().Add(-2 * localnode.ResetLife)
 	if err := os.Chtimes(path, old, old); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +97,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 
 	// The real one, on the machine of whoever leads by now.
 	leads = leader()
-	path = filepath.Join(leads.Dir, server.ResetFile)
+	path = filepath.Join(leads.Dir, localnode.ResetFile)
 	code, out, stderr := s.cli(t, "acl", "bootstrap", "--reset", "--data-dir", leads.Dir)
 	if code != 0 {
 		t.Fatal(code, stderr)

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tenants"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -87,7 +87,7 @@ func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
 		t.Errorf("%d checkouts were served", served.Load())
 	}
 	// The SDK tries again by itself, others do not.
-	tenants, err := admin.Tenants(t.Context(), s.conn, "")
+	tenants, err := tenants.Tenants(t.Context(), s.conn, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/operator"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -215,7 +215,7 @@ func (c *crowd) waitActs(t *testing.T, more int64) {
 func (s *story) showsUpgraded(t *testing.T) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "upgrade", "-o", "json")
-	var state admin.UpgradeState
+	var state operator.UpgradeState
 	if err := json.Unmarshal([]byte(stdout), &state); code != cli.ExitOK || err != nil || !state.Done || state.LogVersion != nextVersion || len(state.Nodes) != 3 {
 		t.Errorf("operator upgrade: %d, %v, %s%s", code, err, stdout, stderr)
 	}

@@ -90,3 +90,15 @@ func (a *App) nameSettings(err error) {
 		name("tenant", "client.tenant")
 	}
 }
+
+// BorrowFolder returns the directory for borrow tokens. The command-line flag takes precedence over
+// SEATKEEPER_BORROW_FOLDER, which takes precedence over the default.
+func BorrowFolder(a *App, flag string) (string, error) {
+	if flag == "" {
+		flag, _ = a.LookupEnv("SEATKEEPER_BORROW_FOLDER")
+	}
+	if flag != "" {
+		return flag, nil
+	}
+	return client.BorrowFolder()
+}

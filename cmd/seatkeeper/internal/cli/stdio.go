@@ -11,6 +11,7 @@ import (
 	"github.com/charmbracelet/x/term"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
 // MaxSettingsInput limits a config file, certificate or key that is read from standard input.
@@ -117,3 +118,7 @@ func (a *App) Confirm() error {
 	}
 	return nil
 }
+
+// MaxLicenseInput limits how many bytes of a license file a command reads. The limit is higher than the license
+// parser's limit, so that the parser can reject an oversized file with a more specific error.
+const MaxLicenseInput = 64 * license.MaxFileBytes

@@ -27,3 +27,10 @@ func WaitFor(ctx context.Context, what string, bound time.Duration, check func(c
 		}
 	}
 }
+
+func Pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
@@ -124,7 +125,7 @@ func TestANodeWaitsAsLongAsItsConfigSays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := server.ClusterConfig(l, nil, nil, nil).HeartbeatTimeout; got != 800*time.Millisecond {
+	if got := localnode.ClusterConfig(l, nil, nil, nil).HeartbeatTimeout; got != 800*time.Millisecond {
 		t.Errorf("it waits %v", got)
 	}
 }
@@ -253,7 +254,7 @@ func TestAMistakeInAConfigFileShowsNoSecret(t *testing.T) {
 	} {
 		var out strings.Builder
 		a := &cli.App{Stderr: &out, LookupEnv: clitest.NoEnv}
-		_, err := server.LoadServerConfig(a, []string{clitest.WriteFile(t, "node.yaml", strings.ReplaceAll(text, "SECRET", secret))})
+		_, err := localnode.LoadServerConfig(a, []string{clitest.WriteFile(t, "node.yaml", strings.ReplaceAll(text, "SECRET", secret))})
 		if err == nil {
 			t.Errorf("%q is taken", text)
 			continue

@@ -15,17 +15,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // expirySoon is how far in advance doctor warns that a license, certificate or access token will expire. The warning
 // comes early enough to arrange a renewal.
-const expirySoon = admin.ExpirySoon
+const expirySoon = view.ExpirySoon
 
 const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/deploy/tls.md)"
 

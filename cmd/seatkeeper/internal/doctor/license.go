@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -75,7 +75,7 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 	}
 	for _, f := range l.Features {
 		if f.State == "not_started" && !served[f.Feature] {
-			d.warn("licence", l.Id, fmt.Sprintf("%s %s of license %s is not valid until %s", f.Feature, f.Version, l.Id, admin.DayIn(f.Start, f.Lineage.GetTz())),
+			d.warn("licence", l.Id, fmt.Sprintf("%s %s of license %s is not valid until %s", f.Feature, f.Version, l.Id, view.DayIn(f.Start, f.Lineage.GetTz())),
 				"wait for the start date, or check the nodes' clocks")
 		}
 	}
@@ -84,9 +84,9 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 
 // checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
 func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
-	ends, pool, advice := p.Ends, cli.PoolName(p), renewAdvice
+	ends, pool, advice := p.Ends, view.PoolName(p), renewAdvice
 	if p.External != nil {
-		advice = "ask the vendor for a new license, and install it on " + cli.PoolServer(p)
+		advice = "ask the vendor for a new license, and install it on " + view.PoolServer(p)
 	}
 	advice = d.advice(advice)
 	if len(ends) == 0 && p.Free == nil { // a leader on an older release sets neither Ends nor Free
@@ -99,12 +99,12 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 		}
 		at, err := time.Parse(time.RFC3339, e.At)
 		graceEnd, _ := time.Parse(time.RFC3339, e.GraceEnd)
-		switch left, last := at.Sub(d.Now()), admin.ExpiryOf(e.At, e.Tz); {
+		switch left, last := at.Sub(d.Now()), view.ExpiryOf(e.At, e.Tz); {
 		case err != nil || left >= expirySoon:
 		case left > 0:
 			d.warn("licence", pool, fmt.Sprintf("the license for %s expires in %s (valid through %s)", seats, days(left), last), advice)
 		case graceEnd.After(d.Now()):
-			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), advice)
+			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, view.ExpiryOf(e.GraceEnd, e.Tz)), advice)
 		default:
 			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", pool, last), advice)
 		}
@@ -112,7 +112,7 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 }
 
 func (d *Doctor) checkPool(p *pb.PoolStatus) {
-	what := cli.PoolName(p)
+	what := view.PoolName(p)
 	switch {
 	case p.Uncounted:
 	case p.External.GetStale(): // the numbers are out of date, and the mirror has one alarm for all its pools
@@ -129,7 +129,7 @@ func (d *Doctor) checkPool(p *pb.PoolStatus) {
 
 // checkFile checks whether the cluster would accept a license file.
 func (d *Doctor) checkFile(ctx context.Context, name string) {
-	data, err := d.readFile(name, admin.MaxLicenseInput)
+	data, err := d.readFile(name, cli.MaxLicenseInput)
 	if err != nil {
 		d.Fail("licence/file", name, err.Error(), "specify a signed license file that this user can read")
 		return

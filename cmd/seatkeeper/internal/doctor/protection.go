@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -55,7 +55,7 @@ func nodeWithNewestBackup(nodes []*Visit) (newest *pb.ExamineResponse) {
 // checkMissingVoters reports a cluster that has fewer members than it should have voters.
 func (d *Doctor) checkMissingVoters() {
 	leader := d.leading()
-	if what := admin.MissingVoters(len(leader.GetRaftState().GetMembers()), leader.GetWantedVoters()); what != "" {
+	if what := view.MissingVoters(len(leader.GetRaftState().GetMembers()), leader.GetWantedVoters()); what != "" {
 		d.warn("quorum/missing", "", what,
 			"add the other nodes (see docs/operate/membership.md); if the cluster is complete, lower voters or bootstrap_expect on every node and restart them one at a time")
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -20,7 +20,7 @@ func TestTheLastDayIsThatOfTheLicensesOwnPlace(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		table := cli.NewTable(&out)
-		admin.DrawPools(table, []*pb.PoolStatus{{Feature: "cad", Expiry: c.instant, InGrace: 1, GraceEnd: c.instant, Tz: c.tz}})
+		view.DrawPools(table, []*pb.PoolStatus{{Feature: "cad", Expiry: c.instant, InGrace: 1, GraceEnd: c.instant, Tz: c.tz}})
 		if err := table.Flush(); err != nil || strings.Count(out.String(), c.day) != 2 {
 			t.Errorf("%q in %q is not %s twice: %v\n%s", c.instant, c.tz, c.day, err, out.String())
 		}

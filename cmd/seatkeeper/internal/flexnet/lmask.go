@@ -6,10 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -33,7 +31,7 @@ func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(con
 	}
 	results := make(chan result, len(nodes))
 	for _, ask := range nodes {
-		defer time.AfterFunc(max(wait-admin.StaleTimeout, wait/4), func() {
+		defer time.AfterFunc(max(wait-cli.StaleTimeout, wait/4), func() {
 			answer, err := ask(ctx)
 			results <- result{answer, err}
 		}).Stop()
@@ -79,7 +77,7 @@ func (u *lmutil) statusOf(ctx context.Context, tenant string, wait time.Duration
 	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
 	defer cancel()
 	return leaderOrAny(ctx, wait, func(ctx context.Context) (*pb.StatusResponse, error) {
-		return admin.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: tenant}, u.statusTimeout())
+		return cli.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: tenant}, u.statusTimeout())
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.StatusResponse, error) {
 		status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant, Stale: true})
 		if err != nil {
@@ -151,7 +149,7 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	s := &lmState{}
 	switch r.state = s; {
 	case f.wantsStatus():
-		s.status, err = u.status(ctx, min(u.statusTimeout(), admin.StatusTimeout))
+		s.status, err = u.status(ctx, min(u.statusTimeout(), cli.StatusTimeout))
 	case u.several: // fetch the cluster ID, to detect a cluster that is on the license search path twice
 		s.status, err = u.status(ctx, leaderWait)
 	}
@@ -174,15 +172,15 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	if s.partial && u.caller.User == "" {
 		return nil
 	}
-	all, err := admin.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant()})
+	all, err := cli.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant()})
 	if err != nil {
 		return err
 	}
-	queue, err := seats.AllPlaces(ctx, u.conn, &pb.QueueListRequest{Tenant: u.tenant()})
+	queue, err := cli.AllPlaces(ctx, u.conn, &pb.QueueListRequest{Tenant: u.tenant()})
 	s.now, s.leases, s.places = u.now(), all.Leases, queue.GetPlaces()
 	return err
 }
 
 func (u *lmutil) statusTimeout() time.Duration {
-	return cmp.Or(u.timeout, u.Timeout, admin.StatusTimeout)
+	return cmp.Or(u.timeout, u.Timeout, cli.StatusTimeout)
 }

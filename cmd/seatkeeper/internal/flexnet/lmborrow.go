@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -37,7 +36,7 @@ func (u *lmutil) lmborrow(ctx context.Context, args []string) error {
 }
 
 func (u *lmutil) borrowed() ([]*client.BorrowedSeat, error) {
-	dir, err := seats.BorrowFolder(u.App, "")
+	dir, err := cli.BorrowFolder(u.App, "")
 	if err != nil {
 		return nil, err
 	}

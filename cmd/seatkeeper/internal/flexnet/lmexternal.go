@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -17,10 +17,10 @@ import (
 const externalQueueHandles = 2 * drawnHandles
 
 func lmPoolVersion(p *pb.PoolStatus) string {
-	if p.External != nil && cli.PoolVersion(p) == "" {
-		return cli.Unknown
+	if p.External != nil && view.PoolVersion(p) == "" {
+		return view.Unknown
 	}
-	return lmVersionOf(cli.PoolVersion(p))
+	return lmVersionOf(view.PoolVersion(p))
 }
 
 // lmPoolExpiry returns "" if the expiry is unknown.
@@ -33,7 +33,7 @@ func lmPoolExpiry(p *pb.PoolStatus) string {
 
 // addServer updates a section's heading for a pool of another server that is shown in the same section.
 func (q *lmPool) addServer(p *pb.PoolStatus) {
-	if v := lmPoolVersion(p); v == cli.Unknown || q.Version != cli.Unknown && lease.CompareVersions(v, q.Version) > 0 {
+	if v := lmPoolVersion(p); v == view.Unknown || q.Version != view.Unknown && lease.CompareVersions(v, q.Version) > 0 {
 		q.Version = v
 	}
 	if lmPoolExpiry(p) != q.Expiry {
@@ -51,14 +51,14 @@ func withheldByMirror(x *pb.ExternalPool, seats int) (list []lmReservation) {
 	if x.GetStale() {
 		add("stale_report", seats)
 	}
-	add(cli.Unknown, cli.ReservedForUnknown(x))
+	add(view.Unknown, view.ReservedForUnknown(x))
 	add("headroom", int(x.GetHeadroom()))
 	return list
 }
 
 func externalWaiter(w *pb.ExternalWaiter, handle uint64) lmWaiting {
-	return lmWaiting{User: lmUserName(w.User), Host: lmHost(cmp.Or(w.Host, cli.Unknown)), Display: lmDisplay(""),
-		Version: lmVersionOf(cmp.Or(w.Version, cli.Unknown)), Handle: handle, Count: int(max(w.Count, 1))}
+	return lmWaiting{User: lmUserName(w.User), Host: lmHost(cmp.Or(w.Host, view.Unknown)), Display: lmDisplay(""),
+		Version: lmVersionOf(cmp.Or(w.Version, view.Unknown)), Handle: handle, Count: int(max(w.Count, 1))}
 }
 
 // licensesOfPools describes pools as licenses. It skips the pools that an installed license already describes.

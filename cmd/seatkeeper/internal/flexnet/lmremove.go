@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -85,7 +84,7 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	if h.handle < drawnHandles {
 		req.Handle = uint32(h.handle)
 	}
-	all, err := admin.AllLeases(ctx, u.conn, req)
+	all, err := cli.AllLeases(ctx, u.conn, req)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +104,7 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 // checkServer rejects a handle that belongs to another license server system. Handles are not unique across clusters,
 // so lmremove could otherwise revoke the wrong lease.
 func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
-	status, err := u.status(ctx, admin.StatusTimeout)
+	status, err := u.status(ctx, cli.StatusTimeout)
 	if err == nil && !slices.ContainsFunc(lmNodes(nodeInfos(status.Nodes)), func(n lmNode) bool { return n.isCalled(h.server) && strconv.Itoa(n.Port) == h.port }) {
 		return lmNeverOut
 	}

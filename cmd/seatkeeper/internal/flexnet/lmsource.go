@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -269,7 +269,7 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 	u := lmUser{User: lmUserName(l.User), Host: lmHost(l.Host), Display: lmDisplay(l.Display), Handle: uint64(l.Handle),
 		Since: since.In(now.Location()), Count: int(l.Count), Version: l.RequestedVersion}
 	if l.External != nil {
-		u.Version, u.Lingers = lmVersionOf(cli.LeaseVersion(l)), l.External.Linger
+		u.Version, u.Lingers = lmVersionOf(view.LeaseVersion(l)), l.External.Linger
 		return u
 	}
 	switch l.State {

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
@@ -349,7 +349,7 @@ const lmNever = "1-jan-0"
 // lmExpiry formats a license's last valid day. The API reports the expiry as the first instant after the last valid
 // day.
 func lmExpiry(rfc3339, tz string) string {
-	t, err := admin.LastDay(rfc3339, tz)
+	t, err := view.LastDay(rfc3339, tz)
 	if err != nil {
 		return lmNever
 	}

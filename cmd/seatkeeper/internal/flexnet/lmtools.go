@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -227,7 +228,7 @@ func (u *lmutil) diagnose(ctx context.Context, only string) error {
 		}
 		shown[key] = true
 		fmt.Fprintln(u.stdout, lmTerms(l.Feature, l.Version, l.Vendor, l.Expiry))
-		if l.Version == cli.Unknown {
+		if l.Version == view.Unknown {
 			l.Version = ""
 		}
 		answer, err := inScope(ctx, u, func() (*pb.PreviewResponse, error) {

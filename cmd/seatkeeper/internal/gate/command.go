@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -133,7 +132,7 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	defer func() { cluster.conn.Close() }()
 	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
 	defer stop()
-	log := seats.Logger(a)
+	log := cli.Logger(a)
 	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
 	c := newController(o.settings, kube, pb.NewQueueClient(cluster), cluster.checkRole, log)
 	if o.listen != "" {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -146,7 +146,7 @@ func (o options) listOrphans(ctx context.Context, a *cli.App, cancel bool) error
 		return err
 	}
 	defer conn.Close()
-	tenant, err := seats.OwnTenant(ctx, a, conn)
+	tenant, err := cli.OwnTenant(ctx, a, conn)
 	if err != nil {
 		return err
 	}
@@ -172,6 +172,6 @@ func (o options) listOrphans(ctx context.Context, a *cli.App, cancel bool) error
 			return cli.APIError(err)
 		}
 	}
-	err = a.Print(&pb.BookingListResponse{Bookings: all}, func(t *cli.Table) { seats.DrawBookings(t, all) })
+	err = a.Print(&pb.BookingListResponse{Bookings: all}, func(t *cli.Table) { view.DrawBookings(t, all) })
 	return cmp.Or(err, unreadable)
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -150,12 +150,12 @@ func parseSeats(annotation string) (items []*pb.Item, err error) {
 		return nil, fmt.Errorf("annotation %s is missing or empty: add a list of FEATURE[:VERSION][=COUNT] to the pod, or to the pod template that has the scheduling gate", seatsKey)
 	}
 	for part := range strings.SplitSeq(annotation, ",") {
-		name, count, counted := seats.CutCount(part)
+		name, count, counted := seatrequest.CutCount(part)
 		n := 1
 		if counted {
 			n, err = strconv.Atoi(strings.TrimSpace(count))
 		}
-		it, invalid := seats.ParseSelector(strings.TrimSpace(name))
+		it, invalid := seatrequest.ParseSelector(strings.TrimSpace(name))
 		if err != nil || n < 1 || n > lease.MaxCount {
 			invalid = fmt.Errorf("the count must be a number from 1 to %d", lease.MaxCount)
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -73,7 +72,7 @@ func run(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	defer conn.Close()
-	s := settings{client: conn.Client, logger: seats.Logger(a).With("mirror", c.Name), name: c.Name, format: report.Format(c.Format), anyHost: c.AnyHost,
+	s := settings{client: conn.Client, logger: cli.Logger(a).With("mirror", c.Name), name: c.Name, format: report.Format(c.Format), anyHost: c.AnyHost,
 		read:      func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) },
 		selection: selection{features: map[string]bool{}, prefix: c.Prefix, headroomSeats: c.HeadroomSeats, headroomPercent: c.Headroom}}
 	s.every, s.stale = c.Times()

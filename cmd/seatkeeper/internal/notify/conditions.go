@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -111,7 +111,7 @@ func serverOf(p *lease.PoolStatus) string {
 	if p.External == nil {
 		return ""
 	}
-	return cli.ServerName(p.External.Mirror, p.External.Server)
+	return view.ServerName(p.External.Mirror, p.External.Server)
 }
 
 // versionOf returns the highest version for which a pool grants seats, or "" if that is unknown.

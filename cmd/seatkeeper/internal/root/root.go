@@ -9,7 +9,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/backups"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/certificates"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/leases"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/licenses"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/operator"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/policies"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/reports"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/status"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tenants"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tokens"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/agent"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
@@ -89,20 +99,20 @@ func Command(a *cli.App) *cobra.Command {
 		}
 	}
 	group("Common commands:",
-		admin.ConnectCommand(a), dev.DemoCommand(a), dev.DevCommand(a), doctor.DoctorCommand(a), setup.InitCommand(a),
-		admin.LeasesCommand(a), admin.LicenseCommand(a), seats.RunCommand(a), admin.StatusCommand(a))
+		tokens.ConnectCommand(a), dev.DemoCommand(a), dev.DevCommand(a), doctor.DoctorCommand(a), setup.InitCommand(a),
+		leases.LeasesCommand(a), licenses.LicenseCommand(a), seats.RunCommand(a), status.StatusCommand(a))
 	group("For users:",
 		seats.BorrowCommand(a), seats.CheckinCommand(a), seats.CheckoutCommand(a), seats.FreeCommand(a), seats.PreviewCommand(a),
 		seats.QueueCommand(a), seats.RenewCommand(a), seats.ReturnCommand(a))
 	group("For license administrators:",
-		admin.ConnectionStringCommand(a), admin.DenialsCommand(a), admin.KillCommand(a), admin.PlanCommand(a), admin.PolicyCommand(a),
-		admin.PriceCommand(a), admin.TenantCommand(a), admin.TokenCommand(a), top.TopCommand(a), admin.UsageCommand(a))
+		tokens.ConnectionStringCommand(a), reports.DenialsCommand(a), leases.KillCommand(a), reports.PlanCommand(a), policies.PolicyCommand(a),
+		reports.PriceCommand(a), tenants.TenantCommand(a), tokens.TokenCommand(a), top.TopCommand(a), reports.UsageCommand(a))
 	group("For cluster operators:",
-		admin.ACLCommand(a), admin.AuditCommand(a), dev.BenchCommand(a), server.ConfigCommand(a), doctor.DebugCommand(a),
-		server.HealthCommand(a), setup.JoinCommand(a), admin.MembersCommand(a), top.MonitorCommand(a), admin.OperatorCommand(a),
-		server.ServerCommand(a), admin.SnapshotCommand(a), admin.TLSCommand(a))
+		tokens.ACLCommand(a), operator.AuditCommand(a), dev.BenchCommand(a), server.ConfigCommand(a), doctor.DebugCommand(a),
+		server.HealthCommand(a), setup.JoinCommand(a), operator.MembersCommand(a), top.MonitorCommand(a), operator.OperatorCommand(a),
+		server.ServerCommand(a), backups.SnapshotCommand(a), certificates.TLSCommand(a))
 	group("For vendors and integrations:",
-		seats.AgentCommand(a), seats.BookingCommand(a), gate.Command(a), flexnet.LmutilCommand(a), mirror.Command(a),
+		agent.AgentCommand(a), seats.BookingCommand(a), gate.Command(a), flexnet.LmutilCommand(a), mirror.Command(a),
 		scheduler.Command(a), seats.VerifyCommand(a))
 	root.AddCommand(a.VersionCommand(), manCommand(a))
 	root.AddCommand(shortcuts(a)...)
@@ -119,13 +129,13 @@ func shortcuts(a *cli.App) []*cobra.Command {
 		cmd.Use, cmd.Hidden = as+strings.TrimPrefix(cmd.Use, name), true
 		return cmd
 	}
-	backup := take(admin.SnapshotCommand(a), "save", "backup")
-	backup.AddCommand(admin.SnapshotCommand(a).Commands()...) // "backup save" must not write a file named save
+	backup := take(backups.SnapshotCommand(a), "save", "backup")
+	backup.AddCommand(backups.SnapshotCommand(a).Commands()...) // "backup save" must not write a file named save
 	backup.Args = cobra.MatchAll(backup.Args, func(_ *cobra.Command, args []string) error {
 		if slices.Contains([]string{"list", "ls", "show", "create", "help"}, args[0]) {
 			return cli.Usagef("`seatkeeper backup` has no subcommand %s: it takes a file name, so use ./%[1]s for a file of that name", args[0])
 		}
 		return nil
 	})
-	return []*cobra.Command{backup, take(admin.SnapshotCommand(a), "restore", "restore"), take(admin.TokenCommand(a), "whoami", "whoami")}
+	return []*cobra.Command{backup, take(backups.SnapshotCommand(a), "restore", "restore"), take(tokens.TokenCommand(a), "whoami", "whoami")}
 }

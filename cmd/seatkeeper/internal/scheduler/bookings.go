@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -66,7 +66,7 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 	if !j.request.needsSeats() {
 		return nil
 	}
-	c, err := seats.DialForBooking(s.app, s.wait)
+	c, err := seatrequest.DialForBooking(s.app, s.wait)
 	if err != nil {
 		return &refusal{err: err}
 	}
@@ -80,7 +80,7 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 				return &refusal{err: fmt.Errorf("%s: the job requests more than %d seats of %s", lease.TooManyRequested, lease.MaxCount, feature), never: true}
 			}
 		}
-		_, err := seats.HoldBooking(ctx, s.app, c, &pb.BookingHoldRequest{
+		_, err := seatrequest.HoldBooking(ctx, s.app, c, &pb.BookingHoldRequest{
 			Id: s.prefix + sch.booking(args), Items: s.resources.items(d), User: j.user,
 			Job: identity(j.owner, j.host.name, ip), Label: printable(j.label, maxLabel),
 		}, s.span, wait)
@@ -173,7 +173,7 @@ func (s *site) extend(ctx context.Context, c *cli.Conn, active []string) (int64,
 
 // bookings returns the bookings of the tenant that the prolog uses.
 func (s *site) bookings(ctx context.Context, c *cli.Conn) (list []*pb.Booking, err error) {
-	tenant, err := seats.OwnTenant(ctx, s.app, c)
+	tenant, err := cli.OwnTenant(ctx, s.app, c)
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +193,7 @@ func (s *site) bookings(ctx context.Context, c *cli.Conn) (list []*pb.Booking, e
 // are reserved for one of the given jobs. Caps and exclusions do not lower the result. A job that they affect must reach
 // the prolog, which tells its owner the reason.
 func (s *site) free(ctx context.Context, c *cli.Conn, feature string, jobs []*pb.JobIdentity) (int64, error) {
-	unreserved, err := seats.FreeSeats(ctx, s.app, c, s.resources.item(feature, 1))
+	unreserved, err := seatrequest.FreeSeats(ctx, s.app, c, s.resources.item(feature, 1))
 	if err != nil {
 		return 0, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 )
 
 // exitNever is the exit code of a prolog whose job can never get its seats. It is EX_DATAERR of sysexits.h.
@@ -138,7 +138,7 @@ Also requeue the job after any other exit code, which indicates wrong settings.`
 		PreRunE:     schedulerArgs(func(k kind) string { return k.prologArgs }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sch, err := s.open(args[0])
-			if err = cmp.Or(err, seats.CheckBookingTimes(s.span, s.wait)); err != nil {
+			if err = cmp.Or(err, seatrequest.CheckBookingTimes(s.span, s.wait)); err != nil {
 				return err
 			}
 			r := s.prolog(cmd.Context(), sch, args[1:])
@@ -195,7 +195,7 @@ booking are ignored.`,
 		Args:        cobra.MinimumNArgs(1),
 		PreRunE:     schedulerArgs(func(kind) string { return "" }),
 		RunE: s.connected(func(cmd *cobra.Command, sch scheduler, c *cli.Conn, _ []string) error {
-			if err := seats.CheckBookingTimes(s.span, 0); err != nil {
+			if err := seatrequest.CheckBookingTimes(s.span, 0); err != nil {
 				return err
 			}
 			active, err := sch.active(cmd.Context())

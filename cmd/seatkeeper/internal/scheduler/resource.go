@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -44,11 +44,11 @@ func parseResource(text string) (name string, it *pb.Item, err error) {
 	if !strings.Contains(text, "=") { // the name of a feature can contain colons and digits
 		return text, &pb.Item{Feature: text}, nil
 	}
-	name, selector := seats.CutName(text)
+	name, selector := seatrequest.CutName(text)
 	if strings.Contains(name, ":") {
-		return "", nil, seats.ErrUnknownTerm
+		return "", nil, seatrequest.ErrUnknownTerm
 	}
-	it, err = seats.ParseSelector(selector)
+	it, err = seatrequest.ParseSelector(selector)
 	if err != nil {
 		return "", nil, err
 	}

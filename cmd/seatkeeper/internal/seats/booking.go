@@ -1,25 +1,18 @@
 package seats
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// bookingQueueTTL is how long a booking stays in the wait queue after the last request for it. The TTL gives the
-// waiting command enough time to find a new leader. If the waiting command is killed, its queue entry can block other
-// clients until the TTL expires.
-const bookingQueueTTL = 20 * time.Second
 
 func BookingCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
@@ -72,7 +65,7 @@ checks them out.`,
 			if err != nil {
 				return err
 			}
-			if err := CheckBookingTimes(span, wait); err != nil {
+			if err := seatrequest.CheckBookingTimes(span, wait); err != nil {
 				return err
 			}
 			if wait > 0 {
@@ -90,7 +83,7 @@ checks them out.`,
 			if err != nil {
 				return cli.APIError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { DrawBookings(t, []*pb.Booking{answer.Booking}) })
+			return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
 		},
 	}
 	cmd.Flags().IntVarP(&count, "count", "n", 1, countHelp)
@@ -123,15 +116,6 @@ func (j jobFlags) identity() *pb.JobIdentity {
 	return &pb.JobIdentity{User: j.user, Host: j.host, Project: j.project, Ip: j.ip}
 }
 
-// CheckBookingTimes validates the values of --for and --wait.
-func CheckBookingTimes(span, wait time.Duration) error {
-	if span < lease.MinBooking || span > lease.MaxBooking {
-		return cli.Usagef("--for %s is out of range: a booking lasts %s to %s", span, lease.MinBooking, lease.MaxBooking)
-	}
-	_, err := waitMillis(wait)
-	return err
-}
-
 func bookingExtendCommand(a *cli.App) *cobra.Command {
 	var span time.Duration
 	cmd := &cobra.Command{
@@ -141,11 +125,11 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := CheckBookingTimes(span, 0); err != nil {
+			if err := seatrequest.CheckBookingTimes(span, 0); err != nil {
 				return err
 			}
 			// Set QueueMs so that a booking that is still waiting keeps its queue entry.
-			return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], QueueMs: uint32(bookingQueueTTL.Milliseconds())}, span, 0)
+			return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], QueueMs: uint32(seatrequest.BookingQueueTTL.Milliseconds())}, span, 0)
 		},
 	}
 	cmd.Flags().DurationVar(&span, "for", 0, "how long the booking lasts, counted from now (1s to 168h)")
@@ -155,86 +139,18 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 // holdBooking creates or extends a booking and prints it. If the seats are not free, holdBooking waits up to the given
 // time.
 func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, span, wait time.Duration) error {
-	c, err := DialForBooking(a, wait)
+	c, err := seatrequest.DialForBooking(a, wait)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ctx, signals := cancelOnSignal(reportOutages(ctx, a, wait))
+	ctx, signals := cancelOnSignal(seatrequest.ReportOutages(ctx, a, wait))
 	defer signals.Stop()
-	answer, err := HoldBooking(ctx, a, c, req, span, wait)
+	answer, err := seatrequest.HoldBooking(ctx, a, c, req, span, wait)
 	if err != nil {
 		return signals.orElse(cli.APIError(err))
 	}
-	return a.Print(answer, func(t *cli.Table) { DrawBookings(t, []*pb.Booking{answer.Booking}) })
-}
-
-// DialForBooking returns a connection whose request timeout allows HoldBooking to wait for the given time.
-func DialForBooking(a *cli.App, wait time.Duration) (*cli.Conn, error) {
-	return a.Dial(min(wait, waitPoll))
-}
-
-// HoldBooking creates or extends a booking, and waits up to the given time for its seats. It returns the client's error.
-func HoldBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingHoldRequest, span, wait time.Duration) (*pb.BookingHoldResponse, error) {
-	req.Tenant, req.ForMs = a.Cfg.Client.Tenant, uint64(span.Milliseconds())
-	until := time.Now().Add(wait)
-	if wait > 0 {
-		req.QueueMs = uint32(bookingQueueTTL.Milliseconds())
-	}
-	answer, err := c.Client.Queue().BookingHold(ctx, req)
-	if reason := client.ReasonOf(err); wait > 0 && (reason == lease.InQueue || reason == lease.Overloaded) {
-		return awaitBooking(ctx, a, c, req, until, err)
-	}
-	return answer, err
-}
-
-// awaitBooking retries a denied booking, even during an outage, until the seats are booked or the deadline passes. The
-// booking is removed from the wait queue when the deadline passes or a signal interrupts the command.
-func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingHoldRequest, until time.Time, refusal error) (answer *pb.BookingHoldResponse, err error) {
-	report, queued := queuePrinter(a), false
-	var e *client.Error
-	for err = refusal; errors.As(err, &e) && !e.Final && req.QueueMs > 0 && ctx.Err() == nil; {
-		if e.Reason == lease.InQueue {
-			queued = true
-			report(e.Position)
-		} else {
-			pause(ctx, min(retryPause, time.Until(until)))
-		}
-		left := max(0, time.Until(until))
-		if req.WaitMs = uint32(min(left, waitPoll).Milliseconds()); left <= waitPoll {
-			req.QueueMs = 0
-		}
-		answer, err = c.Client.Queue().BookingHold(ctx, req)
-	}
-	if err != nil && ctx.Err() != nil && queued {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTimeout)
-		defer cancel()
-		_, _ = c.Client.Queue().BookingCancel(ctx, &pb.BookingCancelRequest{Id: req.Id, Tenant: req.Tenant}) // if this fails, the queue entry expires
-	}
-	return answer, err
-}
-
-// DrawBookings fills a table with one row for each booked feature.
-func DrawBookings(t *cli.Table, list []*pb.Booking) {
-	labeled := slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label != "" })
-	row := func(label string, cells ...any) {
-		if labeled {
-			cells = append(cells, label)
-		}
-		t.Row(cells...)
-	}
-	t.Secondary("SINCE", "VERSION")
-	if !slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label == "" }) {
-		t.Secondary("SINCE", "VERSION", "JOB") // a narrow terminal keeps the label instead of a long generated ID
-	}
-	row("LABEL", "JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
-	for _, b := range list {
-		who := []string{cmp.Or(b.User, b.Job.GetUser()), cmp.Or(b.Host, b.Job.GetHost()), cmp.Or(b.Project, b.Job.GetProject())}
-		who = slices.DeleteFunc(who, func(s string) bool { return s == "" })
-		for _, it := range b.Items {
-			row(b.Label, b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
-		}
-	}
+	return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
 }
 
 func bookingListCommand(a *cli.App) *cobra.Command {
@@ -263,7 +179,7 @@ func bookingListCommand(a *cli.App) *cobra.Command {
 					if len(answer.Bookings) == 0 {
 						a.WarnOfUnknownName(cmd.Context(), c, "")
 					}
-					return a.Print(answer, func(t *cli.Table) { DrawBookings(t, answer.Bookings) })
+					return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, answer.Bookings) })
 				}
 			}
 		},
@@ -293,7 +209,7 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return cli.APIError(err)
 			}
-			return a.Print(answer, func(t *cli.Table) { DrawBookings(t, []*pb.Booking{answer.Booking}) })
+			return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
 		},
 	}
 	cmd.Flags().BoolVar(&takeBack, "take-back", false, "also revoke the leases on the booked seats; use this after the job has exited, to clean up after killed programs")

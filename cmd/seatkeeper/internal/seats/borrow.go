@@ -15,6 +15,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -58,18 +59,6 @@ func (f *borrowFlags) selector(cmd *cobra.Command) func(*offline.Claims) bool {
 		}
 		return !given("user") && !given("host") || c.For(holder) == nil
 	}
-}
-
-// BorrowFolder returns the directory for borrow tokens. The command-line flag takes precedence over
-// SEATKEEPER_BORROW_FOLDER, which takes precedence over the default.
-func BorrowFolder(a *cli.App, flag string) (string, error) {
-	if flag == "" {
-		flag, _ = a.LookupEnv("SEATKEEPER_BORROW_FOLDER")
-	}
-	if flag != "" {
-		return flag, nil
-	}
-	return client.BorrowFolder()
 }
 
 func BorrowCommand(a *cli.App) *cobra.Command {
@@ -143,7 +132,7 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	if len(items) != 1 {
 		return cli.Usagef("borrow one feature at a time")
 	}
-	dir, err := BorrowFolder(a, f.folder)
+	dir, err := cli.BorrowFolder(a, f.folder)
 	if err != nil {
 		return err
 	}
@@ -164,7 +153,7 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	shown := showSeat(s, f.holder())
 	return a.Print(shown, func(t *cli.Table) {
 		t.Text("borrowed %s of %s %s until %s (lease %s)", cli.Plural(shown.Count, "seat"), shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
-		t.Text("`seatkeeper run` now uses the borrowed seat first, online or offline; to release it early, run `seatkeeper return %s`", itemWord(shown.Feature, ""))
+		t.Text("`seatkeeper run` now uses the borrowed seat first, online or offline; to release it early, run `seatkeeper return %s`", view.ItemWord(shown.Feature, ""))
 	})
 }
 
@@ -218,7 +207,7 @@ func borrowListCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Offline),
 		Args:        cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			dir, err := BorrowFolder(a, f.folder)
+			dir, err := cli.BorrowFolder(a, f.folder)
 			if err != nil {
 				return err
 			}
@@ -286,7 +275,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	if err != nil {
 		return nil, err
 	}
-	dir, err := BorrowFolder(a, f.folder)
+	dir, err := cli.BorrowFolder(a, f.folder)
 	if err != nil {
 		return nil, err
 	}
@@ -298,7 +287,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	case offline.CodeOf(err) != "":
 		return nil, cli.Exitf(cli.ExitNotAllowed, "%w", err)
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: borrow one with `seatkeeper borrow %s --for 72h`", items[0].Feature, itemWord(items[0].Feature, ""))
+		return nil, cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: borrow one with `seatkeeper borrow %s --for 72h`", items[0].Feature, view.ItemWord(items[0].Feature, ""))
 	}
 	return nil, err
 }
@@ -376,7 +365,7 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 }
 
 func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*offline.Claims) bool, features []string, all bool) error {
-	dir, err := BorrowFolder(a, f.folder)
+	dir, err := cli.BorrowFolder(a, f.folder)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package seats
 import (
 	"testing"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -18,7 +19,7 @@ func TestReturnTakesNoPartOfABorrowedNameForAVersion(t *testing.T) {
 
 func TestAFeatureInAHintIsReadBackWhole(t *testing.T) {
 	for _, feature := range []string{"cad", "cad/pro", "a:b", "tool:2", "tool:"} {
-		if items, err := ParseItems([]string{itemWord(feature, "")}, 1); err != nil || items[0].Feature != feature || items[0].Version != "" {
+		if items, err := ParseItems([]string{view.ItemWord(feature, "")}, 1); err != nil || items[0].Feature != feature || items[0].Version != "" {
 			t.Errorf("%s is read back as %v, %v", feature, items, err)
 		}
 	}

@@ -1,3 +1,3 @@
 // Package seats implements the commands that check out and release seats, including "run", "checkout", "borrow",
-// "queue", "booking" and "agent".
+// "queue" and "booking".
 package seats

@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -174,7 +175,7 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 	if err != nil {
 		return nil, err
 	}
-	if _, err := waitMillis(o.wait); err != nil {
+	if _, err := seatrequest.WaitMillis(o.wait); err != nil {
 		return nil, err
 	}
 	if o.onLost != "warn" && o.onLost != "term" {
@@ -190,7 +191,7 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 	if err != nil {
 		return nil, err
 	}
-	folder, _ := BorrowFolder(a, o.folder) // if there is no borrow directory, there are no borrowed seats
+	folder, _ := cli.BorrowFolder(a, o.folder) // if there is no borrow directory, there are no borrowed seats
 	f := o.seats
 	return &runSpec{
 		Client: a.Cfg.Client, CallTimeout: a.RequestTimeout(),

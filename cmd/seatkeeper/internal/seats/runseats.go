@@ -13,15 +13,12 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// returnTimeout limits how long releasing seats may take after the child exits, because the user is waiting for the
-// prompt. Leases that could not be released expire on their own.
-const returnTimeout = 5 * time.Second
 
 // retakeTimeout limits how long "run" tries to get a seat again before it treats the seat as lost. The timeout is longer
 // than a leader election takes.
@@ -61,7 +58,7 @@ func (h *heldSeats) checkOut(ctx context.Context) (err error) {
 	if h.client, err = cli.NewClient(h.spec.Client, h.spec.CallTimeout); err != nil {
 		return err
 	}
-	ctx = reportOutages(ctx, h.app, h.spec.Wait)
+	ctx = seatrequest.ReportOutages(ctx, h.app, h.spec.Wait)
 	if h.spec.Wait == 0 {
 		defer h.app.WatchReach(func() {})() // the SDK gives up by itself if the connection is refused
 	}
@@ -96,12 +93,12 @@ func (h *heldSeats) openSession(ctx context.Context) (*client.Session, error) {
 		BorrowFolder:    h.spec.BorrowFolder,
 		Booking:         h.spec.Booking,
 		BookingOptional: h.spec.BookingOptional,
-		OnQueued:        queuePrinter(h.app),
+		OnQueued:        seatrequest.QueuePrinter(h.app),
 		Idle:            idleSince(h.spec.IdleFile),
 		OnStateChange:   h.leaseChanged,
 		Reacquire:       !h.spec.TermOnLoss,
 	}
-	for until := time.Now().Add(max(stateLockWait, h.spec.Wait)); ; pause(ctx, 20*time.Millisecond) {
+	for until := time.Now().Add(max(stateLockWait, h.spec.Wait)); ; cli.Pause(ctx, 20*time.Millisecond) {
 		session, err := h.client.OpenSession(ctx, cfg)
 		if !errors.Is(err, client.ErrStateInUse) {
 			return session, err
@@ -117,7 +114,7 @@ func (h *heldSeats) release() {
 	if h.client == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), seatrequest.ReturnTimeout)
 	defer cancel()
 	if err := h.client.Close(ctx); err != nil {
 		fmt.Fprintf(h.app.Stderr, "seatkeeper: %s\n", cli.OneLine(err.Error()))

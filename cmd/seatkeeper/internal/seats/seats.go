@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -60,15 +61,6 @@ func (f *seatFlags) fill(a *cli.App) {
 	}
 }
 
-// itemWord formats a feature and version as a command-line argument. ParseItems can parse the argument correctly even
-// if the end of the feature name looks like a version.
-func itemWord(feature, version string) string {
-	if name, _ := lease.SplitItem(feature); name == feature && version == "" {
-		return feature
-	}
-	return feature + ":" + version
-}
-
 // ParseItems parses arguments of the form FEATURE[:VERSION][=N]. Each argument may be a comma-separated list. A feature
 // without =N gets the given default number of seats.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
@@ -97,15 +89,6 @@ func ParseItems(words []string, count int) ([]*pb.Item, error) {
 		return nil, cli.Usagef("%d features are too many: request at most %d at once", len(items), lease.MaxItems)
 	}
 	return items, nil
-}
-
-// waitMillis validates --wait and converts it to the API's 32-bit milliseconds.
-func waitMillis(wait time.Duration) (uint32, error) {
-	const longest = 24 * time.Hour
-	if wait < 0 || wait > longest {
-		return 0, cli.Usagef("--wait %s is out of range: use 0s to %s", wait, longest)
-	}
-	return uint32(wait.Milliseconds()), nil
 }
 
 func featureArgs(cmd *cobra.Command, args []string) error {
@@ -156,7 +139,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 	if err != nil {
 		return err
 	}
-	if _, err := waitMillis(wait); err != nil {
+	if _, err := seatrequest.WaitMillis(wait); err != nil {
 		return err
 	}
 	if seats.partial && wait > 0 {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 )
 
 func ConfigCommand(a *cli.App) *cobra.Command {
@@ -106,15 +107,15 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.Offline, cli.OwnSettings),
 		Args:        cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			l, err := LoadServerConfig(a, args)
+			l, err := localnode.LoadServerConfig(a, args)
 			if err != nil {
 				return err
 			}
 			log := hclog.NewNullLogger()
-			if _, err := Certificates(l, log); err != nil {
+			if _, err := localnode.Certificates(l, log); err != nil {
 				return err
 			}
-			if err := ClusterConfig(l, log, nil, nil).ValidateStart(); err != nil {
+			if err := localnode.ClusterConfig(l, log, nil, nil).ValidateStart(); err != nil {
 				return cli.Exitf(cli.ExitConfig, "%w", err)
 			}
 			file := a.Named(l.File)
@@ -123,33 +124,6 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-}
-
-// LoadServerConfig loads and validates a server's config file. The file name comes from the command's argument,
-// --config or SEATKEEPER_CONFIG.
-func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
-	file := a.ConfigFile
-	if len(args) > 0 {
-		if file != "" && file != args[0] {
-			a.Warnf("--config has no effect, because the argument names another file")
-		}
-		file = args[0]
-	}
-	if file == "" {
-		file, _ = a.LookupEnv("SEATKEEPER_CONFIG")
-	}
-	if file == "" {
-		return nil, cli.Usagef("no config file: add --config FILE, or create one with `seatkeeper config init`")
-	}
-	path, err := a.InputPath(file, cli.MaxSettingsInput)
-	if err != nil {
-		return nil, err
-	}
-	l, err := config.Load(path, a.LookupEnv, a.Flags)
-	if err != nil {
-		return nil, err
-	}
-	return l, l.Check()
 }
 
 func configShowCommand(a *cli.App) *cobra.Command {

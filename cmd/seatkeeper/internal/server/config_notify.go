@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
 )
 
@@ -19,7 +20,7 @@ func testNotifyCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.Offline, cli.OwnSettings),
 		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := LoadServerConfig(a, args)
+			l, err := localnode.LoadServerConfig(a, args)
 			if err != nil {
 				return err
 			}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
@@ -21,7 +21,7 @@ func TestLogsAreOneObjectALine(t *testing.T) {
 			server.NewLogger(config.Log{Level: "info", Format: "json"}, out).Named("api").Warn("refused", "user", hostile, "tries", 3)
 		},
 		"agent": func(out *bytes.Buffer) {
-			seats.AgentLogger("json", out, &slog.LevelVar{}).Warn("refused", "user", hostile, "tries", 3)
+			cli.AgentLogger("json", out, &slog.LevelVar{}).Warn("refused", "user", hostile, "tries", 3)
 		},
 	} {
 		var out bytes.Buffer

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -23,25 +22,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	apilistener "github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
-)
-
-// These timeouts limit the steps of a graceful shutdown. The timeouts add up to less than ten seconds, because most
-// supervisors kill a process after that time.
-const (
-	TransferTimeout = 2 * time.Second
-	DrainTimeout    = 3 * time.Second
-	StopTimeout     = 4 * time.Second
 )
 
 func ServerCommand(a *cli.App) *cobra.Command {
@@ -63,7 +54,7 @@ the system clock.`,
 		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings, cli.Service),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := LoadServerConfig(a, nil)
+			l, err := localnode.LoadServerConfig(a, nil)
 			if err != nil {
 				return err
 			}
@@ -105,7 +96,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if err != nil {
 		return err
 	}
-	keys, err := Certificates(l, log)
+	keys, err := localnode.Certificates(l, log)
 	if err != nil {
 		return err
 	}
@@ -117,7 +108,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	tracer, flushTraces := StartTracing(ctx, &l.Tracing, l.Name, log.Named("tracing"))
 	defer flushTraces()
 	fatal := make(chan string, 1)
-	settings := ClusterConfig(l, log, registry, func(reason string) { fatal <- reason })
+	settings := localnode.ClusterConfig(l, log, registry, func(reason string) { fatal <- reason })
 	if keys != nil {
 		settings.RaftTLS = keys.Raft
 		settings.CAs = func() []*x509.Certificate { return keys.Shown()["ca"] }
@@ -136,7 +127,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Node: node, Version: cli.BuildVersion(), TrustedKeys: l.TrustedKeys,
 		Limits: inFlight(&l.Limits), Connections: connectionLimit(l.Limits.Connections, log), Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
 		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // allows four round trips on a new connection
-		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
+		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: localnode.ConfirmReset(l.DataDir),
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
@@ -197,44 +188,6 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 			return cli.Exitf(cli.ExitError1, "this node stopped after a fatal error: %s", reason)
 		}
 	}
-}
-
-// Certificates loads the node's TLS files, or returns nil if TLS is not configured.
-func Certificates(l *config.Loaded, log hclog.Logger) (*certs.Files, error) {
-	if !l.TLS.Enabled() {
-		return nil, nil
-	}
-	keys, err := certs.Open(&l.Config, log.Named("tls"))
-	if err != nil {
-		return nil, cli.Exitf(cli.ExitConfig, "%w", err)
-	}
-	return keys, nil
-}
-
-func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer, fatal func(string)) cluster.Config {
-	keys, _ := l.Gossip.GossipKeys() // Validate has already checked the keys and the timeout
-	timeout, _ := l.Raft.Patience()
-	return cluster.Config{
-		Name: l.Name, ClusterName: l.ClusterName, DataDir: l.DataDir,
-		RaftAddr: l.Raft.Bind, RaftAdvertise: l.Raft.Advertise, HeartbeatTimeout: timeout, TieBreaker: l.Raft.TieBreaker,
-		GossipAddr: l.Gossip.Bind, GossipAdvertise: l.Gossip.Advertise, GossipKeys: keys,
-		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
-		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Voters: l.Voters, Insecure: l.Insecure,
-		AuditLog: l.Audit.File, DebugLog: debugLogOf(&l.Config), SnapshotThreshold: uint64(l.Snapshots.Entries), SnapshotBytes: int64(l.Snapshots.Bytes),
-		LowSpace: l.Disk.Low(), History: history.Retention(l.History),
-		Version: cli.BuildVersion(), Logger: log, Metrics: reg, Fatal: fatal,
-	}
-}
-
-// debugLogOf returns the path of the FlexNet-style debug log, or "" if it is disabled.
-func debugLogOf(c *config.Config) string {
-	switch {
-	case c.DebugLog == "":
-		return ""
-	case c.DebugLogFile == "":
-		return filepath.Join(c.DataDir, "debug.log")
-	}
-	return c.DebugLogFile
 }
 
 // inFlight returns the limits on concurrent requests. No other limits can change without a restart.
@@ -301,14 +254,14 @@ func stopNode(ctx context.Context, node *cluster.Node, api *rpc.Server, log hclo
 		return do(ctx)
 	}
 	if node.Leading() && len(node.Peers()) > 1 {
-		if err := bounded(TransferTimeout, func(ctx context.Context) error { return node.TransferLeadership(ctx, "") }); err != nil {
+		if err := bounded(localnode.TransferTimeout, func(ctx context.Context) error { return node.TransferLeadership(ctx, "") }); err != nil {
 			log.Warn("failed to transfer leadership; the other nodes will hold an election", "error", err)
 		}
 	}
-	if err := bounded(DrainTimeout, api.Shutdown); err != nil {
+	if err := bounded(localnode.DrainTimeout, api.Shutdown); err != nil {
 		log.Warn("aborted requests that did not finish before shutdown", "error", err)
 	}
-	if err := bounded(StopTimeout, node.Shutdown); err != nil {
+	if err := bounded(localnode.StopTimeout, node.Shutdown); err != nil {
 		return cli.Exitf(cli.ExitError1, "failed to stop the node: %w", err)
 	}
 	log.Info("stopped")

@@ -10,11 +10,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -42,13 +42,13 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 	defer fail(nil)
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
-	settings := server.ClusterConfig(&config.Loaded{Config: *c}, hclog.NewNullLogger(), prometheus.NewRegistry(), func(reason string) { fail(errors.New(reason)) })
+	settings := localnode.ClusterConfig(&config.Loaded{Config: *c}, hclog.NewNullLogger(), prometheus.NewRegistry(), func(reason string) { fail(errors.New(reason)) })
 	settings.BootstrapExpect, settings.RaftTLS = 1, keys.Raft
 	node, err := cluster.Start(settings)
 	if err != nil {
 		return "", join, err
 	}
-	adminToken, first := mint(access.Token{Role: access.Admin, Description: admin.FirstAdminDescription})
+	adminToken, first := mint(access.Token{Role: access.Admin, Description: cli.FirstAdminDescription})
 	joinToken, second := mint(access.Token{Role: access.Join, Description: joinDescription, Expires: lease.DateOf(time.Now().Add(rpc.DefaultJoinTokenLife))})
 	err = createTokens(ctx, node, first, second)
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), bootstrapTimeout)
@@ -60,7 +60,7 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 }
 
 func mint(t access.Token) (string, access.Token) {
-	text, id, digest := admin.MintToken()
+	text, id, digest := cli.MintToken()
 	t.ID, t.Digest = id, access.Digest(digest)
 	return text, t
 }

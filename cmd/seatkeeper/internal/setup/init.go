@@ -12,12 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -94,7 +93,7 @@ func (h *host) init(ctx context.Context, clusterName string) error {
 			return fmt.Errorf("the service has started, but the node is not ready: %w: see `journalctl -u seatkeeper`", err)
 		}
 	} else if token == "" {
-		_, err := server.AskHealth(ctx, c, "/livez", server.HealthTimeout)
+		_, err := localnode.AskHealth(ctx, c, "/livez", localnode.HealthTimeout)
 		r.Running = err == nil
 	}
 	if r.Running && token == "" {
@@ -217,7 +216,7 @@ func (h *host) newJoinToken(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
-	text, id, digest := admin.MintToken()
+	text, id, digest := cli.MintToken()
 	made, err := conn.Client.Access().TokenCreate(ctx, &pb.TokenCreateRequest{Role: access.Join.String(), Description: joinDescription, TokenId: id, TokenDigest: digest})
 	if err != nil {
 		return "", fmt.Errorf("the node is running, but no join token could be created with %s: %w", h.adminFile(), cli.APIError(err))

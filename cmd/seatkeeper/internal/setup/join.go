@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -90,7 +90,7 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 				"and see `seatkeeper status` for other causes; the node keeps trying", err, c.Raft.Advertise, c.Gossip.Advertise)
 		}
 	} else if !r.Running {
-		_, err := server.AskHealth(ctx, c, "/readyz", server.HealthTimeout)
+		_, err := localnode.AskHealth(ctx, c, "/readyz", localnode.HealthTimeout)
 		r.Running = err == nil
 	}
 	return h.app.Print(r, func(t *cli.Table) {

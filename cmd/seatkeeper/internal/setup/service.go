@@ -16,7 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
@@ -161,7 +161,7 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 // awaitReady waits until the node knows the leader and has begun to apply the log.
 func awaitReady(ctx context.Context, c *config.Config) (err error) {
 	for deadline := time.Now().Add(readyTimeout); time.Now().Before(deadline) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
-		if _, err = server.AskHealth(ctx, c, "/readyz", server.HealthTimeout); err == nil {
+		if _, err = localnode.AskHealth(ctx, c, "/readyz", localnode.HealthTimeout); err == nil {
 			break
 		}
 	}

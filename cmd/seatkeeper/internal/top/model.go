@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-
 	tea "charm.land/bubbletea/v2"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -91,8 +90,8 @@ func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 			m.note = "failed to revoke the lease: " + cli.OneLine(msg.err.Error())
 		case len(msg.killed) == 0:
 			m.note = fmt.Sprintf("the %s lease of %s had already expired or been released", msg.lease.Feature, holderOf(msg.lease))
-		case admin.StaysLent(msg.killed[0]):
-			m.note = fmt.Sprintf("revoked %s from %s; the seat %s", msg.lease.Feature, holderOf(msg.lease), admin.InUseUntil(msg.killed[0]))
+		case view.StaysLent(msg.killed[0]):
+			m.note = fmt.Sprintf("revoked %s from %s; the seat %s", msg.lease.Feature, holderOf(msg.lease), view.InUseUntil(msg.killed[0]))
 		default:
 			m.note = fmt.Sprintf("revoked %s from %s", msg.lease.Feature, holderOf(msg.lease))
 			if n := len(msg.killed); n > 1 {
@@ -180,7 +179,7 @@ func (m *Model) key(key tea.KeyPressMsg) (tea.Model, tea.Cmd) {
 			break
 		}
 		if l := m.frame.Leases[m.cursor]; l.External != nil {
-			m.note = cli.Printable(admin.RemoveItThere(l))
+			m.note = cli.Printable(view.RemoveItThere(l))
 		} else {
 			m.confirming = l
 		}

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-
 	tea "charm.land/bubbletea/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -62,7 +60,7 @@ Set NO_COLOR to disable colors.`,
 
 func top(ctx context.Context, a *cli.App, every time.Duration) error {
 	a.AdoptTenant(ctx)
-	c, err := cli.DialCluster(a.Cfg.Client, admin.StatusTimeout)
+	c, err := cli.DialCluster(a.Cfg.Client, cli.StatusTimeout)
 	if err != nil {
 		return err
 	}
@@ -103,10 +101,10 @@ type Cluster struct {
 func (s *Cluster) Look(ctx context.Context, search string) (Frame, error) {
 	var f Frame
 	var err error
-	f.Status, err = admin.LeaderStatus(ctx, s.Conn, &pb.StatusRequest{Tenant: s.tenant}, admin.StatusTimeout)
+	f.Status, err = cli.LeaderStatus(ctx, s.Conn, &pb.StatusRequest{Tenant: s.tenant}, cli.StatusTimeout)
 	if cli.IsUnreachable(cli.APIError(err)) {
 		f.Stale = true
-		ctx, cancel := context.WithTimeout(ctx, admin.StaleTimeout)
+		ctx, cancel := context.WithTimeout(ctx, cli.StaleTimeout)
 		defer cancel()
 		stale, staleErr := s.Conn.Cluster.Status(ctx, &pb.StatusRequest{Tenant: s.tenant, Stale: true})
 		if staleErr == nil {

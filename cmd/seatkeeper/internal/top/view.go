@@ -7,13 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-
 	tea "charm.land/bubbletea/v2"
 	"charm.land/lipgloss/v2"
 	"github.com/charmbracelet/x/ansi"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -76,7 +75,7 @@ func dueOf(l *pb.LeaseEntry) string {
 
 func sinceOf(l *pb.LeaseEntry) string {
 	if l.External.GetStartUnknown() {
-		return cli.Unknown
+		return view.Unknown
 	}
 	return formatSince(l.Since, time.Now())
 }
@@ -85,9 +84,9 @@ func sinceOf(l *pb.LeaseEntry) string {
 var topDropped = []string{"HANDLE", "SINCE", "DUE", "HOST", "STATE"}
 
 var topColumns = []topColumn{
-	{"FEATURE", 0, false, func(l *pb.LeaseEntry) string { return l.Feature + " " + cli.LeaseVersion(l) },
+	{"FEATURE", 0, false, func(l *pb.LeaseEntry) string { return l.Feature + " " + view.LeaseVersion(l) },
 		func(x, y *pb.LeaseEntry) int {
-			return cmp.Or(strings.Compare(x.Feature, y.Feature), strings.Compare(cli.LeaseVersion(x), cli.LeaseVersion(y)))
+			return cmp.Or(strings.Compare(x.Feature, y.Feature), strings.Compare(view.LeaseVersion(x), view.LeaseVersion(y)))
 		}},
 	textColumn("USER", 0, func(l *pb.LeaseEntry) string { return l.User }),
 	textColumn("HOST", 0, func(l *pb.LeaseEntry) string { return l.Host }),
@@ -263,7 +262,7 @@ func fullness(p *pb.PoolStatus) float64 {
 func (m *Model) pool(p *pb.PoolStatus) string {
 	free := max(0, p.Total-p.InUse-p.Reserved-p.HeldBack)
 	name := max(10, min(28, m.width/4))
-	line := cell(cli.PoolName(p), name, false)
+	line := cell(view.PoolName(p), name, false)
 	if bar := min(40, m.width-name-topPoolTextWidth); bar >= topShortestBar {
 		line += " " + topBar(p, bar)
 	}
@@ -390,8 +389,8 @@ func (m *Model) footer() []string {
 	case m.confirming != nil:
 		l := m.confirming
 		question := fmt.Sprintf("Revoke %s (%s) from %s?", cli.Printable(l.Feature), countOf(int(l.Count), "seat"), holderOf(l)) + m.sharing(l)
-		if admin.StaysLent(l) {
-			question += " The seat " + admin.InUseUntil(l) + "."
+		if view.StaysLent(l) {
+			question += " The seat " + view.InUseUntil(l) + "."
 		}
 		return append(m.wrapped(topBad, question), topBad.Render("y revokes, any other key cancels"))
 	case m.showHelp:

@@ -1,0 +1,2 @@
+// Package certificates implements "seatkeeper tls", which creates and renews certificates.
+package certificates

@@ -1,0 +1,2 @@
+// Package leases implements the "leases" and "kill" commands, which list and revoke leases.
+package leases

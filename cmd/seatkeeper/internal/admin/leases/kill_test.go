@@ -1,0 +1,26 @@
+package leases
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// A dry run promises no seat that the kill does not free.
+func TestKillSaysWhatStaysInUse(t *testing.T) {
+	for _, c := range []struct {
+		lent   string
+		dryRun bool
+		want   string
+	}{{"borrowed", true, "1 lease would be revoked\n1 borrowed: borrowed seats stay in use until the borrow period expires"}, {"quarantined", false, "1 lease revoked\n1 borrowed: borrowed seats stay in use until the borrow period expires"}} {
+		var out bytes.Buffer
+		table := cli.NewTable(&out)
+		drawKilled(table, []*pb.LeaseEntry{{State: "active"}, {State: c.lent}}, c.dryRun)
+		if err := table.Flush(); err != nil || !strings.Contains(out.String(), c.want) {
+			t.Errorf("want %q: %v\n%s", c.want, err, out.String())
+		}
+	}
+}

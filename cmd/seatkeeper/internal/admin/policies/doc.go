@@ -1,0 +1,2 @@
+// Package policies implements "seatkeeper policy".
+package policies

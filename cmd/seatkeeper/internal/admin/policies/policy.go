@@ -1,0 +1,368 @@
+package policies
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/policyinput"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func PolicyCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "policy",
+		Short: "Apply, show and check a tenant's rules for who may use which seats",
+		Long: `A policy controls who may use each feature, how many seats they may hold, which
+seats are reserved, and how long leases last. Each tenant has one policy, a YAML
+document that is always applied as a whole. Apply {} to remove all rules.
+
+    groups:
+      - {name: designers, members: [ann, bob, "con-*"], priority: 5}
+    host_groups:
+      - {name: lab, members: ["ws-*", 10.1.0.0/16]}
+    include:              # only those listed may use the feature
+      - {feature: solver, group: designers}
+    exclude:              # a rule without a feature applies to all features
+      - {feature: "cad:VERSION=2026.0", host_group: lab}
+    reserve:              # unused reserved seats are unavailable to others
+      - {feature: cad, group: designers, seats: 2}
+    max:                  # caps the total seats held by those who match
+      - {feature: cad, user: ann, seats: 1}
+      - {feature: cad, per: user, seats: 2}
+    soft_limit:    [{feature: cad, seats: 8}]
+    max_overdraft: [{feature: cad, seats: 1}]
+    profile:       [{group: designers, lifespan: 30s, grace: 30s}]
+    linger:        [{feature: cad, time: 10m}]
+    min_checkout:  [{feature: cad, time: 5m}]
+    idle_timeout:  [{feature: cad, time: 2h}]
+    min_kill:      [{time: 2m}]
+
+The rules for borrowing are include_borrow, exclude_borrow, max_borrow_hours
+(with the field "hours") and borrow_low_water (with the field "seats").
+
+A rule applies to a user, host, display, internet (an IP address), project,
+group or host_group. Names can contain the wildcards * and ?. If several rules
+apply, the order of precedence is exclude, reserve, max, include. Run
+"seatkeeper policy check" to see what each rule means and what effect it would
+have now.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(policyApplyCommand(a), policyShowCommand(a), policyCheckCommand(a))
+	return cmd
+}
+
+func policyApplyCommand(a *cli.App) *cobra.Command {
+	var fromOptions bool
+	var vendor string
+	var expected int64
+	cmd := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Replace the tenant's policy atomically (- for stdin)",
+		Example: `  seatkeeper policy apply policy.yaml
+  seatkeeper policy apply acme.opt --from-options --vendor acme`,
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if expected < 0 {
+				return cli.Usagef("--expect-version %d is negative: use the version that `seatkeeper policy show` prints", expected)
+			}
+			src, account, err := policyinput.ReadValid(a, args[0], fromOptions)
+			if err != nil {
+				return err
+			}
+			if err := a.CheckTenantOf(args[0], src.Policy.Tenant); err != nil {
+				return err
+			}
+			req := &pb.PolicyApplyRequest{Tenant: policyinput.TenantOf(a, src)}
+			var merged policyinput.MergedOptions
+			if fromOptions {
+				if merged, err = policyinput.MergeOptions(cmd.Context(), a, args[0], vendor, src); err != nil {
+					return err
+				}
+				req.ExpectedVersion = &merged.Version
+			}
+			req.Policy = policyinput.Message(src.Policy)
+			if len(src.Text) > lease.MaxPolicyText && strings.Contains(src.Text, "#") {
+				a.Warnf("%s is larger than %d KiB, so its comments are not kept", args[0], lease.MaxPolicyText>>10)
+			} else if src.Text != "" && len(src.Text) <= lease.MaxPolicyText {
+				req.Text = &src.Text
+			}
+			if strings.ContainsRune(src.Text, utf8.RuneError) {
+				a.Warnf("%s has unreadable characters, which are stored as %c; save the file as UTF-8 and apply it again", args[0], utf8.RuneError)
+			}
+			if cmd.Flags().Changed("expect-version") {
+				v := uint64(expected)
+				req.ExpectedVersion = &v
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			a.WarnOfSimilarTenant(cmd.Context(), c, req.Tenant)
+			if err := refuseTooNew(cmd.Context(), c.Cluster, req.Tenant, src.Policy); err != nil {
+				return err
+			}
+			answer, err := pb.NewPoliciesClient(c.Client).PolicyApply(cmd.Context(), req)
+			if err != nil {
+				return cli.APIError(err)
+			}
+			for _, l := range account {
+				if l.Fate == license.Unknown || l.Fate == license.NotUsed {
+					fmt.Fprintf(a.Stderr, "%s:%d:%d: %s: %s (%s)\n", args[0], l.Line, l.Column, l.Fate, l.Text, l.Becomes)
+				}
+			}
+			merged.Report(a, "removed")
+			if answer.CommentsLost != "" {
+				a.Warnf("the policy was applied, but comments were not kept: %s", answer.CommentsLost)
+			}
+			for _, w := range ofFile(src, answer.Warnings) {
+				at := placeOf(src, w)
+				fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
+			}
+			return a.Print(answer, func(t *cli.Table) {
+				if answer.Unchanged {
+					t.Text("the policy of tenant %s is already up to date (version %d)", req.Tenant, answer.Version)
+				} else {
+					t.Text("policy of tenant %s applied (version %d): %s, %s", req.Tenant, answer.Version, cli.Plural(len(src.Policy.Groups), "group"), cli.Plural(len(src.Policy.Rules), "rule"))
+				}
+			})
+		},
+	}
+	policyinput.AddOptionsFlags(cmd, &fromOptions, &vendor)
+	cmd.Flags().Int64Var(&expected, "expect-version", 0, "apply only if the current policy has this version (0 means that there is no policy)")
+	return cmd
+}
+
+func placeOf(s *policyfile.Source, f *pb.PolicyFinding) policyfile.Place {
+	return s.PlaceOf(int(f.Rule), int(f.Group))
+}
+
+func policyShowCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:         "show",
+		SuggestFor:  []string{"get", "ls", "list"},
+		Short:       "Show the current policy in the format that \"policy apply\" reads",
+		Example:     `  seatkeeper policy show > policy.yaml`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			answer, err := pb.NewPoliciesClient(c.Client).PolicyGet(cmd.Context(), &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant, WithText: true})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			commented := answer.GetText()
+			answer.Text = nil // JSON and YAML output can be edited and applied, which would contradict the text
+			p, err := policyinput.OfMessage(answer.Policy)
+			if err != nil {
+				return err
+			}
+			text, err := policyfile.Write(p)
+			if err != nil {
+				return err
+			}
+			if answer.Policy.Version == 0 {
+				a.WarnOfUnknownName(cmd.Context(), c, "")
+			}
+			return a.Print(answer, func(t *cli.Table) {
+				if answer.Policy.Version == 0 {
+					t.Text("# tenant %s has no policy: all users may use all seats", answer.Policy.Tenant)
+				} else {
+					t.Text("# version %d", answer.Policy.Version)
+				}
+				fmt.Fprint(a.Stdout, cmp.Or(commented, string(text))) // the table would expand tabs
+			})
+		},
+	}
+}
+
+// checkResult is one entry in the output of "policy check".
+type checkResult struct {
+	Line     int    `json:"line"`
+	Column   int    `json:"column"`
+	Severity string `json:"severity"`
+	Text     string `json:"text,omitempty"`
+	Means    string `json:"means"`
+	Now      string `json:"now,omitempty"`
+}
+
+func policyCheckCommand(a *cli.App) *cobra.Command {
+	var fromOptions, offline bool
+	var vendor string
+	cmd := &cobra.Command{
+		Use:   "check FILE",
+		Short: "Explain each rule of a policy file and its effect, without applying it",
+		Long: `Explains a policy file, or a FlexNet options file with --from-options. Every
+line is reported with its line and column, including unused and unrecognized
+lines. The command also asks the cluster what effect each rule would have on the
+current licenses and leases, unless you add --offline.
+
+Exits with 78 if the policy would be rejected, and with 0 if there are only
+warnings.`,
+		Example: `  seatkeeper policy check policy.yaml
+  seatkeeper policy check acme.opt --from-options --offline`,
+		Aliases:     []string{"validate"},
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			src, account, err := policyinput.Read(a, args[0], fromOptions)
+			if err != nil {
+				return err
+			}
+			a.WarnOfOtherTenant(args[0], src.Policy.Tenant)
+			if fromOptions && !offline {
+				merged, err := policyinput.MergeOptions(cmd.Context(), a, args[0], vendor, src)
+				if err != nil {
+					return withOfflineHint(err)
+				}
+				merged.Report(a, "would remove")
+			}
+			list, err := checkPolicy(a, cmd, src, account, offline)
+			if err != nil {
+				return err
+			}
+			bad, warned := 0, 0
+			for _, x := range list {
+				switch x.Severity {
+				case string(lease.FindingError):
+					bad++
+				case string(lease.FindingOK), string(license.NotUsed):
+				default:
+					warned++
+				}
+			}
+			if err := a.Print(list, func(t *cli.Table) { drawChecked(t, args[0], list) }); err != nil {
+				return err
+			}
+			if bad > 0 {
+				return cli.Exitf(cli.ExitConfig, "%s would be rejected: %s, %s", args[0], cli.Plural(bad, "error"), cli.Plural(warned, "warning"))
+			}
+			fmt.Fprintf(a.Stderr, "%s can be applied: %s\n", args[0], cli.Plural(warned, "warning"))
+			return nil
+		},
+	}
+	policyinput.AddOptionsFlags(cmd, &fromOptions, &vendor)
+	cmd.Flags().BoolVar(&offline, "offline", false, "check the file without contacting the cluster")
+	return cmd
+}
+
+func drawChecked(t *cli.Table, name string, list []checkResult) {
+	for _, x := range list {
+		t.Text("%s:%d:%d: %s: %s", name, x.Line, x.Column, x.Severity, x.Means)
+		if x.Text != "" {
+			t.Text("    %s", x.Text)
+		}
+		if x.Now != "" {
+			t.Text("    now: %s", x.Now)
+		}
+	}
+}
+
+// checkPolicy lists the lines of a policy file in order, together with the problems that the cluster found in them.
+func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, account []license.OptionsLine, offline bool) ([]checkResult, error) {
+	findings, err := findings(a, command, src, offline)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(findings, func(x, y *pb.PolicyFinding) int {
+		return cmp.Or(cmp.Compare(placeOf(src, x).Line, placeOf(src, y).Line), cmp.Compare(placeOf(src, x).Column, placeOf(src, y).Column))
+	})
+	if account == nil {
+		var list []checkResult
+		for _, f := range findings {
+			at := placeOf(src, f)
+			list = append(list, checkResult{at.Line, at.Column, f.Severity, "", f.Means, f.Now})
+		}
+		return list, nil
+	}
+	type key struct{ line, column int }
+	findingAt := map[key]*pb.PolicyFinding{}
+	for _, f := range findings {
+		at := placeOf(src, f)
+		if old := findingAt[key{at.Line, at.Column}]; old == nil || old.Severity == string(lease.FindingOK) {
+			findingAt[key{at.Line, at.Column}] = f
+		}
+	}
+	var list []checkResult
+	for _, l := range account {
+		x := checkResult{l.Line, l.Column, string(lease.FindingOK), l.Text, l.Becomes, ""}
+		switch l.Fate {
+		case license.Malformed:
+			x.Severity = string(lease.FindingError)
+		case license.Unknown, license.NotUsed:
+			x.Severity = string(l.Fate)
+		default:
+			if f := findingAt[key{l.Line, l.Column}]; f != nil {
+				x.Severity, x.Now = f.Severity, f.Now
+			}
+		}
+		list = append(list, x)
+	}
+	return list, nil
+}
+
+func findings(a *cli.App, cmd *cobra.Command, src *policyfile.Source, offline bool) ([]*pb.PolicyFinding, error) {
+	if offline {
+		var list []*pb.PolicyFinding
+		for _, f := range src.Policy.Explain() {
+			list = append(list, &pb.PolicyFinding{Group: int32(f.Group), Rule: int32(f.Rule), Severity: string(f.Severity), Means: f.Means, Now: f.Now})
+		}
+		return list, nil
+	}
+	c, err := a.Dial(0)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	answer, err := pb.NewPoliciesClient(c.Client).PolicyCheck(cmd.Context(), &pb.PolicyCheckRequest{Policy: policyinput.Message(src.Policy), Tenant: policyinput.TenantOf(a, src)})
+	if err != nil {
+		return nil, withOfflineHint(cli.APIError(err))
+	}
+	return ofFile(src, answer.Findings), nil
+}
+
+func withOfflineHint(err error) error {
+	if cli.IsUnreachable(err) {
+		return cli.Exitf(cli.ExitUnreachable, "%w (add --offline to check the file without the cluster)", err)
+	}
+	return err
+}
+
+// refuseTooNew returns an error if the policy needs a newer Raft log format than the cluster uses. An older leader
+// would ignore the vendor field of a rule, and would apply the rule to all vendors.
+func refuseTooNew(ctx context.Context, cluster pb.ClusterClient, tenant string, p lease.Policy) error {
+	entry, err := fsm.EncodeCommand(lease.ApplyPolicy{Policy: p})
+	if err != nil || entry.Needs() == fsm.FirstVersion {
+		return err
+	}
+	status, err := cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant})
+	if err == nil && status.LogVersion < entry.Needs() {
+		return cli.Exitf(cli.ExitError1, "the policy fields vendor, per and ignore_case_of need log version %d, but the cluster is at %d: upgrade all nodes first; nothing changed", entry.Needs(), status.LogVersion)
+	}
+	return cli.APIError(err)
+}
+
+// ofFile returns only the findings that concern the imported file. Findings about rules and groups that were already in
+// the policy are dropped.
+func ofFile(src *policyfile.Source, findings []*pb.PolicyFinding) []*pb.PolicyFinding {
+	return slices.DeleteFunc(slices.Clone(findings), func(f *pb.PolicyFinding) bool {
+		return int(f.Rule) >= len(src.OfRule) || int(f.Group) >= len(src.OfGroup)
+	})
+}

@@ -1,0 +1,296 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func PriceCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "price",
+		Short: "Enter the prices and products that the renewal report uses",
+		Long: `A price is what one seat or license token costs for one year. Use the same
+currency for all prices. Prices have no effect on licensing, and a price remains
+when its license is removed. A new price does not change closed months.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(priceSetCommand(a), priceListCommand(a), priceRemoveCommand(a),
+		priceImportCommand(a), priceProductsCommand(a), priceRemoveProductCommand(a))
+	return cmd
+}
+
+// addPriceFlags adds the flags that select one price of a feature.
+func addPriceFlags(cmd *cobra.Command, key *lease.PriceKey) {
+	cmd.Flags().StringVar(&key.Vendor, "vendor", "", "vendor of the feature; needed only if several vendors have a feature of this name")
+	cmd.Flags().StringVar(&key.Version, "version", "", "the price of only this licensed version; default: the price of all other versions")
+	cmd.Flags().StringVar(&key.Variant, "variant", "", "the price of only this licensed variant; default: the price of all other variants")
+}
+
+func priceSetCommand(a *cli.App) *cobra.Command {
+	var key lease.PriceKey
+	var server, from string
+	cmd := &cobra.Command{
+		Use:   "set FEATURE PRICE",
+		Short: "Set the yearly price of one seat of a feature, package or product",
+		Example: `  seatkeeper price set cad 4000
+  seatkeeper price set solver 1299.50 --vendor acme --version 2026.0
+  seatkeeper price set "Design Suite" 5200 --from 2027-01-01`,
+		Annotations:       cli.Traits(cli.PerTenant),
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: a.CompleteFeatures,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			price, err := parsePrice(args[1])
+			if err != nil {
+				return err
+			}
+			if err := lease.CheckVersion(key.Version); err != nil {
+				return cli.Usagef("invalid --version %.80q: %v", key.Version, err)
+			}
+			start, err := startDate(a, from)
+			if err != nil {
+				return err
+			}
+			key.Feature = args[0]
+			done := fmt.Sprintf("set to %v per seat and year", money(price))
+			if from != "" {
+				done += ", starting " + from
+			}
+			if err := cli.Needs(cmd, key.Version == "" && key.Variant == "", "for a product, which has no version or variant", "server"); err != nil {
+				return err
+			}
+			return withCatalog(cmd.Context(), a, func(c *catalog) error {
+				if key.Version == "" && key.Variant == "" {
+					switch product, err := c.productNamed(key.Feature, key.Vendor, server); {
+					case err != nil:
+						return err
+					case product != nil:
+						return c.setProductPrice(cmd.Context(), product, price, start, done)
+					case server != "":
+						return noProduct(key.Feature)
+					}
+				}
+				return c.setPrice(cmd.Context(), key, price, start, done)
+			})
+		},
+	}
+	addPriceFlags(cmd, &key)
+	addServerFlag(cmd, &server)
+	addFromFlag(cmd, &from)
+	return cmd
+}
+
+// plainPrice has no separators, because "1,200" and "1.200" each mean different numbers in different countries.
+var plainPrice = lazyregexp.New(`^\d+(\.\d\d?)?$`)
+
+func parsePrice(text string) (float64, error) {
+	if !plainPrice.MatchString(text) {
+		return 0, cli.Usagef("invalid price %.80q: write a number such as 4000 or 1299.50, with a decimal point, at most two decimal places, no thousands separator and no currency", text)
+	}
+	price, err := strconv.ParseFloat(text, 64)
+	if err != nil || price > lease.MaxPrice {
+		return 0, cli.Usagef("the price %.80s is too high: the limit is %d", text, int64(lease.MaxPrice))
+	}
+	return price, nil
+}
+
+const closedMonthsNote = "closed months keep the old price; to correct them, repeat the command with --from DATE"
+
+func (c *catalog) setPrice(ctx context.Context, key lease.PriceKey, price float64, from, done string) (err error) {
+	if from != "" || key.Variant != "" {
+		if err := c.requireUpgrade("a price with --from or --variant"); err != nil {
+			return err
+		}
+	}
+	if key.Vendor, err = c.vendorToPrice(ctx, key); err != nil {
+		return err
+	}
+	before, err := listPrices(ctx, c.conn, tenantOfPrice(c.a))
+	if err != nil {
+		return err
+	}
+	if err := c.changePrice(ctx, key, &price, from, done); err != nil {
+		return err
+	}
+	if from == "" && c.status.LogVersion >= lease.ProductsVersion && replacesPrice(before.Prices, key, price) {
+		printNotes(c.a, []string{closedMonthsNote})
+	}
+	return nil
+}
+
+// replacesPrice reports whether a new price differs from one that has applied to the same seats.
+func replacesPrice(prices []*pb.Price, key lease.PriceKey, price float64) bool {
+	for _, variant := range []string{key.Variant, ""} {
+		for _, version := range []string{key.Version, ""} {
+			wanted := lease.PriceKey{Vendor: key.Vendor, Feature: key.Feature, Version: version, Variant: variant}
+			if at := slices.IndexFunc(prices, func(p *pb.Price) bool { return keyOfPrice(p).Compare(wanted) == 0 }); at >= 0 {
+				return prices[at].GetPrice() != price
+			}
+		}
+	}
+	return false
+}
+
+func keyOfPrice(p *pb.Price) lease.PriceKey {
+	return lease.PriceKey{Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant}
+}
+
+// hasPast reports whether another value preceded the current one.
+func hasPast(history []*pb.DatedValue) bool { return len(history) > 0 && !history[0].Current }
+
+// otherValues describes the past and future values of a history.
+func otherValues(a *cli.App, history []*pb.DatedValue, format string) (texts []string) {
+	current := slices.IndexFunc(history, (*pb.DatedValue).GetCurrent)
+	for i, d := range history {
+		if i < current {
+			texts = append(texts, fmt.Sprintf(format, d.Value)+" before "+localDay(a, history[i+1].From))
+		} else if i > current {
+			texts = append(texts, fmt.Sprintf(format, d.Value)+" from "+localDay(a, d.From))
+		}
+	}
+	return texts
+}
+
+// localDay returns the day of an RFC 3339 time in this host's time zone.
+func localDay(a *cli.App, text string) string {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return text
+	}
+	zone, _ := a.LocalZone()
+	return t.In(zone).Format(time.DateOnly)
+}
+
+func priceName(key lease.PriceKey) string {
+	name := strings.TrimSpace(key.Feature + " " + key.Version)
+	if key.Variant != "" {
+		name += " (" + key.Variant + ")"
+	}
+	if key.Vendor != "" {
+		name += " from " + key.Vendor
+	}
+	return name
+}
+
+// changePrice sets a price, or removes it if the price is nil.
+func (c *catalog) changePrice(ctx context.Context, key lease.PriceKey, price *float64, from, done string) error {
+	change := &pb.Price{Vendor: key.Vendor, Feature: key.Feature, Version: key.Version, Variant: key.Variant, Price: price}
+	if _, err := c.client.PriceSet(ctx, &pb.PriceSetRequest{Tenant: tenantOfPrice(c.a), Prices: []*pb.Price{change}, From: from}); err != nil {
+		return cli.APIError(err)
+	}
+	change.Tenant = tenantOfPrice(c.a)
+	return c.a.Print(change, func(t *cli.Table) { t.Text("price of %s %s", priceName(key), done) })
+}
+
+// tenantOfPrice returns the tenant whose price a command changes. An empty name would match all tenants in a lookup.
+func tenantOfPrice(a *cli.App) string { return cmp.Or(a.Cfg.Client.Tenant, lease.DefaultTenant) }
+
+func listPrices(ctx context.Context, c *cli.Conn, tenant string) (*pb.PriceListResponse, error) {
+	list, err := pb.NewPricesClient(c.Client).PriceList(ctx, &pb.PriceListRequest{Tenant: tenant})
+	return list, cli.APIError(err)
+}
+
+func priceListCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:         "list",
+		Aliases:     []string{"ls"},
+		Short:       "List the prices",
+		Example:     `  seatkeeper price list`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			list, err := listPrices(cmd.Context(), c, a.Cfg.Client.Tenant)
+			if err != nil {
+				return err
+			}
+			if len(list.Prices) == 0 {
+				a.WarnOfUnknownName(cmd.Context(), c, "")
+			}
+			rows := [][]any{{"FEATURE", "VERSION", "VENDOR", "PRICE", "TENANT", "VARIANT", "SINCE", "HISTORY"}}
+			for _, p := range list.Prices {
+				since := ""
+				if at := slices.IndexFunc(p.History, (*pb.DatedValue).GetCurrent); at >= 0 {
+					since = localDay(a, p.History[at].From)
+				}
+				history := strings.Join(otherValues(a, p.History, "%.2f"), ", ")
+				rows = append(rows, []any{p.Feature, p.Version, p.Vendor, money(p.GetPrice()), p.Tenant, p.Variant, since, history})
+			}
+			return printRows(a, list, rows)
+		},
+	}
+}
+
+func priceRemoveCommand(a *cli.App) *cobra.Command {
+	var key lease.PriceKey
+	cmd := &cobra.Command{
+		Use:               "remove FEATURE",
+		Short:             "Remove a price with its history",
+		Example:           `  seatkeeper price remove cad`,
+		Annotations:       cli.Traits(cli.PerTenant),
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: a.CompleteFeatures,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			key.Feature = args[0]
+			return withCatalog(cmd.Context(), a, func(c *catalog) error {
+				list, err := listPrices(cmd.Context(), c.conn, tenantOfPrice(a))
+				if err != nil {
+					return err
+				}
+				key.Vendor, err = vendorOfPrice(list.Prices, key)
+				if err != nil && slices.ContainsFunc(c.products, func(p *pb.Product) bool { return p.Name == key.Feature }) {
+					return fmt.Errorf("%w; to remove the product of that name, run `seatkeeper price remove-product`", err)
+				}
+				if err != nil {
+					return err
+				}
+				if err := c.changePrice(cmd.Context(), key, nil, "", "removed"); err != nil {
+					return err
+				}
+				printNotes(a, []string{"closed months no longer have this price either"})
+				return nil
+			})
+		},
+	}
+	addPriceFlags(cmd, &key)
+	return cmd
+}
+
+// vendorOfPrice returns the vendor of the one existing price that matches the key, whose vendor may be empty.
+func vendorOfPrice(prices []*pb.Price, key lease.PriceKey) (string, error) {
+	var vendors, features []string
+	for _, p := range prices {
+		features = append(features, p.Feature)
+		if key.Compare(lease.PriceKey{Vendor: key.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant}) == 0 && cmp.Or(key.Vendor, p.Vendor) == p.Vendor {
+			vendors = append(vendors, p.Vendor)
+		}
+	}
+	if len(vendors) > 1 {
+		return "", severalVendors(key.Feature, vendors)
+	}
+	if len(vendors) == 1 {
+		return vendors[0], nil
+	}
+	advice := ": run `seatkeeper price list` to see the prices, and select one with --vendor, --version and --variant"
+	if !slices.Contains(features, key.Feature) {
+		slices.Sort(features)
+		advice = cmp.Or(cli.DidYouMean(cli.Similar(key.Feature, slices.Compact(features))), advice)
+	}
+	return "", fmt.Errorf("there is no price for %s%s", priceName(key), advice)
+}

@@ -1,0 +1,301 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/productfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func priceImportCommand(a *cli.App) *cobra.Command {
+	var vendor, from string
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "import FILE",
+		Short: "Enter the products that you bought, from a CSV file",
+		Long: `The file has the columns product, features, seats, price and renewal date, and
+optionally vendor and server. The price is that of one seat for one year. Either
+all rows are stored or none is. Products that are not in the file remain.`,
+		Example: `  seatkeeper price import products.csv --dry-run
+  seatkeeper price import products.csv --vendor acme --from 2027-01-01`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			start, err := startDate(a, from)
+			if err != nil {
+				return err
+			}
+			data, err := a.ReadFile(args[0], productfile.MaxFile)
+			if err != nil {
+				return err
+			}
+			file, err := productfile.Parse(data)
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[0], err)
+			}
+			return withCatalog(cmd.Context(), a, func(c *catalog) error {
+				if err := c.requireUpgrade("importing products"); err != nil {
+					return err
+				}
+				products, err := c.productsOf(file, vendor)
+				if err != nil {
+					return fmt.Errorf("%s: %w", args[0], err)
+				}
+				printNotes(a, file.Notes)
+				return c.importProducts(cmd.Context(), &pb.ProductSetRequest{Tenant: tenantOfPrice(a), Products: products, From: start, DryRun: dryRun})
+			})
+		},
+	}
+	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the rows that name none; default: the vendor that has the row's features")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the changes, but store nothing")
+	addFromFlag(cmd, &from)
+	return cmd
+}
+
+// productsOf completes and checks the rows of a file.
+func (c *catalog) productsOf(file *productfile.File, vendor string) (products []*pb.Product, err error) {
+	for _, row := range file.Rows {
+		if tenant := tenantOfPrice(c.a); cmp.Or(row.Tenant, tenant) != tenant {
+			return nil, file.Errorf(row.Line, productfile.Tenant, "the row is for the tenant %.80q, but the import is for %s: import each tenant's rows with --tenant", row.Tenant, tenant)
+		}
+		p := &pb.Product{Vendor: cmp.Or(row.Vendor, vendor), Server: row.Server, Name: row.Name, Features: row.Features}
+		if p.Vendor == "" {
+			if p.Vendor, err = c.vendorOfProduct(p); err != nil {
+				return nil, file.Errorf(row.Line, productfile.Features, "%v: add --vendor, or name the vendor in a column \"vendor\"", err)
+			}
+		}
+		if row.Seats != nil {
+			p.Seats = new(int32(*row.Seats))
+		}
+		if row.Cents != nil {
+			p.Price = new(float64(*row.Cents) / 100)
+		}
+		if row.Renewal != 0 {
+			p.Renewal = row.Renewal.Time().Format(time.DateOnly)
+		}
+		products = append(products, p)
+	}
+	if err := c.checkDuplicates(file, products); err != nil {
+		return nil, err
+	}
+	for i, p := range products {
+		c.warnOfUnknownFeatures(file.Rows[i].Line, p)
+	}
+	return products, nil
+}
+
+// vendorOfProduct returns the only vendor that has all known features of a product. If the features do not decide, a
+// stored product of the same name does.
+func (c *catalog) vendorOfProduct(p *pb.Product) (string, error) {
+	var all, common, stored []string
+	for _, feature := range p.Features {
+		vendors := c.vendorsOf(feature)
+		if len(all) == 0 {
+			common = vendors
+		} else if len(vendors) > 0 {
+			common = slices.DeleteFunc(common, func(vendor string) bool { return !slices.Contains(vendors, vendor) })
+		}
+		all = append(all, vendors...)
+	}
+	for _, old := range c.products {
+		if old.Name == p.Name && old.Server == p.Server && (len(all) == 0 || slices.Contains(all, old.Vendor)) {
+			stored = append(stored, old.Vendor)
+		}
+	}
+	switch {
+	case len(common) == 1:
+		return common[0], nil
+	case len(stored) == 1:
+		return stored[0], nil
+	case len(all) == 0:
+		return "", fmt.Errorf("the vendor of %q is unknown, because no license, mirror or usage record has its features", p.Name)
+	}
+	slices.Sort(all)
+	return "", fmt.Errorf("the vendor of %q could be %s", p.Name, strings.Join(slices.Compact(all), " or "))
+}
+
+// checkDuplicates finds the conflicts that the cluster would refuse, so that the error can name the line.
+func (c *catalog) checkDuplicates(file *productfile.File, products []*pb.Product) error {
+	type key struct{ vendor, server, name string }
+	lines := map[key]int{}
+	for i, p := range products {
+		product := key{p.Vendor, p.Server, p.Name}
+		if line, repeated := lines[product]; repeated {
+			return file.Errorf(file.Rows[i].Line, productfile.Product, "%q is also in line %d: merge the rows, or name their servers in a column \"server\"", p.Name, line)
+		}
+		lines[product] = file.Rows[i].Line
+	}
+	unchanged := slices.DeleteFunc(slices.Clone(c.products), func(p *pb.Product) bool { return lines[key{p.Vendor, p.Server, p.Name}] != 0 })
+	owners := map[key]*pb.Product{}
+	for _, p := range slices.Concat(unchanged, products) {
+		for _, feature := range p.Features {
+			owner := owners[key{p.Vendor, p.Server, feature}]
+			if owner == nil || owner == p {
+				owners[key{p.Vendor, p.Server, feature}] = p
+				continue
+			}
+			advice := "list it for only one product, or remove the stored product with `seatkeeper price remove-product`"
+			if line := lines[key{owner.Vendor, owner.Server, owner.Name}]; line != 0 {
+				advice = fmt.Sprintf("remove it from this line or from line %d", line)
+			}
+			return file.Errorf(lines[key{p.Vendor, p.Server, p.Name}], productfile.Features, "%s already belongs to %q: %s", feature, owner.Name, advice)
+		}
+	}
+	return nil
+}
+
+func (c *catalog) warnOfUnknownFeatures(line int, p *pb.Product) {
+	var unknown, others []string
+	for _, feature := range p.Features {
+		if vendors := c.vendorsOf(feature); !slices.Contains(vendors, p.Vendor) {
+			unknown = append(unknown, feature)
+			others = append(others, vendors...)
+		}
+	}
+	if len(unknown) == 0 {
+		return
+	}
+	advice := ""
+	if len(others) > 0 {
+		advice = fmt.Sprintf("; did you mean the vendor %s?", others[0])
+	}
+	c.a.Warnf("line %d: no license, mirror or usage record of the vendor %s has %s%s", line, p.Vendor, strings.Join(unknown, ", "), advice)
+}
+
+func (c *catalog) importProducts(ctx context.Context, req *pb.ProductSetRequest) error {
+	response, err := c.client.ProductSet(ctx, req)
+	if err != nil {
+		return cli.APIError(err)
+	}
+	counts := map[string]int{}
+	rows := [][]any{append(productHeader(), "RESULT")}
+	for _, change := range response.Changes {
+		result := "changed"
+		if change.Previous == nil {
+			result = "added"
+		} else if proto.Equal(change.Previous, change.Product) {
+			result = "unchanged"
+		}
+		counts[result]++
+		rows = append(rows, append(productRow(c.a, change.Product), result))
+	}
+	summary := fmt.Sprintf("%d added, %d changed, %d unchanged", counts["added"], counts["changed"], counts["unchanged"])
+	if req.DryRun {
+		summary += "; nothing was stored, because this is a dry run"
+	}
+	if req.From == "" && slices.ContainsFunc(response.Changes, keepsOldValues) {
+		printNotes(c.a, []string{"closed months keep the old prices and seats; to correct them, repeat the command with --from DATE"})
+	}
+	return printRows(c.a, response, rows, summary)
+}
+
+// keepsOldValues reports whether a change has replaced a price or seat count that still applies to earlier time.
+func keepsOldValues(c *pb.ProductChange) bool {
+	return c.Previous.GetPrice() != c.Product.GetPrice() && hasPast(c.Product.PriceHistory) ||
+		c.Previous.GetSeats() != c.Product.GetSeats() && hasPast(c.Product.SeatHistory)
+}
+
+func (c *catalog) setProductPrice(ctx context.Context, p *pb.Product, price float64, from, done string) error {
+	change := &pb.Product{Vendor: p.Vendor, Server: p.Server, Name: p.Name, Features: p.Features, Price: &price}
+	response, err := c.client.ProductSet(ctx, &pb.ProductSetRequest{Tenant: p.Tenant, Products: []*pb.Product{change}, From: from})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	if from == "" && keepsOldValues(response.Changes[0]) {
+		printNotes(c.a, []string{closedMonthsNote})
+	}
+	return c.a.Print(response.Changes[0].Product, func(t *cli.Table) { t.Text("price of the product %q from %s %s", p.Name, p.Vendor, done) })
+}
+
+func productHeader() []any {
+	return []any{"PRODUCT", "FEATURES", "SEATS", "PRICE", "RENEWAL", "VENDOR", "SERVER", "TENANT", productfile.HistoryHeader}
+}
+
+func productRow(a *cli.App, p *pb.Product) []any {
+	var seats, price any = "", ""
+	if p.Seats != nil {
+		seats = *p.Seats
+	}
+	if p.Price != nil {
+		price = money(*p.Price)
+	}
+	history := slices.Concat(otherValues(a, p.SeatHistory, "%.0f seats"), otherValues(a, p.PriceHistory, "%.2f"))
+	return []any{p.Name, strings.Join(p.Features, " "), seats, price, p.Renewal, p.Vendor, p.Server, p.Tenant, strings.Join(history, ", ")}
+}
+
+func priceProductsCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "products",
+		Short: "List the products that you bought",
+		Example: `  seatkeeper price products
+  seatkeeper price products -o csv > products.csv`,
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			list, err := pb.NewPricesClient(c.Client).ProductList(cmd.Context(), &pb.ProductListRequest{Tenant: a.Cfg.Client.Tenant})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			if len(list.Products) == 0 {
+				a.WarnOfUnknownName(cmd.Context(), c, "")
+			}
+			rows := [][]any{productHeader()}
+			for _, p := range list.Products {
+				rows = append(rows, productRow(a, p))
+			}
+			return printRows(a, list, rows)
+		},
+	}
+}
+
+func addServerFlag(cmd *cobra.Command, server *string) {
+	cmd.Flags().StringVar(server, "server", "", `server of the product, or "`+noServer+`"; needed only if several products have this name`)
+}
+
+func priceRemoveProductCommand(a *cli.App) *cobra.Command {
+	var vendor, server string
+	cmd := &cobra.Command{
+		Use:         "remove-product PRODUCT",
+		Short:       "Remove a product with its history",
+		Example:     `  seatkeeper price remove-product "Design Suite"`,
+		Annotations: cli.Traits(cli.PerTenant),
+		Args:        cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withCatalog(cmd.Context(), a, func(c *catalog) error {
+				p, err := c.productNamed(args[0], vendor, server)
+				if err != nil {
+					return err
+				}
+				if p == nil {
+					return noProduct(args[0])
+				}
+				req := &pb.ProductRemoveRequest{Tenant: p.Tenant, Vendor: p.Vendor, Server: p.Server, Name: p.Name}
+				if _, err := c.client.ProductRemove(cmd.Context(), req); err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(p, func(t *cli.Table) { t.Text("product %q from %s removed, also from closed months", p.Name, p.Vendor) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the product; needed only if several products have this name")
+	addServerFlag(cmd, &server)
+	return cmd
+}
+
+func noProduct(name string) error {
+	return fmt.Errorf("no product matches %.128q: run `seatkeeper price products` to see their names, vendors and servers", name)
+}

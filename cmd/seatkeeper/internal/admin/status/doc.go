@@ -1,0 +1,2 @@
+// Package status implements "seatkeeper status".
+package status

@@ -1,0 +1,37 @@
+package status_test
+
+import (
+	"context"
+	"net"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// expiringServer has seats that have expired, seats that expire soon, and seats that expire later.
+type expiringServer struct{ pb.UnimplementedClusterServer }
+
+func (expiringServer) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	ends := []*pb.PoolEnd{{Seats: 1, At: "2026-02-01T00:00:00Z"}, {Seats: 2, At: "2026-03-14T00:00:00Z"}, {Seats: 3, At: "2026-05-01T00:00:00Z"}}
+	return &pb.StatusResponse{Leader: "n1", Calendar: "2026-03-01T00:00:00Z", Pools: []*pb.PoolStatus{{Feature: "cad", Ends: ends}}}, nil
+}
+
+func TestStatusWarnsOfSeatsThatExpireSoon(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	pb.RegisterClusterServer(server, expiringServer{})
+	go func() { _ = server.Serve(listener) }()
+	defer server.Stop()
+
+	code, _, stderr := clitest.Run(t, nil, "status", "--addr", listener.Addr().String())
+	if code != 0 || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "2 seats of cad") || !strings.Contains(stderr, "in 13 days") {
+		t.Errorf("exit code %d, stderr %q", code, stderr)
+	}
+}

@@ -1,0 +1,2 @@
+// Package tenants implements "seatkeeper tenant".
+package tenants

@@ -1,0 +1,202 @@
+package tokens
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// stringOptions holds the flags of connection-string.
+type stringOptions struct {
+	addresses          []string
+	systemCA, newToken bool
+	tokenFile          string
+	user, description  string
+	life               time.Duration
+}
+
+// printedString is the output of connection-string.
+type printedString struct {
+	String    string   `json:"connection_string"`
+	Addresses []string `json:"addresses"`
+	Tenant    string   `json:"tenant,omitempty"`
+	TokenID   string   `json:"token_id,omitempty"`
+}
+
+// ConnectionStringCommand returns the command that prints a connection string.
+func ConnectionStringCommand(a *cli.App) *cobra.Command {
+	var o stringOptions
+	cmd := &cobra.Command{
+		Use:   "connection-string",
+		Short: "Print the string that connects a workstation to this cluster",
+		Long: `Prints one string with the cluster's addresses and the fingerprints of its CAs.
+Users save it with "seatkeeper connect". Commands, the agent and the SDKs also
+accept it in place of an address.
+
+With --new-token, the string includes a new access token with the role client.
+With --token-file, it includes an existing one. It never includes your own.
+With --tenant, it selects that tenant, and a new token is scoped to it.
+
+See docs/use/workstations.md.`,
+		Example: `  seatkeeper connection-string --new-token --description workstations
+  seatkeeper connection-string --new-token --tenant lab --user ann
+  seatkeeper connection-string --address licenses.example.com`,
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, name := range []string{"user", "description", "expires-in"} {
+				if cmd.Flags().Changed(name) && !o.newToken {
+					return cli.Usagef("--%s describes a new access token: add --new-token", name)
+				}
+			}
+			if err := checkTokenLife(cmd, o.life); err != nil {
+				return err
+			}
+			return printConnectionString(cmd.Context(), a, o)
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&o.addresses, "address", nil, "address for clients, such as one DNS name for all nodes (default: the members' addresses)")
+	f.BoolVar(&o.systemCA, "system-ca", false, "omit the fingerprints, so that clients verify the certificate with their system's CAs")
+	f.BoolVar(&o.newToken, "new-token", false, "create an access token with the role client, and include it")
+	f.StringVar(&o.tokenFile, "token-file", "", "include the access token from this file, which may hold an older connection string")
+	f.StringVar(&o.user, "user", "", "scope the new access token to this user (default: all users)")
+	f.StringVar(&o.description, "description", "connection string", "description of the new access token")
+	f.DurationVar(&o.life, "expires-in", 0, "how long the new access token is valid, such as 90d (default: it never expires)")
+	cli.FreeText.Mark(cmd, "description")
+	cli.Stdio.Mark(cmd, "token-file")
+	cmd.MarkFlagsMutuallyExclusive("new-token", "token-file")
+	return cmd
+}
+
+func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) error {
+	c, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	target, err := c.Client.Membership().ConnectionTarget(ctx, &pb.ConnectionTargetRequest{})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	s, err := o.stringFor(target)
+	if err != nil {
+		return err
+	}
+	s.Tenant = a.TenantFlag()
+	a.WarnOfSimilarTenant(ctx, c, s.Tenant)
+	var tokenID string
+	switch {
+	case o.newToken:
+		r := &pb.TokenCreateRequest{Role: access.Client.String(), Tenant: s.Tenant, User: o.user, Description: o.description, ExpiresInS: uint32(o.life / time.Second)}
+		s.Token, r.TokenId, r.TokenDigest = cli.MintToken()
+		made, err := c.Client.Access().TokenCreate(ctx, r)
+		if err != nil {
+			return cli.APIError(err)
+		}
+		s.Tenant = made.GetToken().GetTenant()
+		tokenID = r.TokenId
+		fmt.Fprintf(a.Stderr, "created access token %s: save the string now, because it is not shown again, and keep it as secret as the token\n", tokenID)
+	case o.tokenFile != "":
+		if err := includeToken(ctx, a, &s, o.tokenFile); err != nil {
+			return err
+		}
+	}
+	printed := printedString{s.Encode(), s.Addresses, s.Tenant, tokenID}
+	return a.Print(printed, func(t *cli.Table) { t.Text("%s", printed.String) })
+}
+
+// stringFor returns a connection string without a token.
+func (o stringOptions) stringFor(target *pb.ConnectionTargetResponse) (s connection.String, err error) {
+	list := strings.Join(o.addresses, ",")
+	if connection.In(list) {
+		return s, cli.Usagef("--address needs a host name or an IP address, not a connection string")
+	}
+	if o.systemCA && list == "" {
+		return s, cli.Usagef("--system-ca needs --address with a name that is in the certificate")
+	}
+	list = cmp.Or(list, strings.Join(target.Addresses, ","))
+	if len(target.CaSha256) > 0 || o.systemCA {
+		list = config.SecureAddresses(list)
+	}
+	s.Addresses = config.SplitList(list)
+	if !o.systemCA {
+		s.NodeName = target.PeerName
+		for _, hash := range target.CaSha256 {
+			var f connection.Fingerprint
+			copy(f[:], hash)
+			s.Fingerprints = append(s.Fingerprints, f)
+		}
+	}
+	if s.Pinned() && strings.Contains(strings.ToLower(list), "http://") {
+		return s, cli.Usagef("this cluster uses TLS: remove http:// from --address")
+	}
+	if len(s.Encode()) > connection.MaxBytes/2 {
+		return s, cli.Usagef("the string would be too long: remove unused CAs from tls.ca, or give fewer addresses")
+	}
+	if err := (client.Config{Addresses: s.Addresses}).Validate(); err != nil {
+		return s, cli.Usagef("%w", err)
+	}
+	return s, nil
+}
+
+// includeToken adds the access token from a file to a string, after the cluster has accepted the token.
+func includeToken(ctx context.Context, a *cli.App, s *connection.String, file string) error {
+	data, err := a.ReadFile(file, 4*connection.MaxBytes)
+	if err != nil {
+		return cli.Usagef("--token-file %s: %w", file, err)
+	}
+	s.Token = plaintext.Value(data)
+	if connection.In(s.Token) {
+		older, err := connection.ParseFile(data)
+		if err != nil {
+			return cli.Usagef("--token-file %s: %w", file, err)
+		}
+		s.Token = older.Token
+		s.Tenant = cmp.Or(s.Tenant, older.Tenant)
+	}
+	if _, _, valid := access.Parse(s.Token); !valid {
+		return cli.Usagef("--token-file %s has no access token: use --new-token to create one", file)
+	}
+	settings := a.Cfg.Client
+	settings.Token = s.Token
+	who, err := identify(ctx, a, settings)
+	if err != nil {
+		return fmt.Errorf("--token-file %s: %w", file, err)
+	}
+	s.Tenant = cmp.Or(s.Tenant, who.Tenant)
+	if who.Tenant != "" && who.Tenant != s.Tenant {
+		return cli.Usagef("the access token in %s is scoped to tenant %s: omit --tenant, or use another token", file, who.Tenant)
+	}
+	if who.Role != access.Client.String() {
+		a.Warnf("the access token has the role %s, so give this string only to people who should have that role", who.Role)
+	}
+	return nil
+}
+
+// identify asks the cluster who a caller with the given settings is.
+func identify(ctx context.Context, a *cli.App, settings config.Client) (*pb.WhoAmIResponse, error) {
+	c, err := cli.DialCluster(settings, a.RequestTimeout())
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	who, err := c.Client.Access().WhoAmI(ctx, &pb.WhoAmIRequest{})
+	if failed, ok := errors.AsType[*client.Error](err); ok {
+		return nil, cli.RefusalWithoutAdvice(failed)
+	}
+	return who, err
+}

@@ -1,0 +1,3 @@
+// Package tokens implements the commands that give access to a cluster: "acl", "token", "connection-string" and
+// "connect".
+package tokens

@@ -1,0 +1,320 @@
+package tokens
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// maxTokenLife is the maximum of --expires-in. The API stores an access token's lifetime as a 32-bit number of seconds.
+const maxTokenLife = 100 * 365 * 24 * time.Hour
+
+const oneDay = 24 * time.Hour
+
+// NewToken is the output for a newly created access token. No other output includes the access token's secret.
+type NewToken struct {
+	ID     string `json:"id"`
+	Token  string `json:"token"`
+	Role   string `json:"role"`
+	Tenant string `json:"tenant"`
+	User   string `json:"user"`
+	// Description and the dates come from the cluster's response.
+	Description string `json:"description"`
+	Created     string `json:"created"`
+	Expires     string `json:"expires"`
+	Vendor      string `json:"vendor"`
+}
+
+func ACLCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "acl",
+		Short: "Enable authentication and create the first admin token",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	var description, dataDir string
+	var reset bool
+	bootstrap := &cobra.Command{
+		Use:   "bootstrap",
+		Short: "Create the first admin token, which enables authentication",
+		Long: `Creates the first access token, with the admin role, and prints it. The token is
+shown only once. From then on, every API call must be authenticated.
+
+If all admin tokens are lost, use --reset to create a new one. Run the command
+on the leader's machine, as root or as the server's user, and pass the leader's
+data directory. The command proves that you have access to the machine by
+writing a single-use file there, which the server checks and deletes.`,
+		Example: `  seatkeeper acl bootstrap > admin.token
+  seatkeeper acl bootstrap --reset --config /etc/seatkeeper/seatkeeper.yaml`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if reset {
+				if !cmd.Flags().Changed("description") {
+					description = "admin token by reset"
+				}
+				return resetAdmin(a, cmd, dataDir, description)
+			}
+			if dataDir != "" {
+				return cli.Usagef("--data-dir can be used only with --reset")
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			text, id, digest := cli.MintToken()
+			r, err := c.Client.Access().AclBootstrap(cmd.Context(), &pb.AclBootstrapRequest{Description: description, TokenId: id, TokenDigest: digest})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			return printToken(a, r.GetToken(), text)
+		},
+	}
+	f := bootstrap.Flags()
+	f.StringVar(&description, "description", cli.FirstAdminDescription, "description of the access token")
+	f.BoolVar(&reset, "reset", false, "create a new admin token because the existing ones are lost")
+	f.StringVar(&dataDir, "data-dir", "", "data directory of the leader, for --reset")
+	cli.FreeText.Mark(bootstrap, "description")
+	cmd.AddCommand(bootstrap)
+	return cmd
+}
+
+func TokenCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "token",
+		Short: "Create, list and revoke access tokens",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(tokenCreateCommand(a), tokenListCommand(a), tokenRevokeCommand(a), whoAmICommand(a))
+	return cmd
+}
+
+func tokenCreateCommand(a *cli.App) *cobra.Command {
+	var r pb.TokenCreateRequest
+	var life time.Duration
+	cmd := &cobra.Command{
+		Use:   "create --role ROLE",
+		Short: "Create an access token, which is shown only once",
+		Long: `Creates an access token and prints it. The token is shown only once. Its role
+determines what it can do:
+
+    client    check out and release seats
+    viewer    read the state of the cluster, without changing it
+    operator  like viewer, and also revoke leases, apply policies,
+              check out seats and transfer leadership
+    vendor    install and remove licenses, and read their usage
+    admin     do everything
+    join      add a node with "seatkeeper join"; expires after one hour,
+              or after --expires-in, which can be up to 24h
+
+Use --tenant or --user to scope the token to one tenant or one user. The variable
+SEATKEEPER_TENANT and the config file do not scope it.
+
+Use --vendor with the role vendor to bind the token to one vendor. Without it,
+the token can see the usage of all vendors and remove their licenses.`,
+		Example: `  seatkeeper token create --role client --tenant lab --expires-in 90d
+  seatkeeper token create --role viewer --description monitoring
+  seatkeeper token create --role vendor --vendor acme`,
+		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			role, err := access.ParseRole(r.Role)
+			if err != nil {
+				return cli.Usagef("--role: %w", err)
+			}
+			if r.Vendor != "" && role != access.Vendor {
+				return cli.Usagef("an access token with the role %s cannot be bound to a vendor: use --role vendor, or omit --vendor", role)
+			}
+			a.WarnOfOtherTenant("the access token", r.Tenant)
+			r.Tenant = cmp.Or(r.Tenant, a.TenantFlag())
+			if err := checkTokenLife(cmd, life); err != nil {
+				return err
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			a.WarnOfSimilarTenant(cmd.Context(), c, r.Tenant)
+			r.ExpiresInS = uint32(life / time.Second)
+			var text string
+			text, r.TokenId, r.TokenDigest = cli.MintToken()
+			made, err := c.Client.Access().TokenCreate(cmd.Context(), &r)
+			if err != nil {
+				return cli.APIError(err)
+			}
+			if made.GetToken().GetVendor() != r.Vendor {
+				return discardUnbound(cmd.Context(), c, r.TokenId)
+			}
+			if role == access.Join {
+				return printJoinToken(a, made.GetToken(), jointoken.Token{Access: text, JoinTarget: made.GetJoin()})
+			}
+			if role == access.Vendor && r.Vendor == "" {
+				a.Warnf("this access token can see the licenses and usage of all vendors, and can remove their licenses; to limit it to one vendor, use --vendor")
+			}
+			return printToken(a, made.GetToken(), text)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client, mirror, scheduler or join")
+	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
+	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
+	f.StringVar(&r.Vendor, "vendor", "", "bind an access token with the role vendor to this vendor (default: all vendors)")
+	f.StringVar(&r.Description, "description", "", "description of the access token")
+	f.DurationVar(&life, "expires-in", 0, "how long the access token is valid, such as 90d (default: it never expires)")
+	cli.FreeText.Mark(cmd, "description")
+	_ = cmd.MarkFlagRequired("role")
+	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
+		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror", "scheduler", "join"}, cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+func checkTokenLife(cmd *cobra.Command, life time.Duration) error {
+	if cmd.Flags().Changed("expires-in") && (life < time.Second || life > maxTokenLife) {
+		return cli.Usagef("--expires-in %v is out of range: use 1s to %dd, or omit the flag", life, maxTokenLife/oneDay)
+	}
+	return nil
+}
+
+// discardUnbound revokes an access token that a server of an earlier release created without its vendor, and returns the
+// error to report. The token is harmless even if it cannot be revoked, because its secret is never shown.
+func discardUnbound(ctx context.Context, c *cli.Conn, id string) error {
+	const problem = "this cluster is too old to bind an access token to a vendor: upgrade all nodes"
+	if _, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{Id: id}); err != nil {
+		return fmt.Errorf("%s, and remove the unused access token with `seatkeeper token revoke %s`", problem, id)
+	}
+	return errors.New(problem)
+}
+
+// printToken prints a new access token. An access token's secret is shown only this once.
+func printToken(a *cli.App, x *pb.AccessToken, text string) error {
+	n := NewToken{ID: x.GetId(), Token: text, Role: x.GetRole(), Tenant: x.GetTenant(), User: x.GetUser(), Vendor: x.GetVendor(),
+		Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
+	scope := "all tenants"
+	if n.Tenant != "" {
+		scope = "tenant " + n.Tenant
+	}
+	if n.Vendor != "" {
+		scope += " and vendor " + n.Vendor
+	}
+	if n.User != "" {
+		scope += " and user " + n.User
+	}
+	return a.Print(n, func(t *cli.Table) {
+		t.Text("%s", n.Token)
+		fmt.Fprintf(a.Stderr, "created access token %s with role %s for %s: save it now, because it is not shown again; to use it, set SEATKEEPER_TOKEN\n", n.ID, n.Role, scope)
+	})
+}
+
+func printJoinToken(a *cli.App, x *pb.AccessToken, token jointoken.Token) error {
+	n := NewToken{ID: x.GetId(), Token: token.Text(), Role: x.GetRole(), Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
+	return a.Print(n, func(t *cli.Table) {
+		t.Text("%s", n.Token)
+		fmt.Fprintf(a.Stderr, "created join token %s, valid until %s: run `seatkeeper join TOKEN` on the new host, and keep the token secret\n", n.ID, n.Expires)
+	})
+}
+
+func tokenListCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the access tokens without their secrets; --tenant lists only those scoped to it",
+		Example: `  seatkeeper token list
+  seatkeeper token list --tenant lab`,
+		Aliases:     []string{"ls"},
+		Annotations: cli.Traits(cli.PerTenant, cli.Query),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			r, err := c.Client.Access().TokenList(cmd.Context(), &pb.TokenListRequest{})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			if tenant := a.TenantFlag(); tenant != "" {
+				if r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant }); len(r.Tokens) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+			}
+			return a.Print(r, func(t *cli.Table) {
+				t.Secondary("CREATED")
+				t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION", "VENDOR")
+				for _, x := range r.GetTokens() {
+					expires := x.GetExpires()
+					if x.GetExpired() {
+						expires += " (expired)"
+					}
+					t.Row(x.GetId(), x.GetRole(), x.GetTenant(), x.GetUser(), x.GetCreated(), expires, x.GetDescription(), x.GetVendor())
+				}
+			})
+		},
+	}
+}
+
+func tokenRevokeCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "revoke ID",
+		Short:   "Revoke an access token immediately, using the ID from \"token list\"",
+		Example: `  seatkeeper token revoke 5f2c81d09ab34e67`,
+		Aliases: []string{"rm", "delete"},
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			_, notJoin := jointoken.Parse(args[0])
+			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
+				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			if _, err := c.Client.Access().TokenRevoke(cmd.Context(), &pb.TokenRevokeRequest{Id: args[0]}); err != nil {
+				return cli.APIError(err)
+			}
+			fmt.Fprintf(a.Stderr, "revoked access token %s\n", args[0])
+			return a.PrintIfStructured(map[string]string{"revoked": args[0]})
+		},
+	}
+}
+
+func whoAmICommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:         "whoami",
+		Short:       "Show your identity and role on the cluster",
+		Example:     `  seatkeeper token whoami`,
+		Annotations: cli.Traits(cli.Query),
+		Args:        cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			r, err := c.Client.Access().WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			return a.Print(r, func(t *cli.Table) {
+				t.Row("NAME", "ROLE", "TENANT", "USER", "EXPIRES", "VENDOR")
+				role := r.GetRole()
+				if !r.GetEnforced() {
+					role = "(authentication is disabled: no access token exists yet)"
+				}
+				t.Row(r.GetName(), role, r.GetTenant(), r.GetUser(), r.GetExpires(), r.GetVendor())
+			})
+		},
+	}
+}

@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"io"
+	"log/slog"
+)
+
+// Logger returns the logger for a client command that runs as a service, such as "mirror" or "gate".
+func Logger(a *App) *slog.Logger {
+	return AgentLogger(a.Cfg.Log.Format, a.Stderr, SlogLevel(a.Cfg.Log.Level))
+}
+
+func AgentLogger(format string, w io.Writer, level slog.Leveler) *slog.Logger {
+	o := &slog.HandlerOptions{Level: level}
+	if format == "json" {
+		return slog.New(slog.NewJSONHandler(w, o))
+	}
+	return slog.New(slog.NewTextHandler(w, o))
+}
+
+func SlogLevel(name string) slog.Level {
+	switch name {
+	case "trace", "debug":
+		return slog.LevelDebug
+	case "warn":
+		return slog.LevelWarn
+	case "error":
+		return slog.LevelError
+	}
+	return slog.LevelInfo
+}
