@@ -39,6 +39,10 @@ const (
 	// sharedCommandPackages are the helpers of the command groups.
 	sharedCommandPackages = "cmd/seatkeeper/internal/cli cmd/seatkeeper/internal/config cmd/seatkeeper/internal/certs " +
 		"cmd/seatkeeper/internal/files cmd/seatkeeper/internal/child cmd/seatkeeper/internal/payload"
+	// commandLibraries are the other packages of the binary that define no command.
+	commandLibraries = "cmd/seatkeeper/internal/view cmd/seatkeeper/internal/policyinput cmd/seatkeeper/internal/seatrequest " +
+		"cmd/seatkeeper/internal/localnode cmd/seatkeeper/internal/notify cmd/seatkeeper/internal/jointoken " +
+		"cmd/seatkeeper/internal/debuglog cmd/seatkeeper/internal/productfile cmd/seatkeeper/internal/mirror/report"
 )
 
 var importRules = []importRule{
@@ -65,6 +69,9 @@ var importRules = []importRule{
 		why: "these parts of the API reach the node only through the request handlers"},
 	{from: sharedCommandPackages, only: sharedCommandPackages + " lease/... fsm/... cluster/... rpc/... internal/...",
 		why: "helpers that all commands share must not depend on a command"},
+	{from: "cmd/seatkeeper/internal/...", except: "cmd/seatkeeper/internal/root cmd/seatkeeper/internal/clitest",
+		only: sharedCommandPackages + " " + commandLibraries + " lease/... fsm/... cluster/... rpc/... internal/... bench/...",
+		why:  "only the command tree imports a group of commands, so move the shared code to a package that defines no command"},
 	{from: "...", except: "jepsen/...", deny: "cluster/sim rpc/rpctest rpc/client/clienttest internal/doctest internal/porttest internal/proxytest jepsen/...",
 		why: "test support must not be linked into the product"},
 	{from: "...", except: "fsm/internal/generator", deny: "internal/proptest",
@@ -192,6 +199,8 @@ func TestImportRulesRejectForbiddenImports(t *testing.T) {
 		{"rpc/proto/wire", "fsm"}, // forbidden only because the client rpc/client imports rpc/proto/wire
 		{"jepsen/model", "lease"},
 		{"rpc", "github.com/hashicorp/raft"},
+		{"cmd/seatkeeper/internal/top", "cmd/seatkeeper/internal/admin/leases"},
+		{"cmd/seatkeeper/internal/view", "cmd/seatkeeper/internal/seats"},
 	} {
 		graph := loadImportGraph(t)
 		graph[c.pkg] = append(graph[c.pkg], c.imp)
