@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -12,6 +12,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // Timing of membership management.
@@ -70,6 +72,30 @@ func (n *Node) gossiped() []Member {
 		return nil
 	}
 	return n.gossip.Members()
+}
+
+// located returns the members, each with the address that this node uses to connect to it.
+func (n *Node) located() []raft.Server {
+	servers := slices.Clone(n.configuration().Servers)
+	if n.locator != nil {
+		for i, s := range servers {
+			servers[i] = n.locator.Locate(s)
+		}
+	}
+	return servers
+}
+
+// advertised returns the members with the addresses that they advertise. Unconfirmed addresses are included, so that
+// diagnostics can report an address that does not work.
+func (n *Node) advertised() []raft.Server {
+	servers := n.located()
+	members := n.gossiped()
+	for i, s := range servers {
+		if at := slices.IndexFunc(members, func(m Member) bool { return m.ID == string(s.ID) }); at >= 0 {
+			servers[i].Address = serverOf(members[at]).Address
+		}
+	}
+	return servers
 }
 
 // configuration returns the latest Raft configuration. It does not block.
@@ -152,6 +178,56 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 		return others
 	}
 	return changes
+}
+
+// addressChanges returns a configuration change for each member, including the leader, that is confirmed to have a new
+// address.
+func (n *Node) addressChanges() (changes []memberChange) {
+	servers := n.configuration().Servers
+	for _, s := range servers {
+		to := string(n.locator.MovedTo(s))
+		// Raft does not allow two servers at one address, so two servers that swapped addresses would block each other.
+		// While another member still has the address, add a leading zero to the port number. Raft treats the result as
+		// a different address.
+		for slices.ContainsFunc(servers, func(o raft.Server) bool { return o.ID != s.ID && string(o.Address) == to }) {
+			host, port, _ := net.SplitHostPort(to)
+			to = net.JoinHostPort(host, "0"+port)
+		}
+		if to != "" && to != string(s.Address) {
+			changes = append(changes, memberChange{"updating member address", s.Suffrage == raft.Voter, Member{ID: string(s.ID), RaftAddress: to}})
+		}
+	}
+	return changes
+}
+
+// withoutTooOld drops each membership change that would add a server whose build does not support the cluster's log
+// version, or that cannot be asked. An alarm is raised for each server that is refused.
+func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
+	at := n.fsm.LogVersion()
+	var refused []lease.Alarm
+	for _, c := range changes {
+		if joins := !c.voter && !n.isMember(c.m.ID); joins && at > fsm.FirstVersion && n.asker != nil {
+			r := n.askServer(ctx, serverOf(c.m), 0)
+			switch {
+			case r.err != nil:
+				text := fmt.Sprintf("node %s cannot join because the leader cannot reach its Raft port at %s: %v", c.m.ID, c.m.RaftAddress, r.err)
+				refused = append(refused, lease.Alarm{Kind: FaultUnreachable, Subject: c.m.ID, Text: text})
+				continue
+			case r.LogVersion < at:
+				text := fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node",
+					c.m.ID, r.Build, r.LogVersion, at)
+				refused = append(refused, lease.Alarm{Kind: AlarmVersion, Subject: c.m.ID, Text: text})
+				continue
+			}
+		}
+		out = append(out, c)
+	}
+	if old := n.refusedJoins.Swap(&refused); len(refused) > 0 && (old == nil || !slices.Equal(*old, refused)) {
+		for _, r := range refused {
+			n.log.Warn(r.Text)
+		}
+	}
+	return out
 }
 
 // promotesInPairs reports whether this node is the only voter, and waits for two more nodes before it promotes any. With
@@ -332,22 +408,4 @@ func (n *Node) Peers() []Peer {
 		peers = append(peers, p)
 	}
 	return peers
-}
-
-// rememberAPIAddresses saves the API addresses of members and of nodes that may become members.
-func (n *Node) rememberAPIAddresses() {
-	was := *n.apiAddresses.Load()
-	now := map[string]string{}
-	for id := range n.servers() {
-		now[id] = was[id]
-	}
-	for _, m := range n.gossiped() {
-		now[m.ID] = m.APIAddress
-	}
-	n.apiAddresses.Store(&now)
-	if n.cfg.DataDir != "" && !maps.Equal(was, now) {
-		if err := storage.WriteAPIAddresses(n.cfg.DataDir, now); err != nil {
-			n.log.Warn("failed to save the members' API addresses in the data directory", "error", err)
-		}
-	}
 }

@@ -153,36 +153,6 @@ func (n *Node) versionAlarms() (out []string) {
 	return out
 }
 
-// withoutTooOld drops each membership change that would add a server whose build does not support the cluster's log
-// version, or that cannot be asked. An alarm is raised for each server that is refused.
-func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
-	at := n.fsm.LogVersion()
-	var refused []lease.Alarm
-	for _, c := range changes {
-		if joins := !c.voter && !n.isMember(c.m.ID); joins && at > fsm.FirstVersion && n.asker != nil {
-			r := n.askServer(ctx, serverOf(c.m), 0)
-			switch {
-			case r.err != nil:
-				text := fmt.Sprintf("node %s cannot join because the leader cannot reach its Raft port at %s: %v", c.m.ID, c.m.RaftAddress, r.err)
-				refused = append(refused, lease.Alarm{Kind: FaultUnreachable, Subject: c.m.ID, Text: text})
-				continue
-			case r.LogVersion < at:
-				text := fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node",
-					c.m.ID, r.Build, r.LogVersion, at)
-				refused = append(refused, lease.Alarm{Kind: AlarmVersion, Subject: c.m.ID, Text: text})
-				continue
-			}
-		}
-		out = append(out, c)
-	}
-	if old := n.refusedJoins.Swap(&refused); len(refused) > 0 && (old == nil || !slices.Equal(*old, refused)) {
-		for _, r := range refused {
-			n.log.Warn(r.Text)
-		}
-	}
-	return out
-}
-
 // failIfTooOld stops this node if a query shows that the cluster uses a log version that this build does not support.
 // The check also applies to a cluster that the node is joining. Without this check, the node would fail later, at the
 // first entry that it cannot read.
