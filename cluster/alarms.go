@@ -27,7 +27,7 @@ func (n *Node) Alarms() []string { return lease.AlarmTexts(n.Raised()) }
 // Raised returns the active alarms of this node, and those of other nodes that it knows about.
 func (n *Node) Raised() (out []lease.Alarm) {
 	if n.knowsItIsRetired() { // what it knows about the cluster is outdated
-		return slices.DeleteFunc(n.faultAlarms(), func(a lease.Alarm) bool { return a.Kind != FaultRetired })
+		return slices.DeleteFunc(n.faults.alarms(), func(a lease.Alarm) bool { return a.Kind != FaultRetired })
 	}
 	raise := func(kind string, texts ...string) {
 		for _, text := range texts {
@@ -58,7 +58,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 		raise(AlarmClock, *wrong...)
 	}
 	raise(lease.AlarmCalendar, n.calendarAhead()...)
-	return slices.Concat(out, n.faultAlarms(), n.settingsAlarms(), nameAlarms(n.gossiped()))
+	return slices.Concat(out, n.faults.alarms(), n.faults.settingsAlarms(), nameAlarms(n.gossiped()))
 }
 
 // subjectOf returns the server ID from an alarm text that begins with "node ID". The text of every alarm about a single

@@ -50,6 +50,8 @@ var faultTexts = map[string]string{
 
 // faults holds the faults of this node and the faults that the other members last reported.
 type faults struct {
+	node *Node
+
 	mu   sync.Mutex
 	own  map[string]string           // errors by kind
 	keys []string                    // the trusted_keys setting; nil until it is set
@@ -59,40 +61,44 @@ type faults struct {
 }
 
 // SetFault raises this node's alarm of the given kind, or clears it if err is nil.
-func (n *Node) SetFault(kind string, err error) {
-	n.faults.mu.Lock()
-	defer n.faults.mu.Unlock()
-	_, was := n.faults.own[kind]
-	delete(n.faults.own, kind)
+func (n *Node) SetFault(kind string, err error) { n.faults.set(kind, err) }
+
+func (f *faults) set(kind string, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, was := f.own[kind]
+	delete(f.own, kind)
 	if err != nil {
-		n.faults.own[kind] = strings.ToValidUTF8(err.Error(), "?")
+		f.own[kind] = strings.ToValidUTF8(err.Error(), "?")
 	}
 	switch {
 	case err != nil && !was:
-		n.log.Error("alarm raised on this node: "+faultTexts[kind], "kind", kind, "error", err)
+		f.node.log.Error("alarm raised on this node: "+faultTexts[kind], "kind", kind, "error", err)
 	case err == nil && was:
-		n.log.Info("alarm cleared on this node", "kind", kind)
+		f.node.log.Info("alarm cleared on this node", "kind", kind)
 	}
 }
 
 // SetTrustedKeys records the vendor keys in this node's configuration, so that a mismatch with other nodes raises an alarm.
-func (n *Node) SetTrustedKeys(keys []string) {
-	n.faults.mu.Lock()
-	defer n.faults.mu.Unlock()
-	n.faults.keys = append([]string{}, keys...)
+func (n *Node) SetTrustedKeys(keys []string) { n.faults.setTrustedKeys(keys) }
+
+func (f *faults) setTrustedKeys(keys []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.keys = append([]string{}, keys...)
 }
 
 // keysIDs returns the fingerprints of this node's configured keys, and of those among them that the cluster does not store.
-func (n *Node) keysIDs() (configured, unstored string) {
-	n.faults.mu.Lock()
-	keys := n.faults.keys
-	n.faults.mu.Unlock()
+func (f *faults) keysIDs() (configured, unstored string) {
+	f.mu.Lock()
+	keys := f.keys
+	f.mu.Unlock()
 	if keys == nil {
 		return "", ""
 	}
 	var stored []string
 	if len(keys) > 0 {
-		n.fsm.Read(func(b *lease.Ledger) { stored = b.TrustedKeys() })
+		f.node.fsm.Read(func(b *lease.Ledger) { stored = b.TrustedKeys() })
 	}
 	return keysID(keys), keysID(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(stored, strings.TrimSpace(key)) }))
 }
@@ -130,16 +136,15 @@ func (f *faults) historyRevision(id string) uint32 {
 	return f.said[id].History
 }
 
-// faultAlarms returns the faults of all members, and an alarm if they trust different keys. A difference between their
+// alarms returns the faults of all members, and an alarm if they trust different keys. A difference between their
 // configurations is harmless if the cluster stores the keys in question. Equal configurations never raise the alarm, not
 // even if a member lags behind a change of the stored keys.
-func (n *Node) faultAlarms() (out []lease.Alarm) {
-	configured, unstored := n.keysIDs()
-	f := &n.faults
+func (f *faults) alarms() (out []lease.Alarm) {
+	configured, unstored := f.keysIDs()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	said := maps.Clone(f.said)
-	said[n.id] = transport.Answer{Faults: slices.Sorted(maps.Keys(f.own)), KeysID: configured, UnstoredKeysID: unstored}
+	said[f.node.id] = transport.Answer{Faults: slices.Sorted(maps.Keys(f.own)), KeysID: configured, UnstoredKeysID: unstored}
 	configs := map[string]bool{}
 	byKeys := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(said)) {

@@ -13,10 +13,12 @@ import (
 
 // SetSharedSettings records a fingerprint of each config section that all voters should share, so that a difference
 // raises an alarm. Sections that are disabled are left out. The caller must not modify the map afterward.
-func (n *Node) SetSharedSettings(bySection map[string]string) {
-	n.faults.mu.Lock()
-	defer n.faults.mu.Unlock()
-	n.faults.settings = bySection
+func (n *Node) SetSharedSettings(bySection map[string]string) { n.faults.setSharedSettings(bySection) }
+
+func (f *faults) setSharedSettings(bySection map[string]string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.settings = bySection
 }
 
 func (f *faults) sharedSettings() map[string]string {
@@ -26,21 +28,21 @@ func (f *faults) sharedSettings() map[string]string {
 }
 
 // settingsAlarms returns an alarm if the voters differ in their shared settings. Older builds are not compared.
-func (n *Node) settingsAlarms() []lease.Alarm {
-	servers := n.configuration().Servers
+func (f *faults) settingsAlarms() []lease.Alarm {
+	servers := f.node.configuration().Servers
 	byVoter := map[string]map[string]string{}
-	n.faults.mu.Lock()
+	f.mu.Lock()
 	for _, s := range servers {
 		id := string(s.ID)
-		settings := n.faults.said[id].Settings
-		if id == n.id {
-			settings = n.faults.settings
+		settings := f.said[id].Settings
+		if id == f.node.id {
+			settings = f.settings
 		}
 		if s.Suffrage == raft.Voter && settings != nil {
 			byVoter[id] = settings
 		}
 	}
-	n.faults.mu.Unlock()
+	f.mu.Unlock()
 	differences := settingsDifferences(byVoter)
 	if len(differences) == 0 {
 		return nil

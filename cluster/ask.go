@@ -113,7 +113,7 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	a.Wall = n.clocks.Wall().UnixMilli()
 	a.Stepped = n.stepped()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
-	a.KeysID, a.UnstoredKeysID = n.keysIDs()
+	a.KeysID, a.UnstoredKeysID = n.faults.keysIDs()
 	a.Settings = n.faults.sharedSettings()
 	if store := n.History(); store != nil {
 		a.History = store.Revision()

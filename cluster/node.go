@@ -95,7 +95,6 @@ type Node struct {
 	caughtUpIndex  atomic.Uint64             // a voter that has this entry can take over; see watchSuccessors
 	restoring      atomic.Bool               // a restore is in progress
 	tryingDisk     singleflight.Group
-	faults         faults
 	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
 	diskChanged    chan struct{} // wakes publishSelf
@@ -119,6 +118,9 @@ type Node struct {
 	storedCommit uint64                       // last index that was known to be committed before the start
 	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable
 	forks        forks
+
+	// Components. doc.go lists their files.
+	faults faults
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -148,8 +150,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		membersChanged: make(chan struct{}, 1), diskChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
-	n.faults.own = map[string]string{}
-	n.faults.said = map[string]transport.Answer{}
+	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
