@@ -34,15 +34,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 			out = append(out, lease.Alarm{Kind: kind, Subject: subjectOf(text), Text: text})
 		}
 	}
-	disks := n.disks()
-	for _, s := range n.configuration().Servers {
-		if disks[string(s.ID)] != hasSpace {
-			raise(AlarmDisk, fmt.Sprintf("node %s: its disk is nearly full", s.ID))
-		}
-	}
-	if why := n.full.Load(); why != nil {
-		raise(AlarmDisk, why.Error())
-	}
+	raise(AlarmDisk, n.space.alarms()...)
 	if waiting := n.joinAlarms.Load(); waiting != nil {
 		raise(AlarmJoin, *waiting...)
 	}

@@ -101,7 +101,7 @@ func (n *Node) TryDisk(ctx context.Context) DiskTried {
 }
 
 // DiskNearlyFull reports whether the node treats the disk of its data directory as nearly full; see LowSpace.
-func (n *Node) DiskNearlyFull() bool { return fullness(n.disk.Load()) != hasSpace }
+func (n *Node) DiskNearlyFull() bool { return n.space.own() != hasSpace }
 
 // TryDir is like TryDisk, for the data directory of a node that is not running.
 func TryDir(ctx context.Context, dir string) DiskTried {

@@ -55,7 +55,7 @@ func (n *Node) publishSelf(ctx context.Context) {
 		n.rememberGossipAddresses(addresses)
 		select {
 		case <-ticker.C:
-		case <-n.diskChanged:
+		case <-n.space.changes():
 		case <-n.gossip.Changed():
 			n.wakeLeader()
 		case <-ctx.Done():

@@ -88,16 +88,12 @@ type Node struct {
 	stopping       atomic.Bool
 	joinAlarms     atomic.Pointer[[]string] // set by updateJoinAlarms
 	stability      stability
-	lowSpace       atomic.Pointer[LowSpace]
-	disk           atomic.Int32              // fullness of this node's disk
-	full           atomic.Pointer[fullError] // why new checkouts are refused; nil if they are accepted
-	transferring   atomic.Int32              // number of requested leadership transfers in progress
-	caughtUpIndex  atomic.Uint64             // a voter that has this entry can take over; see watchSuccessors
-	restoring      atomic.Bool               // a restore is in progress
+	transferring   atomic.Int32  // number of requested leadership transfers in progress
+	caughtUpIndex  atomic.Uint64 // a voter that has this entry can take over; see watchSuccessors
+	restoring      atomic.Bool   // a restore is in progress
 	tryingDisk     singleflight.Group
 	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
-	diskChanged    chan struct{} // wakes publishSelf
 	raftAddress    string
 	asker          asker // nil if the transport cannot query other members
 	dates          dates
@@ -121,6 +117,7 @@ type Node struct {
 
 	// Components. doc.go lists their files.
 	faults faults
+	space  spaceMonitor
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -147,10 +144,11 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		cfg: cfg, id: parts.ID, log: cfg.Logger.Named("cluster"), fsm: parts.FSM, clocks: parts.Clocks,
 		raftLog: storage.NewParallelLog(parts.LogStore), acks: &transport.Acks{}, gossip: parts.gossip, metrics: m,
 		history: parts.history, storedOrigin: parts.storedOrigin, closeAll: parts.Close, handOver: parts.HandOver,
-		membersChanged: make(chan struct{}, 1), diskChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
+		membersChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
 	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
+	n.space = spaceMonitor{node: n, changed: make(chan struct{}, 1)}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -197,7 +195,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	}
 	if n.cfg.DataDir != "" {
 		n.tasks.Go(func() { n.informFormerMembers(ctx) })
-		n.tasks.Go(func() { n.watchSpace(ctx) })
+		n.tasks.Go(func() { n.space.run(ctx) })
 		n.tasks.Go(func() { n.watchVersions(ctx) })
 		n.tasks.Go(func() { n.watchDates(ctx) })
 		n.tasks.Go(func() { n.keepTokensSaved(ctx) })

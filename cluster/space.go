@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -96,8 +97,26 @@ func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64,
 	return nil
 }
 
-// watchSpace monitors free disk space until ctx is done. If the disk hangs, only one helper goroutine is blocked.
-func (n *Node) watchSpace(ctx context.Context) {
+// spaceMonitor watches the free space on this node's disk, and decides when the leader must refuse new checkouts.
+type spaceMonitor struct {
+	node    *Node
+	low     atomic.Pointer[LowSpace]
+	level   atomic.Int32              // fullness of this node's disk
+	refusal atomic.Pointer[fullError] // why new checkouts are refused; nil if they are accepted; the proposer reads it
+	changed chan struct{}             // capacity 1
+}
+
+// own returns how full this node's disk is.
+func (sm *spaceMonitor) own() fullness { return fullness(sm.level.Load()) }
+
+// changes returns a channel that receives a value after the result of own has changed.
+func (sm *spaceMonitor) changes() <-chan struct{} { return sm.changed }
+
+func (sm *spaceMonitor) thresholds() LowSpace { return *sm.low.Load() }
+
+// run monitors free disk space until ctx is done. If the disk hangs, only one helper goroutine is blocked.
+func (sm *spaceMonitor) run(ctx context.Context) {
+	n := sm.node
 	type result struct {
 		free, total uint64
 		err         error
@@ -119,13 +138,13 @@ func (n *Node) watchSpace(ctx context.Context) {
 		case r := <-answers:
 			asked = false
 			if r.err == nil && r.total > 0 {
-				n.updateDiskAlarm(r.free, r.total)
+				sm.updateAlarm(r.free, r.total)
 			}
-			disks := n.disks()
-			n.full.Store(spaceRefusal(n.configuration().Servers, disks))
-			if to := n.voterWithSpace(disks); to != "" && time.Since(handed) >= spaceTransferInterval {
+			disks := sm.disks()
+			sm.refusal.Store(spaceRefusal(n.configuration().Servers, disks))
+			if to := sm.voterWithSpace(disks); to != "" && time.Since(handed) >= spaceTransferInterval {
 				handed = time.Now()
-				n.transferForSpace(ctx, to)
+				sm.transferForSpace(ctx, to)
 			}
 			select {
 			case <-ticker.C:
@@ -138,18 +157,19 @@ func (n *Node) watchSpace(ctx context.Context) {
 	}
 }
 
-// updateDiskAlarm raises or clears this node's disk alarm.
-func (n *Node) updateDiskAlarm(free, total uint64) {
+// updateAlarm raises or clears this node's disk alarm.
+func (sm *spaceMonitor) updateAlarm(free, total uint64) {
+	n := sm.node
 	share := float64(free) / float64(total)
 	n.metrics.diskFree.Set(share)
-	low := *n.lowSpace.Load()
-	was := fullness(n.disk.Load())
+	low := sm.thresholds()
+	was := sm.own()
 	is := low.classify(was, free, total)
-	n.disk.Store(int32(is))
+	sm.level.Store(int32(is))
 	if is != was {
 		// Publish the change now. A tie-breaker that takes over without knowing of it would transfer leadership back.
 		select {
-		case n.diskChanged <- struct{}{}:
+		case sm.changed <- struct{}{}:
 		default:
 		}
 	}
@@ -165,7 +185,23 @@ func (n *Node) updateDiskAlarm(free, total uint64) {
 }
 
 // SetLowSpace changes the low-space thresholds. They take effect at the next check.
-func (n *Node) SetLowSpace(l LowSpace) { n.lowSpace.Store(&l) }
+func (n *Node) SetLowSpace(l LowSpace) { n.space.setThresholds(l) }
+
+func (sm *spaceMonitor) setThresholds(l LowSpace) { sm.low.Store(&l) }
+
+// alarms returns an alarm for each member whose disk is nearly full, and another if new checkouts are refused.
+func (sm *spaceMonitor) alarms() (out []string) {
+	disks := sm.disks()
+	for _, s := range sm.node.configuration().Servers {
+		if disks[string(s.ID)] != hasSpace {
+			out = append(out, fmt.Sprintf("node %s: its disk is nearly full", s.ID))
+		}
+	}
+	if why := sm.refusal.Load(); why != nil {
+		out = append(out, why.Error())
+	}
+	return out
+}
 
 // spaceRefusal returns the reason why the leader must refuse commands that take seats, or nil. A nearly full disk can
 // still store entries, so the leader keeps serving until a voter with free space takes over. Commands are refused in
@@ -201,7 +237,8 @@ func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
 }
 
 // disks returns the disk fullness that each live member reports.
-func (n *Node) disks() map[string]fullness {
+func (sm *spaceMonitor) disks() map[string]fullness {
+	n := sm.node
 	disks := map[string]fullness{}
 	if n.gossip == nil { // without gossip, assume that all members are alive
 		for id := range n.servers() {
@@ -218,13 +255,14 @@ func (n *Node) disks() map[string]fullness {
 			disks[m.ID] = hasSpace
 		}
 	}
-	disks[n.id] = fullness(n.disk.Load())
+	disks[n.id] = sm.own()
 	return disks
 }
 
 // voterWithSpace returns the best successor that has free disk space. The result is "" unless this node is the leader
 // and its disk is nearly full.
-func (n *Node) voterWithSpace(disks map[string]fullness) string {
+func (sm *spaceMonitor) voterWithSpace(disks map[string]fullness) string {
+	n := sm.node
 	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
 	}
@@ -237,7 +275,8 @@ func (n *Node) voterWithSpace(disks map[string]fullness) string {
 }
 
 // transferForSpace transfers leadership to a voter that has free disk space.
-func (n *Node) transferForSpace(ctx context.Context, to string) {
+func (sm *spaceMonitor) transferForSpace(ctx context.Context, to string) {
+	n := sm.node
 	n.log.Warn("transferring leadership because this node's disk is nearly full", "to", to)
 	if err := n.TransferLeadership(ctx, to); err != nil && ctx.Err() == nil {
 		n.log.Warn("leadership transfer failed: this node may still be the leader with a nearly full disk", "error", err, "again_in", spaceTransferInterval)

@@ -221,7 +221,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 
 		third := leaderOf(t, nodes...)
 		eventually(t, "it hears of the others' disks", func() bool {
-			known := third.disks()
+			known := third.space.disks()
 			return known[first.ID()] != hasSpace && known[second.ID()] != hasSpace
 		})
 		disks[third.Name()].percent.Store(9)

@@ -31,7 +31,7 @@ type successor struct {
 // disk space, then one that is not a tie-breaker, and then the one with the longest log. Disk space comes first because
 // a leader with a nearly full disk would transfer leadership again.
 func (n *Node) successors() (list []successor) {
-	disks := n.disks()
+	disks := n.space.disks()
 	term := n.raft.CurrentTerm()
 	now := time.Now()
 	for _, p := range n.Peers() {
@@ -79,7 +79,7 @@ func (n *Node) watchSuccessors(ctx context.Context) {
 		}
 		// A voter with less disk space than this node would transfer leadership back.
 		list := n.successors()
-		own := fullness(n.disk.Load())
+		own := n.space.own()
 		at := slices.IndexFunc(list, func(s successor) bool { return s.ready && !s.tieBreaker && s.disk <= own })
 		if at < 0 {
 			continue

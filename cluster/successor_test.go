@@ -72,7 +72,7 @@ func TestATieBreakerLeadsOnlyWhileNoOtherVoterHasDiskSpace(t *testing.T) {
 		if second == nodes[0] {
 			t.Fatal("a leader with a full disk chose the tie-breaker")
 		}
-		eventually(t, "gossip reports the full disk", func() bool { return second.disks()[first.ID()] != hasSpace })
+		eventually(t, "gossip reports the full disk", func() bool { return second.space.disks()[first.ID()] != hasSpace })
 		disks[second.Name()].percent.Store(5)
 		if leader := leadershipSettles(t, nodes); leader != nodes[0] {
 			t.Fatalf("%s leads with a full disk", leader.Name())
