@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -79,7 +80,23 @@ func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fs
 	return v
 }
 
-func (n *Node) compareLedgers(reports []report) verdict {
+// divergence detects members whose state differs from this node's.
+type divergence struct {
+	node        *Node
+	dispute     atomic.Pointer[dispute] // nil until the first comparison
+	lastReports atomic.Pointer[[]report]
+}
+
+// reports returns the members' responses to the last comparison. The caller must not modify them.
+func (dv *divergence) reports() []report {
+	if reports := dv.lastReports.Load(); reports != nil {
+		return *reports
+	}
+	return nil
+}
+
+func (dv *divergence) compareLedgers(reports []report) verdict {
+	n := dv.node
 	return compareLedgers(n.configuration().Servers, n.id, n.fsm.Digest, reports)
 }
 
@@ -90,8 +107,8 @@ type dispute struct {
 }
 
 // disputed returns the current divergence. The result is empty if all members agree.
-func (n *Node) disputed() dispute {
-	if d := n.dispute.Load(); d != nil {
+func (dv *divergence) disputed() dispute {
+	if d := dv.dispute.Load(); d != nil {
 		return *d
 	}
 	return dispute{}
@@ -109,8 +126,9 @@ func (d dispute) alarms() (out []string) {
 
 func (n *Node) compareEvery() time.Duration { return max(compareInterval, n.cfg.HeartbeatTimeout) }
 
-// watchLedgers compares this node's state digest with those of the other members until ctx is done.
-func (n *Node) watchLedgers(ctx context.Context) {
+// run compares this node's state digest with those of the other members until ctx is done.
+func (dv *divergence) run(ctx context.Context) {
+	n := dv.node
 	differ := map[string]bool{} // divergent members exit, so remember them until they are removed
 	for quorumDisagrees := false; ; {
 		upTo := max(n.fsm.Digest(latestIndex).Index, n.ancestry().Last())
@@ -121,9 +139,9 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		}
 		e := n.current.Load()
 		reports := n.askMembers(ctx, upTo)
-		n.lastReports.Store(&reports)
+		dv.lastReports.Store(&reports)
 		n.faults.recordReports(reports)
-		v := n.compareLedgers(reports)
+		v := dv.compareLedgers(reports)
 		for _, r := range reports {
 			if r.err == nil {
 				delete(differ, r.ID)
@@ -133,7 +151,7 @@ func (n *Node) watchLedgers(ctx context.Context) {
 			differ[id] = true
 		}
 		maps.DeleteFunc(differ, func(id string, _ bool) bool { return !n.isMember(id) })
-		n.publishDispute(dispute{slices.Sorted(maps.Keys(differ)), v.undecided()})
+		dv.publishDispute(dispute{slices.Sorted(maps.Keys(differ)), v.undecided()})
 
 		// Exit only after two comparisons in a row have failed, so that the other nodes have time to see the divergence
 		// and raise an alarm.
@@ -150,19 +168,20 @@ func (n *Node) watchLedgers(ctx context.Context) {
 }
 
 // publishDispute updates the divergence alarms and metric, and logs each new alarm.
-func (n *Node) publishDispute(d dispute) {
-	known := n.disputed().alarms()
-	n.dispute.Store(&d)
-	n.metrics.differing.Set(float64(len(d.members)))
+func (dv *divergence) publishDispute(d dispute) {
+	known := dv.disputed().alarms()
+	dv.dispute.Store(&d)
+	dv.node.metrics.differing.Set(float64(len(d.members)))
 	for _, alarm := range d.alarms() {
 		if !slices.Contains(known, alarm) {
-			n.log.Error(alarm)
+			dv.node.log.Error(alarm)
 		}
 	}
 }
 
 // pollDigests repeatedly asks every other member for its digest until ctx is done.
-func (n *Node) pollDigests(ctx context.Context) <-chan report {
+func (dv *divergence) pollDigests(ctx context.Context) <-chan report {
+	n := dv.node
 	answers := make(chan report)
 	for _, s := range n.configuration().Servers {
 		if string(s.ID) == n.id || n.asker == nil {
@@ -188,15 +207,15 @@ func (n *Node) pollDigests(ctx context.Context) <-chan report {
 }
 
 // awaitMajority waits until a quorum agrees with this node's digest. It returns false if ctx is done first.
-func (n *Node) awaitMajority(ctx context.Context, answers <-chan report) bool {
+func (dv *divergence) awaitMajority(ctx context.Context, answers <-chan report) bool {
 	reports := map[string]report{}
 	late := time.After(compareInterval)
-	for n.asker != nil && !n.compareLedgers(slices.Collect(maps.Values(reports))).quorumAgrees() {
+	for dv.node.asker != nil && !dv.compareLedgers(slices.Collect(maps.Values(reports))).quorumAgrees() {
 		select {
 		case r := <-answers:
 			reports[r.ID] = r
 		case <-late:
-			n.log.Warn("elected leader but not serving yet: waiting for a quorum to confirm this node's replicated state")
+			dv.node.log.Warn("elected leader but not serving yet: waiting for a quorum to confirm this node's replicated state")
 		case <-ctx.Done():
 			return false
 		}

@@ -45,7 +45,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	if n.Rehearsal() {
 		raise(AlarmRehearsal, "this cluster is a rehearsal of a recovery and must not serve real programs; it sends no notifications and writes no automatic backups")
 	}
-	raise(AlarmLedger, n.disputed().alarms()...)
+	raise(AlarmLedger, n.divergence.disputed().alarms()...)
 	if wrong := n.dates.wrong.Load(); wrong != nil {
 		raise(AlarmClock, *wrong...)
 	}

@@ -68,9 +68,9 @@ func (n *Node) establish(ctx context.Context) *epoch {
 		// does not slow down failover. The hashes are compared once this node has applied all earlier entries.
 		asking, asked := context.WithCancel(ctx)
 		defer asked()
-		answers := n.pollDigests(asking)
+		answers := n.divergence.pollDigests(asking)
 		base, ok := n.proposeLead(ctx, e)
-		if !ok || !n.awaitMajority(ctx, answers) {
+		if !ok || !n.divergence.awaitMajority(ctx, answers) {
 			return
 		}
 		// Start the cluster clock only now, so that the wait for the first commit and for the state hashes does not

@@ -397,11 +397,9 @@ func (n *Node) Peers() []Peer {
 				p.Health = "left"
 			}
 		}
-		if reports := n.lastReports.Load(); reports != nil {
-			for _, r := range *reports {
-				if r.ID == p.ID && r.err == nil {
-					p.Build, p.LogVersion, p.Applied = r.Build, r.LogVersion, r.Index
-				}
+		for _, r := range n.divergence.reports() {
+			if r.ID == p.ID && r.err == nil {
+				p.Build, p.LogVersion, p.Applied = r.Build, r.LogVersion, r.Index
 			}
 		}
 		p.LastAPIAddress = cmp.Or(p.APIAddress, (*n.apiAddresses.Load())[p.ID])

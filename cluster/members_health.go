@@ -171,7 +171,7 @@ func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
 	}
 	h.Healthy = h.Contact && h.LastContact <= contactLimit && h.LastTerm == term && h.LastIndex+maxTrail >= last &&
 		n.acks.Stalled(raft.ServerID(p.ID), term, last) < StallLimit &&
-		(p.Health == "alive" || p.Health == "unknown") && !slices.Contains(n.disputed().members, p.ID)
+		(p.Health == "alive" || p.Health == "unknown") && !slices.Contains(n.divergence.disputed().members, p.ID)
 	return h
 }
 

@@ -98,9 +98,7 @@ type Node struct {
 	asker          asker // nil if the transport cannot query other members
 	dates          dates
 	buildReports   atomic.Pointer[[]report]          // members' supported log versions; nil unless an upgrade is in progress
-	lastReports    atomic.Pointer[[]report]          // the responses to the last comparison of the state
 	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
-	dispute        atomic.Pointer[dispute]           // nil until the first digest comparison
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
 	savedTokens    atomic.Pointer[fsm.KnownTokens]   // access tokens loaded at startup; nil once the log has caught up
 	storedVersion  uint32                            // log version recorded in the data directory; owned by watchVersions
@@ -116,8 +114,9 @@ type Node struct {
 	forks        forks
 
 	// Components. doc.go lists their files.
-	faults faults
-	space  spaceMonitor
+	faults     faults
+	space      spaceMonitor
+	divergence divergence
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -149,6 +148,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	}
 	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
 	n.space = spaceMonitor{node: n, changed: make(chan struct{}, 1)}
+	n.divergence = divergence{node: n}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -187,7 +187,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.tasks.Go(func() { n.snapshotBySize(ctx, parts.Snapshots) })
 	n.tasks.Go(func() { n.watchSuccessors(ctx) })
 	if n.asker != nil {
-		n.tasks.Go(func() { n.watchLedgers(ctx) })
+		n.tasks.Go(func() { n.divergence.run(ctx) })
 		n.tasks.Go(func() { n.watchForks(ctx) })
 	}
 	if parts.AskPeers != nil {
