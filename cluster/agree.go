@@ -131,7 +131,7 @@ func (dv *divergence) run(ctx context.Context) {
 	n := dv.node
 	differ := map[string]bool{} // divergent members exit, so remember them until they are removed
 	for quorumDisagrees := false; ; {
-		upTo := max(n.fsm.Digest(latestIndex).Index, n.ancestry().Last())
+		upTo := max(n.fsm.Digest(latestIndex).Index, n.forks.ancestry().Last())
 		select {
 		case <-time.After(n.compareEvery()):
 		case <-ctx.Done():

@@ -61,8 +61,8 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 		return report{Answer: n.Answer(transport.Question{})}
 	}
 	r := n.query(ctx, s, upTo)
-	if r.err == nil && upTo > 0 && r.Landmark.Index <= n.ancestry().Last() {
-		n.compareLogs(s.ID, r.Answer)
+	if r.err == nil && upTo > 0 && r.Landmark.Index <= n.forks.ancestry().Last() {
+		n.forks.compareLogs(s.ID, r.Answer)
 	}
 	if n.forks.of(s.ID).apart() {
 		r.apart = true
@@ -122,7 +122,7 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 		d := n.fsm.Digest(q.UpTo)
 		a.Index = d.Index
 		a.Hash = d.Hash[:]
-		a.Landmark = n.ancestry().At(q.UpTo)
+		a.Landmark = n.forks.ancestry().At(q.UpTo)
 		n.forks.describe(&a, raft.ServerID(q.From))
 	}
 	return a
@@ -145,7 +145,7 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 		a := shortAnswer(n.self(), n.isMember(q.From))
 		position := n.Position()
 		a.Position = &position
-		a.Landmark = n.ancestry().At(q.UpTo)
+		a.Landmark = n.forks.ancestry().At(q.UpTo)
 		reply(a)
 	}
 	n.exitIfOutdated(senderOf(q, byID))

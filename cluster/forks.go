@@ -23,8 +23,10 @@ import (
 
 var errForked = errors.New("the two nodes have committed different log entries")
 
-// forks records whether each other member is on the same side of all forks as this node.
+// forks records whether each other member is on the same side of all forks as this node. It implements
+// transport.Guard.
 type forks struct {
+	node *Node
 	// stored is the ancestry of the log at startup. The state machine reaches it only when there is a leader.
 	stored fsm.Ancestry
 
@@ -99,18 +101,18 @@ func ReadAncestry(logs raft.LogStore, snaps raft.SnapshotStore, applied uint64) 
 }
 
 // ancestry returns the ancestry of all entries that this node knows to be committed.
-func (n *Node) ancestry() fsm.Ancestry {
-	if applied := n.fsm.Ancestry(); applied.Last() >= n.forks.stored.Last() {
+func (f *forks) ancestry() fsm.Ancestry {
+	if applied := f.node.fsm.Ancestry(); applied.Last() >= f.stored.Last() {
 		return applied
 	}
-	return n.forks.stored
+	return f.stored
 }
 
 // compareLogs records what a member's response shows about its log. The landmark must have been requested at an index that
 // this node has. A build that sends no landmark counts as agreeing.
-func (n *Node) compareLogs(id raft.ServerID, a transport.Answer) {
-	forked := n.ancestry().Contradicts(a.Landmark)
-	n.forks.update(id, func(r *relation) {
+func (f *forks) compareLogs(id raft.ServerID, a transport.Answer) {
+	forked := f.ancestry().Contradicts(a.Landmark)
+	f.update(id, func(r *relation) {
 		r.forked = forked
 		r.conflict = cmp.Or(r.conflict, a.Conflict)
 		r.newestGrant = a.NewestGrant
@@ -118,20 +120,18 @@ func (n *Node) compareLogs(id raft.ServerID, a transport.Answer) {
 	})
 }
 
-// forkGuard implements transport.Guard for a node.
-type forkGuard struct{ *Node }
-
 // BeforeRequest compares the logs, unless the two nodes have been in contact since the last comparison. The regular
 // queries between members keep that comparison current, so an election does not wait for it.
-func (g forkGuard) BeforeRequest(ctx context.Context, to raft.Server) error {
-	r := g.forks.of(to.ID)
-	last := g.ancestry().Last()
-	if last > 0 && g.asker != nil && !r.apart() && time.Since(r.agreed) > 2*(g.compareEvery()+g.askBound()) {
-		report := g.askServer(ctx, to, last)
+func (f *forks) BeforeRequest(ctx context.Context, to raft.Server) error {
+	n := f.node
+	r := f.of(to.ID)
+	last := f.ancestry().Last()
+	if last > 0 && n.asker != nil && !r.apart() && time.Since(r.agreed) > 2*(n.compareEvery()+n.askBound()) {
+		report := n.askServer(ctx, to, last)
 		if report.err != nil {
 			return report.err
 		}
-		r = g.forks.of(to.ID)
+		r = f.of(to.ID)
 	}
 	if r.apart() {
 		return errForked
@@ -140,8 +140,8 @@ func (g forkGuard) BeforeRequest(ctx context.Context, to raft.Server) error {
 }
 
 // AfterRequest records whether the two nodes are still in contact.
-func (g forkGuard) AfterRequest(to raft.ServerID, err error) {
-	g.forks.update(to, func(r *relation) {
+func (f *forks) AfterRequest(to raft.ServerID, err error) {
+	f.update(to, func(r *relation) {
 		if err != nil {
 			r.agreed = time.Time{}
 		} else if !r.agreed.IsZero() {
@@ -152,41 +152,42 @@ func (g forkGuard) AfterRequest(to raft.ServerID, err error) {
 
 // Inspect refuses all requests from the other side of a fork. It also refuses entries that would overwrite committed
 // ones, because landmarks miss a fork if the sender is an older build, or was resumed from a memory snapshot.
-func (g forkGuard) Inspect(from raft.ServerID, request any, drain func() bool) error {
-	if g.forks.of(from).apart() {
+func (f *forks) Inspect(from raft.ServerID, request any, drain func() bool) error {
+	if f.of(from).apart() {
 		return errForked
 	}
 	req, appends := request.(*raft.AppendEntriesRequest)
-	last := g.raft.LastIndex()
-	if !appends || !slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Index <= last && !g.hasEntry(l) }) {
+	last := f.node.raft.LastIndex()
+	if !appends || !slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Index <= last && !f.hasEntry(l) }) {
 		return nil
 	}
 	if !drain() {
 		return ErrStopped
 	}
-	own := g.Position()
+	own := f.node.Position()
 	if req.Term < own.Term {
 		return nil // Raft rejects the request
 	}
-	index := g.firstOverwritten(req, own.Committed)
+	index := f.firstOverwritten(req, own.Committed)
 	if index == 0 {
 		return nil
 	}
-	g.forks.update(from, func(r *relation) { r.conflict = index })
+	f.update(from, func(r *relation) { r.conflict = index })
 	return fmt.Errorf("%w at index %d", errForked, index)
 }
 
 // hasEntry reports whether the log has an entry with the same index, term and content.
-func (n *Node) hasEntry(l *raft.Log) bool {
+func (f *forks) hasEntry(l *raft.Log) bool {
 	var own raft.Log
-	return n.raftLog.GetLog(l.Index, &own) == nil && own.Term == l.Term && own.Type == l.Type && bytes.Equal(own.Data, l.Data)
+	return f.node.raftLog.GetLog(l.Index, &own) == nil && own.Term == l.Term && own.Type == l.Type && bytes.Equal(own.Data, l.Data)
 }
 
 // firstOverwritten returns the index of the first entry in the request that contradicts this node's committed entries, or 0.
-func (n *Node) firstOverwritten(req *raft.AppendEntriesRequest, committed transport.EntryID) uint64 {
+func (f *forks) firstOverwritten(req *raft.AppendEntriesRequest, committed transport.EntryID) uint64 {
+	n := f.node
 	snapshot := newestSnapshot(n.snapshots).Index
 	for i, l := range req.Entries {
-		if n.hasEntry(l) {
+		if f.hasEntry(l) {
 			continue
 		}
 		var own raft.Log

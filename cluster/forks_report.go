@@ -13,9 +13,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// watchForks acts on the forks that this node has found. A node that is left without a leader reports what the other side
+// run acts on the forks that this node has found. A node that is left without a leader reports what the other side
 // lacks. The leader sets a fence if that includes leases.
-func (n *Node) watchForks(ctx context.Context) {
+func (f *forks) run(ctx context.Context) {
+	n := f.node
 	leaderSeen := time.Now()
 	var leftOut error
 	fenced := map[raft.ServerID]bool{}
@@ -25,14 +26,14 @@ func (n *Node) watchForks(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		apart := n.membersApart()
+		apart := f.membersApart()
 		if _, leader := n.raft.LeaderWithID(); leader != "" {
 			leaderSeen = time.Now()
 			leftOut = nil
 		} else if len(apart) == 0 {
 			leftOut = nil
 		} else if leftOut == nil && time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout {
-			leftOut = n.reportLostEntries(ctx, apart)
+			leftOut = f.reportLostEntries(ctx, apart)
 		}
 		n.SetFault(FaultOverwritten, leftOut)
 		if len(apart) == 0 {
@@ -41,16 +42,16 @@ func (n *Node) watchForks(ctx context.Context) {
 		e := n.current.Load()
 		for _, s := range apart {
 			if e != nil && !fenced[s.ID] {
-				fenced[s.ID] = n.fenceLostGrants(ctx, e, s)
+				fenced[s.ID] = f.fenceLostGrants(ctx, e, s)
 			}
 		}
 	}
 }
 
 // membersApart returns the members on the other side of a fork.
-func (n *Node) membersApart() (apart []raft.Server) {
-	for _, s := range n.configuration().Servers {
-		if n.forks.of(s.ID).apart() {
+func (f *forks) membersApart() (apart []raft.Server) {
+	for _, s := range f.node.configuration().Servers {
+		if f.of(s.ID).apart() {
 			apart = append(apart, s)
 		}
 	}
@@ -59,17 +60,17 @@ func (n *Node) membersApart() (apart []raft.Server) {
 
 // findFork returns the first index at which a member's log differs from this node's. It returns 0 if the member does not
 // respond.
-func (n *Node) findFork(ctx context.Context, s raft.Server) uint64 {
-	if r := n.forks.of(s.ID); !r.forked {
+func (f *forks) findFork(ctx context.Context, s raft.Server) uint64 {
+	if r := f.of(s.ID); !r.forked {
 		return r.conflict
 	}
-	own := n.ancestry()
+	own := f.ancestry()
 	var err error
 	first := sort.Search(int(own.Last()), func(i int) bool {
 		if err != nil {
 			return true
 		}
-		r := n.query(ctx, s, uint64(i+1))
+		r := f.node.query(ctx, s, uint64(i+1))
 		err = r.err
 		return own.Contradicts(r.Landmark)
 	})
@@ -81,9 +82,10 @@ func (n *Node) findFork(ctx context.Context, s raft.Server) uint64 {
 
 // reportLostEntries saves a readable copy of the entries that the other side lacks, and finds out whether they granted
 // leases. It returns the error for FaultOverwritten, or nil if no member responds.
-func (n *Node) reportLostEntries(ctx context.Context, apart []raft.Server) error {
+func (f *forks) reportLostEntries(ctx context.Context, apart []raft.Server) error {
+	n := f.node
 	for _, s := range apart {
-		from := n.findFork(ctx, s)
+		from := f.findFork(ctx, s)
 		if from == 0 {
 			continue
 		}
@@ -91,7 +93,7 @@ func (n *Node) reportLostEntries(ctx context.Context, apart []raft.Server) error
 		if _, err := replayStored(n.raftLog, n.snapshots, machine); err != nil {
 			n.log.Error("cannot find out which leases the other nodes have lost", "error", err)
 		}
-		machine.Read(func(b *lease.Ledger) { n.forks.setNewestGrant(b.NewestGrant()) })
+		machine.Read(func(b *lease.Ledger) { f.setNewestGrant(b.NewestGrant()) })
 		fault := fmt.Errorf("the log of %s differs from entry %d on", s.ID, from)
 		if n.cfg.DataDir == "" {
 			return fault
@@ -107,12 +109,13 @@ func (n *Node) reportLostEntries(ctx context.Context, apart []raft.Server) error
 
 // fenceLostGrants sets a fence if a member has leases that were granted on its side of the fork. It reports whether the
 // question is settled.
-func (n *Node) fenceLostGrants(ctx context.Context, e *epoch, s raft.Server) bool {
-	newest := n.forks.of(s.ID).newestGrant
+func (f *forks) fenceLostGrants(ctx context.Context, e *epoch, s raft.Server) bool {
+	n := f.node
+	newest := f.of(s.ID).newestGrant
 	if newest == 0 || n.fsm.LogVersion() < lease.LostGrantsVersion {
 		return false
 	}
-	from := n.findFork(ctx, s)
+	from := f.findFork(ctx, s)
 	if from == 0 {
 		return false
 	}

@@ -111,12 +111,12 @@ type Node struct {
 	stable       raft.StableStore
 	storedCommit uint64                       // last index that was known to be committed before the start
 	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable
-	forks        forks
 
 	// Components. doc.go lists their files.
 	faults     faults
 	space      spaceMonitor
 	divergence divergence
+	forks      forks
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -149,6 +149,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
 	n.space = spaceMonitor{node: n, changed: make(chan struct{}, 1)}
 	n.divergence = divergence{node: n}
+	n.forks = forks{node: n, stored: parts.Ancestry}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -174,13 +175,12 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.apiAddresses.Store(&apiAddresses)
 	n.snapshots = parts.Snapshots
 	n.storedCommit = parts.Applied
-	n.forks.stored = parts.Ancestry
 	gate, err := n.startRaft(parts)
 	if err != nil {
 		m.close()
 		return nil, err
 	}
-	go gate.Run(forkGuard{n}) // Raft closes the gate
+	go gate.Run(&n.forks) // Raft closes the gate
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.tasks.Go(func() { n.followLeadership(ctx) })
@@ -188,7 +188,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.tasks.Go(func() { n.watchSuccessors(ctx) })
 	if n.asker != nil {
 		n.tasks.Go(func() { n.divergence.run(ctx) })
-		n.tasks.Go(func() { n.watchForks(ctx) })
+		n.tasks.Go(func() { n.forks.run(ctx) })
 	}
 	if parts.AskPeers != nil {
 		n.tasks.Go(func() { n.watchCatchUp(ctx, parts.AskPeers) })

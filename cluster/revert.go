@@ -95,7 +95,7 @@ func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
 
 // onThisSide leaves out the peers on the other side of a fork, whose terms and entries mean nothing to this node.
 func (n *Node) onThisSide(peers []PeerPosition) []PeerPosition {
-	own := n.ancestry()
+	own := n.forks.ancestry()
 	return slices.DeleteFunc(peers, func(p PeerPosition) bool {
 		return own.Contradicts(p.Landmark) || n.forks.of(raft.ServerID(p.ID)).apart()
 	})
@@ -156,7 +156,7 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, 
 		}
 		_, leader := n.raft.LeaderWithID()
 		if leader == "" && !n.knowsItIsRetired() { // a retired node does not wait for a leader
-			peers := n.onThisSide(askPeers(ctx, n.ancestry().Last()))
+			peers := n.onThisSide(askPeers(ctx, n.forks.ancestry().Last()))
 			if err := n.require(commits.observe(peers)); err != nil {
 				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)
 			}
@@ -165,7 +165,7 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, 
 		}
 		last := entryAt(n.raftLog, n.snapshots, n.raft.LastIndex())
 		var heldBack, unreachable error
-		overdue := time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout && len(n.membersApart()) == 0 // a fork has its own alarm
+		overdue := time.Since(leaderSeen) > heldBackAfter*n.cfg.HeartbeatTimeout && len(n.forks.membersApart()) == 0 // a fork has its own alarm
 		if overdue {
 			unreachable = commits.fault(n.raftAddress)
 		}
