@@ -107,16 +107,14 @@ type Node struct {
 	newClusterID   string
 	spent          atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
-	snapshots    raft.SnapshotStore
-	stable       raft.StableStore
-	storedCommit uint64                       // last index that was known to be committed before the start
-	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable
+	snapshots raft.SnapshotStore
 
 	// Components. doc.go lists their files.
 	faults     faults
 	space      spaceMonitor
 	divergence divergence
 	forks      forks
+	reverts    revertGuard
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -150,6 +148,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.space = spaceMonitor{node: n, changed: make(chan struct{}, 1)}
 	n.divergence = divergence{node: n}
 	n.forks = forks{node: n, stored: parts.Ancestry}
+	n.reverts = revertGuard{node: n, storedCommit: parts.Applied}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -174,7 +173,6 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	}
 	n.apiAddresses.Store(&apiAddresses)
 	n.snapshots = parts.Snapshots
-	n.storedCommit = parts.Applied
 	gate, err := n.startRaft(parts)
 	if err != nil {
 		m.close()
@@ -191,7 +189,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.forks.run(ctx) })
 	}
 	if parts.AskPeers != nil {
-		n.tasks.Go(func() { n.watchCatchUp(ctx, parts.AskPeers) })
+		n.tasks.Go(func() { n.reverts.run(ctx, parts.AskPeers) })
 	}
 	if n.cfg.DataDir != "" {
 		n.tasks.Go(func() { n.informFormerMembers(ctx) })
@@ -236,10 +234,10 @@ func (n *Node) startRaft(parts Parts) (_ *transport.Gate, err error) {
 			return nil, fmt.Errorf("raft: %w", err)
 		}
 	}
-	if err := n.heedPeers(parts.StableStore, parts.Peers); err != nil {
+	if err := n.reverts.heedPeers(parts.StableStore, parts.Peers); err != nil {
 		return nil, err
 	}
-	gate, trans := transport.NewGate(trans, n.electable)
+	gate, trans := transport.NewGate(trans, n.reverts.electable)
 	if n.raft, err = raft.NewRaft(rc, durableFSM{n.fsm, n}, n.raftLog, parts.StableStore, parts.Snapshots, trans); err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -57,9 +58,20 @@ func askPositions(ctx context.Context, ask asker, self string, members []raft.Se
 	return slices.DeleteFunc(positions, func(p PeerPosition) bool { return p.ID == "" })
 }
 
+// revertGuard keeps this node from voting for a candidate that lacks an entry which a peer reported as committed.
+type revertGuard struct {
+	node         *Node
+	stable       raft.StableStore             // set by heedPeers
+	storedCommit uint64                       // last index that was known to be committed before the start
+	required     atomic.Pointer[PeerPosition] // the newest committed entry that a peer reported; see electable
+}
+
 // Position returns this node's current term and the last entry that it knows to be committed.
-func (n *Node) Position() transport.Position {
-	committed := max(n.raftLog.CapCommit(n.raft.CommitIndex()), n.storedCommit)
+func (n *Node) Position() transport.Position { return n.reverts.position() }
+
+func (rg *revertGuard) position() transport.Position {
+	n := rg.node
+	committed := max(n.raftLog.CapCommit(n.raft.CommitIndex()), rg.storedCommit)
 	return transport.Position{Committed: entryAt(n.raftLog, n.snapshots, committed), Term: n.raft.CurrentTerm()}
 }
 
@@ -80,10 +92,10 @@ func entryAt(logs raft.LogStore, snaps raft.SnapshotStore, index uint64) transpo
 }
 
 // heedPeers applies the positions that the peers reported at startup. It must be called before Raft starts.
-func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
-	n.stable = stable
-	peers = n.onThisSide(peers)
-	if err := errors.Join(n.loadRequired(), n.require(peers)); err != nil {
+func (rg *revertGuard) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
+	rg.stable = stable
+	peers = rg.onThisSide(peers)
+	if err := errors.Join(rg.loadRequired(), rg.require(peers)); err != nil {
 		return fmt.Errorf("cannot keep track of the committed entries that this node lacks: %w", err)
 	}
 	var term uint64
@@ -94,18 +106,18 @@ func (n *Node) heedPeers(stable raft.StableStore, peers []PeerPosition) error {
 }
 
 // onThisSide leaves out the peers on the other side of a fork, whose terms and entries mean nothing to this node.
-func (n *Node) onThisSide(peers []PeerPosition) []PeerPosition {
-	own := n.forks.ancestry()
+func (rg *revertGuard) onThisSide(peers []PeerPosition) []PeerPosition {
+	own := rg.node.forks.ancestry()
 	return slices.DeleteFunc(peers, func(p PeerPosition) bool {
-		return own.Contradicts(p.Landmark) || n.forks.of(raft.ServerID(p.ID)).apart()
+		return own.Contradicts(p.Landmark) || rg.node.forks.of(raft.ServerID(p.ID)).apart()
 	})
 }
 
-// keyRequired is the key under which the stable store keeps Node.required.
+// keyRequired is the key under which the stable store keeps revertGuard.required.
 var keyRequired = []byte("RequiredEntry")
 
-func (n *Node) loadRequired() error {
-	text, err := n.stable.Get(keyRequired)
+func (rg *revertGuard) loadRequired() error {
+	text, err := rg.stable.Get(keyRequired)
 	if err != nil && err.Error() != "not found" { // Raft also recognizes a missing key by this text
 		return err
 	}
@@ -113,37 +125,38 @@ func (n *Node) loadRequired() error {
 		return nil
 	}
 	p := &PeerPosition{}
-	n.required.Store(p)
+	rg.required.Store(p)
 	return json.Unmarshal(text, p)
 }
 
 // require makes the newest committed entry among the positions a condition for this node's vote. The condition is stored,
 // so that a restart does not give up the entry.
-func (n *Node) require(peers []PeerPosition) error {
-	before := n.required.Load()
+func (rg *revertGuard) require(peers []PeerPosition) error {
+	before := rg.required.Load()
 	for _, p := range peers {
-		if old := n.required.Load(); old == nil || old.Committed.Before(p.Committed) {
-			n.required.Store(&p)
+		if old := rg.required.Load(); old == nil || old.Committed.Before(p.Committed) {
+			rg.required.Store(&p)
 		}
 	}
-	p := n.required.Load()
+	p := rg.required.Load()
 	if p == before {
 		return nil
 	}
 	text, _ := json.Marshal(p) // cannot fail for plain data
-	return n.stable.Set(keyRequired, text)
+	return rg.stable.Set(keyRequired, text)
 }
 
 // electable reports whether a log that ends with the given entry has everything that the peers reported as committed.
 // Unless a node was reverted, a candidate that fails this test could not have won anyway.
-func (n *Node) electable(last transport.EntryID) bool {
-	p := n.required.Load()
+func (rg *revertGuard) electable(last transport.EntryID) bool {
+	p := rg.required.Load()
 	return p == nil || !last.Before(p.Committed)
 }
 
-// watchCatchUp runs until this node has a leader and the required entry. While there is no leader, it asks the peers
+// run runs until this node has a leader and the required entry. While there is no leader, it asks the peers
 // again, because the one with the newest entries may start a little later. It raises an alarm if the wait is long.
-func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, uint64) []PeerPosition) {
+func (rg *revertGuard) run(ctx context.Context, askPeers func(context.Context, uint64) []PeerPosition) {
+	n := rg.node
 	leaderSeen := time.Now()
 	var commits commitWatch
 	for {
@@ -156,8 +169,8 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, 
 		}
 		_, leader := n.raft.LeaderWithID()
 		if leader == "" && !n.knowsItIsRetired() { // a retired node does not wait for a leader
-			peers := n.onThisSide(askPeers(ctx, n.forks.ancestry().Last()))
-			if err := n.require(commits.observe(peers)); err != nil {
+			peers := rg.onThisSide(askPeers(ctx, n.forks.ancestry().Last()))
+			if err := rg.require(commits.observe(peers)); err != nil {
 				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)
 			}
 		} else {
@@ -170,13 +183,13 @@ func (n *Node) watchCatchUp(ctx context.Context, askPeers func(context.Context, 
 			unreachable = commits.fault(n.raftAddress)
 		}
 		n.SetFault(FaultUnreachable, unreachable)
-		if n.electable(last) {
+		if rg.electable(last) {
 			if leader != "" {
 				n.SetFault(FaultHeldBack, nil)
 				return
 			}
 		} else if overdue && unreachable == nil {
-			p := n.required.Load()
+			p := rg.required.Load()
 			heldBack = fmt.Errorf("%s has committed entry %d of term %d, but this node's log ends with entry %d of term %d; start that node, or see docs/operate/disaster-recovery.md#reverted-vm-snapshots",
 				p.ID, p.Committed.Index, p.Committed.Term, last.Index, last.Term)
 		}
