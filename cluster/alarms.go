@@ -38,7 +38,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	if waiting := n.joinAlarms.Load(); waiting != nil {
 		raise(AlarmJoin, *waiting...)
 	}
-	raise(AlarmVersion, n.versionAlarms()...)
+	raise(AlarmVersion, n.upgrades.alarms()...)
 	if refused := n.refusedJoins.Load(); refused != nil {
 		out = append(out, *refused...)
 	}

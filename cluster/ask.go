@@ -140,7 +140,7 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 	}
 	if byID {
 		reply(n.Answer(q))
-		n.failIfTooOld(q)
+		n.upgrades.failIfTooOld(q)
 	} else {
 		a := shortAnswer(n.self(), n.isMember(q.From))
 		position := n.Position()

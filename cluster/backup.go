@@ -121,7 +121,7 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 		file.Close()
 		os.Remove(file.Name())
 	}()
-	n.raiseVersionNow(ctx, e) // the backup may require a higher log version
+	n.upgrades.raiseVersionNow(ctx, e) // the backup may require a higher log version
 	b, err := n.checkBackup(file, o)
 	if err != nil {
 		return Restored{}, err
@@ -189,7 +189,7 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	if b.LogVersion > n.fsm.LogVersion() {
-		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.versionError("the backup", b.LogVersion))
+		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.upgrades.versionError("the backup", b.LogVersion))
 	}
 	return b, nil
 }
@@ -263,7 +263,7 @@ func (n *Node) checkClusterOfBackup(id string, o RestoreOptions) error {
 	case o.Rehearsal && licensed:
 		return errors.New("this cluster has licenses of its own; a rehearsal needs a new, empty test cluster")
 	case o.Rehearsal && n.fsm.LogVersion() < fsm.RehearsalVersion:
-		return n.versionError("a rehearsal", fsm.RehearsalVersion)
+		return n.upgrades.versionError("a rehearsal", fsm.RehearsalVersion)
 	case o.Rehearsal, id == own:
 	case n.Rehearsal():
 		return errors.New("this cluster is a rehearsal; add --rehearsal, or restore the backup into a new cluster")

@@ -176,8 +176,8 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.tasks.Go(func() { n.expire(ctx, e) })
 	e.tasks.Go(func() { n.manageMembers(ctx, e) })
 	if n.fsm.Status().ClusterID == n.newClusterID { // a new cluster uses the latest log version from its first request
-		n.raiseVersionNow(ctx, e)
-		n.makeClusterKey(ctx, e)
+		n.upgrades.raiseVersionNow(ctx, e)
+		n.upgrades.makeClusterKey(ctx, e)
 	}
 	n.current.Store(e)
 	if ctx.Err() != nil { // revoke may have run before the store above

@@ -97,11 +97,9 @@ type Node struct {
 	raftAddress    string
 	asker          asker // nil if the transport cannot query other members
 	dates          dates
-	buildReports   atomic.Pointer[[]report]          // members' supported log versions; nil unless an upgrade is in progress
 	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
 	savedTokens    atomic.Pointer[fsm.KnownTokens]   // access tokens loaded at startup; nil once the log has caught up
-	storedVersion  uint32                            // log version recorded in the data directory; owned by watchVersions
 	founders       string                            // digest of the bootstrap configuration; owned by publishSelf
 	foundersWarned string                            // last bootstrap warning; owned by publishSelf
 	newClusterID   string
@@ -115,6 +113,7 @@ type Node struct {
 	divergence divergence
 	forks      forks
 	reverts    revertGuard
+	upgrades   upgrades
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -149,6 +148,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.divergence = divergence{node: n}
 	n.forks = forks{node: n, stored: parts.Ancestry}
 	n.reverts = revertGuard{node: n, storedCommit: parts.Applied}
+	n.upgrades = upgrades{node: n, storedVersion: max(parts.storedVersion, fsm.FirstVersion)}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -160,7 +160,6 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.configured.keys = cfg.GossipKeys
 	n.recorder = parts.recorder
 	n.raftPort, _ = parts.Transport.(raft.WithClose)
-	n.storedVersion = max(parts.storedVersion, fsm.FirstVersion)
 	n.SetLowSpace(cfg.LowSpace)
 	if n.history != nil {
 		n.history.node.Store(n)
@@ -194,7 +193,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	if n.cfg.DataDir != "" {
 		n.tasks.Go(func() { n.informFormerMembers(ctx) })
 		n.tasks.Go(func() { n.space.run(ctx) })
-		n.tasks.Go(func() { n.watchVersions(ctx) })
+		n.tasks.Go(func() { n.upgrades.run(ctx) })
 		n.tasks.Go(func() { n.watchDates(ctx) })
 		n.tasks.Go(func() { n.keepTokensSaved(ctx) })
 	}

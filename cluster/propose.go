@@ -22,7 +22,7 @@ func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied,
 	case n.stopping.Load():
 		err = ErrStopped
 	case e == nil:
-		err = cmp.Or(n.checkLeaderUnderstands(cmd), errEpochOver)
+		err = cmp.Or(n.upgrades.checkLeaderUnderstands(cmd), errEpochOver)
 	default:
 		applied, err = e.proposer.submit(ctx, cmd)
 	}
@@ -72,7 +72,7 @@ func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answe
 // the error names the new leader or the members that need an upgrade.
 func (n *Node) failedProposals(err error, count int) error {
 	if v, ok := errors.AsType[*VersionError](err); ok {
-		err = n.versionError(v.What, v.Needs)
+		err = n.upgrades.versionError(v.What, v.Needs)
 	} else if errors.Is(err, errEpochOver) {
 		err = n.notLeader()
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
@@ -41,30 +42,38 @@ func (e *VersionError) Error() string {
 	return text + "upgrade " + strings.Join(e.Behind, ", and ")
 }
 
-// watchVersions raises the log version once every member supports a higher one, and records the version in the data
+// upgrades tracks which log versions the members support, and raises the cluster's version.
+type upgrades struct {
+	node          *Node
+	buildReports  atomic.Pointer[[]report] // members' supported log versions; nil unless an upgrade is in progress
+	storedVersion uint32                   // log version recorded in the data directory; only run uses it
+}
+
+// run raises the log version once every member supports a higher one, and records the version in the data
 // directory. Every node runs this loop, so that any node can report which members need an upgrade.
-func (n *Node) watchVersions(ctx context.Context) {
+func (u *upgrades) run(ctx context.Context) {
+	n := u.node
 	ticker := time.NewTicker(versionInterval)
 	defer ticker.Stop()
 	for {
 		at := n.fsm.LogVersion()
-		n.saveVersion(at)
+		u.saveVersion(at)
 		if at >= n.fsm.Understands() || n.asker == nil {
-			n.buildReports.Store(nil)
+			u.buildReports.Store(nil)
 		} else {
 			reports := n.askMembers(ctx, 0)
-			n.buildReports.Store(&reports)
+			u.buildReports.Store(&reports)
 			if e := n.current.Load(); e != nil {
-				n.raiseVersion(ctx, e, at, reports)
+				u.raiseVersion(ctx, e, at, reports)
 			}
 		}
 		if e := n.current.Load(); e != nil {
-			n.makeClusterKey(ctx, e)
+			u.makeClusterKey(ctx, e)
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			n.saveVersion(n.fsm.LogVersion())
+			u.saveVersion(n.fsm.LogVersion())
 			return
 		}
 	}
@@ -73,7 +82,8 @@ func (n *Node) watchVersions(ctx context.Context) {
 // raiseVersion raises the cluster's log version to the highest version that every member supports. If a member with an
 // older build joins or restarts at the same moment, that member exits when it reaches the entry that raises the
 // version.
-func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []report) {
+func (u *upgrades) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []report) {
+	n := u.node
 	raise := fsm.RaiseVersion{Version: n.fsm.Understands()}
 	for _, r := range reports {
 		if r.err != nil {
@@ -95,8 +105,8 @@ func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []
 }
 
 // membersBehind describes each member that is not known to support the needed log version.
-func (n *Node) membersBehind(need uint32) (out []string) {
-	reports := n.buildReports.Load()
+func (u *upgrades) membersBehind(need uint32) (out []string) {
+	reports := u.buildReports.Load()
 	if reports == nil {
 		return nil
 	}
@@ -111,13 +121,13 @@ func (n *Node) membersBehind(need uint32) (out []string) {
 	return out
 }
 
-func (n *Node) versionError(what string, needs uint32) *VersionError {
-	return &VersionError{What: what, Needs: needs, Cluster: n.fsm.LogVersion(), Behind: n.membersBehind(needs)}
+func (u *upgrades) versionError(what string, needs uint32) *VersionError {
+	return &VersionError{What: what, Needs: needs, Cluster: u.node.fsm.LogVersion(), Behind: u.membersBehind(needs)}
 }
 
 // CheckVersion returns a *VersionError if the cluster has not reached the log version that an operation needs.
 func (n *Node) CheckVersion(what string, needs uint32) error {
-	if e := n.versionError(what, needs); e.Cluster < needs {
+	if e := n.upgrades.versionError(what, needs); e.Cluster < needs {
 		return e
 	}
 	return nil
@@ -128,26 +138,26 @@ func (n *Node) Understands() uint32 { return n.fsm.Understands() }
 
 // checkLeaderUnderstands returns a *VersionError for a command that this node supports but the leader does not.
 // Redirecting the client would not help, because the older leader could only report an unknown request.
-func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
-	reports := n.buildReports.Load()
+func (u *upgrades) checkLeaderUnderstands(cmd lease.Command) error {
+	reports := u.buildReports.Load()
 	if reports == nil {
 		return nil // no upgrade is in progress
 	}
 	e, err := fsm.EncodeCommand(fsm.WithoutVerifiedAccept(cmd))
-	if err != nil || e.Needs() <= n.fsm.LogVersion() {
+	if err != nil || e.Needs() <= u.node.fsm.LogVersion() {
 		return nil
 	}
-	leader, _ := n.Leader()
+	leader, _ := u.node.Leader()
 	if slices.ContainsFunc(*reports, func(r report) bool { return r.ID == leader.Node && r.err == nil && r.LogVersion < e.Needs() }) {
-		return n.versionError("this operation", e.Needs())
+		return u.versionError("this operation", e.Needs())
 	}
 	return nil
 }
 
-// versionAlarms returns an alarm for each node that blocks an upgrade.
-func (n *Node) versionAlarms() (out []string) {
-	at := n.fsm.LogVersion()
-	for _, b := range n.membersBehind(n.fsm.Understands()) {
+// alarms returns an alarm for each node that blocks an upgrade.
+func (u *upgrades) alarms() (out []string) {
+	at := u.node.fsm.LogVersion()
+	for _, b := range u.membersBehind(u.node.fsm.Understands()) {
 		out = append(out, fmt.Sprintf("the cluster stays at log version %d until all members are upgraded; waiting for %s", at, b))
 	}
 	return out
@@ -156,7 +166,8 @@ func (n *Node) versionAlarms() (out []string) {
 // failIfTooOld stops this node if a query shows that the cluster uses a log version that this build does not support.
 // The check also applies to a cluster that the node is joining. Without this check, the node would fail later, at the
 // first entry that it cannot read.
-func (n *Node) failIfTooOld(q transport.Question) {
+func (u *upgrades) failIfTooOld(q transport.Question) {
+	n := u.node
 	own := n.fsm.Status().ClusterID
 	if q.LogVersion > n.fsm.Understands() && (own == "" || own == q.ClusterID) {
 		n.fail((&fsm.NewerError{What: "the cluster", Needs: q.LogVersion, Understands: n.fsm.Understands()}).Error())
@@ -165,28 +176,31 @@ func (n *Node) failIfTooOld(q transport.Question) {
 
 // saveVersion updates the log version metric. If the log version has increased, saveVersion also writes it to the data
 // directory, so that an older build refuses to start with this data.
-func (n *Node) saveVersion(at uint32) {
+func (u *upgrades) saveVersion(at uint32) {
+	n := u.node
 	n.metrics.logVersion.Set(float64(at))
-	if n.cfg.DataDir == "" || at <= n.storedVersion {
+	if n.cfg.DataDir == "" || at <= u.storedVersion {
 		return
 	}
 	if err := storage.WriteVersion(n.cfg.DataDir, at); err != nil {
 		n.log.Warn("failed to save the log version in the data directory", "error", err)
 		return
 	}
-	n.storedVersion = at
+	u.storedVersion = at
 }
 
 // raiseVersionNow raises the log version immediately if all members support a higher one.
-func (n *Node) raiseVersionNow(ctx context.Context, e *epoch) {
+func (u *upgrades) raiseVersionNow(ctx context.Context, e *epoch) {
+	n := u.node
 	if at := n.fsm.LogVersion(); at < n.fsm.Understands() && n.asker != nil {
-		n.raiseVersion(ctx, e, at, n.askMembers(ctx, 0))
+		u.raiseVersion(ctx, e, at, n.askMembers(ctx, 0))
 	}
 }
 
 // makeClusterKey generates the cluster key as soon as the log version supports it. If the key were generated on first
 // use, earlier backups would not contain it.
-func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
+func (u *upgrades) makeClusterKey(ctx context.Context, e *epoch) {
+	n := u.node
 	if n.asker == nil || !n.fsm.NeedsClusterKey() { // skipped if the transport cannot query members, so that simulations stay deterministic
 		return
 	}

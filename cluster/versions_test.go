@@ -79,8 +79,8 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 		eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "is unreachable") })
 		for range 2 { // a round that would raise it has ended
 			for _, n := range []*Node{a, b} {
-				last := n.buildReports.Load()
-				eventually(t, "another round of questions", func() bool { return n.buildReports.Load() != last })
+				last := n.upgrades.buildReports.Load()
+				eventually(t, "another round of questions", func() bool { return n.upgrades.buildReports.Load() != last })
 			}
 		}
 		if !atVersion(1, a, b)() {
@@ -92,7 +92,7 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 
 		c = start(t, config("c", 2, gossipAddr(a)))
 		eventually(t, "the version to rise on all", atVersion(2, a, b, c))
-		eventually(t, "no alarm to be left", func() bool { return len(a.versionAlarms())+len(b.versionAlarms()) == 0 })
+		eventually(t, "no alarm to be left", func() bool { return len(a.upgrades.alarms())+len(b.upgrades.alarms()) == 0 })
 		mark := filepath.Join(dir, "c", "log-version")
 		eventually(t, "the mark", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
 		stop(t, c)
