@@ -46,10 +46,8 @@ func (n *Node) Raised() (out []lease.Alarm) {
 		raise(AlarmRehearsal, "this cluster is a rehearsal of a recovery and must not serve real programs; it sends no notifications and writes no automatic backups")
 	}
 	raise(AlarmLedger, n.divergence.disputed().alarms()...)
-	if wrong := n.dates.wrong.Load(); wrong != nil {
-		raise(AlarmClock, *wrong...)
-	}
-	raise(lease.AlarmCalendar, n.calendarAhead()...)
+	raise(AlarmClock, n.dates.wrongClocks()...)
+	raise(lease.AlarmCalendar, n.dates.calendarAhead()...)
 	return slices.Concat(out, n.faults.alarms(), n.faults.settingsAlarms(), nameAlarms(n.gossiped()))
 }
 

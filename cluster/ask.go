@@ -111,7 +111,7 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	a.LogVersion = n.fsm.Understands()
 	a.Build = n.cfg.Version
 	a.Wall = n.clocks.Wall().UnixMilli()
-	a.Stepped = n.stepped()
+	a.Stepped = n.dates.stepped()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
 	a.KeysID, a.UnstoredKeysID = n.faults.keysIDs()
 	a.Settings = n.faults.sharedSettings()

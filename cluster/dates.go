@@ -27,8 +27,9 @@ const (
 	dateTolerance = time.Minute
 )
 
-// dates holds the result of the leader's last clock comparison.
+// dates compares the voters' clocks on the leader, and holds the result of the last comparison.
 type dates struct {
+	node  *Node
 	off   atomic.Int64             // nanoseconds to add to this node's wall clock
 	wrong atomic.Pointer[[]string] // alarms about wrong clocks
 	// origin is when the monotonic clock read zero, according to the last wall-clock time that agreed with the calendar.
@@ -37,37 +38,48 @@ type dates struct {
 
 // Date returns the wall-clock time to put in proposals. On the leader, the result is the local clock, adjusted to match
 // the median of the voters' clocks.
-func (n *Node) Date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
+func (n *Node) Date() time.Time { return n.dates.now() }
+
+func (d *dates) now() time.Time { return d.node.clocks.Wall().Add(time.Duration(d.off.Load())) }
 
 // clockOrigin returns when the monotonic clock read zero, according to the wall clock. The result changes only when the
 // wall clock is set.
-func (n *Node) clockOrigin() time.Time {
-	return n.clocks.Wall().Round(0).Add(-n.clocks.Mono() - suspended())
+func (d *dates) clockOrigin() time.Time {
+	return d.node.clocks.Wall().Round(0).Add(-d.node.clocks.Mono() - suspended())
 }
 
 // stepped implements transport.Answer.Stepped.
-func (n *Node) stepped() *int64 {
-	origin := n.dates.origin.Load()
+func (d *dates) stepped() *int64 {
+	origin := d.origin.Load()
 	if origin == nil {
 		return nil
 	}
-	return new(n.clockOrigin().UnixMilli() - origin.UnixMilli())
+	return new(d.clockOrigin().UnixMilli() - origin.UnixMilli())
+}
+
+// wrongClocks returns the alarms of the last comparison.
+func (d *dates) wrongClocks() []string {
+	if wrong := d.wrong.Load(); wrong != nil {
+		return *wrong
+	}
+	return nil
 }
 
 // calendarAhead returns an alarm if the license calendar is ahead of the clocks.
-func (n *Node) calendarAhead() []string {
-	_, calendar := n.fsm.Access()
-	if n.dates.wrong.Load() == nil || calendar.Time().Sub(n.Date()) <= lease.CalendarSlack {
+func (d *dates) calendarAhead() []string {
+	_, calendar := d.node.fsm.Access()
+	if d.wrong.Load() == nil || calendar.Time().Sub(d.now()) <= lease.CalendarSlack {
 		return nil
 	}
 	return []string{fmt.Sprintf("the cluster's date (%s) is ahead of the nodes' clocks; if the clocks are right, run seatkeeper operator confirm-date",
 		calendar.Time().Format("2006-01-02 15:04 UTC"))}
 }
 
-// watchDates compares the voters' clocks while this node is the leader. The state machine does not immediately accept a
+// run compares the voters' clocks while this node is the leader. The state machine does not immediately accept a
 // large jump in the date, such as after all nodes were off for a weekend. If a quorum of clocks agrees on the new date,
-// watchDates confirms the jump, unless the monotonic clocks contradict it.
-func (n *Node) watchDates(ctx context.Context) {
+// run confirms the jump, unless the monotonic clocks contradict it.
+func (d *dates) run(ctx context.Context) {
+	n := d.node
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	var compared *epoch
@@ -81,13 +93,13 @@ func (n *Node) watchDates(ctx context.Context) {
 		var h lease.Header
 		n.fsm.Read(func(b *lease.Ledger) { h = b.Header })
 		if h.Calendar.Time().Sub(n.clocks.Wall()).Abs() <= lease.CalendarSlack {
-			n.dates.origin.Store(new(n.clockOrigin()))
+			d.origin.Store(new(d.clockOrigin()))
 		}
 		e := n.current.Load()
 		now := n.clocks.Mono()
 		if e == nil || n.asker == nil {
-			n.dates.off.Store(0)
-			n.dates.wrong.Store(nil)
+			d.off.Store(0)
+			d.wrong.Store(nil)
 			continue
 		}
 		held := h.HeldSince != 0 && h.Disputed == 0
@@ -96,10 +108,10 @@ func (n *Node) watchDates(ctx context.Context) {
 		}
 		compared = e
 		next = now + dateInterval
-		c := compareClocks(n.askClocks(ctx))
-		n.dates.off.Store(int64(c.middle))
-		n.dates.wrong.Store(&c.wrong)
-		if cmd := c.verdict(lease.DateOf(n.Date()), h.LogVersion); held && cmd != nil {
+		c := compareClocks(d.askClocks(ctx))
+		d.off.Store(int64(c.middle))
+		d.wrong.Store(&c.wrong)
+		if cmd := c.verdict(lease.DateOf(d.now()), h.LogVersion); held && cmd != nil {
 			if err := e.proposer.submitOwn(ctx, []lease.Command{cmd}); err != nil {
 				n.log.Warn("failed to commit the result of comparing the nodes' clocks; will retry", "error", err)
 			}
@@ -128,7 +140,8 @@ type ahead struct {
 	witness bool
 }
 
-func (n *Node) askClocks(ctx context.Context) []ahead {
+func (d *dates) askClocks(ctx context.Context) []ahead {
+	n := d.node
 	var list []ahead
 	for _, s := range n.configuration().Servers {
 		if s.Suffrage != raft.Voter {

@@ -138,7 +138,7 @@ func startClocked(t *testing.T) *clockedCluster {
 	}
 	c.waitFor("the first date", 0, "")
 	eventually(t, "all nodes to have seen the date", func() bool {
-		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.stepped() == nil })
+		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.dates.stepped() == nil })
 	})
 	return c
 }

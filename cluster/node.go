@@ -95,8 +95,7 @@ type Node struct {
 	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
 	raftAddress    string
-	asker          asker // nil if the transport cannot query other members
-	dates          dates
+	asker          asker                             // nil if the transport cannot query other members
 	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
 	savedTokens    atomic.Pointer[fsm.KnownTokens]   // access tokens loaded at startup; nil once the log has caught up
@@ -114,6 +113,7 @@ type Node struct {
 	forks      forks
 	reverts    revertGuard
 	upgrades   upgrades
+	dates      dates
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -149,6 +149,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.forks = forks{node: n, stored: parts.Ancestry}
 	n.reverts = revertGuard{node: n, storedCommit: parts.Applied}
 	n.upgrades = upgrades{node: n, storedVersion: max(parts.storedVersion, fsm.FirstVersion)}
+	n.dates = dates{node: n}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -194,7 +195,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.informFormerMembers(ctx) })
 		n.tasks.Go(func() { n.space.run(ctx) })
 		n.tasks.Go(func() { n.upgrades.run(ctx) })
-		n.tasks.Go(func() { n.watchDates(ctx) })
+		n.tasks.Go(func() { n.dates.run(ctx) })
 		n.tasks.Go(func() { n.keepTokensSaved(ctx) })
 	}
 	if n.history != nil && n.locator != nil {
