@@ -17,8 +17,8 @@ import (
 // spaceHysteresis, so that giving up space also clears the disk alarm.
 const historyMargin = 1.3
 
-// historyLink connects the usage history to its node. The store is opened first, because the node's state machine
-// writes to it.
+// historyLink connects the usage history to its node, and fetches missing parts from the other members. The store is
+// opened before the node exists, because the node's state machine writes to it.
 type historyLink struct {
 	store *history.Store
 	node  atomic.Pointer[Node]
@@ -26,7 +26,7 @@ type historyLink struct {
 	inventories atomic.Pointer[map[string]history.Inventory]
 	fetching    atomic.Int64 // how many parts remain to be fetched from the current peer
 	// lackingSince is since when imported records have been lacking while nothing was fetched, or zero. Only
-	// keepHistoryComplete uses it.
+	// run uses it.
 	lackingSince time.Time
 }
 
@@ -56,17 +56,17 @@ func (h *historyLink) headroom() int64 {
 	return int64(free) - int64(historyMargin*min(float64(low.MiB)*(1<<20), float64(low.Percent)/100*float64(total)))
 }
 
-// updateHistoryAlarms raises or clears the alarms about this node's history, and updates its metrics.
-func (n *Node) updateHistoryAlarms() {
-	st := n.history.store.Status()
-	n.SetFault(FaultHistory, cmp.Or(st.WriteError, st.MaintenanceError, st.Damage, n.lostImports()))
+// updateAlarms raises or clears the alarms about this node's history, and updates its metrics.
+func (h *historyLink) updateAlarms() {
+	n := h.node.Load()
+	st := h.store.Status()
+	n.SetFault(FaultHistory, cmp.Or(st.WriteError, st.MaintenanceError, st.Damage, h.lostImports()))
 	n.SetFault(FaultHistorySpace, st.Squeezed)
 	n.metrics.historyBytes.Set(float64(st.Bytes))
 }
 
 // lostImports returns an error if this node lacks records of imported debug logs, and has had time to fetch them.
-func (n *Node) lostImports() error {
-	h := n.history
+func (h *historyLink) lostImports() error {
 	var lost error
 	if h.fetching.Load() == 0 {
 		lost = h.store.LostLogs()
@@ -77,7 +77,7 @@ func (n *Node) lostImports() error {
 	case h.lackingSince.IsZero():
 		h.lackingSince = time.Now()
 	}
-	if len(n.configuration().Servers) > 1 && time.Since(h.lackingSince) < 2*historyRetry {
+	if len(h.node.Load().configuration().Servers) > 1 && time.Since(h.lackingSince) < 2*historyRetry {
 		return nil
 	}
 	return lost
@@ -87,13 +87,14 @@ func (n *Node) lostImports() error {
 const recordImportsEvery = time.Hour
 
 // recordImports tells the ledger about the imported periods, if this node is the leader. It returns when to do that again.
-func (n *Node) recordImports(ctx context.Context) (next time.Time) {
+func (h *historyLink) recordImports(ctx context.Context) (next time.Time) {
+	n := h.node.Load()
 	if !n.Leading() || n.fsm.LogVersion() < fsm.LogImportsVersion {
 		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyRetry)
 	defer cancel()
-	err := n.history.store.RecordLogs(ctx, "", func(cmd lease.Command) error {
+	err := h.store.RecordLogs(ctx, "", func(cmd lease.Command) error {
 		_, err := n.Propose(ctx, cmd)
 		return err
 	})

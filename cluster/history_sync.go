@@ -48,8 +48,9 @@ type historyPeer struct {
 	in   *history.FrameReader
 }
 
-// withHistoryPeer connects to a member for the duration of a function.
-func (n *Node) withHistoryPeer(ctx context.Context, s raft.Server, fn func(*historyPeer) error) error {
+// withPeer connects to a member for the duration of a function.
+func (h *historyLink) withPeer(ctx context.Context, s raft.Server, fn func(*historyPeer) error) error {
+	n := h.node.Load()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	conn, err := n.locator.DialHistory(ctx, s)
@@ -74,9 +75,10 @@ func (p *historyPeer) fetch(part history.Selection, add func(*history.Chunk) err
 	return p.in.Chunks(add)
 }
 
-// serveHistory responds to the requests of a member. After an error, it closes the connection without ending the response.
-func (n *Node) serveHistory(ctx context.Context, conn net.Conn) {
-	store := n.history.store
+// serve responds to the requests of a member. After an error, it closes the connection without ending the response.
+func (h *historyLink) serve(ctx context.Context, conn net.Conn) {
+	n := h.node.Load()
+	store := h.store
 	in := history.NewFrameReader(bufio.NewReader(conn))
 	out := history.NewFrameWriter(conn)
 	in.Limit = maxHistoryRequest
@@ -111,9 +113,10 @@ func (n *Node) serveHistory(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// keepHistoryComplete fetches the parts of the history that this node lacks. Each node reports a revision of its history
+// run fetches the parts of the history that this node lacks. Each node reports a revision of its history
 // in its regular responses to the other members, so an idle cluster opens no connections for this.
-func (n *Node) keepHistoryComplete(ctx context.Context) {
+func (h *historyLink) run(ctx context.Context) {
+	n := h.node.Load()
 	type comparison struct {
 		own, peer uint32
 		next      time.Time // the earliest time for the next attempt after a failure, or else for a recheck
@@ -129,9 +132,9 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		n.updateHistoryAlarms()
+		h.updateAlarms()
 		if time.Now().After(recordAt) {
-			recordAt = n.recordImports(ctx)
+			recordAt = h.recordImports(ctx)
 		}
 		servers := n.configuration().Servers
 		for id := range last {
@@ -141,13 +144,13 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 		}
 		for _, s := range servers {
 			was := last[s.ID]
-			now := comparison{own: n.history.store.Revision(), peer: n.faults.historyRevision(string(s.ID))}
+			now := comparison{own: h.store.Revision(), peer: n.faults.historyRevision(string(s.ID))}
 			unchanged := was.own == now.own && was.peer == now.peer
 			tooSoon := (unchanged || was.failed) && time.Now().Before(was.next)
 			if string(s.ID) == n.id || now.peer == 0 || tooSoon {
 				continue
 			}
-			err := n.fetchHistory(ctx, s)
+			err := h.fetch(ctx, s)
 			now.next = time.Now().Add(historyRecheck)
 			now.failed = err != nil
 			if now.failed {
@@ -159,15 +162,14 @@ func (n *Node) keepHistoryComplete(ctx context.Context) {
 	}
 }
 
-// fetchHistory copies the parts of a member's history that this node lacks.
-func (n *Node) fetchHistory(ctx context.Context, s raft.Server) error {
-	h := n.history
-	return n.withHistoryPeer(ctx, s, func(p *historyPeer) error {
+// fetch copies the parts of a member's history that this node lacks.
+func (h *historyLink) fetch(ctx context.Context, s raft.Server) error {
+	return h.withPeer(ctx, s, func(p *historyPeer) error {
 		r, err := p.inventory(nil)
 		if err != nil {
 			return err
 		}
-		n.rememberInventory(string(s.ID), r.Inventory)
+		h.rememberInventory(string(s.ID), r.Inventory)
 		wanted, err := h.store.Wanted(ctx, r.Inventory)
 		if err != nil || len(wanted) == 0 {
 			return err
@@ -175,7 +177,7 @@ func (n *Node) fetchHistory(ctx context.Context, s raft.Server) error {
 		defer h.fetching.Store(0)
 		for i, part := range wanted {
 			h.fetching.Store(int64(len(wanted) - i))
-			n.updateHistoryAlarms()
+			h.updateAlarms()
 			if !h.store.Keeps(part) { // the size limit was reached in the meantime
 				continue
 			}
@@ -184,27 +186,28 @@ func (n *Node) fetchHistory(ctx context.Context, s raft.Server) error {
 				return err
 			}
 		}
-		n.log.Info("fetched usage history", "from", s.ID, "parts", len(wanted))
+		h.node.Load().log.Info("fetched usage history", "from", s.ID, "parts", len(wanted))
 		return nil
 	})
 }
 
 // knownInventories returns the last inventory that each member sent, even if this node has restarted since. The caller must
 // not modify the map.
-func (n *Node) knownInventories() map[string]history.Inventory {
-	if known := n.history.inventories.Load(); known != nil {
+func (h *historyLink) knownInventories() map[string]history.Inventory {
+	if known := h.inventories.Load(); known != nil {
 		return *known
 	}
 	return nil
 }
 
 // rememberInventory records a member's inventory, and forgets those of former members.
-func (n *Node) rememberInventory(id string, inventory history.Inventory) {
+func (h *historyLink) rememberInventory(id string, inventory history.Inventory) {
+	n := h.node.Load()
 	known := map[string]history.Inventory{}
-	maps.Copy(known, n.knownInventories())
+	maps.Copy(known, h.knownInventories())
 	maps.DeleteFunc(known, func(id string, _ history.Inventory) bool { return !n.isMember(id) })
 	known[id] = inventory
-	n.history.inventories.Store(&known)
+	h.inventories.Store(&known)
 	if n.cfg.DataDir == "" {
 		return
 	}
@@ -219,12 +222,20 @@ var ErrCopyingHistory = errors.New("the leader is still fetching usage history f
 // CheckHistoryKept returns an error if a member had a part of the usage history that this node lacks, when this node last
 // compared their histories. The error wraps ErrCopyingHistory if a member that is still running has that part.
 func (n *Node) CheckHistoryKept(ctx context.Context, id string) error {
-	lacking := n.historyOnlyAt(ctx, id)
+	if n.history == nil {
+		return nil
+	}
+	return n.history.checkKept(ctx, id)
+}
+
+func (h *historyLink) checkKept(ctx context.Context, id string) error {
+	n := h.node.Load()
+	lacking := h.onlyAt(ctx, id)
 	if len(lacking) == 0 {
 		return nil
 	}
 	for _, s := range n.configuration().Servers {
-		if n.inContact(string(s.ID)) && len(n.historyOnlyAt(ctx, string(s.ID))) > 0 {
+		if n.inContact(string(s.ID)) && len(h.onlyAt(ctx, string(s.ID))) > 0 {
 			return fmt.Errorf("cannot remove %s yet: %w; try again in a few minutes, or add --discard-history", id, ErrCopyingHistory)
 		}
 	}
@@ -234,35 +245,40 @@ func (n *Node) CheckHistoryKept(ctx context.Context, id string) error {
 		id, from.Time().Format(layout), to.Time().Format(layout))
 }
 
-// historyOnlyAt returns the parts of a member's last known inventory that this node lacks and would keep.
-func (n *Node) historyOnlyAt(ctx context.Context, id string) []history.Selection {
-	if n.history == nil {
-		return nil
-	}
-	known, found := n.knownInventories()[id]
+// onlyAt returns the parts of a member's last known inventory that this node lacks and would keep.
+func (h *historyLink) onlyAt(ctx context.Context, id string) []history.Selection {
+	known, found := h.knownInventories()[id]
 	if !found {
 		return nil
 	}
 	// If this node's history is unavailable, a change of membership is more urgent than the check.
-	wanted, _ := n.history.store.Lacks(ctx, known)
+	wanted, _ := h.store.Lacks(ctx, known)
 	return slices.DeleteFunc(wanted, func(s history.Selection) bool { return s.Improves })
 }
 
 // HistoryPending returns how many parts of this node's usage history a member has yet to fetch. A member whose build has no
 // shared history needs none.
 func (n *Node) HistoryPending(ctx context.Context, id string) (parts int, err error) {
+	if n.history == nil {
+		return 0, nil
+	}
+	return n.history.pending(ctx, id)
+}
+
+func (h *historyLink) pending(ctx context.Context, id string) (parts int, err error) {
+	n := h.node.Load()
 	s, member := n.servers()[id]
-	if n.history == nil || n.locator == nil || !member || id == n.id {
+	if n.locator == nil || !member || id == n.id {
 		return 0, nil
 	}
 	if r := n.askServer(ctx, s, 0); r.err != nil || r.History == 0 {
 		return 0, r.err
 	}
-	own, err := n.history.store.Inventory(ctx)
+	own, err := h.store.Inventory(ctx)
 	if err != nil {
 		return 0, err
 	}
-	err = n.withHistoryPeer(ctx, s, func(p *historyPeer) error {
+	err = h.withPeer(ctx, s, func(p *historyPeer) error {
 		r, err := p.inventory(&own)
 		parts = r.Wanted
 		if err == nil && r.Inventory.Cluster != own.Cluster {

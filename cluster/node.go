@@ -78,7 +78,6 @@ type Node struct {
 	closeAll     func() error
 	raftPort     raft.WithClose // Raft's transport; nil if it cannot be closed
 	handOver     func([]byte) []byte
-	history      *historyLink   // nil if no history is kept
 	applies      applies        // recorded only when tracing is on
 	storedOrigin storage.Origin // read from the data directory at startup
 
@@ -114,6 +113,7 @@ type Node struct {
 	reverts    revertGuard
 	upgrades   upgrades
 	dates      dates
+	history    *historyLink // nil if no history is kept
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -199,8 +199,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.keepTokensSaved(ctx) })
 	}
 	if n.history != nil && n.locator != nil {
-		n.locator.SetHistoryServer(func(conn net.Conn) { n.serveHistory(ctx, conn) })
-		n.tasks.Go(func() { n.keepHistoryComplete(ctx) })
+		n.locator.SetHistoryServer(func(conn net.Conn) { n.history.serve(ctx, conn) })
+		n.tasks.Go(func() { n.history.run(ctx) })
 	}
 	if n.gossip != nil {
 		n.tasks.Go(func() { n.publishSelf(ctx) })
