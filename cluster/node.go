@@ -97,7 +97,6 @@ type Node struct {
 	asker          asker                             // nil if the transport cannot query other members
 	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
-	savedTokens    atomic.Pointer[fsm.KnownTokens]   // access tokens loaded at startup; nil once the log has caught up
 	founders       string                            // digest of the bootstrap configuration; owned by publishSelf
 	foundersWarned string                            // last bootstrap warning; owned by publishSelf
 	newClusterID   string
@@ -114,6 +113,7 @@ type Node struct {
 	upgrades   upgrades
 	dates      dates
 	history    *historyLink // nil if no history is kept
+	tokens     savedTokens
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -150,6 +150,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.reverts = revertGuard{node: n, storedCommit: parts.Applied}
 	n.upgrades = upgrades{node: n, storedVersion: max(parts.storedVersion, fsm.FirstVersion)}
 	n.dates = dates{node: n}
+	n.tokens = savedTokens{node: n}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -168,7 +169,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	m.understands.Set(float64(n.fsm.Understands()))
 	var apiAddresses map[string]string
 	if n.cfg.DataDir != "" {
-		n.loadTokens()
+		n.tokens.load()
 		apiAddresses = storage.ReadAPIAddresses(n.cfg.DataDir)
 	}
 	n.apiAddresses.Store(&apiAddresses)
@@ -196,7 +197,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.space.run(ctx) })
 		n.tasks.Go(func() { n.upgrades.run(ctx) })
 		n.tasks.Go(func() { n.dates.run(ctx) })
-		n.tasks.Go(func() { n.keepTokensSaved(ctx) })
+		n.tasks.Go(func() { n.tokens.run(ctx) })
 	}
 	if n.history != nil && n.locator != nil {
 		n.locator.SetHistoryServer(func(conn net.Conn) { n.history.serve(ctx, conn) })

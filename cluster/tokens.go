@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"sync/atomic"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
@@ -14,22 +16,31 @@ import (
 // tokensInterval is how often a node checks whether the access tokens have changed.
 const tokensInterval = time.Second
 
+// savedTokens keeps a copy of the access tokens in the data directory.
+type savedTokens struct {
+	node   *Node
+	loaded atomic.Pointer[fsm.KnownTokens] // access tokens loaded at startup; nil once the log has caught up
+}
+
 // Access returns the access tokens known to this node (see fsm.FSM.Access). Until the node has caught up with the log,
 // Access returns the tokens saved in the data directory. Catching up requires a leader. Without the saved tokens, a
 // node that starts without a quorum would either skip authentication or lock the operator out.
-func (n *Node) Access() (*access.Table, lease.Date) {
-	if g := n.savedTokens.Load(); g != nil {
-		if n.fsm.Status().AppliedIndex < g.Index {
+func (n *Node) Access() (*access.Table, lease.Date) { return n.tokens.access() }
+
+func (t *savedTokens) access() (*access.Table, lease.Date) {
+	if g := t.loaded.Load(); g != nil {
+		if t.node.fsm.Status().AppliedIndex < g.Index {
 			return g.Tokens, g.Today
 		}
-		n.savedTokens.Store(nil)
+		t.loaded.Store(nil)
 	}
-	return n.fsm.Access()
+	return t.node.fsm.Access()
 }
 
-// loadTokens reads the access tokens that are saved in the data directory. If the tokens cannot be read, the node still
+// load reads the access tokens that are saved in the data directory. If the tokens cannot be read, the node still
 // starts and gets them from the leader.
-func (n *Node) loadTokens() {
+func (t *savedTokens) load() {
+	n := t.node
 	g, err := storage.ReadTokens(n.cfg.DataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
@@ -39,16 +50,17 @@ func (n *Node) loadTokens() {
 		return
 	}
 	g.Today = max(g.Today, lease.DateOf(n.clocks.Wall())) // reject tokens that expired while the node was down
-	n.savedTokens.Store(&g)
+	t.loaded.Store(&g)
 }
 
-// keepTokensSaved writes the access tokens to the data directory whenever they change.
-func (n *Node) keepTokensSaved(ctx context.Context) {
+// run writes the access tokens to the data directory whenever they change.
+func (t *savedTokens) run(ctx context.Context) {
+	n := t.node
 	ticker := time.NewTicker(tokensInterval)
 	defer ticker.Stop()
-	kept, _ := n.Access()
+	kept, _ := t.access()
 	for over := false; ; {
-		if now, _ := n.Access(); now != kept {
+		if now, _ := t.access(); now != kept {
 			if err := storage.WriteTokens(n.cfg.DataDir, n.fsm.KnownTokens()); err != nil {
 				n.log.Warn("failed to save the access tokens in the data directory", "error", err)
 			} else {
