@@ -14,21 +14,25 @@ import (
 // key on each packet that it cannot decrypt.
 const maxGossipKeys = 8
 
-// configuredKeys holds the gossip keys from the config. mu serializes all key changes.
-type configuredKeys struct {
-	mu   sync.Mutex
-	keys [][]byte
+// keyring changes the gossip keys of a running node.
+type keyring struct {
+	node       *Node
+	mu         sync.Mutex // serializes all key changes
+	configured [][]byte   // the keys from the config
 }
 
 // SetGossipKeys applies the gossip keys of a reloaded config. The first key encrypts outgoing gossip, and any of the
 // keys can decrypt incoming gossip. Keys set by ChangeGossipKeys stay in use unless the configured keys have changed.
 // Enabling gossip encryption requires a restart.
-func (n *Node) SetGossipKeys(configured [][]byte) error {
+func (n *Node) SetGossipKeys(configured [][]byte) error { return n.keyring.reload(configured) }
+
+func (k *keyring) reload(configured [][]byte) error {
+	n := k.node
 	if n.gossip == nil {
 		return nil
 	}
-	n.configured.mu.Lock()
-	defer n.configured.mu.Unlock()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	keys, rotated, err := storage.GossipKeys(n.cfg.DataDir, configured)
 	if err == nil {
 		err = n.gossip.SetKeys(keys)
@@ -36,7 +40,7 @@ func (n *Node) SetGossipKeys(configured [][]byte) error {
 	if err != nil || rotated {
 		return err
 	}
-	n.configured.keys = configured
+	k.configured = configured
 	return storage.ForgetGossipKeys(n.cfg.DataDir)
 }
 
@@ -44,10 +48,15 @@ func (n *Node) SetGossipKeys(configured [][]byte) error {
 // IDs in use. The fresh argument optionally supplies a new key, which the list of IDs may refer to. If the list of IDs
 // is empty, the keys do not change.
 func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error) {
-	n.configured.mu.Lock()
-	defer n.configured.mu.Unlock()
+	return n.keyring.change(ids, fresh)
+}
+
+func (k *keyring) change(ids []string, fresh []byte) (inUse []string, err error) {
+	n := k.node
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	switch {
-	case n.gossip == nil || len(n.configured.keys) == 0:
+	case n.gossip == nil || len(k.configured) == 0:
 		return nil, errors.New("gossip is not encrypted: set gossip.key on all nodes and restart them")
 	case len(ids) > maxGossipKeys:
 		return nil, fmt.Errorf("too many gossip keys: got %d, the limit is %d", len(ids), maxGossipKeys)
@@ -64,7 +73,7 @@ func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err
 		keys = append(keys, known[at])
 	}
 	if len(keys) > 0 {
-		if err := storage.WriteGossipKeys(n.cfg.DataDir, n.configured.keys, keys); err != nil {
+		if err := storage.WriteGossipKeys(n.cfg.DataDir, k.configured, keys); err != nil {
 			return nil, err
 		}
 		if err := n.gossip.SetKeys(keys); err != nil {

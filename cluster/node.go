@@ -71,8 +71,7 @@ type Node struct {
 	raftLog      *storage.ParallelLog
 	acks         *transport.Acks
 	gossip       *transport.Gossip
-	locator      *transport.Raft // set whenever gossip is set
-	configured   configuredKeys
+	locator      *transport.Raft   // set whenever gossip is set
 	recorder     *records.Recorder // nil if nothing is recorded
 	metrics      *metrics
 	closeAll     func() error
@@ -114,6 +113,7 @@ type Node struct {
 	dates      dates
 	history    *historyLink // nil if no history is kept
 	tokens     savedTokens
+	keyring    keyring
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -151,6 +151,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.upgrades = upgrades{node: n, storedVersion: max(parts.storedVersion, fsm.FirstVersion)}
 	n.dates = dates{node: n}
 	n.tokens = savedTokens{node: n}
+	n.keyring = keyring{node: n, configured: cfg.GossipKeys}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -159,7 +160,6 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	if n.locator != nil {
 		n.locator.ReportTransfers(n.acks)
 	}
-	n.configured.keys = cfg.GossipKeys
 	n.recorder = parts.recorder
 	n.raftPort, _ = parts.Transport.(raft.WithClose)
 	n.SetLowSpace(cfg.LowSpace)
