@@ -228,7 +228,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		case string(target.ID) == n.id:
 			return fmt.Errorf("%s is already the leader", to)
 		}
-	} else if list := n.successors(); len(list) > 0 {
+	} else if list := n.succession.successors(); len(list) > 0 {
 		target = &list[0].Server
 	}
 	n.transferring.Add(1)

@@ -86,9 +86,8 @@ type Node struct {
 	stopping       atomic.Bool
 	joinAlarms     atomic.Pointer[[]string] // set by updateJoinAlarms
 	stability      stability
-	transferring   atomic.Int32  // number of requested leadership transfers in progress
-	caughtUpIndex  atomic.Uint64 // a voter that has this entry can take over; see watchSuccessors
-	restoring      atomic.Bool   // a restore is in progress
+	transferring   atomic.Int32 // number of requested leadership transfers in progress
+	restoring      atomic.Bool  // a restore is in progress
 	tryingDisk     singleflight.Group
 	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
@@ -114,6 +113,7 @@ type Node struct {
 	history    *historyLink // nil if no history is kept
 	tokens     savedTokens
 	keyring    keyring
+	succession succession
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -152,6 +152,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.dates = dates{node: n}
 	n.tokens = savedTokens{node: n}
 	n.keyring = keyring{node: n, configured: cfg.GossipKeys}
+	n.succession = succession{node: n}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -184,7 +185,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.cancel = cancel
 	n.tasks.Go(func() { n.followLeadership(ctx) })
 	n.tasks.Go(func() { n.snapshotBySize(ctx, parts.Snapshots) })
-	n.tasks.Go(func() { n.watchSuccessors(ctx) })
+	n.tasks.Go(func() { n.succession.run(ctx) })
 	if n.asker != nil {
 		n.tasks.Go(func() { n.divergence.run(ctx) })
 		n.tasks.Go(func() { n.forks.run(ctx) })

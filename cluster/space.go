@@ -266,7 +266,7 @@ func (sm *spaceMonitor) voterWithSpace(disks map[string]fullness) string {
 	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
 	}
-	for _, s := range n.successors() {
+	for _, s := range n.succession.successors() {
 		if disk, lives := disks[string(s.ID)]; lives && disk == hasSpace {
 			return string(s.ID)
 		}

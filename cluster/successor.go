@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +19,12 @@ const (
 	tieBreakerPause = 10 * time.Second
 )
 
+// succession ranks the voters that could take over from this leader.
+type succession struct {
+	node          *Node
+	caughtUpIndex atomic.Uint64 // a voter that has this entry can take over
+}
+
 // successor is a voter that responds to this leader and could therefore take over.
 type successor struct {
 	raft.Server
@@ -30,7 +37,8 @@ type successor struct {
 // successors returns the voters that could take over, best first. A voter that is ready is best, then one with more
 // disk space, then one that is not a tie-breaker, and then the one with the longest log. Disk space comes first because
 // a leader with a nearly full disk would transfer leadership again.
-func (n *Node) successors() (list []successor) {
+func (sc *succession) successors() (list []successor) {
+	n := sc.node
 	disks := n.space.disks()
 	term := n.raft.CurrentTerm()
 	now := time.Now()
@@ -40,7 +48,7 @@ func (n *Node) successors() (list []successor) {
 		}
 		h := n.healthOf(p, term, now)
 		list = append(list, successor{Server: raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address)},
-			ready: h.Healthy && h.LastIndex >= n.caughtUpIndex.Load(), disk: disks[p.ID], tieBreaker: p.TieBreaker, index: h.LastIndex})
+			ready: h.Healthy && h.LastIndex >= sc.caughtUpIndex.Load(), disk: disks[p.ID], tieBreaker: p.TieBreaker, index: h.LastIndex})
 	}
 	slices.SortStableFunc(list, func(a, b successor) int {
 		return cmp.Or(trueFirst(a.ready, b.ready), cmp.Compare(a.disk, b.disk), trueFirst(!a.tieBreaker, !b.tieBreaker), cmp.Compare(b.index, a.index))
@@ -58,9 +66,10 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// watchSuccessors keeps caughtUpIndex current until ctx is done. If this node is a tie-breaker and the leader, it also
+// run keeps caughtUpIndex current until ctx is done. If this node is a tie-breaker and the leader, it also
 // transfers leadership.
-func (n *Node) watchSuccessors(ctx context.Context) {
+func (sc *succession) run(ctx context.Context) {
+	n := sc.node
 	ticker := time.NewTicker(successorInterval)
 	defer ticker.Stop()
 	var committed uint64 // the commit index at the previous check
@@ -72,13 +81,13 @@ func (n *Node) watchSuccessors(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		n.caughtUpIndex.Store(committed)
+		sc.caughtUpIndex.Store(committed)
 		tieBreakerLeads := n.cfg.TieBreaker && wasLeading && n.Leading()
 		if !tieBreakerLeads || n.restoring.Load() || time.Since(tried) < tieBreakerPause {
 			continue
 		}
 		// A voter with less disk space than this node would transfer leadership back.
-		list := n.successors()
+		list := sc.successors()
 		own := n.space.own()
 		at := slices.IndexFunc(list, func(s successor) bool { return s.ready && !s.tieBreaker && s.disk <= own })
 		if at < 0 {
