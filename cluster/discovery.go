@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,9 +19,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
+// discovery publishes this node through gossip, bootstraps the cluster, and tracks the addresses of the other nodes.
+type discovery struct {
+	node           *Node
+	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
+	founders       string                            // digest of the bootstrap configuration; only publishSelf uses it
+	foundersWarned string                            // last bootstrap warning; only publishSelf uses it
+}
+
 // publishSelf keeps this node's gossip metadata up to date, and bootstraps the cluster once the expected nodes are
 // present. It runs on every node until shutdown.
-func (n *Node) publishSelf(ctx context.Context) {
+func (d *discovery) publishSelf(ctx context.Context) {
+	n := d.node
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
 	var published Member
@@ -33,12 +43,12 @@ func (n *Node) publishSelf(ctx context.Context) {
 			return
 		}
 		if !self.Founded && n.cfg.BootstrapExpect > 0 {
-			self.Founders = n.founders
+			self.Founders = d.founders
 			if self.Founders == "" {
 				founders, trouble := chooseFounders(n.gossip.Members(), n.cfg.BootstrapExpect)
-				n.warnBootstrapBlocked(trouble)
+				d.warnBootstrapBlocked(trouble)
 				self.Founders = foundersDigest(founders)
-				n.founders = self.Founders // must never change once set, or two clusters could bootstrap
+				d.founders = self.Founders // must never change once set, or two clusters could bootstrap
 			}
 		}
 		if self != published {
@@ -49,10 +59,10 @@ func (n *Node) publishSelf(ctx context.Context) {
 			}
 		}
 		if !self.Founded && self.Founders != "" {
-			n.bootstrapCluster()
+			d.bootstrapCluster()
 		}
-		n.rememberAPIAddresses()
-		n.rememberGossipAddresses(addresses)
+		d.rememberAPIAddresses()
+		d.rememberGossipAddresses(addresses)
 		select {
 		case <-ticker.C:
 		case <-n.space.changes():
@@ -94,11 +104,11 @@ func chooseFounders(members []Member, expect int) (founders []Member, trouble st
 }
 
 // warnBootstrapBlocked logs why the cluster cannot bootstrap, unless the reason is the same as last time.
-func (n *Node) warnBootstrapBlocked(trouble string) {
-	if trouble != "" && trouble != n.foundersWarned {
-		n.log.Warn(trouble)
+func (d *discovery) warnBootstrapBlocked(trouble string) {
+	if trouble != "" && trouble != d.foundersWarned {
+		d.node.log.Warn(trouble)
 	}
-	n.foundersWarned = trouble
+	d.foundersWarned = trouble
 }
 
 func foundersDigest(founders []Member) string {
@@ -114,13 +124,14 @@ func foundersDigest(founders []Member) string {
 
 // bootstrapCluster bootstraps Raft once all initial members have published the same list of members. A running node
 // never changes the list that it published, so it cannot help to bootstrap two different clusters.
-func (n *Node) bootstrapCluster() {
+func (d *discovery) bootstrapCluster() {
+	n := d.node
 	founders, trouble := chooseFounders(n.gossip.Members(), n.cfg.BootstrapExpect)
-	if foundersDigest(founders) != n.founders {
+	if foundersDigest(founders) != d.founders {
 		if len(founders) > 0 {
 			trouble = "cannot bootstrap the cluster: the set of nodes changed during bootstrap; restart all nodes that are waiting to bootstrap"
 		}
-		n.warnBootstrapBlocked(trouble)
+		d.warnBootstrapBlocked(trouble)
 		return
 	}
 	var cfg raft.Configuration
@@ -128,7 +139,7 @@ func (n *Node) bootstrapCluster() {
 	for _, m := range founders {
 		if m.ID == n.id {
 			mine = true
-		} else if m.Founders != n.founders {
+		} else if m.Founders != d.founders {
 			return
 		}
 		cfg.Servers = append(cfg.Servers, serverOf(m))
@@ -144,7 +155,8 @@ func (n *Node) bootstrapCluster() {
 }
 
 // followMoves keeps gossip and the Raft transport up to date with the members' addresses. It runs on every node.
-func (n *Node) followMoves(ctx context.Context) {
+func (d *discovery) followMoves(ctx context.Context) {
+	n := d.node
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
 	for {
@@ -165,9 +177,22 @@ func (n *Node) followMoves(ctx context.Context) {
 	}
 }
 
+// loadAPIAddresses reads the saved API addresses. It must be called before the node starts.
+func (d *discovery) loadAPIAddresses() {
+	var saved map[string]string
+	if dir := d.node.cfg.DataDir; dir != "" {
+		saved = storage.ReadAPIAddresses(dir)
+	}
+	d.apiAddresses.Store(&saved)
+}
+
+// lastAPIAddress returns the last known API address of a server, or "".
+func (d *discovery) lastAPIAddress(id string) string { return (*d.apiAddresses.Load())[id] }
+
 // rememberAPIAddresses saves the API addresses of members and of nodes that may become members.
-func (n *Node) rememberAPIAddresses() {
-	was := *n.apiAddresses.Load()
+func (d *discovery) rememberAPIAddresses() {
+	n := d.node
+	was := *d.apiAddresses.Load()
 	now := map[string]string{}
 	for id := range n.servers() {
 		now[id] = was[id]
@@ -175,7 +200,7 @@ func (n *Node) rememberAPIAddresses() {
 	for _, m := range n.gossiped() {
 		now[m.ID] = m.APIAddress
 	}
-	n.apiAddresses.Store(&now)
+	d.apiAddresses.Store(&now)
 	if n.cfg.DataDir != "" && !maps.Equal(was, now) {
 		if err := storage.WriteAPIAddresses(n.cfg.DataDir, now); err != nil {
 			n.log.Warn("failed to save the members' API addresses in the data directory", "error", err)
@@ -185,7 +210,8 @@ func (n *Node) rememberAPIAddresses() {
 
 // gossipAddresses returns the known gossip addresses of the members by server ID. Gossip knows only IP addresses, so a
 // member that advertises a host name for Raft gets that name, which survives a change of address.
-func (n *Node) gossipAddresses() map[string]string {
+func (d *discovery) gossipAddresses() map[string]string {
+	n := d.node
 	byID := map[string]string{}
 	if n.gossip == nil {
 		return byID
@@ -206,16 +232,19 @@ func (n *Node) gossipAddresses() map[string]string {
 }
 
 // GossipAddresses returns the known gossip addresses of the members.
-func (n *Node) GossipAddresses() []string { return slices.Sorted(maps.Values(n.gossipAddresses())) }
+func (n *Node) GossipAddresses() []string {
+	return slices.Sorted(maps.Values(n.discovery.gossipAddresses()))
+}
 
 // rememberGossipAddresses saves the addresses that are not in saved yet, and adds them to it. The config of a node that
 // was set up with a join token lists only the nodes that existed at that time.
-func (n *Node) rememberGossipAddresses(saved map[string]string) {
+func (d *discovery) rememberGossipAddresses(saved map[string]string) {
+	n := d.node
 	if n.cfg.Voters == 0 || n.cfg.DataDir == "" {
 		return
 	}
 	before := maps.Clone(saved)
-	maps.Copy(saved, n.gossipAddresses())
+	maps.Copy(saved, d.gossipAddresses())
 	if maps.Equal(before, saved) {
 		return
 	}

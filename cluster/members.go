@@ -402,7 +402,7 @@ func (n *Node) Peers() []Peer {
 				p.Build, p.LogVersion, p.Applied = r.Build, r.LogVersion, r.Index
 			}
 		}
-		p.LastAPIAddress = cmp.Or(p.APIAddress, (*n.apiAddresses.Load())[p.ID])
+		p.LastAPIAddress = cmp.Or(p.APIAddress, n.discovery.lastAPIAddress(p.ID))
 		peers = append(peers, p)
 	}
 	return peers

@@ -92,11 +92,8 @@ type Node struct {
 	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
 	raftAddress    string
-	asker          asker                             // nil if the transport cannot query other members
-	refusedJoins   atomic.Pointer[[]lease.Alarm]     // about nodes that are too old to join, or unreachable
-	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
-	founders       string                            // digest of the bootstrap configuration; owned by publishSelf
-	foundersWarned string                            // last bootstrap warning; owned by publishSelf
+	asker          asker                         // nil if the transport cannot query other members
+	refusedJoins   atomic.Pointer[[]lease.Alarm] // about nodes that are too old to join, or unreachable
 	newClusterID   string
 	spent          atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
@@ -114,6 +111,7 @@ type Node struct {
 	tokens     savedTokens
 	keyring    keyring
 	succession succession
+	discovery  discovery
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -153,6 +151,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.tokens = savedTokens{node: n}
 	n.keyring = keyring{node: n, configured: cfg.GossipKeys}
 	n.succession = succession{node: n}
+	n.discovery = discovery{node: n}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -168,12 +167,10 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.history.node.Store(n)
 	}
 	m.understands.Set(float64(n.fsm.Understands()))
-	var apiAddresses map[string]string
 	if n.cfg.DataDir != "" {
 		n.tokens.load()
-		apiAddresses = storage.ReadAPIAddresses(n.cfg.DataDir)
 	}
-	n.apiAddresses.Store(&apiAddresses)
+	n.discovery.loadAPIAddresses()
 	n.snapshots = parts.Snapshots
 	gate, err := n.startRaft(parts)
 	if err != nil {
@@ -205,8 +202,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.history.run(ctx) })
 	}
 	if n.gossip != nil {
-		n.tasks.Go(func() { n.publishSelf(ctx) })
-		n.tasks.Go(func() { n.followMoves(ctx) })
+		n.tasks.Go(func() { n.discovery.publishSelf(ctx) })
+		n.tasks.Go(func() { n.discovery.followMoves(ctx) })
 		n.locator.SetLockedOut(n.LockedOut)
 		n.tasks.Go(func() { n.enforceRetirements(ctx, parts.StableStore) })
 	}
