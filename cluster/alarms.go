@@ -26,7 +26,7 @@ func (n *Node) Alarms() []string { return lease.AlarmTexts(n.Raised()) }
 
 // Raised returns the active alarms of this node, and those of other nodes that it knows about.
 func (n *Node) Raised() (out []lease.Alarm) {
-	if n.knowsItIsRetired() { // what it knows about the cluster is outdated
+	if n.membership.knowsItIsRetired() { // what it knows about the cluster is outdated
 		return slices.DeleteFunc(n.faults.alarms(), func(a lease.Alarm) bool { return a.Kind != FaultRetired })
 	}
 	raise := func(kind string, texts ...string) {
@@ -35,13 +35,9 @@ func (n *Node) Raised() (out []lease.Alarm) {
 		}
 	}
 	raise(AlarmDisk, n.space.alarms()...)
-	if waiting := n.joinAlarms.Load(); waiting != nil {
-		raise(AlarmJoin, *waiting...)
-	}
+	raise(AlarmJoin, n.membership.waitingAlarms()...)
 	raise(AlarmVersion, n.upgrades.alarms()...)
-	if refused := n.refusedJoins.Load(); refused != nil {
-		out = append(out, *refused...)
-	}
+	out = append(out, n.membership.refusedAlarms()...)
 	if n.Rehearsal() {
 		raise(AlarmRehearsal, "this cluster is a rehearsal of a recovery and must not serve real programs; it sends no notifications and writes no automatic backups")
 	}

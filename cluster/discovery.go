@@ -67,7 +67,7 @@ func (d *discovery) publishSelf(ctx context.Context) {
 		case <-ticker.C:
 		case <-n.space.changes():
 		case <-n.gossip.Changed():
-			n.wakeLeader()
+			n.membership.wakeLeader()
 		case <-ctx.Done():
 			return
 		}

@@ -89,8 +89,7 @@ func (n *Node) revoke(e *epoch) {
 	n.current.CompareAndSwap(e, nil)
 	e.cancel()
 	e.tasks.Wait()
-	n.joinAlarms.Store(nil)
-	n.stability.reset()
+	n.membership.reset()
 	n.metrics.revoked()
 }
 
@@ -174,7 +173,7 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	}
 	e.tasks.Go(func() { e.proposer.run(ctx) })
 	e.tasks.Go(func() { n.expire(ctx, e) })
-	e.tasks.Go(func() { n.manageMembers(ctx, e) })
+	e.tasks.Go(func() { n.membership.manageMembers(ctx, e) })
 	if n.fsm.Status().ClusterID == n.newClusterID { // a new cluster uses the latest log version from its first request
 		n.upgrades.raiseVersionNow(ctx, e)
 		n.upgrades.makeClusterKey(ctx, e)

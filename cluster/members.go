@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -103,17 +104,49 @@ func (n *Node) configuration() raft.Configuration {
 	return n.raft.GetConfiguration().Configuration()
 }
 
+// membership adds, promotes, replaces and retires members, and evaluates their health.
+type membership struct {
+	node         *Node
+	changed      chan struct{}                 // capacity 1; see wakeLeader
+	joinAlarms   atomic.Pointer[[]string]      // set by updateJoinAlarms
+	refusedJoins atomic.Pointer[[]lease.Alarm] // set by withoutTooOld
+	stability    stability
+}
+
+// reset clears the join alarms and the members' health records when a period of leadership ends.
+func (ms *membership) reset() {
+	ms.joinAlarms.Store(nil)
+	ms.stability.reset()
+}
+
+// waitingAlarms returns an alarm for each discovered node that cannot join; see whyCannotJoin.
+func (ms *membership) waitingAlarms() []string {
+	if waiting := ms.joinAlarms.Load(); waiting != nil {
+		return *waiting
+	}
+	return nil
+}
+
+// refusedAlarms returns an alarm for each node that is too old to join, or unreachable.
+func (ms *membership) refusedAlarms() []lease.Alarm {
+	if refused := ms.refusedJoins.Load(); refused != nil {
+		return *refused
+	}
+	return nil
+}
+
 // wakeLeader notifies manageMembers, if it is running, that membership may have changed.
-func (n *Node) wakeLeader() {
+func (ms *membership) wakeLeader() {
 	select {
-	case n.membersChanged <- struct{}{}:
+	case ms.changed <- struct{}{}:
 	default:
 	}
 }
 
 // manageMembers runs on the leader. The leader adds newly discovered nodes as non-voters and applies address changes.
 // If the cluster has too few voters, it promotes non-voters that have caught up.
-func (n *Node) manageMembers(ctx context.Context, e *epoch) {
+func (ms *membership) manageMembers(ctx context.Context, e *epoch) {
+	n := ms.node
 	if n.gossip == nil {
 		return
 	}
@@ -122,16 +155,16 @@ func (n *Node) manageMembers(ctx context.Context, e *epoch) {
 	var goal uint64 // commit index at the previous check; a member has caught up once it reaches this index
 	for {
 		members := n.gossiped()
-		for _, c := range n.withoutTooOld(ctx, n.membershipChanges(e.Term, members, goal)) {
-			if n.changeMember(ctx, c) != nil {
+		for _, c := range ms.withoutTooOld(ctx, ms.neededChanges(e.Term, members, goal)) {
+			if ms.changeMember(ctx, c) != nil {
 				break
 			}
 		}
 		goal = n.raft.CommitIndex()
-		n.updateHealthMetrics()
+		ms.updateHealthMetrics()
 		select {
 		case <-ticker.C:
-		case <-n.membersChanged:
+		case <-ms.changed:
 			goal = 0 // it takes a full interval to tell whether a member has caught up
 		case <-ctx.Done():
 			return
@@ -146,8 +179,9 @@ type memberChange struct {
 	m     Member
 }
 
-// membershipChanges returns the membership changes that are needed, without applying them.
-func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (changes []memberChange) {
+// neededChanges returns the membership changes that are needed, without applying them.
+func (ms *membership) neededChanges(term uint64, members []Member, goal uint64) (changes []memberChange) {
+	n := ms.node
 	servers := make(map[string]raft.Server)
 	voters := 0
 	for _, s := range n.configuration().Servers {
@@ -156,14 +190,14 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 			voters++
 		}
 	}
-	n.updateJoinAlarms(members, servers)
-	want := n.wantedVoters(members)
-	changes = n.addressChanges()
+	ms.updateJoinAlarms(members, servers)
+	want := ms.wantedVoters(members)
+	changes = ms.addressChanges()
 	for _, m := range members {
 		s, known := servers[m.ID]
 		switch {
 		case m.ID == n.id || m.ID == "" || m.RaftAddress == "":
-		case !known && n.whyCannotJoin(m, servers) != "":
+		case !known && ms.whyCannotJoin(m, servers) != "":
 		case !known:
 			changes = append(changes, memberChange{"adding member as a non-voter", false, m})
 		case n.locator.MovedTo(s) != "": // update its address before promoting it
@@ -173,8 +207,8 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 			changes = append(changes, memberChange{"promoting caught-up member to voter", true, m})
 		}
 	}
-	changes = append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
-	if others := slices.DeleteFunc(slices.Clone(changes), func(c memberChange) bool { return c.voter }); len(changes)-len(others) == 1 && n.promotesInPairs(want) {
+	changes = append(changes, ms.promotionsWithoutGossip(term, members, want-voters, goal)...)
+	if others := slices.DeleteFunc(slices.Clone(changes), func(c memberChange) bool { return c.voter }); len(changes)-len(others) == 1 && ms.promotesInPairs(want) {
 		return others
 	}
 	return changes
@@ -182,10 +216,10 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 
 // addressChanges returns a configuration change for each member, including the leader, that is confirmed to have a new
 // address.
-func (n *Node) addressChanges() (changes []memberChange) {
-	servers := n.configuration().Servers
+func (ms *membership) addressChanges() (changes []memberChange) {
+	servers := ms.node.configuration().Servers
 	for _, s := range servers {
-		to := string(n.locator.MovedTo(s))
+		to := string(ms.node.locator.MovedTo(s))
 		// Raft does not allow two servers at one address, so two servers that swapped addresses would block each other.
 		// While another member still has the address, add a leading zero to the port number. Raft treats the result as
 		// a different address.
@@ -202,7 +236,8 @@ func (n *Node) addressChanges() (changes []memberChange) {
 
 // withoutTooOld drops each membership change that would add a server whose build does not support the cluster's log
 // version, or that cannot be asked. An alarm is raised for each server that is refused.
-func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
+func (ms *membership) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
+	n := ms.node
 	at := n.fsm.LogVersion()
 	var refused []lease.Alarm
 	for _, c := range changes {
@@ -222,7 +257,7 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 		}
 		out = append(out, c)
 	}
-	if old := n.refusedJoins.Swap(&refused); len(refused) > 0 && (old == nil || !slices.Equal(*old, refused)) {
+	if old := ms.refusedJoins.Swap(&refused); len(refused) > 0 && (old == nil || !slices.Equal(*old, refused)) {
 		for _, r := range refused {
 			n.log.Warn(r.Text)
 		}
@@ -232,17 +267,19 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 
 // promotesInPairs reports whether this node is the only voter, and waits for two more nodes before it promotes any. With
 // two voters, the cluster would stop if the installation of the second node were abandoned.
-func (n *Node) promotesInPairs(want int) bool {
+func (ms *membership) promotesInPairs(want int) bool {
+	n := ms.node
 	others := slices.ContainsFunc(n.configuration().Servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != n.id })
 	return n.cfg.Voters > 0 && want > 2 && !others
 }
 
 // WantedVoters returns the target number of voters.
-func (n *Node) WantedVoters() int { return n.wantedVoters(n.gossiped()) }
+func (n *Node) WantedVoters() int { return n.membership.wantedVoters(n.gossiped()) }
 
 // wantedVoters returns the target number of voters, which is the highest bootstrap_expect or voters setting
 // among the members. Using the highest value lets a cluster grow without restarting its existing nodes.
-func (n *Node) wantedVoters(members []Member) int {
+func (ms *membership) wantedVoters(members []Member) int {
+	n := ms.node
 	want := max(n.cfg.BootstrapExpect, n.cfg.Voters)
 	for _, m := range members {
 		if n.isMember(m.ID) {
@@ -254,13 +291,13 @@ func (n *Node) wantedVoters(members []Member) int {
 
 // promotionsWithoutGossip returns promotions for non-voters that have caught up but are unknown to
 // gossip. Gossip may not know a node if an operator added it, or if the gossip port is blocked.
-func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
-	for _, s := range n.configuration().Servers {
+func (ms *membership) promotionsWithoutGossip(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
+	for _, s := range ms.node.configuration().Servers {
 		report := slices.ContainsFunc(members, func(m Member) bool { return m.ID == string(s.ID) })
 		if report || s.Suffrage == raft.Voter || missing <= 0 {
 			continue
 		}
-		if caughtUp := goal != 0 && n.acks.Index(s.ID, term) >= goal; !caughtUp {
+		if caughtUp := goal != 0 && ms.node.acks.Index(s.ID, term) >= goal; !caughtUp {
 			continue
 		}
 		missing--
@@ -270,9 +307,9 @@ func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing in
 }
 
 // whyCannotJoin returns the reason why a discovered node cannot become a member, or "" if it can.
-func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
-	clusterID := n.fsm.Status().ClusterID
-	switch retired := n.retiredAs(m.ID); {
+func (ms *membership) whyCannotJoin(m Member, servers map[string]raft.Server) string {
+	clusterID := ms.node.fsm.Status().ClusterID
+	switch retired := ms.retiredAs(m.ID); {
 	case len(retired) > 0:
 		return fmt.Sprintf("node %s cannot join because %s was retired; stop the node, or admit it (seatkeeper operator raft admit-peer %[2]s)", m.ID, retired[0])
 	case m.ClusterID != "" && m.ClusterID != clusterID:
@@ -280,7 +317,7 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 			m.ID, m.ClusterID)
 	case m.Founded && m.ClusterID == "":
 		return fmt.Sprintf("node %s cannot join because it already has Raft data and does not know which cluster the data belongs to", m.ID)
-	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
+	case m.Founded && m.Lineage != ms.node.fsm.Status().Lineage:
 		return fmt.Sprintf("node %s cannot join because its data predates this cluster's recovery or restore, or comes from a different recovery; stop it, move its data directory away and start it with an empty one", m.ID)
 	}
 	// If a member has the same address as the new node, the node is probably that member after losing its data
@@ -303,13 +340,13 @@ type waitingNode struct {
 
 // waitingNodes returns the discovered nodes that cannot become members, in the order of the given
 // list. A retired server is left out, because it is not meant to join.
-func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (list []waitingNode) {
-	retired := n.fsm.Status().Retired
+func (ms *membership) waitingNodes(members []Member, servers map[string]raft.Server) (list []waitingNode) {
+	retired := ms.node.fsm.Status().Retired
 	for _, m := range members {
-		if _, known := servers[m.ID]; known || m.ID == n.id || m.ID == "" || m.RaftAddress == "" || retired.Has(m.ID) {
+		if _, known := servers[m.ID]; known || m.ID == ms.node.id || m.ID == "" || m.RaftAddress == "" || retired.Has(m.ID) {
 			continue
 		}
-		if why := n.whyCannotJoin(m, servers); why != "" {
+		if why := ms.whyCannotJoin(m, servers); why != "" {
 			list = append(list, waitingNode{m, why})
 		}
 	}
@@ -317,20 +354,21 @@ func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (l
 }
 
 // updateJoinAlarms raises an alarm for each node that cannot join, and logs the alarms when they change.
-func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server) {
+func (ms *membership) updateJoinAlarms(members []Member, servers map[string]raft.Server) {
 	var waiting []string
-	for _, w := range n.waitingNodes(members, servers) {
+	for _, w := range ms.waitingNodes(members, servers) {
 		waiting = append(waiting, w.Why)
 	}
-	if old := n.joinAlarms.Swap(&waiting); len(waiting) > 0 && (old == nil || !slices.Equal(*old, waiting)) {
+	if old := ms.joinAlarms.Swap(&waiting); len(waiting) > 0 && (old == nil || !slices.Equal(*old, waiting)) {
 		for _, w := range waiting {
-			n.log.Warn(w)
+			ms.node.log.Warn(w)
 		}
 	}
 }
 
 // changeMember proposes one membership change. The possible errors are those of awaitChange.
-func (n *Node) changeMember(ctx context.Context, c memberChange) error {
+func (ms *membership) changeMember(ctx context.Context, c memberChange) error {
+	n := ms.node
 	n.log.Info(c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
 	id := raft.ServerID(c.m.ID)
 	addr := raft.ServerAddress(c.m.RaftAddress)

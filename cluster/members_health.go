@@ -86,7 +86,10 @@ func (s *stability) reset() {
 }
 
 // Autopilot returns the health of the cluster. On a node that is not the leader, it returns a *NotLeaderError.
-func (n *Node) Autopilot() (Autopilot, error) {
+func (n *Node) Autopilot() (Autopilot, error) { return n.membership.autopilot() }
+
+func (ms *membership) autopilot() (Autopilot, error) {
+	n := ms.node
 	e := n.current.Load()
 	if e == nil {
 		return Autopilot{}, n.notLeader()
@@ -95,8 +98,8 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	var voters, good int
 	now := time.Now()
 	for _, p := range n.Peers() {
-		h := n.healthOf(p, e.Term, now)
-		h.StableSince = n.stability.update(p.ID, h.Healthy, now)
+		h := ms.healthOf(p, e.Term, now)
+		h.StableSince = ms.stability.update(p.ID, h.Healthy, now)
 		a.Healthy = a.Healthy && h.Healthy
 		a.Servers = append(a.Servers, h)
 		if p.Voter {
@@ -108,25 +111,25 @@ func (n *Node) Autopilot() (Autopilot, error) {
 		}
 	}
 	a.FailureTolerance = max(0, good-majority(voters))
-	for _, w := range n.waitingNodes(n.gossiped(), n.servers()) {
+	for _, w := range ms.waitingNodes(n.gossiped(), n.servers()) {
 		a.Waiting = append(a.Waiting, WaitingServer{w.ID, w.Name, w.RaftAddress, w.Why})
 	}
-	a.Waiting = append(a.Waiting, n.refusedNodes()...)
+	a.Waiting = append(a.Waiting, ms.refusedNodes()...)
 	for _, h := range a.Servers {
 		if !h.Voter {
-			a.Waiting = append(a.Waiting, WaitingServer{h.ID, h.Name, h.Address, "node " + h.ID + " is not a voter: " + n.whyNoVote(h, a)})
+			a.Waiting = append(a.Waiting, WaitingServer{h.ID, h.Name, h.Address, "node " + h.ID + " is not a voter: " + ms.whyNoVote(h, a)})
 		}
 	}
 	return a, nil
 }
 
 // refusedNodes returns the nodes that cannot join because they are too old or unreachable; see withoutTooOld.
-func (n *Node) refusedNodes() (list []WaitingServer) {
-	refused := n.refusedJoins.Load()
+func (ms *membership) refusedNodes() (list []WaitingServer) {
+	refused := ms.refusedJoins.Load()
 	if refused == nil {
 		return nil
 	}
-	for _, m := range n.gossiped() {
+	for _, m := range ms.node.gossiped() {
 		if at := slices.IndexFunc(*refused, func(a lease.Alarm) bool { return a.Subject == m.ID }); at >= 0 {
 			list = append(list, WaitingServer{m.ID, m.Name, m.RaftAddress, (*refused)[at].Text})
 		}
@@ -136,12 +139,13 @@ func (n *Node) refusedNodes() (list []WaitingServer) {
 
 // whyNoVote explains why a member is not a voter. If the text suggests a fix, the fix comes after the first "; ",
 // because the doctor command splits the text there.
-func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
+func (ms *membership) whyNoVote(h ServerHealth, a Autopilot) string {
+	n := ms.node
 	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
-	switch want := n.wantedVoters(n.gossiped()); {
+	switch want := ms.wantedVoters(n.gossiped()); {
 	case !n.inContact(h.ID):
 		return fmt.Sprintf("it is not responding at %s; start it, open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
-	case n.promotesInPairs(want) && len(a.Servers) < 3:
+	case ms.promotesInPairs(want) && len(a.Servers) < 3:
 		return "a cluster with two voters would stop if either failed; add a third node, and both become voters"
 	case len(a.Voters) < want:
 		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
@@ -156,7 +160,8 @@ func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 }
 
 // healthOf evaluates a member's health from its responses to this leader and, if available, its gossip status.
-func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
+func (ms *membership) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
+	n := ms.node
 	last := n.raft.LastIndex()
 	if p.ID == n.id {
 		p.Leader = true
@@ -176,8 +181,9 @@ func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
 }
 
 // updateHealthMetrics updates the health metrics and each member's StableSince time.
-func (n *Node) updateHealthMetrics() {
-	a, err := n.Autopilot()
+func (ms *membership) updateHealthMetrics() {
+	n := ms.node
+	a, err := ms.autopilot()
 	if err != nil {
 		return
 	}

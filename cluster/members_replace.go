@@ -28,6 +28,11 @@ type Replacement struct {
 // must be its Raft address. The server is promoted once it has caught up, if the cluster has too few
 // voters. Adding an existing member has no effect.
 func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err error) {
+	return n.membership.addPeer(ctx, ref, address)
+}
+
+func (ms *membership) addPeer(ctx context.Context, ref, address string) (id string, err error) {
+	n := ms.node
 	if n.current.Load() == nil {
 		return "", n.notLeader()
 	}
@@ -35,7 +40,7 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	if _, known := servers[ref]; known {
 		return ref, nil
 	}
-	m, err := n.findLiveNode(ref, "")
+	m, err := ms.findLiveNode(ref, "")
 	switch {
 	case err == nil && address != "" && address != m.RaftAddress:
 		return "", fmt.Errorf("%s advertises the Raft address %s, not %s: omit the address", m.ID, m.RaftAddress, address)
@@ -54,24 +59,24 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	if _, known := servers[m.ID]; known {
 		return m.ID, nil
 	}
-	if why := n.whyCannotJoin(m, servers); why != "" {
+	if why := ms.whyCannotJoin(m, servers); why != "" {
 		return "", errors.New(why)
 	}
 	change := memberChange{"adding member as a non-voter at the operator's request", false, m}
-	if len(n.withoutTooOld(ctx, []memberChange{change})) == 0 {
+	if len(ms.withoutTooOld(ctx, []memberChange{change})) == 0 {
 		return "", fmt.Errorf("cannot add %s: it is not responding or does not support the cluster's log version; install the version that the cluster runs and start the node", m.ID)
 	}
-	if err := n.changeMember(ctx, change); err != nil {
+	if err := ms.changeMember(ctx, change); err != nil {
 		return "", fmt.Errorf("adding %s: %w", m.ID, err)
 	}
-	n.wakeLeader()
+	ms.wakeLeader()
 	return m.ID, nil
 }
 
 // findLiveNode finds a live node in gossip by server ID or name. The server whose ID equals exclude is ignored, because
 // an old server and its replacement may have the same name.
-func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
-	for _, m := range n.gossiped() {
+func (ms *membership) findLiveNode(ref, exclude string) (found Member, err error) {
+	for _, m := range ms.node.gossiped() {
 		switch {
 		case m.ID == exclude:
 		case m.ID == ref:
@@ -96,14 +101,19 @@ func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 // is the old server removed. The old server is removed first only if both have the same address, as when a node is
 // rebuilt with an empty data directory.
 func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (Replacement, error) {
+	return n.membership.replacePeer(ctx, old, next, begun)
+}
+
+func (ms *membership) replacePeer(ctx context.Context, old, next string, begun bool) (Replacement, error) {
+	n := ms.node
 	if n.current.Load() == nil {
 		return Replacement{}, n.notLeader()
 	}
-	gone, m, err := n.oldAndNew(old, next, begun)
+	gone, m, err := ms.oldAndNew(old, next, begun)
 	if err != nil && !begun { // the old node may have just stopped, or the new one just started
 		select {
 		case <-time.After(contactLimit):
-			gone, m, err = n.oldAndNew(old, next, begun)
+			gone, m, err = ms.oldAndNew(old, next, begun)
 		case <-ctx.Done():
 		}
 	}
@@ -123,28 +133,29 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 		r.Step = fmt.Sprintf("%s is not responding; waiting for gossip to mark it as failed", gone)
 		return r, nil
 	case !member:
-		return r, n.addSuccessor(ctx, &r, m, servers)
+		return r, ms.addSuccessor(ctx, &r, m, servers)
 	case s.Suffrage != raft.Voter:
-		return r, n.promoteSuccessor(ctx, &r, s)
+		return r, ms.promoteSuccessor(ctx, &r, s)
 	case there:
 		r.Step = fmt.Sprintf("removed %s from the cluster", gone)
-		return r, n.RemovePeer(ctx, gone)
+		return r, ms.removePeer(ctx, gone)
 	}
 	r.Done = true
 	r.Step = fmt.Sprintf("%s has replaced %s as a voter", m.ID, gone)
 	return r, nil
 }
 
-func (n *Node) oldAndNew(old, next string, begun bool) (gone string, m Member, err error) {
-	if gone, err = n.deadMember(old, begun); err == nil {
-		m, err = n.findLiveNode(next, gone)
+func (ms *membership) oldAndNew(old, next string, begun bool) (gone string, m Member, err error) {
+	if gone, err = ms.deadMember(old, begun); err == nil {
+		m, err = ms.findLiveNode(next, gone)
 	}
 	return gone, m, err
 }
 
 // deadMember resolves the member to be replaced by ID or name, and returns an error if it is still responding. Once the
 // replacement has begun, the member may already have been removed, which is not an error.
-func (n *Node) deadMember(ref string, begun bool) (string, error) {
+func (ms *membership) deadMember(ref string, begun bool) (string, error) {
+	n := ms.node
 	var dead, alive []string
 	for _, p := range n.Peers() {
 		switch {
@@ -172,30 +183,31 @@ func (n *Node) deadMember(ref string, begun bool) (string, error) {
 
 // addSuccessor adds the new server as a non-voter. If the old server has the same address,
 // addSuccessor removes the old server instead, and a later call adds the new server.
-func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, servers map[string]raft.Server) error {
+func (ms *membership) addSuccessor(ctx context.Context, r *Replacement, m Member, servers map[string]raft.Server) error {
 	if old, there := servers[r.Old]; there && string(old.Address) == m.RaftAddress {
 		r.Step = fmt.Sprintf("removed %s from the cluster so that %s can join at the same address", r.Old, m.ID)
-		return n.RemovePeer(ctx, r.Old)
+		return ms.removePeer(ctx, r.Old)
 	}
 	r.Step = fmt.Sprintf("added %s as a non-voter", m.ID)
-	_, err := n.AddPeer(ctx, m.ID, "")
+	_, err := ms.addPeer(ctx, m.ID, "")
 	return err
 }
 
 // promoteSuccessor makes the new server a voter if it has caught up.
-func (n *Node) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Server) error {
+func (ms *membership) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Server) error {
+	n := ms.node
 	have := n.acks.Index(s.ID, n.raft.CurrentTerm())
 	all := n.raft.LastIndex()
 	if !n.inContact(r.New) || have+maxBehind < all {
 		r.Step = fmt.Sprintf("%s is catching up (at log entry %d of %d)", r.New, have, all)
 		return nil
 	}
-	if err := n.electorate().checkNewVoter(r.New); err != nil {
+	if err := ms.electorate().checkNewVoter(r.New); err != nil {
 		return err
 	}
 	r.Step = fmt.Sprintf("%s has caught up and is now a voter", r.New)
 	m := Member{ID: r.New, RaftAddress: string(s.Address)}
-	if err := n.changeMember(ctx, memberChange{"promoting caught-up member to voter to replace " + r.Old, true, m}); err != nil {
+	if err := ms.changeMember(ctx, memberChange{"promoting caught-up member to voter to replace " + r.Old, true, m}); err != nil {
 		return fmt.Errorf("promoting %s to voter: %w", r.New, err)
 	}
 	return nil
@@ -208,6 +220,11 @@ func (n *Node) aliveInGossip(id string) bool {
 // RemovePeer removes the dead member with the given server ID. It refuses to remove this node or a live node, which
 // would simply join again. All other errors are the same as those of Propose.
 func (n *Node) RemovePeer(ctx context.Context, id string) error {
+	return n.membership.removePeer(ctx, id)
+}
+
+func (ms *membership) removePeer(ctx context.Context, id string) error {
+	n := ms.node
 	if n.raft.State() != raft.Leader {
 		return n.notLeader()
 	}
@@ -219,21 +236,22 @@ func (n *Node) RemovePeer(ctx context.Context, id string) error {
 	case n.aliveInGossip(id):
 		return fmt.Errorf("cannot remove %s: it is still running; stop it first", id)
 	}
-	if err := n.electorate().checkRemoval(id); err != nil {
+	if err := ms.electorate().checkRemoval(id); err != nil {
 		return err
 	}
-	return n.removeServer(ctx, id)
+	return ms.removeServer(ctx, id)
 }
 
 // removeServer removes a server from the Raft configuration without any checks.
-func (n *Node) removeServer(ctx context.Context, id string) error {
+func (ms *membership) removeServer(ctx context.Context, id string) error {
+	n := ms.node
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	if err := n.awaitChange(ctx, n.raft.RemoveServer(raft.ServerID(id), 0, memberTimeout)); err != nil {
 		return fmt.Errorf("removing %s: %w", id, err)
 	}
 	n.log.Info("member removed", "id", id)
-	n.wakeLeader()
+	ms.wakeLeader()
 	return nil
 }
 
@@ -278,11 +296,11 @@ func (e electorate) checkNewVoter(id string) error {
 	return nil
 }
 
-func (n *Node) electorate() electorate {
+func (ms *membership) electorate() electorate {
 	voters := make(electorate)
-	for _, s := range n.configuration().Servers {
+	for _, s := range ms.node.configuration().Servers {
 		if s.Suffrage == raft.Voter {
-			voters[string(s.ID)] = n.inContact(string(s.ID))
+			voters[string(s.ID)] = ms.node.inContact(string(s.ID))
 		}
 	}
 	return voters

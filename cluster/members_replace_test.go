@@ -19,7 +19,7 @@ func replaced(t *testing.T, living []*Node, old, next string) (steps []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e := leader.electorate(); leader.Leading() && e.live() < majority(len(e)) {
+		if e := leader.membership.electorate(); leader.Leading() && e.live() < majority(len(e)) {
 			t.Errorf("after %q %d of %d voters answer", r.Step, e.live(), len(e))
 		}
 		begun, old, next = true, r.Old, r.New

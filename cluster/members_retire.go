@@ -29,13 +29,18 @@ type Retirement struct {
 // RetirePeer removes a node, even if it is running, and keeps it from joining again. It returns the node's server ID.
 // If this node is the one to retire, it transfers leadership and returns a *NotLeaderError. The call is safe to repeat.
 func (n *Node) RetirePeer(ctx context.Context, r Retirement) (id string, err error) {
+	return n.membership.retirePeer(ctx, r)
+}
+
+func (ms *membership) retirePeer(ctx context.Context, r Retirement) (id string, err error) {
+	n := ms.node
 	if !n.Leading() {
 		return "", n.notLeader()
 	}
-	if id, err = n.nodeToRetire(r.Node); err != nil {
+	if id, err = ms.nodeToRetire(r.Node); err != nil {
 		return "", err
 	}
-	if err := n.checkQuorumWithout(ctx, id); err != nil {
+	if err := ms.checkQuorumWithout(ctx, id); err != nil {
 		return "", err
 	}
 	if id == n.id {
@@ -45,12 +50,12 @@ func (n *Node) RetirePeer(ctx context.Context, r Retirement) (id string, err err
 		return "", &NotLeaderError{}
 	}
 	if !n.fsm.Status().Retired.Has(id) {
-		if err := n.recordRetirement(ctx, id, r); err != nil {
+		if err := ms.recordRetirement(ctx, id, r); err != nil {
 			return "", err
 		}
 	}
 	if n.isMember(id) {
-		if err := n.removeServer(ctx, id); err != nil {
+		if err := ms.removeServer(ctx, id); err != nil {
 			return "", err
 		}
 	}
@@ -61,7 +66,8 @@ func (n *Node) RetirePeer(ctx context.Context, r Retirement) (id string, err err
 }
 
 // nodeToRetire resolves a name or server ID. The node need not be a member, because a removed node can come back.
-func (n *Node) nodeToRetire(ref string) (string, error) {
+func (ms *membership) nodeToRetire(ref string) (string, error) {
+	n := ms.node
 	retired := n.fsm.Status().Retired
 	var members, others []string
 	for id := range n.servers() {
@@ -105,7 +111,8 @@ func withName(ids []string, name string) (found []string) {
 
 // checkQuorumWithout returns an error unless the other voters would form a quorum. Only new responses count, so that a
 // voter that has just failed is not relied on.
-func (n *Node) checkQuorumWithout(ctx context.Context, id string) error {
+func (ms *membership) checkQuorumWithout(ctx context.Context, id string) error {
+	n := ms.node
 	if id == n.id && !n.otherVoters() {
 		return fmt.Errorf("cannot retire %s: it is the only voter; add other nodes first", id)
 	}
@@ -113,7 +120,7 @@ func (n *Node) checkQuorumWithout(ctx context.Context, id string) error {
 	term := n.raft.CurrentTerm()
 	timeout := time.After(contactLimit)
 	for {
-		voters := n.electorate()
+		voters := ms.electorate()
 		for voter := range voters {
 			voters[voter] = voter == n.id || n.acks.AnsweredSince(raft.ServerID(voter), term, mark)
 		}
@@ -134,7 +141,8 @@ func (n *Node) checkQuorumWithout(ctx context.Context, id string) error {
 	}
 }
 
-func (n *Node) recordRetirement(ctx context.Context, id string, r Retirement) error {
+func (ms *membership) recordRetirement(ctx context.Context, id string, r Retirement) error {
+	n := ms.node
 	if !r.DiscardHistory && n.isMember(id) {
 		if err := n.CheckHistoryKept(ctx, id); err != nil {
 			return err
@@ -152,13 +160,15 @@ func (n *Node) recordRetirement(ctx context.Context, id string, r Retirement) er
 }
 
 // LockedOut reports whether a server is not a member, and cannot become one because it or its name is retired.
-func (n *Node) LockedOut(id string) bool { return !n.isMember(id) && len(n.retiredAs(id)) > 0 }
+func (n *Node) LockedOut(id string) bool {
+	return !n.isMember(id) && len(n.membership.retiredAs(id)) > 0
+}
 
 // retiredAs returns the retired server IDs that have the same name as the given one. The name counts because a host gets
 // a new ID when its data directory is emptied.
-func (n *Node) retiredAs(id string) []string {
+func (ms *membership) retiredAs(id string) []string {
 	name, _, _ := storage.SplitID(id)
-	return n.fsm.Status().Retired.Named(name)
+	return ms.node.fsm.Status().Retired.Named(name)
 }
 
 // keyRetired is the key under which the stable store keeps the member that reported this node as retired.
@@ -166,10 +176,11 @@ var keyRetired = []byte("RetiredAccordingTo")
 
 // enforceRetirements runs on every node until shutdown. It closes the connections that are no longer allowed, and keeps
 // the alarm FaultRetired up to date. The alarm is stored, because no member responds after the CA has been rotated.
-func (n *Node) enforceRetirements(ctx context.Context, stable raft.StableStore) {
+func (ms *membership) enforceRetirements(ctx context.Context, stable raft.StableStore) {
+	n := ms.node
 	stored, _ := stable.Get(keyRetired) // the key is missing unless the node was retired
 	witness := string(stored)
-	n.reportRetired(witness)
+	ms.reportRetired(witness)
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
 	for {
@@ -180,14 +191,14 @@ func (n *Node) enforceRetirements(ctx context.Context, stable raft.StableStore) 
 		}
 		n.locator.CloseRejected()
 		if n.Leading() {
-			n.finishRetirements(ctx)
+			ms.finishRetirements(ctx)
 		}
-		now, known := n.askWhetherRetired(ctx)
+		now, known := ms.askWhetherRetired(ctx)
 		if !known || (now == "") == (witness == "") {
 			continue
 		}
 		witness = now
-		n.reportRetired(witness)
+		ms.reportRetired(witness)
 		if err := stable.Set(keyRetired, []byte(witness)); err != nil {
 			n.log.Warn("failed to store whether this node is retired", "error", err)
 		}
@@ -195,12 +206,13 @@ func (n *Node) enforceRetirements(ctx context.Context, stable raft.StableStore) 
 }
 
 // finishRetirements removes the retired members. There are any only if a retirement was interrupted.
-func (n *Node) finishRetirements(ctx context.Context) {
+func (ms *membership) finishRetirements(ctx context.Context) {
+	n := ms.node
 	for _, id := range n.fsm.Status().Retired.IDs() {
 		if !n.isMember(id) {
 			continue
 		}
-		if _, err := n.RetirePeer(ctx, Retirement{Node: id}); err != nil {
+		if _, err := ms.retirePeer(ctx, Retirement{Node: id}); err != nil {
 			n.log.Warn("a retired node is still a member; will retry", "id", id, "error", err)
 		}
 	}
@@ -208,7 +220,8 @@ func (n *Node) finishRetirements(ctx context.Context) {
 
 // askWhetherRetired returns a member that reports this node as locked out, or "". That the node is not locked out is known
 // only once it is a member and has a leader. The query has the same form as that of askPositions, and for the same reasons.
-func (n *Node) askWhetherRetired(ctx context.Context) (witness string, known bool) {
+func (ms *membership) askWhetherRetired(ctx context.Context) (witness string, known bool) {
+	n := ms.node
 	if _, leader := n.raft.LeaderWithID(); leader != "" {
 		return "", n.isMember(n.id)
 	}
@@ -242,7 +255,8 @@ func (n *Node) askWhetherRetired(ctx context.Context) (witness string, known boo
 }
 
 // reportRetired raises the alarm FaultRetired, or clears it if no member is given.
-func (n *Node) reportRetired(witness string) {
+func (ms *membership) reportRetired(witness string) {
+	n := ms.node
 	if witness == "" {
 		n.SetFault(FaultRetired, nil)
 		return
@@ -252,4 +266,4 @@ func (n *Node) reportRetired(witness string) {
 }
 
 // knowsItIsRetired reports whether this node has learned that it is locked out.
-func (n *Node) knowsItIsRetired() bool { return n.faults.ofSelf()[FaultRetired] != "" }
+func (ms *membership) knowsItIsRetired() bool { return ms.node.faults.ofSelf()[FaultRetired] != "" }

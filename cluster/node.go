@@ -82,20 +82,16 @@ type Node struct {
 
 	// current is this node's current period of leadership, or nil if the node
 	// is not serving as leader.
-	current        atomic.Pointer[epoch]
-	stopping       atomic.Bool
-	joinAlarms     atomic.Pointer[[]string] // set by updateJoinAlarms
-	stability      stability
-	transferring   atomic.Int32 // number of requested leadership transfers in progress
-	restoring      atomic.Bool  // a restore is in progress
-	tryingDisk     singleflight.Group
-	epochOver      chan *epoch // capacity 1; see restartEpoch
-	membersChanged chan struct{}
-	raftAddress    string
-	asker          asker                         // nil if the transport cannot query other members
-	refusedJoins   atomic.Pointer[[]lease.Alarm] // about nodes that are too old to join, or unreachable
-	newClusterID   string
-	spent          atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
+	current      atomic.Pointer[epoch]
+	stopping     atomic.Bool
+	transferring atomic.Int32 // number of requested leadership transfers in progress
+	restoring    atomic.Bool  // a restore is in progress
+	tryingDisk   singleflight.Group
+	epochOver    chan *epoch // capacity 1; see restartEpoch
+	raftAddress  string
+	asker        asker // nil if the transport cannot query other members
+	newClusterID string
+	spent        atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
 	snapshots raft.SnapshotStore
 
@@ -112,6 +108,7 @@ type Node struct {
 	keyring    keyring
 	succession succession
 	discovery  discovery
+	membership membership
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -138,7 +135,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		cfg: cfg, id: parts.ID, log: cfg.Logger.Named("cluster"), fsm: parts.FSM, clocks: parts.Clocks,
 		raftLog: storage.NewParallelLog(parts.LogStore), acks: &transport.Acks{}, gossip: parts.gossip, metrics: m,
 		history: parts.history, storedOrigin: parts.storedOrigin, closeAll: parts.Close, handOver: parts.HandOver,
-		membersChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
+		epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
 	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
@@ -152,6 +149,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.keyring = keyring{node: n, configured: cfg.GossipKeys}
 	n.succession = succession{node: n}
 	n.discovery = discovery{node: n}
+	n.membership = membership{node: n, changed: make(chan struct{}, 1)}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -205,7 +203,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.discovery.publishSelf(ctx) })
 		n.tasks.Go(func() { n.discovery.followMoves(ctx) })
 		n.locator.SetLockedOut(n.LockedOut)
-		n.tasks.Go(func() { n.enforceRetirements(ctx, parts.StableStore) })
+		n.tasks.Go(func() { n.membership.enforceRetirements(ctx, parts.StableStore) })
 	}
 	return n, nil
 }

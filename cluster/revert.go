@@ -168,7 +168,7 @@ func (rg *revertGuard) run(ctx context.Context, askPeers func(context.Context, u
 			return
 		}
 		_, leader := n.raft.LeaderWithID()
-		if leader == "" && !n.knowsItIsRetired() { // a retired node does not wait for a leader
+		if leader == "" && !n.membership.knowsItIsRetired() { // a retired node does not wait for a leader
 			peers := rg.onThisSide(askPeers(ctx, n.forks.ancestry().Last()))
 			if err := rg.require(commits.observe(peers)); err != nil {
 				n.log.Warn("cannot store which committed entry this node must wait for", "error", err)

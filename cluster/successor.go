@@ -46,7 +46,7 @@ func (sc *succession) successors() (list []successor) {
 		if !p.Voter || p.ID == n.id || !n.inContact(p.ID) {
 			continue
 		}
-		h := n.healthOf(p, term, now)
+		h := n.membership.healthOf(p, term, now)
 		list = append(list, successor{Server: raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address)},
 			ready: h.Healthy && h.LastIndex >= sc.caughtUpIndex.Load(), disk: disks[p.ID], tieBreaker: p.TieBreaker, index: h.LastIndex})
 	}
