@@ -15,6 +15,23 @@
 // The package assumes that the leader's monotonic clock runs too fast by no more than the fraction 1/lease.MarginParts.
 // Leases remain safe if that clock stops or runs slowly. Wall clocks are used only for license dates.
 //
+// Node holds the shared dependencies, and implements leadership, proposals, reads, backups and shutdown. Its other
+// work is divided among components, each of which owns its fields and its background loop:
+//
+//	membership    members*.go    adds, promotes, replaces and retires members
+//	discovery     discovery.go   gossip metadata, bootstrap and addresses
+//	keyring       gossipkeys.go  gossip keys
+//	succession    successor.go   ranks the voters that could take over
+//	upgrades      versions.go    raises the log version
+//	divergence    agree.go       compares state hashes
+//	revertGuard   revert.go      protects committed entries from reverted nodes
+//	forks         forks*.go      separates nodes whose logs have forked
+//	dates         dates.go       compares wall clocks
+//	spaceMonitor  space.go       watches free disk space
+//	faults        alarms_*.go    alarms that only the affected node can detect
+//	historyLink   history*.go    fetches missing usage history
+//	savedTokens   tokens.go      saves the access tokens
+//
 // Subpackages manage the data directory (storage), the node-to-node ports (transport), and the usage history and
 // log files (records).
 //

@@ -77,7 +77,11 @@ type Node struct {
 	closeAll     func() error
 	raftPort     raft.WithClose // Raft's transport; nil if it cannot be closed
 	handOver     func([]byte) []byte
-	applies      applies        // recorded only when tracing is on
+	applies      applies // recorded only when tracing is on
+	raftAddress  string
+	asker        asker // nil if the transport cannot query other members
+	newClusterID string
+	snapshots    raft.SnapshotStore
 	storedOrigin storage.Origin // read from the data directory at startup
 
 	// current is this node's current period of leadership, or nil if the node
@@ -87,15 +91,10 @@ type Node struct {
 	transferring atomic.Int32 // number of requested leadership transfers in progress
 	restoring    atomic.Bool  // a restore is in progress
 	tryingDisk   singleflight.Group
-	epochOver    chan *epoch // capacity 1; see restartEpoch
-	raftAddress  string
-	asker        asker // nil if the transport cannot query other members
-	newClusterID string
+	epochOver    chan *epoch                        // capacity 1; see restartEpoch
 	spent        atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
-	snapshots raft.SnapshotStore
-
-	// Components. doc.go lists their files.
+	// The components are described in DESIGN.md.
 	faults     faults
 	space      spaceMonitor
 	divergence divergence
@@ -138,18 +137,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
-	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
-	n.space = spaceMonitor{node: n, changed: make(chan struct{}, 1)}
-	n.divergence = divergence{node: n}
-	n.forks = forks{node: n, stored: parts.Ancestry}
-	n.reverts = revertGuard{node: n, storedCommit: parts.Applied}
-	n.upgrades = upgrades{node: n, storedVersion: max(parts.storedVersion, fsm.FirstVersion)}
-	n.dates = dates{node: n}
-	n.tokens = savedTokens{node: n}
-	n.keyring = keyring{node: n, configured: cfg.GossipKeys}
-	n.succession = succession{node: n}
-	n.discovery = discovery{node: n}
-	n.membership = membership{node: n, changed: make(chan struct{}, 1)}
+	n.initComponents(parts)
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Ask != nil {
 		n.asker = askFunc(parts.Ask)
@@ -206,6 +194,22 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		n.tasks.Go(func() { n.membership.enforceRetirements(ctx, parts.StableStore) })
 	}
 	return n, nil
+}
+
+// initComponents connects the components to the node. It starts no goroutine.
+func (n *Node) initComponents(parts Parts) {
+	n.faults = faults{node: n, own: map[string]string{}, said: map[string]transport.Answer{}}
+	n.space = spaceMonitor{node: n, changed: make(chan struct{}, 1)}
+	n.divergence = divergence{node: n}
+	n.forks = forks{node: n, stored: parts.Ancestry}
+	n.reverts = revertGuard{node: n, storedCommit: parts.Applied}
+	n.upgrades = upgrades{node: n, storedVersion: max(parts.storedVersion, fsm.FirstVersion)}
+	n.dates = dates{node: n}
+	n.tokens = savedTokens{node: n}
+	n.keyring = keyring{node: n, configured: n.cfg.GossipKeys}
+	n.succession = succession{node: n}
+	n.discovery = discovery{node: n}
+	n.membership = membership{node: n, changed: make(chan struct{}, 1)}
 }
 
 func randomID() string {

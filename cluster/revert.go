@@ -153,7 +153,7 @@ func (rg *revertGuard) electable(last transport.EntryID) bool {
 	return p == nil || !last.Before(p.Committed)
 }
 
-// run runs until this node has a leader and the required entry. While there is no leader, it asks the peers
+// run returns once this node has a leader and the required entry. While there is no leader, it asks the peers
 // again, because the one with the newest entries may start a little later. It raises an alarm if the wait is long.
 func (rg *revertGuard) run(ctx context.Context, askPeers func(context.Context, uint64) []PeerPosition) {
 	n := rg.node
