@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -73,36 +72,17 @@ func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Rep
 	return lease.Reply{Refusal: refusal}
 }
 
-// toAccess encodes an access token command. It returns nil for other commands.
-func toAccess(cmd lease.Command) *logv1.Command {
-	switch c := cmd.(type) {
-	case CreateToken:
-		x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
-		newRole := slices.Contains([]access.Role{access.Mirror, access.Scheduler, access.Join}, c.Token.Role)
-		if newRole || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
-			return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
-		}
-		return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}
-	case RevokeToken:
-		return &logv1.Command{Kind: &logv1.Command_RevokeToken{RevokeToken: &logv1.RevokeToken{Id: c.ID, By: c.By}}}
-	case JoinNode:
-		return &logv1.Command{Kind: &logv1.Command_JoinNode{JoinNode: &logv1.JoinNode{TokenId: c.TokenID, Name: c.Name, Address: c.Address, From: c.From}}}
+func toCreateToken(c CreateToken) *logv1.Command {
+	x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
+	newRole := slices.Contains([]access.Role{access.Mirror, access.Scheduler, access.Join}, c.Token.Role)
+	if newRole || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
+		return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}
 	}
-	return nil
+	return &logv1.Command{Kind: &logv1.Command_CreateToken{CreateToken: x}}
 }
 
-// fromAccess decodes an access token command. It returns nil for other commands.
-func fromAccess(pb *logv1.Command) lease.Command {
-	switch k := pb.GetKind().(type) {
-	case *logv1.Command_CreateToken, *logv1.Command_CreateTokenV5:
-		x := cmp.Or(pb.GetCreateToken(), pb.GetCreateTokenV5())
-		return CreateToken{Token: fromToken(x.GetToken()), First: x.GetFirst(), Reset: x.GetResetAdmin(), By: x.GetBy()}
-	case *logv1.Command_RevokeToken:
-		return RevokeToken{ID: k.RevokeToken.GetId(), By: k.RevokeToken.GetBy()}
-	case *logv1.Command_JoinNode:
-		return JoinNode{TokenID: k.JoinNode.GetTokenId(), Name: k.JoinNode.GetName(), Address: k.JoinNode.GetAddress(), From: k.JoinNode.GetFrom()}
-	}
-	return nil
+func fromCreateToken(x *logv1.CreateToken) CreateToken {
+	return CreateToken{Token: fromToken(x.GetToken()), First: x.GetFirst(), Reset: x.GetResetAdmin(), By: x.GetBy()}
 }
 
 func toToken(t *access.Token) *logv1.Token {

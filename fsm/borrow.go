@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -11,56 +10,39 @@ import (
 
 // This file encodes the commands and snapshot records for borrowing.
 
-// toBorrowCommand encodes a borrow command. It returns nil for other commands.
-func toBorrowCommand(cmd lease.Command) *logv1.Command {
-	switch c := cmd.(type) {
-	case lease.Borrow:
-		x := &logv1.Borrow{
-			Tenant: c.Tenant, Session: toSession(c.Session), Principal: toPrincipal(c.Principal), InstanceId: c.InstanceID,
-			Item: toItem(c.Item), Term: int64(c.For), Ephemeral: c.Ephemeral,
-		}
-		if restricted(c.Item) {
-			return &logv1.Command{Kind: &logv1.Command_BorrowV5{BorrowV5: x}}
-		}
-		return &logv1.Command{Kind: &logv1.Command_Borrow{Borrow: x}}
-	case lease.RenewBorrow:
-		return &logv1.Command{Kind: &logv1.Command_RenewBorrow{RenewBorrow: &logv1.RenewBorrow{Ref: toRef(c.Ref), Term: int64(c.For)}}}
-	case lease.ReturnEarly:
-		return &logv1.Command{Kind: &logv1.Command_ReturnEarly{ReturnEarly: &logv1.ReturnEarly{Ref: toRef(c.Ref)}}}
-	case lease.RevokeBorrow:
-		return &logv1.Command{Kind: &logv1.Command_RevokeBorrow{RevokeBorrow: &logv1.RevokeBorrow{Tenant: c.Tenant, Id: uint64(c.ID), AtOnce: c.AtOnce, By: c.By}}}
-	case lease.RotateBorrowKey:
-		return &logv1.Command{Kind: &logv1.Command_RotateBorrowKey{RotateBorrowKey: &logv1.RotateBorrowKey{
-			Kid: c.Kid, Public: c.Public[:], Seed: c.Seed[:], IfNone: c.IfNone, By: c.By,
-		}}}
+func toBorrow(c lease.Borrow) *logv1.Command {
+	x := &logv1.Borrow{
+		Tenant: c.Tenant, Session: toSession(c.Session), Principal: toPrincipal(c.Principal), InstanceId: c.InstanceID,
+		Item: toItem(c.Item), Term: int64(c.For), Ephemeral: c.Ephemeral,
 	}
-	return nil
+	if restricted(c.Item) {
+		return &logv1.Command{Kind: &logv1.Command_BorrowV5{BorrowV5: x}}
+	}
+	return &logv1.Command{Kind: &logv1.Command_Borrow{Borrow: x}}
 }
 
-// fromBorrowCommand decodes a borrow command. It returns nil for other commands.
-func fromBorrowCommand(pb *logv1.Command) lease.Command {
-	switch k := pb.GetKind().(type) {
-	case *logv1.Command_Borrow, *logv1.Command_BorrowV5:
-		c := cmp.Or(pb.GetBorrow(), pb.GetBorrowV5())
-		return lease.Borrow{
-			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal), InstanceID: c.InstanceId,
-			Item: fromItem(c.GetItem()), For: time.Duration(c.Term), Ephemeral: c.Ephemeral,
-		}
-	case *logv1.Command_RenewBorrow:
-		return lease.RenewBorrow{Ref: fromRef(k.RenewBorrow.Ref), For: time.Duration(k.RenewBorrow.Term)}
-	case *logv1.Command_ReturnEarly:
-		return lease.ReturnEarly{Ref: fromRef(k.ReturnEarly.Ref)}
-	case *logv1.Command_RevokeBorrow:
-		c := k.RevokeBorrow
-		return lease.RevokeBorrow{Tenant: c.Tenant, ID: lease.ID(c.Id), AtOnce: c.AtOnce, By: c.By}
-	case *logv1.Command_RotateBorrowKey:
-		c := k.RotateBorrowKey
-		x := lease.RotateBorrowKey{Kid: c.Kid, IfNone: c.IfNone, By: c.By}
-		copy(x.Public[:], c.Public)
-		copy(x.Seed[:], c.Seed)
-		return x
+func toRotateBorrowKey(c lease.RotateBorrowKey) *logv1.Command {
+	return &logv1.Command{Kind: &logv1.Command_RotateBorrowKey{RotateBorrowKey: &logv1.RotateBorrowKey{
+		Kid: c.Kid, Public: c.Public[:], Seed: c.Seed[:], IfNone: c.IfNone, By: c.By,
+	}}}
+}
+
+func fromBorrow(c *logv1.Borrow) lease.Borrow {
+	return lease.Borrow{
+		Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal), InstanceID: c.InstanceId,
+		Item: fromItem(c.GetItem()), For: time.Duration(c.Term), Ephemeral: c.Ephemeral,
 	}
-	return nil
+}
+
+func fromRevokeBorrow(c *logv1.RevokeBorrow) lease.RevokeBorrow {
+	return lease.RevokeBorrow{Tenant: c.Tenant, ID: lease.ID(c.Id), AtOnce: c.AtOnce, By: c.By}
+}
+
+func fromRotateBorrowKey(c *logv1.RotateBorrowKey) lease.RotateBorrowKey {
+	x := lease.RotateBorrowKey{Kid: c.Kid, IfNone: c.IfNone, By: c.By}
+	copy(x.Public[:], c.Public)
+	copy(x.Seed[:], c.Seed)
+	return x
 }
 
 // auditBorrow describes a borrow command for the audit log, omitting any private key. It returns false for

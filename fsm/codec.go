@@ -228,8 +228,6 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		return toInstall(c), nil
 	case lease.SetNote:
 		pb.Kind = &logv1.Command_SetNote{SetNote: toNote(c.Note, int64(c.Keep))}
-	case lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
-		pb.Kind = toMirrorCommand(c).Kind
 	case lease.TrustKey:
 		pb.Kind = &logv1.Command_TrustKey{TrustKey: toTrustKey(c)}
 	case lease.RecordLogImports:
@@ -273,26 +271,53 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_RestorePart{RestorePart: toPart(c)}
 	case Restore:
 		pb.Kind = &logv1.Command_Restore{Restore: toRestore(c)}
+	case lease.Leave:
+		pb.Kind = &logv1.Command_Leave{Leave: &logv1.Leave{Session: toSession(c.Session), Ticket: c.Ticket}}
+	case lease.Dequeue:
+		pb.Kind = &logv1.Command_Dequeue{Dequeue: &logv1.Dequeue{Slot: c.Slot, Ticket: c.Ticket}}
+	case lease.CancelWaiter:
+		pb.Kind = &logv1.Command_CancelWaiter{CancelWaiter: &logv1.CancelWaiter{Tenant: c.Tenant, Handle: uint32(c.Handle), By: c.By}}
+	case lease.MakeBooking:
+		return toMakeBookingCommand(c), nil
+	case lease.HoldBooking:
+		return toHoldBooking(c), nil
+	case lease.CancelBooking:
+		pb.Kind = &logv1.Command_CancelBooking{CancelBooking: &logv1.CancelBooking{Tenant: c.Tenant, Id: c.ID, By: c.By}}
+	case lease.ExpireBooking:
+		pb.Kind = &logv1.Command_ExpireBooking{ExpireBooking: &logv1.ExpireBooking{Slot: c.Slot, Number: c.Number}}
+	case lease.Borrow:
+		return toBorrow(c), nil
+	case lease.RenewBorrow:
+		pb.Kind = &logv1.Command_RenewBorrow{RenewBorrow: &logv1.RenewBorrow{Ref: toRef(c.Ref), Term: int64(c.For)}}
+	case lease.ReturnEarly:
+		pb.Kind = &logv1.Command_ReturnEarly{ReturnEarly: &logv1.ReturnEarly{Ref: toRef(c.Ref)}}
+	case lease.RevokeBorrow:
+		pb.Kind = &logv1.Command_RevokeBorrow{RevokeBorrow: &logv1.RevokeBorrow{Tenant: c.Tenant, Id: uint64(c.ID), AtOnce: c.AtOnce, By: c.By}}
+	case lease.RotateBorrowKey:
+		return toRotateBorrowKey(c), nil
+	case lease.ClaimMirror:
+		return toClaimMirror(c), nil
+	case lease.UpdateMirror:
+		return toUpdateMirror(c), nil
+	case lease.RemoveMirror:
+		pb.Kind = &logv1.Command_RemoveMirror{RemoveMirror: &logv1.RemoveMirror{Tenant: c.Tenant, Name: c.Name, By: c.By}}
+	case lease.ReserveForMirror:
+		return toReserveForMirror(c), nil
+	case CreateToken:
+		return toCreateToken(c), nil
+	case RevokeToken:
+		pb.Kind = &logv1.Command_RevokeToken{RevokeToken: &logv1.RevokeToken{Id: c.ID, By: c.By}}
+	case JoinNode:
+		pb.Kind = &logv1.Command_JoinNode{JoinNode: &logv1.JoinNode{TokenId: c.TokenID, Name: c.Name, Address: c.Address, From: c.From}}
+	case RaiseVersion:
+		pb.Kind = &logv1.Command_RaiseVersion{RaiseVersion: toRaiseVersion(c)}
 	default:
-		return toOther(cmd)
+		if next := toNext(cmd); next != nil { // the test command of a "nextversion" build
+			return next, nil
+		}
+		return nil, fmt.Errorf("command %T has no encoding", cmd)
 	}
 	return pb, nil
-}
-
-func toOther(cmd lease.Command) (*logv1.Command, error) {
-	if pb := toBorrowCommand(cmd); pb != nil {
-		return pb, nil
-	}
-	if pb := toQueueCommand(cmd); pb != nil {
-		return pb, nil
-	}
-	if x := toAccess(cmd); x != nil {
-		return x, nil
-	}
-	if x := toVersionCommand(cmd); x != nil {
-		return x, nil
-	}
-	return nil, fmt.Errorf("command %T has no encoding", cmd)
 }
 
 // fromCommand decodes a command. It returns nil for a kind that this build does not know.
@@ -372,8 +397,6 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return lease.LiftFence{Tenant: k.LiftFence.Tenant, Feature: k.LiftFence.Feature, By: k.LiftFence.By}
 	case *logv1.Command_SetNote:
 		return lease.SetNote{Note: fromNote(k.SetNote), Keep: time.Duration(k.SetNote.GetTime())}
-	case *logv1.Command_ClaimMirror, *logv1.Command_UpdateMirror, *logv1.Command_RemoveMirror, *logv1.Command_ReserveForMirror:
-		return fromMirrorCommand(pb)
 	case *logv1.Command_TrustKey:
 		return fromTrustKey(k.TrustKey)
 	case *logv1.Command_RecordLogImports:
@@ -404,17 +427,48 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return fromPart(k.RestorePart)
 	case *logv1.Command_Restore:
 		return fromRestore(k.Restore)
+	case *logv1.Command_Leave:
+		return lease.Leave{Session: fromSession(k.Leave.Session), Ticket: k.Leave.Ticket}
+	case *logv1.Command_Dequeue:
+		return lease.Dequeue{Slot: k.Dequeue.Slot, Ticket: k.Dequeue.Ticket}
+	case *logv1.Command_CancelWaiter:
+		return lease.CancelWaiter{Tenant: k.CancelWaiter.Tenant, Handle: lease.Handle(k.CancelWaiter.Handle), By: k.CancelWaiter.By}
+	case *logv1.Command_MakeBooking, *logv1.Command_MakeBookingV5:
+		return fromMakeBooking(cmp.Or(pb.GetMakeBooking(), pb.GetMakeBookingV5()))
+	case *logv1.Command_HoldBooking, *logv1.Command_HoldBookingV5:
+		return fromHoldBooking(cmp.Or(pb.GetHoldBooking(), pb.GetHoldBookingV5()))
+	case *logv1.Command_CancelBooking:
+		return lease.CancelBooking{Tenant: k.CancelBooking.Tenant, ID: k.CancelBooking.Id, By: k.CancelBooking.By}
+	case *logv1.Command_ExpireBooking:
+		return lease.ExpireBooking{Slot: k.ExpireBooking.Slot, Number: k.ExpireBooking.Number}
+	case *logv1.Command_Borrow, *logv1.Command_BorrowV5:
+		return fromBorrow(cmp.Or(pb.GetBorrow(), pb.GetBorrowV5()))
+	case *logv1.Command_RenewBorrow:
+		return lease.RenewBorrow{Ref: fromRef(k.RenewBorrow.Ref), For: time.Duration(k.RenewBorrow.Term)}
+	case *logv1.Command_ReturnEarly:
+		return lease.ReturnEarly{Ref: fromRef(k.ReturnEarly.Ref)}
+	case *logv1.Command_RevokeBorrow:
+		return fromRevokeBorrow(k.RevokeBorrow)
+	case *logv1.Command_RotateBorrowKey:
+		return fromRotateBorrowKey(k.RotateBorrowKey)
+	case *logv1.Command_ClaimMirror:
+		return fromClaimMirror(k.ClaimMirror)
+	case *logv1.Command_UpdateMirror:
+		return fromUpdateMirror(k.UpdateMirror)
+	case *logv1.Command_RemoveMirror:
+		return lease.RemoveMirror{Tenant: k.RemoveMirror.GetTenant(), Name: k.RemoveMirror.GetName(), By: k.RemoveMirror.GetBy()}
+	case *logv1.Command_ReserveForMirror:
+		return fromReserveForMirror(k.ReserveForMirror)
+	case *logv1.Command_CreateToken, *logv1.Command_CreateTokenV5:
+		return fromCreateToken(cmp.Or(pb.GetCreateToken(), pb.GetCreateTokenV5()))
+	case *logv1.Command_RevokeToken:
+		return RevokeToken{ID: k.RevokeToken.GetId(), By: k.RevokeToken.GetBy()}
+	case *logv1.Command_JoinNode:
+		return JoinNode{TokenID: k.JoinNode.GetTokenId(), Name: k.JoinNode.GetName(), Address: k.JoinNode.GetAddress(), From: k.JoinNode.GetFrom()}
+	case *logv1.Command_RaiseVersion:
+		return fromRaiseVersion(k.RaiseVersion)
 	}
-	if cmd := fromBorrowCommand(pb); cmd != nil {
-		return cmd
-	}
-	if cmd := fromAccess(pb); cmd != nil {
-		return cmd
-	}
-	if cmd := fromVersionCommand(pb); cmd != nil {
-		return cmd
-	}
-	return fromQueueCommand(pb)
+	return fromNext(pb) // nil, except for the test command of a "nextversion" build
 }
 
 func toLicense(l *lease.License) *logv1.Licence {

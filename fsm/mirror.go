@@ -17,62 +17,53 @@ func convert[T, U any](list []T, f func(T) U) (out []U) {
 	return out
 }
 
-// toMirrorCommand returns nil for other commands.
-func toMirrorCommand(cmd lease.Command) *logv1.Command {
-	switch c := cmd.(type) {
-	case lease.ClaimMirror:
-		return &logv1.Command{Kind: &logv1.Command_ClaimMirror{ClaimMirror: &logv1.ClaimMirror{
-			Tenant: c.Tenant, Name: c.Name, Process: c.Process, StaleAfter: int64(c.StaleAfter), AnyHost: c.AnyHost, HasReport: c.HasReport, By: c.By}}}
-	case lease.UpdateMirror:
-		return &logv1.Command{Kind: &logv1.Command_UpdateMirror{UpdateMirror: &logv1.UpdateMirror{
-			Tenant: c.Tenant, Name: c.Name, Claim: c.Claim, Revision: c.Revision, Pools: convert(c.Pools, toExternalChange),
-			Complete: c.Complete, ReportAge: int64(c.ReportAge), Problems: convert(c.Problems, toProblem), Resign: c.Resign}}}
-	case lease.RemoveMirror:
-		return &logv1.Command{Kind: &logv1.Command_RemoveMirror{RemoveMirror: &logv1.RemoveMirror{Tenant: c.Tenant, Name: c.Name, By: c.By}}}
-	case lease.ReserveForMirror:
-		seats := convert(c.Seats, func(x lease.ReservedSeats) *logv1.ReservedSeats {
-			return &logv1.ReservedSeats{Feature: x.Feature, Count: int64(x.Count)}
-		})
-		return &logv1.Command{Kind: &logv1.Command_ReserveForMirror{ReserveForMirror: &logv1.ReserveForMirror{
-			Tenant: c.Tenant,
-			Name:   c.Name,
-			Seats:  seats,
-			By:     c.By,
-		}}}
-	}
-	return nil
+func toClaimMirror(c lease.ClaimMirror) *logv1.Command {
+	return &logv1.Command{Kind: &logv1.Command_ClaimMirror{ClaimMirror: &logv1.ClaimMirror{
+		Tenant: c.Tenant, Name: c.Name, Process: c.Process, StaleAfter: int64(c.StaleAfter), AnyHost: c.AnyHost, HasReport: c.HasReport, By: c.By}}}
 }
 
-// fromMirrorCommand returns nil for other commands.
-func fromMirrorCommand(pb *logv1.Command) lease.Command {
-	switch k := pb.GetKind().(type) {
-	case *logv1.Command_ClaimMirror:
-		x := k.ClaimMirror
-		return lease.ClaimMirror{Tenant: x.GetTenant(), Name: x.GetName(), Process: x.GetProcess(), StaleAfter: time.Duration(x.GetStaleAfter()),
-			AnyHost: x.GetAnyHost(), HasReport: x.GetHasReport(), By: x.GetBy()}
-	case *logv1.Command_UpdateMirror:
-		x := k.UpdateMirror
-		return lease.UpdateMirror{
-			Tenant:    x.GetTenant(),
-			Name:      x.GetName(),
-			Claim:     x.GetClaim(),
-			Revision:  x.GetRevision(),
-			Pools:     convert(x.GetPools(), fromExternalChange),
-			Complete:  x.GetComplete(),
-			ReportAge: time.Duration(x.GetReportAge()),
-			Problems:  convert(x.GetProblems(), fromProblem),
-			Resign:    x.GetResign(),
-		}
-	case *logv1.Command_RemoveMirror:
-		return lease.RemoveMirror{Tenant: k.RemoveMirror.GetTenant(), Name: k.RemoveMirror.GetName(), By: k.RemoveMirror.GetBy()}
-	case *logv1.Command_ReserveForMirror:
-		x := k.ReserveForMirror
-		seats := convert(x.GetSeats(), func(x *logv1.ReservedSeats) lease.ReservedSeats {
-			return lease.ReservedSeats{Feature: x.GetFeature(), Count: int(x.GetCount())}
-		})
-		return lease.ReserveForMirror{Tenant: x.GetTenant(), Name: x.GetName(), Seats: seats, By: x.GetBy()}
+func toUpdateMirror(c lease.UpdateMirror) *logv1.Command {
+	return &logv1.Command{Kind: &logv1.Command_UpdateMirror{UpdateMirror: &logv1.UpdateMirror{
+		Tenant: c.Tenant, Name: c.Name, Claim: c.Claim, Revision: c.Revision, Pools: convert(c.Pools, toExternalChange),
+		Complete: c.Complete, ReportAge: int64(c.ReportAge), Problems: convert(c.Problems, toProblem), Resign: c.Resign}}}
+}
+
+func toReserveForMirror(c lease.ReserveForMirror) *logv1.Command {
+	seats := convert(c.Seats, func(x lease.ReservedSeats) *logv1.ReservedSeats {
+		return &logv1.ReservedSeats{Feature: x.Feature, Count: int64(x.Count)}
+	})
+	return &logv1.Command{Kind: &logv1.Command_ReserveForMirror{ReserveForMirror: &logv1.ReserveForMirror{
+		Tenant: c.Tenant,
+		Name:   c.Name,
+		Seats:  seats,
+		By:     c.By,
+	}}}
+}
+
+func fromClaimMirror(x *logv1.ClaimMirror) lease.ClaimMirror {
+	return lease.ClaimMirror{Tenant: x.GetTenant(), Name: x.GetName(), Process: x.GetProcess(), StaleAfter: time.Duration(x.GetStaleAfter()),
+		AnyHost: x.GetAnyHost(), HasReport: x.GetHasReport(), By: x.GetBy()}
+}
+
+func fromUpdateMirror(x *logv1.UpdateMirror) lease.UpdateMirror {
+	return lease.UpdateMirror{
+		Tenant:    x.GetTenant(),
+		Name:      x.GetName(),
+		Claim:     x.GetClaim(),
+		Revision:  x.GetRevision(),
+		Pools:     convert(x.GetPools(), fromExternalChange),
+		Complete:  x.GetComplete(),
+		ReportAge: time.Duration(x.GetReportAge()),
+		Problems:  convert(x.GetProblems(), fromProblem),
+		Resign:    x.GetResign(),
 	}
-	return nil
+}
+
+func fromReserveForMirror(x *logv1.ReserveForMirror) lease.ReserveForMirror {
+	seats := convert(x.GetSeats(), func(x *logv1.ReservedSeats) lease.ReservedSeats {
+		return lease.ReservedSeats{Feature: x.GetFeature(), Count: int(x.GetCount())}
+	})
+	return lease.ReserveForMirror{Tenant: x.GetTenant(), Name: x.GetName(), Seats: seats, By: x.GetBy()}
 }
 
 func toProblem(p lease.MirrorProblem) *logv1.MirrorProblem {

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -52,53 +51,23 @@ func fromMakeBooking(x *logv1.MakeBooking) lease.MakeBooking {
 	}
 }
 
-// toQueueCommand encodes a queue or booking command. It returns nil for other commands.
-func toQueueCommand(cmd lease.Command) *logv1.Command {
-	switch c := cmd.(type) {
-	case lease.Leave:
-		return &logv1.Command{Kind: &logv1.Command_Leave{Leave: &logv1.Leave{Session: toSession(c.Session), Ticket: c.Ticket}}}
-	case lease.Dequeue:
-		return &logv1.Command{Kind: &logv1.Command_Dequeue{Dequeue: &logv1.Dequeue{Slot: c.Slot, Ticket: c.Ticket}}}
-	case lease.CancelWaiter:
-		return &logv1.Command{Kind: &logv1.Command_CancelWaiter{CancelWaiter: &logv1.CancelWaiter{Tenant: c.Tenant, Handle: uint32(c.Handle), By: c.By}}}
-	case lease.MakeBooking:
-		if restricted(c.Items...) || c.Job != (lease.Job{}) {
-			return &logv1.Command{Kind: &logv1.Command_MakeBookingV5{MakeBookingV5: toMakeBooking(c)}}
-		}
-		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
-	case lease.HoldBooking:
-		x := &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait), Shrink: c.Shrink}
-		if restricted(c.Items...) || c.Job != (lease.Job{}) || c.Shrink {
-			return &logv1.Command{Kind: &logv1.Command_HoldBookingV5{HoldBookingV5: x}}
-		}
-		return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: x}}
-	case lease.CancelBooking:
-		return &logv1.Command{Kind: &logv1.Command_CancelBooking{CancelBooking: &logv1.CancelBooking{Tenant: c.Tenant, Id: c.ID, By: c.By}}}
-	case lease.ExpireBooking:
-		return &logv1.Command{Kind: &logv1.Command_ExpireBooking{ExpireBooking: &logv1.ExpireBooking{Slot: c.Slot, Number: c.Number}}}
+func toMakeBookingCommand(c lease.MakeBooking) *logv1.Command {
+	if restricted(c.Items...) || c.Job != (lease.Job{}) {
+		return &logv1.Command{Kind: &logv1.Command_MakeBookingV5{MakeBookingV5: toMakeBooking(c)}}
 	}
-	return nil
+	return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
 }
 
-func fromQueueCommand(pb *logv1.Command) lease.Command {
-	switch k := pb.GetKind().(type) {
-	case *logv1.Command_Leave:
-		return lease.Leave{Session: fromSession(k.Leave.Session), Ticket: k.Leave.Ticket}
-	case *logv1.Command_Dequeue:
-		return lease.Dequeue{Slot: k.Dequeue.Slot, Ticket: k.Dequeue.Ticket}
-	case *logv1.Command_CancelWaiter:
-		return lease.CancelWaiter{Tenant: k.CancelWaiter.Tenant, Handle: lease.Handle(k.CancelWaiter.Handle), By: k.CancelWaiter.By}
-	case *logv1.Command_MakeBooking, *logv1.Command_MakeBookingV5:
-		return fromMakeBooking(cmp.Or(pb.GetMakeBooking(), pb.GetMakeBookingV5()))
-	case *logv1.Command_HoldBooking, *logv1.Command_HoldBookingV5:
-		x := cmp.Or(pb.GetHoldBooking(), pb.GetHoldBookingV5())
-		return lease.HoldBooking{MakeBooking: fromMakeBooking(x.Booking), Wait: time.Duration(x.Wait), Shrink: x.Shrink}
-	case *logv1.Command_CancelBooking:
-		return lease.CancelBooking{Tenant: k.CancelBooking.Tenant, ID: k.CancelBooking.Id, By: k.CancelBooking.By}
-	case *logv1.Command_ExpireBooking:
-		return lease.ExpireBooking{Slot: k.ExpireBooking.Slot, Number: k.ExpireBooking.Number}
+func toHoldBooking(c lease.HoldBooking) *logv1.Command {
+	x := &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait), Shrink: c.Shrink}
+	if restricted(c.Items...) || c.Job != (lease.Job{}) || c.Shrink {
+		return &logv1.Command{Kind: &logv1.Command_HoldBookingV5{HoldBookingV5: x}}
 	}
-	return nil
+	return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: x}}
+}
+
+func fromHoldBooking(x *logv1.HoldBooking) lease.HoldBooking {
+	return lease.HoldBooking{MakeBooking: fromMakeBooking(x.Booking), Wait: time.Duration(x.Wait), Shrink: x.Shrink}
 }
 
 // marksPerRecord keeps a record of deferred queue work below the size limit of snapshot records.

@@ -174,28 +174,17 @@ func SnapshotVersion(in io.Reader) (uint32, error) {
 	return rec.GetHeader().GetVersion(), nil
 }
 
-// toVersionCommand encodes a RaiseVersion or the test command of a "nextversion" build. It returns nil for
-// other commands.
-func toVersionCommand(cmd lease.Command) *logv1.Command {
-	c, ok := cmd.(RaiseVersion)
-	if !ok {
-		return toNext(cmd)
-	}
+func toRaiseVersion(c RaiseVersion) *logv1.RaiseVersion {
 	x := &logv1.RaiseVersion{Version: c.Version}
 	for _, t := range c.Told {
 		x.Told = append(x.Told, &logv1.ToldVersion{Id: t.ID, Version: t.Version, Build: t.Build})
 	}
-	return &logv1.Command{Kind: &logv1.Command_RaiseVersion{RaiseVersion: x}}
+	return x
 }
 
-// fromVersionCommand is the inverse of toVersionCommand. It returns nil for other commands.
-func fromVersionCommand(pb *logv1.Command) lease.Command {
-	k, ok := pb.GetKind().(*logv1.Command_RaiseVersion)
-	if !ok {
-		return fromNext(pb)
-	}
-	c := RaiseVersion{Version: k.RaiseVersion.GetVersion()}
-	for _, t := range k.RaiseVersion.GetTold() {
+func fromRaiseVersion(x *logv1.RaiseVersion) RaiseVersion {
+	c := RaiseVersion{Version: x.GetVersion()}
+	for _, t := range x.GetTold() {
 		c.Told = append(c.Told, ToldVersion{ID: t.GetId(), Version: t.GetVersion(), Build: t.GetBuild()})
 	}
 	return c
