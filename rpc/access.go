@@ -61,7 +61,7 @@ func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequ
 	if h.s.cfg.ConfirmReset != nil {
 		err = h.s.cfg.ConfirmReset(r.GetTokenId(), r.GetTokenDigest())
 	}
-	log := h.s.cfg.Logger.With("from", callerOf(ctx).Name)
+	log := h.s.cfg.Logger.With("from", auth.CallerOf(ctx).Name)
 	if err != nil {
 		log.Warn("refused a request to reset the admin token", "error", err)
 		return apierror.Forbidden(fmt.Sprintf("the leader %s refused to reset the admin token: %v", h.s.cfg.Node.ID(), err))
@@ -141,7 +141,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 		}
 	}
 	ask.Token = x
-	ask.By = callerOf(ctx).Name
+	ask.By = auth.CallerOf(ctx).Name
 	if _, err := h.s.replicate(ctx, ask); err != nil {
 		return nil, "", err
 	}
@@ -182,14 +182,14 @@ func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeReques
 		// The caller may have sent the secret by mistake, and a secret must not reach the Raft log.
 		return nil, apierror.Invalid("id is too long; send the access token's short ID, not the token itself")
 	}
-	if _, err := h.s.replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: callerOf(ctx).Name}); err != nil {
+	if _, err := h.s.replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	return &pb.TokenRevokeResponse{}, nil
 }
 
 func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.WhoAmIResponse, error) {
-	who := callerOf(ctx)
+	who := auth.CallerOf(ctx)
 	table, today := h.s.cfg.Node.Access()
 	answer := &pb.WhoAmIResponse{Name: who.Name, User: who.User, Enforced: table.Enforced() || h.s.cfg.TokensRequired}
 	if who.Token != nil {
@@ -216,5 +216,5 @@ func (s *Server) author(ctx context.Context) string {
 	if s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion < fsm.AuthorsVersion {
 		return ""
 	}
-	return callerOf(ctx).Name
+	return auth.CallerOf(ctx).Name
 }

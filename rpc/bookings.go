@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -60,7 +61,7 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 // completeBooking records who asks for a booking. Until all nodes are upgraded, the booking is made without its job,
 // so that a scheduler keeps starting jobs during a rolling upgrade.
 func (s *Server) completeBooking(ctx context.Context, cmd *lease.MakeBooking) {
-	cmd.By = callerOf(ctx).Name
+	cmd.By = auth.CallerOf(ctx).Name
 	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
 		if b.LogVersion < lease.JobsVersion {
 			cmd.Job = lease.Job{}
@@ -75,7 +76,7 @@ func (s *Server) joinJob(ctx context.Context, cmd *lease.Checkout) {
 	if cmd.Booking == "" {
 		return
 	}
-	verified := callerOf(ctx).User
+	verified := auth.CallerOf(ctx).User
 	var job lease.Principal
 	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
 		if b.LogVersion < lease.JobIdentityVersion {
@@ -151,7 +152,7 @@ func (h *queueService) killBookedLeases(ctx context.Context, tenant, id string) 
 		return err
 	}
 	for some := range slices.Chunk(refs, decode.MaxPage) {
-		if _, err := h.s.replicate(ctx, lease.Kill{Refs: some, By: callerOf(ctx).Name}); err != nil {
+		if _, err := h.s.replicate(ctx, lease.Kill{Refs: some, By: auth.CallerOf(ctx).Name}); err != nil {
 			return err
 		}
 	}
@@ -193,7 +194,7 @@ func (h *queueService) BookingCancel(ctx context.Context, r *pb.BookingCancelReq
 			return nil, err
 		}
 	}
-	applied, err := h.s.replicate(ctx, lease.CancelBooking{Tenant: r.GetTenant(), ID: r.GetId(), By: callerOf(ctx).Name})
+	applied, err := h.s.replicate(ctx, lease.CancelBooking{Tenant: r.GetTenant(), ID: r.GetId(), By: auth.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}

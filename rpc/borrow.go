@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -73,7 +74,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 		"project", r.GetProject(), "instance_id", r.GetInstanceId()); err != nil {
 		return cmd, err
 	}
-	cmd.Principal = lease.Principal{User: r.GetUser(), Host: r.GetHost(), IP: callerOf(ctx).IP, Display: r.GetDisplay(),
+	cmd.Principal = lease.Principal{User: r.GetUser(), Host: r.GetHost(), IP: auth.CallerOf(ctx).IP, Display: r.GetDisplay(),
 		VendorDefined: r.GetVendorDefined(), Project: r.GetProject()}
 	cmd.InstanceID = r.GetInstanceId()
 	if cmd.Tenant, err = decode.Tenant(r); err != nil {
@@ -197,7 +198,7 @@ func (h *borrowing) verifyToken(ctx context.Context, token string) (c offline.Cl
 	c, err = offline.Read(token, jwks(keys))
 	switch offline.CodeOf(err) {
 	case "":
-		if who := callerOf(ctx); who.Tenant() != "" && who.Tenant() != c.Tenant {
+		if who := auth.CallerOf(ctx); who.Tenant() != "" && who.Tenant() != c.Tenant {
 			return c, who.NotOwn("borrowed seat")
 		}
 		return c, err
@@ -273,7 +274,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		}
 		id = found[0].ID
 	}
-	applied, err := h.s.replicate(ctx, lease.RevokeBorrow{Tenant: tenant, ID: id, AtOnce: r.GetNow(), By: callerOf(ctx).Name})
+	applied, err := h.s.replicate(ctx, lease.RevokeBorrow{Tenant: tenant, ID: id, AtOnce: r.GetNow(), By: auth.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}
@@ -314,7 +315,7 @@ func (h *borrowing) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRe
 	if err != nil {
 		return nil, err
 	}
-	cmd.By = callerOf(ctx).Name
+	cmd.By = auth.CallerOf(ctx).Name
 	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
@@ -334,7 +335,7 @@ func (h *borrowing) ensureKey(ctx context.Context) error {
 		return err
 	}
 	cmd.IfNone = true
-	cmd.By = callerOf(ctx).Name
+	cmd.By = auth.CallerOf(ctx).Name
 	_, err = h.s.replicate(ctx, cmd)
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -28,7 +29,7 @@ func (h *clusterService) ConfirmDate(ctx context.Context, r *pb.ConfirmDateReque
 		return nil, apierror.Invalid(fmt.Sprintf("nothing was changed, because the nodes' clocks show %s and not %s; correct the clocks first",
 			now.UTC().Format(time.DateOnly), r.GetDate()))
 	}
-	applied, err := h.s.replicate(ctx, lease.ConfirmDate{Date: lease.DateOf(now), By: callerOf(ctx).Name})
+	applied, err := h.s.replicate(ctx, lease.ConfirmDate{Date: lease.DateOf(now), By: auth.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}

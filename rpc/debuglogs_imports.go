@@ -8,6 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -67,7 +68,7 @@ func (h *debugLogsService) DebugLogRemove(ctx context.Context, r *pb.DebugLogRem
 		return nil, importError(err)
 	}
 	response := &pb.DebugLogRemoveResponse{}
-	cmd := lease.RecordLogImports{By: callerOf(ctx).Name}
+	cmd := lease.RecordLogImports{By: auth.CallerOf(ctx).Name}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(r.GetIds()))) {
 		i := slices.IndexFunc(logs, func(l history.ListedLog) bool { return l.ID == id })
 		if i < 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -19,7 +20,7 @@ func (h *clusterService) LiftFence(ctx context.Context, r *pb.LiftFenceRequest) 
 	if !r.GetAcceptDoubleUse() {
 		return nil, apierror.Invalid("no fence was lifted: programs may still hold seats that the cluster has forgotten, so a seat could be in use twice; set accept_double_use to lift it anyway")
 	}
-	cmd := lease.LiftFence{Tenant: r.GetTenant(), Feature: r.GetFeature(), By: callerOf(ctx).Name}
+	cmd := lease.LiftFence{Tenant: r.GetTenant(), Feature: r.GetFeature(), By: auth.CallerOf(ctx).Name}
 	if cmd.Feature != "" {
 		cmd.Tenant = cmp.Or(cmd.Tenant, lease.DefaultTenant)
 	}

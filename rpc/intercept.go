@@ -243,17 +243,14 @@ type admittedCall struct {
 	ticket admission.Ticket
 }
 
-type (
-	admittedCallKey struct{}
-	callerKey       struct{}
-)
+type admittedCallKey struct{}
 
 // Value returns the call or its caller for their keys, and delegates other keys to the parent context.
 func (a *admittedCall) Value(key any) any {
 	switch key.(type) {
 	case admittedCallKey:
 		return a
-	case callerKey:
+	case auth.CallerKey:
 		return a.caller
 	}
 	return a.Context.Value(key)
@@ -264,11 +261,6 @@ func ticketOf(ctx context.Context) *admission.Ticket {
 		return &a.ticket
 	}
 	return nil
-}
-
-func callerOf(ctx context.Context) auth.Caller {
-	c, _ := ctx.Value(callerKey{}).(auth.Caller)
-	return c
 }
 
 // extraTime returns how long a request may wait for seats or compute a report, in addition to the request timeout.

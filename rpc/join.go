@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -77,7 +78,7 @@ func (h *membershipService) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Jo
 	if settings.Replaces, err = replacedBy(r, h.s.cfg.Node.Peers()); err != nil {
 		return nil, err
 	}
-	who := callerOf(ctx)
+	who := auth.CallerOf(ctx)
 	cmd := fsm.JoinNode{Name: r.GetName(), Address: r.GetAddress(), From: who.IP}
 	if who.Token != nil {
 		cmd.TokenID = who.Token.ID

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -117,7 +118,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		return answer, nil
 	}
 	for chunk := range slices.Chunk(found, killChunk) {
-		cmd := lease.Kill{By: callerOf(ctx).Name}
+		cmd := lease.Kill{By: auth.CallerOf(ctx).Name}
 		for _, l := range chunk {
 			cmd.Refs = append(cmd.Refs, l.Ref)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -23,10 +24,10 @@ func (h *clusterService) installable(ctx context.Context, file []byte, extraKey 
 	if l, err = h.s.verifyLicense(ctx, file, extraKey); err != nil {
 		return l, nil, err
 	}
-	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
+	if mine := auth.CallerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
 		return l, nil, apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this license is for tenant %.80q", mine, l.Tenant))
 	}
-	if who := callerOf(ctx); !who.MaySee(l.Vendor) {
+	if who := auth.CallerOf(ctx); !who.MaySee(l.Vendor) {
 		return l, nil, apierror.Forbidden(fmt.Sprintf("your access token is bound to vendor %.80q, but this license is from vendor %.80q", who.Vendor(), l.Vendor))
 	}
 	var current []lease.Standing

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -62,7 +63,7 @@ func (h *mirrorService) MirrorClaim(ctx context.Context, r *pb.MirrorClaimReques
 		return nil, err
 	}
 	cmd := lease.ClaimMirror{Tenant: tenant, Name: r.GetName(), Process: r.GetProcess(), StaleAfter: decode.Duration(uint64(r.GetStaleAfterMs())),
-		AnyHost: r.GetAnyHost(), HasReport: r.GetHasReport(), By: callerOf(ctx).Name}
+		AnyHost: r.GetAnyHost(), HasReport: r.GetHasReport(), By: auth.CallerOf(ctx).Name}
 	if refusal := cmd.Check(); refusal != nil {
 		return nil, refusal
 	}
@@ -145,7 +146,7 @@ func (h *mirrorService) MirrorRemove(ctx context.Context, r *pb.MirrorRemoveRequ
 	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { before = b.Mirrors(tenant) }); err != nil {
 		return nil, err
 	}
-	if _, err := h.s.replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: callerOf(ctx).Name}); err != nil {
+	if _, err := h.s.replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	response := &pb.MirrorRemoveResponse{}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -43,7 +44,7 @@ func (h *notesService) NoteSet(ctx context.Context, r *pb.NoteSetRequest) (*pb.N
 	}
 	tooLong := uint64(lease.MaxNoteTime.Milliseconds()) + 1
 	cmd := lease.SetNote{
-		Note: lease.Note{Tenant: tenant, Key: r.GetKey(), Text: r.GetText(), Author: callerOf(ctx).Name},
+		Note: lease.Note{Tenant: tenant, Key: r.GetKey(), Text: r.GetText(), Author: auth.CallerOf(ctx).Name},
 		Keep: time.Duration(min(r.GetKeepMs(), tooLong)) * time.Millisecond,
 	}
 	if refusal := cmd.Check(); refusal != nil { // keeps oversized notes out of the Raft log

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -55,7 +56,7 @@ func (h *policyService) reserveExternal(ctx context.Context, tenant string, r *p
 	if refusal != nil {
 		return nil, refusal
 	}
-	cmd := lease.ReserveForMirror{Tenant: tenant, Name: r.GetMirror(), By: callerOf(ctx).Name}
+	cmd := lease.ReserveForMirror{Tenant: tenant, Name: r.GetMirror(), By: auth.CallerOf(ctx).Name}
 	for _, feature := range slices.Sorted(maps.Keys(r.GetSeats())) {
 		if n := r.GetSeats()[feature]; n != seats[feature] {
 			cmd.Seats = append(cmd.Seats, lease.ReservedSeats{Feature: feature, Count: int(n)})

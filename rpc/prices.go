@@ -10,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -97,7 +98,7 @@ func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	cmd := lease.SetPrices{Tenant: tenant, By: callerOf(ctx).Name}
+	cmd := lease.SetPrices{Tenant: tenant, By: auth.CallerOf(ctx).Name}
 	if cmd.From, err = startDate(r.GetFrom()); err != nil {
 		return nil, err
 	}

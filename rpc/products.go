@@ -8,6 +8,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -58,7 +59,7 @@ func (h *pricesService) ProductSet(ctx context.Context, r *pb.ProductSetRequest)
 	if err := h.s.cfg.Node.CheckVersion("storing products", lease.ProductsVersion); err != nil {
 		return nil, err
 	}
-	cmd.By = callerOf(ctx).Name
+	cmd.By = auth.CallerOf(ctx).Name
 	var before, after []lease.Product
 	var refusal *lease.Refusal
 	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
@@ -135,7 +136,7 @@ func (h *pricesService) ProductRemove(ctx context.Context, r *pb.ProductRemoveRe
 		return nil, err
 	}
 	change := lease.ProductChange{Vendor: r.GetVendor(), Server: r.GetServer(), Name: r.GetName(), Remove: true}
-	cmd := lease.SetProducts{Tenant: tenant, Changes: []lease.ProductChange{change}, By: callerOf(ctx).Name}
+	cmd := lease.SetProducts{Tenant: tenant, Changes: []lease.ProductChange{change}, By: auth.CallerOf(ctx).Name}
 	if refusal := cmd.Check(); refusal != nil {
 		return nil, refusal
 	}

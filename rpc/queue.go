@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -70,7 +71,7 @@ func (h *queueService) QueueCancel(ctx context.Context, r *pb.QueueCancelRequest
 	if r.GetHandle() == 0 {
 		return nil, apierror.Invalid("handle is missing: `seatkeeper queue` lists the handles of waiting requests")
 	}
-	applied, err := h.s.replicate(ctx, lease.CancelWaiter{Tenant: tenant, Handle: lease.Handle(r.GetHandle()), By: callerOf(ctx).Name})
+	applied, err := h.s.replicate(ctx, lease.CancelWaiter{Tenant: tenant, Handle: lease.Handle(r.GetHandle()), By: auth.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}

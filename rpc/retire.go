@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -24,7 +25,7 @@ func (h *membershipService) RetirePeer(ctx context.Context, r *pb.RetirePeerRequ
 	if err := node.CheckVersion("retiring a node", fsm.RetirementVersion); err != nil {
 		return nil, err
 	}
-	id, err := node.RetirePeer(ctx, cluster.Retirement{Node: r.GetId(), DiscardHistory: r.GetDiscardHistory(), By: callerOf(ctx).Name})
+	id, err := node.RetirePeer(ctx, cluster.Retirement{Node: r.GetId(), DiscardHistory: r.GetDiscardHistory(), By: auth.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, membershipError(err)
 	}
@@ -50,7 +51,7 @@ func (h *membershipService) AdmitPeer(ctx context.Context, r *pb.AdmitPeerReques
 	default:
 		return nil, apierror.Invalid(fmt.Sprintf("no retired node is called %.80q; seatkeeper operator autopilot state lists the retired nodes", id))
 	}
-	if _, err := h.s.replicate(ctx, fsm.RetireNode{ID: id, Admit: true, By: callerOf(ctx).Name}); err != nil {
+	if _, err := h.s.replicate(ctx, fsm.RetireNode{ID: id, Admit: true, By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	return &pb.AdmitPeerResponse{Id: id}, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -70,7 +71,7 @@ func (s *Server) checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lea
 	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return cmd, "", err
 	}
-	if cmd.Principal, err = decode.Principal(r, callerOf(ctx).IP); err != nil {
+	if cmd.Principal, err = decode.Principal(r, auth.CallerOf(ctx).IP); err != nil {
 		return cmd, "", err
 	}
 	if err = decode.CheckName("instance_id", r.GetInstanceId()); err != nil {
@@ -233,7 +234,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return nil, err
 	}
-	if cmd.Principal, err = decode.Principal(r, callerOf(ctx).IP); err != nil {
+	if cmd.Principal, err = decode.Principal(r, auth.CallerOf(ctx).IP); err != nil {
 		return nil, err
 	}
 	if cmd.Tenant, err = decode.Tenant(r); err != nil {
@@ -285,7 +286,7 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 	}
 	answer := &pb.VerifyResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	tenantMatches := r.GetTenant() == "" || r.GetTenant() == found.Tenant
-	if valid && tenantMatches && callerOf(ctx).MaySee(found.Vendor) {
+	if valid && tenantMatches && auth.CallerOf(ctx).MaySee(found.Vendor) {
 		answer.Valid = true
 		answer.Lease = encode.Lease(found)
 	}

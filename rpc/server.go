@@ -130,7 +130,7 @@ func New(cfg Config) (*Server, error) {
 		}
 	}
 	local := gateway.NewInProcess(s.intercept)
-	signIn := signin.New(cfg.SignIn, cfg.Node, callerOf, cfg.Logger)
+	signIn := signin.New(cfg.SignIn, cfg.Node, auth.CallerOf, cfg.Logger)
 	for _, r := range []grpc.ServiceRegistrar{s.grpc, s.mixed, local} {
 		pb.RegisterSeatsServer(r, &seats{s: s})
 		pb.RegisterClusterServer(r, &clusterService{s: s})

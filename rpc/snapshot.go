@@ -65,7 +65,7 @@ func (o *operatorService) answer(ctx context.Context, method string, work func(c
 	start := time.Now()
 	who, err := o.s.auth.Authenticate(ctx, method, nil)
 	if err == nil {
-		err = work(context.WithValue(ctx, callerKey{}, who))
+		err = work(context.WithValue(ctx, auth.CallerKey{}, who))
 	}
 	if isNotLeader(err) && auth.AsksForward(ctx) && forward != nil {
 		err = o.s.withLeader(ctx, handoverGrace, forward)

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -64,7 +65,7 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 	}
 	var trusted []string
 	o.s.cfg.Node.ReadStale(func(b *lease.Ledger) { trusted = b.TrustedKeys() })
-	how := cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), Rehearsal: options.GetRehearsal(), By: callerOf(ctx).Name}
+	how := cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), Rehearsal: options.GetRehearsal(), By: auth.CallerOf(ctx).Name}
 	r, err := o.s.cfg.Node.Restore(ctx, file.State(), how)
 	if err != nil {
 		return nil, badIfDamaged(err)

@@ -43,7 +43,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var alarms []lease.Alarm
 	var sessions, leases int
 	var key string
-	vendor := callerOf(ctx).Vendor()
+	vendor := auth.CallerOf(ctx).Vendor()
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
 		pools = b.Pools(r.GetTenant()) // auth.Caller.Redact removes the pools of other vendors
 		key = proof.KeyOf(b)
@@ -58,7 +58,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
-	alarms = callerOf(ctx).Alarms(append(alarms, nodeAlarms(h.s.cfg.Node)...))
+	alarms = auth.CallerOf(ctx).Alarms(append(alarms, nodeAlarms(h.s.cfg.Node)...))
 	answer := &pb.StatusResponse{
 		ClusterId:     st.ClusterID,
 		ClusterKey:    key,
@@ -193,7 +193,7 @@ func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersReque
 
 // fromProgram reports whether a call has a client's access token, or arrived on a connection that is used for seats.
 func fromProgram(ctx context.Context) bool {
-	token := callerOf(ctx).Token
+	token := auth.CallerOf(ctx).Token
 	return token != nil && token.Role == access.Client || listener.PeerOf(ctx).UsedForSeats()
 }
 

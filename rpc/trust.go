@@ -103,7 +103,7 @@ func (h *trustService) TrustedKeyAdd(ctx context.Context, r *pb.TrustedKeyAddReq
 	if err := h.s.cfg.Node.CheckVersion("storing a trusted key in the cluster", lease.TrustVersion); err != nil {
 		return nil, err
 	}
-	cmd := lease.TrustKey{Key: key, By: callerOf(ctx).Name}
+	cmd := lease.TrustKey{Key: key, By: auth.CallerOf(ctx).Name}
 	if refusal := cmd.Check(keys.stored); refusal != nil {
 		return nil, refusal
 	}
@@ -133,7 +133,7 @@ func (h *trustService) TrustedKeyRemove(ctx context.Context, r *pb.TrustedKeyRem
 		return nil, apierror.Invalid(fmt.Sprintf("the key %s is trusted because it is in the configuration of %s, so nothing changed; remove it from trusted_keys on every node, and reload the nodes",
 			response.Key.Id, h.s.cfg.Node.Name()))
 	}
-	if _, err := h.s.replicate(ctx, lease.TrustKey{Key: key, Remove: true, By: callerOf(ctx).Name}); err != nil {
+	if _, err := h.s.replicate(ctx, lease.TrustKey{Key: key, Remove: true, By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	response.Key.InCluster = false
@@ -155,7 +155,7 @@ func (s *Server) verifyLicense(ctx context.Context, file []byte, extraKey string
 	}
 	trusted := keys.all()
 	if extraKey != "" {
-		if token := callerOf(ctx).Token; token != nil {
+		if token := auth.CallerOf(ctx).Token; token != nil {
 			if err := auth.Rules[pb.Trust_TrustedKeyAdd_FullMethodName].Authorize(token, false); err != nil {
 				return lease.License{}, err
 			}

@@ -66,6 +66,15 @@ type Caller struct {
 	ShowHolders bool
 }
 
+// CallerKey is the context key of the Caller of an authenticated call.
+type CallerKey struct{}
+
+// CallerOf returns the caller that the context carries, or the zero Caller.
+func CallerOf(ctx context.Context) Caller {
+	c, _ := ctx.Value(CallerKey{}).(Caller)
+	return c
+}
+
 // Tenant returns the tenant that the caller is scoped to, or "" if the caller may act for any tenant.
 func (c Caller) Tenant() string {
 	if c.Token == nil {
