@@ -21,6 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
+	"github.com/seatkeeper/seatkeeper/rpc/manage"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -264,7 +265,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		var waits error
 		_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
 			found, _ = b.Leases(lease.Filter{Tenant: tenant, Handle: lease.Handle(r.GetHandle())}, 0, 1)
-			waits = rejectQueueHandles(b, tenant, lease.Handle(r.GetHandle()))
+			waits = manage.RejectQueueHandles(b, tenant, lease.Handle(r.GetHandle()))
 		})
 		if err = cmp.Or(err, waits); err != nil {
 			return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
+	"github.com/seatkeeper/seatkeeper/rpc/manage"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
@@ -50,9 +51,6 @@ const (
 	// MaxStreams limits the calls in flight on one gRPC connection. The limit is higher than DefaultWaiters, so that a
 	// client's waiting checkouts cannot block its heartbeats.
 	MaxStreams = 2048
-	// MaxKill is the maximum number of leases that one Kill revokes. A request that selects more leases is probably a
-	// mistake.
-	MaxKill = 10_000
 
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
 	headerTimeout   = 10 * time.Second       // time to read the headers of an HTTP request
@@ -65,7 +63,6 @@ const (
 	peerRetry       = 500 * time.Millisecond // reconnect interval; one attempt fits within peerDialBound
 	peerPing        = 10 * time.Second       // keepalive interval between nodes; the shortest that gRPC allows
 	peerPingTimeout = 5 * time.Second
-	killChunk       = 1000                  // leases per Kill command; well below the size limit of a log entry
 	capPause        = 2 * time.Second       // retry delay of a waiter that is blocked by a cap and not queued
 	admitPause      = 50 * time.Millisecond // retry delay of a woken waiter that admission control refused
 )
@@ -110,7 +107,7 @@ type Config struct {
 	// nil, resets are disabled.
 	ConfirmReset func(tokenID string, digest []byte) error
 	// Enrollment supplies what new nodes need to join. If it is nil, join tokens are refused.
-	Enrollment Enrollment
+	Enrollment manage.Enrollment
 	// SignIn configures single sign-on (SSO) through an OpenID Connect provider. SSO is optional.
 	SignIn signin.Config
 

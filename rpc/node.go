@@ -9,12 +9,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/manage"
 )
 
 // Node is the interface to the cluster node that the API serves.
 type Node interface {
 	backups
-	membership
+	manage.Membership
 	// Propose replicates one command and returns its result. The errors *cluster.NotLeaderError, cluster.ErrNotApplied,
 	// cluster.ErrOverloaded and cluster.ErrStopped mean that the command was not applied. The error cluster.ErrUnknown
 	// means that the command may or may not have been applied.
@@ -65,4 +66,21 @@ type Node interface {
 	CheckVersion(what string, needs uint32) error
 	// History returns this node's usage history, or nil if it keeps none.
 	History() *history.Store
+}
+
+// read runs the callback on the replicated state. A stale read uses this node's local copy. Any other read is
+// linearizable, so only the leader can serve it.
+func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Ledger)) (fsm.Status, error) {
+	if stale {
+		return s.cfg.Node.ReadStale(fn), nil
+	}
+	return s.cfg.Node.Read(ctx, fn)
+}
+
+// nodeAlarms returns the node's alarms about disks, clocks and versions, which are not part of the replicated state.
+func nodeAlarms(n Node) []lease.Alarm {
+	if n, ok := n.(interface{ Raised() []lease.Alarm }); ok {
+		return n.Raised()
+	}
+	return nil
 }

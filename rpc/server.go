@@ -25,6 +25,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
+	"github.com/seatkeeper/seatkeeper/rpc/manage"
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -112,7 +113,8 @@ func New(cfg Config) (*Server, error) {
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.SetClientSettings(cfg.Clients)
 	s.reports = reports.New(cfg.Node, decode.Policy)
-	s.reports.AwaitPrices = s.awaitPrices
+	management := s.newManagement()
+	s.reports.AwaitPrices = management.AwaitPrices
 	// gRPC calls run on reusable worker goroutines, whose stacks have already grown to the size that a call needs. A
 	// new goroutine for each call would have to grow its stack twice before it reaches the state machine. When all
 	// workers are busy, gRPC starts a new goroutine for the call.
@@ -133,21 +135,12 @@ func New(cfg Config) (*Server, error) {
 	signIn := signin.New(cfg.SignIn, cfg.Node, auth.CallerOf, cfg.Logger)
 	for _, r := range []grpc.ServiceRegistrar{s.grpc, s.mixed, local} {
 		pb.RegisterSeatsServer(r, &seats{s: s})
-		pb.RegisterClusterServer(r, &clusterService{s: s})
-		pb.RegisterAccessServer(r, &accessService{s: s})
 		pb.RegisterSignInServer(r, signIn)
 		pb.RegisterBorrowingServer(r, &borrowing{s: s})
 		pb.RegisterHistoryServer(r, s.reports)
-		pb.RegisterPoliciesServer(r, &policyService{s: s})
 		pb.RegisterQueueServer(r, &queueService{s: s})
 		pb.RegisterDiagnosisServer(r, s.diagnosis)
-		pb.RegisterMembershipServer(r, &membershipService{s: s})
-		pb.RegisterTenantsServer(r, &tenantsService{s: s})
-		pb.RegisterNotesServer(r, &notesService{s: s})
-		pb.RegisterMirrorsServer(r, &mirrorService{s: s})
-		pb.RegisterDebugLogsServer(r, &debugLogsService{s: s})
-		pb.RegisterTrustServer(r, &trustService{s: s})
-		pb.RegisterPricesServer(r, &pricesService{s: s})
+		management.Register(r)
 	}
 	handler, err := s.newHandler(local)
 	if err != nil {
@@ -167,6 +160,27 @@ func New(cfg Config) (*Server, error) {
 	s.http.Protocols.SetHTTP1(true)
 	s.http.Protocols.SetUnencryptedHTTP2(true) // the listener has already terminated TLS
 	return s, nil
+}
+
+func (s *Server) newManagement() *manage.Services {
+	return manage.New(manage.Config{
+		Node:           s.cfg.Node,
+		Version:        s.cfg.Version,
+		PeerName:       s.cfg.PeerName,
+		TokensRequired: s.cfg.TokensRequired,
+		ConfirmReset:   s.cfg.ConfirmReset,
+		Enrollment:     s.cfg.Enrollment,
+		Logger:         s.cfg.Logger,
+		Replicate:      s.replicate,
+		Read:           s.read,
+		CallLeader:     s.forwardOnce,
+		StatusOfPeers:  s.statusOfPeers,
+		NodeAlarms:     func() []lease.Alarm { return nodeAlarms(s.cfg.Node) },
+		TrustedKeys:    func() []string { return *s.trusted.Load() },
+		Certificates:   s.cfg.Diagnosis.Certificates,
+		Admission:      s.admission,
+		Reports:        s.reports,
+	})
 }
 
 func (s *Server) newDiagnosis() *diagnosis.Service {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -15,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
@@ -143,4 +145,16 @@ func (r *receiver) Read(p []byte) (int, error) {
 	n := copy(p, r.left)
 	r.left = r.left[n:]
 	return n, nil
+}
+
+// keysTrustedSince returns the IDs of the stored keys that are not in an earlier list.
+func (s *Server) keysTrustedSince(earlier []string) (ids []string) {
+	var stored []string
+	s.cfg.Node.ReadStale(func(b *lease.Ledger) { stored = b.TrustedKeys() })
+	for _, key := range stored {
+		if id, err := license.KeyID(key); err == nil && !slices.Contains(earlier, key) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
@@ -148,7 +149,7 @@ func (s *Server) shareTicketKeys() {
 
 // lockedOutCount returns how many retired nodes are no longer members.
 func (s *Server) lockedOutCount() (count int) {
-	for _, id := range s.retired().IDs() {
+	for _, id := range s.cfg.Node.ReadStale(func(*lease.Ledger) {}).Retired.IDs() {
 		if s.cfg.Node.LockedOut(id) {
 			count++
 		}

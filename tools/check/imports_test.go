@@ -67,6 +67,8 @@ var importRules = []importRule{
 		why: "stored data must be readable without a network"},
 	{from: "rpc/admission rpc/console rpc/decode rpc/encode rpc/gateway rpc/listener", deny: "fsm/... cluster/...",
 		why: "these parts of the API reach the node only through the request handlers"},
+	{from: "rpc/...", except: "rpc", deny: "rpc/manage",
+		why: "the management services must be reached through the interceptor, which authorizes every call"},
 	{from: sharedCommandPackages, only: sharedCommandPackages + " lease/... fsm/... cluster/... rpc/... internal/...",
 		why: "helpers that all commands share must not depend on a command"},
 	{from: "cmd/seatkeeper/internal/...", except: "cmd/seatkeeper/internal/root cmd/seatkeeper/internal/clitest",

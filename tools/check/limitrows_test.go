@@ -18,7 +18,7 @@ var limitRows = map[string]string{
 	"admission.DefaultWait":     "Time that a request waits for a slot while its tenant is at its limit",
 	"rpc.DefaultRequestTimeout": "Processing time of a request, excluding any wait for seats",
 	"gateway.MaxBody":           "Size of a request body",
-	"rpc.MaxJoinTokenLife":      "Lifetime of a join token",
+	"manage.MaxJoinTokenLife":   "Lifetime of a join token",
 	"connection.MaxBytes":       "Length of a connection string",
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
@@ -28,7 +28,7 @@ var limitRows = map[string]string{
 	"fsm.MaxRetired":            "Retired nodes",
 	"decode.MaxJobs":            "Jobs in one request to `/v1/bookings/free`",
 	"decode.MaxPage":            "Entries in one page of a list",
-	"rpc.MaxKill":               "Leases that one `kill` can revoke",
+	"manage.MaxKill":            "Leases that one `kill` can revoke",
 	"offline.MaxToken":          "Size of a borrow token",
 	"fsm.MaxBackup":             "Size of a backup that can be restored",
 

@@ -18,7 +18,7 @@ import (
 // limitPackages define the limits of a server.
 var limitPackages = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "internal/connection", "rpc/reports", "rpc/signin",
 	"cmd/seatkeeper/internal/config", "cmd/seatkeeper/internal/productfile", "cmd/seatkeeper/internal/notify", "cmd/seatkeeper/internal/payload",
-	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/admission", "rpc/auth", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/console/manual", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
+	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/manage", "rpc/admission", "rpc/auth", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/console/manual", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
 
 // packageFiles returns the non-test files of the package in dir.
 func packageFiles(t *testing.T, dir string) []*ast.File {
@@ -98,7 +98,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 			switch {
 			case there && got != value:
 				t.Errorf("%s is %s in the code, and not what docs/reference/limits.md says", full, c.Val())
-			case !there && strings.HasPrefix(name, "Max") && patterns("lease/... rpc").match(dir):
+			case !there && strings.HasPrefix(name, "Max") && patterns("lease/... rpc rpc/manage").match(dir):
 				t.Errorf("%s = %s is not in docs/reference/limits.md: add a row to the page and an entry to limitRows", full, c.Val())
 			}
 			delete(listed, full)

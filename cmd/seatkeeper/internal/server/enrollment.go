@@ -15,7 +15,7 @@ import (
 // maxSharedFile limits a file that a joining node receives. A bundle of all public CAs is smaller.
 const maxSharedFile = 1 << 20
 
-// enrollment implements rpc.Enrollment with the node's current certificates and settings.
+// enrollment implements manage.Enrollment with the node's current certificates and settings.
 type enrollment struct {
 	node     *cluster.Node
 	keys     *certs.Files

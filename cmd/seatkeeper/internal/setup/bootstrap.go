@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/manage"
 )
 
 const (
@@ -49,7 +49,7 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 		return "", join, err
 	}
 	adminToken, first := mint(access.Token{Role: access.Admin, Description: cli.FirstAdminDescription})
-	joinToken, second := mint(access.Token{Role: access.Join, Description: joinDescription, Expires: lease.DateOf(time.Now().Add(rpc.DefaultJoinTokenLife))})
+	joinToken, second := mint(access.Token{Role: access.Join, Description: joinDescription, Expires: lease.DateOf(time.Now().Add(manage.DefaultJoinTokenLife))})
 	err = createTokens(ctx, node, first, second)
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), bootstrapTimeout)
 	defer cancel()

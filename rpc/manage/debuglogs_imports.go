@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -80,7 +80,7 @@ func (h *debugLogsService) DebugLogRemove(ctx context.Context, r *pb.DebugLogRem
 		response.Removed = append(response.Removed, importMessage(l))
 		response.SummariesKeptUntilMs = max(response.SummariesKeptUntilMs, int64(l.DeletedUntil))
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return response, nil

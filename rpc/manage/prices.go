@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 // pricesService implements the Prices service.
 type pricesService struct {
 	pb.UnimplementedPricesServer
-	s *Server
+	s *Services
 }
 
 func (h *pricesService) PriceList(ctx context.Context, r *pb.PriceListRequest) (*pb.PriceListResponse, error) {
@@ -33,14 +33,14 @@ func (h *pricesService) PriceList(ctx context.Context, r *pb.PriceListRequest) (
 	return priceList(prices, status.Calendar), nil
 }
 
-// awaitPrices lets a follower catch up, so that a report that follows a change of prices or products uses the new ones.
+// AwaitPrices lets a follower catch up, so that a report that follows a change of prices or products uses the new ones.
 // It gives up soon, because reports must also work without a leader.
-func (s *Server) awaitPrices(ctx context.Context, tenant string) {
+func (s *Services) AwaitPrices(ctx context.Context, tenant string) {
 	const patience, poll = time.Second, 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	await := func(method string, request proto.Message, local func() proto.Message) {
-		latest, err := s.forwardOnce(ctx, method, request)
+		latest, err := s.cfg.CallLeader(ctx, method, request)
 		for err == nil && ctx.Err() == nil && !proto.Equal(local(), latest.(proto.Message)) {
 			time.Sleep(poll)
 		}
@@ -120,7 +120,7 @@ func (h *pricesService) PriceSet(ctx context.Context, r *pb.PriceSetRequest) (*p
 	if refusal := cmd.Check(); refusal != nil { // keeps oversized requests out of the Raft log
 		return nil, refusal
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return &pb.PriceSetResponse{}, nil

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -21,8 +21,8 @@ func (h *membershipService) ConnectionTarget(ctx context.Context, _ *pb.Connecti
 			target.Addresses = append(target.Addresses, p.APIAddress)
 		}
 	}
-	if cfg.Diagnosis.Certificates != nil {
-		for _, ca := range cfg.Diagnosis.Certificates()["ca"] {
+	if cfg.Certificates != nil {
+		for _, ca := range cfg.Certificates()["ca"] {
 			fingerprint := connection.FingerprintOf(ca)
 			target.CaSha256 = append(target.CaSha256, fingerprint[:])
 		}

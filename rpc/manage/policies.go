@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 // policyService implements the Policies service. A policy controls who may use a tenant's seats, and how many.
 type policyService struct {
 	pb.UnimplementedPoliciesServer
-	s *Server
+	s *Services
 }
 
 func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (*pb.PolicyGetResponse, error) {
@@ -71,7 +71,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	}
 	applied, stored, err := h.editHiddenRules(ctx, p.Tenant, func(old lease.Policy) (lease.ApplyPolicy, error) { return keepHiddenRules(old, cmd) })
 	if errors.Is(err, errNoHiddenRules) {
-		if applied, err = h.s.replicate(ctx, cmd); err == nil {
+		if applied, err = h.s.cfg.Replicate(ctx, cmd); err == nil {
 			stored = lease.Policy{Version: applied.Reply.PolicyVersion}
 		}
 	}

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -73,7 +73,7 @@ func (h *pricesService) ProductSet(ctx context.Context, r *pb.ProductSetRequest)
 		return nil, refusal
 	}
 	if !r.GetDryRun() {
-		if _, err := h.s.replicate(ctx, cmd); err != nil {
+		if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +140,7 @@ func (h *pricesService) ProductRemove(ctx context.Context, r *pb.ProductRemoveRe
 	if refusal := cmd.Check(); refusal != nil {
 		return nil, refusal
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return &pb.ProductRemoveResponse{}, nil

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"cmp"
@@ -21,16 +21,7 @@ import (
 // clusterService implements the Cluster service, which operators, dashboards and exporters use.
 type clusterService struct {
 	pb.UnimplementedClusterServer
-	s *Server
-}
-
-// read runs the callback on the replicated state. A stale read uses this node's local copy. Any other read is
-// linearizable, so only the leader can serve it.
-func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Ledger)) (fsm.Status, error) {
-	if stale {
-		return s.cfg.Node.ReadStale(fn), nil
-	}
-	return s.cfg.Node.Read(ctx, fn)
+	s *Services
 }
 
 func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
@@ -44,7 +35,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var sessions, leases int
 	var key string
 	vendor := auth.CallerOf(ctx).Vendor()
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(b *lease.Ledger) {
 		pools = b.Pools(r.GetTenant()) // auth.Caller.Redact removes the pools of other vendors
 		key = proof.KeyOf(b)
 		if vendor != "" {
@@ -58,7 +49,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
-	alarms = auth.CallerOf(ctx).Alarms(append(alarms, nodeAlarms(h.s.cfg.Node)...))
+	alarms = auth.CallerOf(ctx).Alarms(append(alarms, h.s.cfg.NodeAlarms()...))
 	answer := &pb.StatusResponse{
 		ClusterId:     st.ClusterID,
 		ClusterKey:    key,
@@ -84,14 +75,6 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 until the leader's first entry is applied
 	}
 	return answer, nil
-}
-
-// nodeAlarms returns the node's alarms about disks, clocks and versions, which are not part of the replicated state.
-func nodeAlarms(n Node) []lease.Alarm {
-	if n, ok := n.(interface{ Raised() []lease.Alarm }); ok {
-		return n.Raised()
-	}
-	return nil
 }
 
 // self returns the status of this node.
@@ -138,7 +121,7 @@ func roleOf(p cluster.Peer) string {
 // nodes returns the status that each member reports for itself, in the order of Peers.
 func (h *clusterService) nodes(ctx context.Context, st fsm.Status) []*pb.NodeStatus {
 	peers := h.s.cfg.Node.Peers()
-	found := h.s.statusOfPeers(ctx, peers)
+	found := h.s.cfg.StatusOfPeers(ctx, peers)
 	self := h.self(st)
 	found[self.GetId()] = self
 	out := make([]*pb.NodeStatus, 0, len(peers))
@@ -174,7 +157,7 @@ func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersReque
 			reported[p.ID] = &pb.NodeStatus{AppliedIndex: p.Applied, Version: p.Build, LogVersion: p.LogVersion}
 		}
 	} else {
-		reported = h.s.statusOfPeers(ctx, peers)
+		reported = h.s.cfg.StatusOfPeers(ctx, peers)
 	}
 	self := h.self(h.s.cfg.Node.ReadStale(func(*lease.Ledger) {}))
 	reported[self.GetId()] = self

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -34,12 +34,12 @@ type Enrollment interface {
 
 var errNoTLS = errors.New("TLS is disabled")
 
-func (s *Server) cannotEnroll(cause error) error {
+func (s *Services) cannotEnroll(cause error) error {
 	return apierror.Invalid(fmt.Sprintf("join tokens need the CA's key on every node, but on %s, %v: set up new nodes by hand, or switch to automatic certificates (see docs/deploy/tls.md)",
 		s.cfg.Node.ID(), cause))
 }
 
-func (s *Server) joinTarget(life time.Duration) (*pb.JoinTarget, error) {
+func (s *Services) joinTarget(life time.Duration) (*pb.JoinTarget, error) {
 	if life > MaxJoinTokenLife {
 		return nil, apierror.Invalid("a join token can be valid for at most 24 hours; choose a shorter lifetime")
 	}
@@ -83,7 +83,7 @@ func (h *membershipService) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Jo
 	if who.Token != nil {
 		cmd.TokenID = who.Token.ID
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	h.s.cfg.Logger.Warn("gave the cluster's keys to a joining node", "name", cmd.Name, "raft", cmd.Address, "from", cmd.From, "token", cmd.TokenID)

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 // trustService implements the Trust service.
 type trustService struct {
 	pb.UnimplementedTrustServer
-	s *Server
+	s *Services
 }
 
 // keyring holds the vendor keys in effect on this node, in normalized form.
@@ -27,12 +27,12 @@ type keyring struct {
 }
 
 // readKeyring performs a linearizable read, so that a change of the keys applies to the very next request.
-func (s *Server) readKeyring(ctx context.Context) (k keyring, err error) {
+func (s *Services) readKeyring(ctx context.Context) (k keyring, err error) {
 	_, err = s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
 		k.stored = b.TrustedKeys()
 		k.logVersion = b.LogVersion
 	})
-	for _, text := range *s.trusted.Load() {
+	for _, text := range s.cfg.TrustedKeys() {
 		if key, err := license.ParsePublicKey(text); err == nil { // a configuration with an invalid key is never loaded
 			k.configured = append(k.configured, key)
 		}
@@ -112,7 +112,7 @@ func (h *trustService) TrustedKeyAdd(ctx context.Context, r *pb.TrustedKeyAddReq
 	if response.Unchanged || r.GetDryRun() {
 		return response, nil
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	response.Key.InCluster = true
@@ -133,7 +133,7 @@ func (h *trustService) TrustedKeyRemove(ctx context.Context, r *pb.TrustedKeyRem
 		return nil, apierror.Invalid(fmt.Sprintf("the key %s is trusted because it is in the configuration of %s, so nothing changed; remove it from trusted_keys on every node, and reload the nodes",
 			response.Key.Id, h.s.cfg.Node.Name()))
 	}
-	if _, err := h.s.replicate(ctx, lease.TrustKey{Key: key, Remove: true, By: auth.CallerOf(ctx).Name}); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, lease.TrustKey{Key: key, Remove: true, By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	response.Key.InCluster = false
@@ -148,7 +148,7 @@ func (h *trustService) TrustedKeyRemove(ctx context.Context, r *pb.TrustedKeyRem
 }
 
 // verifyLicense verifies a license file with the trusted keys. A caller that may add keys can name one more key.
-func (s *Server) verifyLicense(ctx context.Context, file []byte, extraKey string) (lease.License, error) {
+func (s *Services) verifyLicense(ctx context.Context, file []byte, extraKey string) (lease.License, error) {
 	keys, err := s.readKeyring(ctx)
 	if err != nil {
 		return lease.License{}, err
@@ -183,16 +183,4 @@ func (k keyring) untrustedText(file []byte) string {
 		advice = "add its public key to trusted_keys on every node"
 	}
 	return fmt.Sprintf("the file is signed by %s, which the cluster does not trust: if you trust the vendor, %s", signers, advice)
-}
-
-// keysTrustedSince returns the IDs of the stored keys that are not in an earlier list.
-func (s *Server) keysTrustedSince(earlier []string) (ids []string) {
-	var stored []string
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) { stored = b.TrustedKeys() })
-	for _, key := range stored {
-		if id, err := license.KeyID(key); err == nil && !slices.Contains(earlier, key) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -21,7 +21,7 @@ func (h *clusterService) ConfirmDate(ctx context.Context, r *pb.ConfirmDateReque
 	if err != nil {
 		return nil, apierror.Invalid(fmt.Sprintf("%.40q is not a date; give today's date in the form 2026-12-28", r.GetDate()))
 	}
-	if _, err := h.s.read(ctx, false, func(*lease.Ledger) {}); err != nil { // only the leader compares the clocks
+	if _, err := h.s.cfg.Read(ctx, false, func(*lease.Ledger) {}); err != nil { // only the leader compares the clocks
 		return nil, err
 	}
 	now := h.s.cfg.Node.Date()
@@ -29,7 +29,7 @@ func (h *clusterService) ConfirmDate(ctx context.Context, r *pb.ConfirmDateReque
 		return nil, apierror.Invalid(fmt.Sprintf("nothing was changed, because the nodes' clocks show %s and not %s; correct the clocks first",
 			now.UTC().Format(time.DateOnly), r.GetDate()))
 	}
-	applied, err := h.s.replicate(ctx, lease.ConfirmDate{Date: lease.DateOf(now), By: auth.CallerOf(ctx).Name})
+	applied, err := h.s.cfg.Replicate(ctx, lease.ConfirmDate{Date: lease.DateOf(now), By: auth.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"cmp"
@@ -14,6 +14,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const (
+	// MaxKill is the maximum number of leases that one Kill revokes. A request that selects more leases is probably a
+	// mistake.
+	MaxKill = 10_000
+	// killChunk is the number of leases per Kill command. It is well below the size limit of a log entry.
+	killChunk = 1000
 )
 
 func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.LeasesResponse, error) {
@@ -34,7 +42,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	}
 	var found []lease.Lease
 	var next uint64
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) { found, next = b.Leases(filter, cursor, size) })
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(b *lease.Ledger) { found, next = b.Leases(filter, cursor, size) })
 	if err != nil {
 		return nil, err
 	}
@@ -48,11 +56,11 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 // searchLeases serves a listing that has a search term, a sort order, totals or an offset. These listings have to scan
 // every lease.
 func (h *clusterService) searchLeases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (*pb.LeasesResponse, error) {
-	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Ledger) {}) // later local reads are at least as current
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(*lease.Ledger) {}) // later local reads are at least as current
 	if err != nil {
 		return nil, err
 	}
-	page, err := h.s.reports.Leases(ctx, r, f, size)
+	page, err := h.s.cfg.Reports.Leases(ctx, r, f, size)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +82,7 @@ func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 
 // Usage reads this node's local history. A local read is safe because usage records never change.
 func (h *clusterService) Usage(ctx context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
-	return h.s.reports.Usage(ctx, r)
+	return h.s.cfg.Reports.Usage(ctx, r)
 }
 
 // Kill selects leases with a linearizable read, then revokes them by ID and fencing token. Handles can be reused, but
@@ -90,7 +98,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	var lingers []time.Duration // set only in a dry run
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
 		found, whole = sel.find(b)
-		waits = rejectQueueHandles(b, sel.filter.Tenant, sel.handles...)
+		waits = RejectQueueHandles(b, sel.filter.Tenant, sel.handles...)
 		lingers = nil
 		for i := 0; r.GetDryRun() && i < len(found); i++ {
 			lingers = append(lingers, b.LingerAfterKill(found[i].ID))
@@ -122,7 +130,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		for _, l := range chunk {
 			cmd.Refs = append(cmd.Refs, l.Ref)
 		}
-		applied, err := h.s.replicate(ctx, cmd)
+		applied, err := h.s.cfg.Replicate(ctx, cmd)
 		if err != nil {
 			return nil, err
 		}
@@ -143,8 +151,8 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	return answer, nil
 }
 
-// rejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.
-func rejectQueueHandles(b *lease.Ledger, tenant string, handles ...lease.Handle) error {
+// RejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.
+func RejectQueueHandles(b *lease.Ledger, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
 		if p, ok := b.QueueEntryByHandle(tenant, h); ok {
 			return apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a queue entry for %s and holds no seat; run `seatkeeper queue cancel %[1]d` to remove it from the queue",

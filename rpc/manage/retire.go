@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -51,11 +51,11 @@ func (h *membershipService) AdmitPeer(ctx context.Context, r *pb.AdmitPeerReques
 	default:
 		return nil, apierror.Invalid(fmt.Sprintf("no retired node is called %.80q; seatkeeper operator autopilot state lists the retired nodes", id))
 	}
-	if _, err := h.s.replicate(ctx, fsm.RetireNode{ID: id, Admit: true, By: auth.CallerOf(ctx).Name}); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, fsm.RetireNode{ID: id, Admit: true, By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	return &pb.AdmitPeerResponse{Id: id}, nil
 }
 
 // retired returns the retired nodes as this node knows them.
-func (s *Server) retired() fsm.Retired { return s.cfg.Node.ReadStale(func(*lease.Ledger) {}).Retired }
+func (s *Services) retired() fsm.Retired { return s.cfg.Node.ReadStale(func(*lease.Ledger) {}).Retired }

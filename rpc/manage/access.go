@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"bytes"
@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -24,7 +23,7 @@ import (
 // accessService implements the Access service.
 type accessService struct {
 	pb.UnimplementedAccessServer
-	s *Server
+	s *Services
 }
 
 // AclBootstrap creates the first access token. Whoever calls AclBootstrap first gets that token. Before other hosts can
@@ -95,18 +94,6 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 	return &pb.TokenCreateResponse{Token: token, Secret: secret, Join: target}, nil
 }
 
-// checkLeaderBindsVendor refuses to pass a request for a bound token to the leader while that may run an earlier release,
-// which would ignore the vendor and create an unbound token.
-func (s *Server) checkLeaderBindsVendor(req any) error {
-	if r, ok := req.(*pb.TokenCreateRequest); !ok || r.GetVendor() == "" {
-		return nil
-	}
-	if version := s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion; version < fsm.VendorTokensVersion {
-		return &cluster.VersionError{What: "binding an access token to a vendor", Needs: fsm.VendorTokensVersion, Cluster: version, Behind: []string{"all nodes"}}
-	}
-	return nil
-}
-
 // minted is a request that may carry the ID and digest of an access token that the caller generated.
 type minted interface {
 	GetTokenId() string
@@ -142,7 +129,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	}
 	ask.Token = x
 	ask.By = auth.CallerOf(ctx).Name
-	if _, err := h.s.replicate(ctx, ask); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, ask); err != nil {
 		return nil, "", err
 	}
 	table, today := h.s.cfg.Node.Access()
@@ -182,7 +169,7 @@ func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeReques
 		// The caller may have sent the secret by mistake, and a secret must not reach the Raft log.
 		return nil, apierror.Invalid("id is too long; send the access token's short ID, not the token itself")
 	}
-	if _, err := h.s.replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: auth.CallerOf(ctx).Name}); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	return &pb.TokenRevokeResponse{}, nil
@@ -212,7 +199,7 @@ func tokenPB(x access.Token, today lease.Date) *pb.AccessToken {
 
 // author returns the caller's name, which is recorded as the author of a license or policy change. It returns "" while
 // the cluster's log version is too old to store authors.
-func (s *Server) author(ctx context.Context) string {
+func (s *Services) author(ctx context.Context) string {
 	if s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion < fsm.AuthorsVersion {
 		return ""
 	}

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -11,10 +11,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// membership is the part of the node that manages cluster members. On a follower, its methods return
+// Membership is the part of the node that manages cluster members. On a follower, its methods return
 // *cluster.NotLeaderError. If a method returns cluster.ErrUnknown, the change may or may not have been made. Any other
 // error means that nothing has changed.
-type membership interface {
+type Membership interface {
 	// Autopilot reports the health of the members.
 	Autopilot() (cluster.Autopilot, error)
 	// AddPeer adds a server as a non-voter and returns its ID.
@@ -37,7 +37,7 @@ type membership interface {
 // membershipService implements the Membership service.
 type membershipService struct {
 	pb.UnimplementedMembershipServer
-	s *Server
+	s *Services
 }
 
 // AutopilotState implements pb.MembershipServer.

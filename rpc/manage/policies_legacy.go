@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func (h *policyService) reserveExternal(ctx context.Context, tenant string, r *p
 		return nil, refusal
 	}
 	if len(cmd.Seats) > 0 {
-		if _, err := h.s.replicate(ctx, cmd); err != nil {
+		if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 			return nil, err
 		}
 	}
@@ -90,7 +90,7 @@ func (h *policyService) editHiddenRules(ctx context.Context, tenant string, edit
 		if cmd, err = edit(stored); err != nil {
 			return applied, stored, err
 		}
-		if applied, err = h.s.replicate(ctx, cmd); err == nil {
+		if applied, err = h.s.cfg.Replicate(ctx, cmd); err == nil {
 			cmd.Policy.Version = applied.Reply.PolicyVersion
 			return applied, cmd.Policy, nil
 		}

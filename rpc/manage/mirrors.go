@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -24,7 +24,7 @@ const mirrorPage = 4000
 // mirrorService implements the Mirrors service.
 type mirrorService struct {
 	pb.UnimplementedMirrorsServer
-	s *Server
+	s *Services
 }
 
 func (h *mirrorService) MirrorList(ctx context.Context, r *pb.MirrorListRequest) (*pb.MirrorListResponse, error) {
@@ -67,7 +67,7 @@ func (h *mirrorService) MirrorClaim(ctx context.Context, r *pb.MirrorClaimReques
 	if refusal := cmd.Check(); refusal != nil {
 		return nil, refusal
 	}
-	applied, err := h.s.replicate(ctx, cmd)
+	applied, err := h.s.cfg.Replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (h *mirrorService) MirrorUpdate(ctx context.Context, r *pb.MirrorUpdateRequ
 	if refusal := cmd.Check(); refusal != nil {
 		return nil, refusal
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return &pb.MirrorUpdateResponse{}, nil
@@ -146,7 +146,7 @@ func (h *mirrorService) MirrorRemove(ctx context.Context, r *pb.MirrorRemoveRequ
 	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { before = b.Mirrors(tenant) }); err != nil {
 		return nil, err
 	}
-	if _, err := h.s.replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: auth.CallerOf(ctx).Name}); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	response := &pb.MirrorRemoveResponse{}

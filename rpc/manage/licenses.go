@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -85,7 +85,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.replicate(ctx, lease.InstallLicense{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
+	applied, err := h.s.cfg.Replicate(ctx, lease.InstallLicense{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func licenseRefusal(err error) error {
 // LicenseList lists the installed licenses. It includes the signed file only if the request names a license ID.
 func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
 	var view *lease.View
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) { view = fsm.Freeze(b) })
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(b *lease.Ledger) { view = fsm.Freeze(b) })
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 		return nil, err
 	}
 	cmd := lease.RemoveLicense{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)}
-	applied, err := h.s.replicate(ctx, cmd)
+	applied, err := h.s.cfg.Replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}

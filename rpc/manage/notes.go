@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 // because every API request is restricted to a tenant.
 type notesService struct {
 	pb.UnimplementedNotesServer
-	s *Server
+	s *Services
 }
 
 func (h *notesService) NoteList(ctx context.Context, r *pb.NoteListRequest) (*pb.NoteListResponse, error) {
@@ -50,7 +50,7 @@ func (h *notesService) NoteSet(ctx context.Context, r *pb.NoteSetRequest) (*pb.N
 	if refusal := cmd.Check(); refusal != nil { // keeps oversized notes out of the Raft log
 		return nil, refusal
 	}
-	if _, err := h.s.replicate(ctx, cmd); err != nil {
+	if _, err := h.s.cfg.Replicate(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return &pb.NoteSetResponse{}, nil

@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ import (
 // debugLogsService implements the DebugLogs service. The leader stores the records, and the other nodes fetch them.
 type debugLogsService struct {
 	pb.UnimplementedDebugLogsServer
-	s *Server
+	s *Services
 }
 
 // store reads the ledger and returns this node's history, if this node is the leader.
@@ -261,7 +261,7 @@ func (h *debugLogsService) DebugLogSync(ctx context.Context, r *pb.DebugLogSyncR
 	store.Persist() // Raft cannot replay these records after a crash
 	if status.LogVersion >= fsm.LogImportsVersion {
 		err := store.RecordLogs(ctx, tenant, func(cmd lease.Command) error {
-			_, err := h.s.replicate(ctx, cmd)
+			_, err := h.s.cfg.Replicate(ctx, cmd)
 			return err
 		})
 		if errors.Is(err, history.ErrUnavailable) {

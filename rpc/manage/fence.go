@@ -1,4 +1,4 @@
-package rpc
+package manage
 
 import (
 	"cmp"
@@ -24,7 +24,7 @@ func (h *clusterService) LiftFence(ctx context.Context, r *pb.LiftFenceRequest) 
 	if cmd.Feature != "" {
 		cmd.Tenant = cmp.Or(cmd.Tenant, lease.DefaultTenant)
 	}
-	applied, err := h.s.replicate(ctx, cmd)
+	applied, err := h.s.cfg.Replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
