@@ -84,3 +84,35 @@ func nodeAlarms(n Node) []lease.Alarm {
 	}
 	return nil
 }
+
+// replicate proposes a command and waits for its result. If the state machine refuses the command, the refusal is
+// returned as the error.
+func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
+	applied, err := s.cfg.Node.Propose(ctx, cmd)
+	if err != nil {
+		return nothingApplied, err
+	}
+	if applied.Reply.Refusal != nil {
+		return applied, s.explain(cmd, applied.Reply.Refusal)
+	}
+	return applied, nil
+}
+
+// explain adds what this node knows about a missing license to the refusal of a request for seats.
+func (s *Server) explain(cmd lease.Command, r *lease.Refusal) *lease.Refusal {
+	if r.Reason != lease.NoFeature && r.Reason != lease.NotGenuine {
+		return r
+	}
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		switch c := cmd.(type) {
+		case lease.Checkout:
+			r = ld.ExplainMissingLicense(c.Tenant, c.Items, r)
+		case lease.Borrow:
+			r = ld.ExplainMissingLicense(c.Tenant, []lease.Item{c.Item}, r)
+		}
+	})
+	return r
+}
+
+// nothingApplied is the placeholder result for a command that did not reach the state machine.
+var nothingApplied = cluster.Applied{Reply: &lease.Reply{}}

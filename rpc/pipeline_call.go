@@ -126,9 +126,6 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 	x.ticket = p.s.admission.NewTicket(p.s.bucketFor(cmd.Tenant, who), wire.Asking, admission.ClientOf(r, who.IP))
 }
 
-// nothingApplied is the placeholder result for a command that did not reach the state machine.
-var nothingApplied = cluster.Applied{Reply: &lease.Reply{}}
-
 // answer builds the response to a call and updates the metrics.
 func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	a.Number = x.number

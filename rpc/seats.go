@@ -103,35 +103,6 @@ func (s *Server) checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lea
 	return cmd, secret, nil
 }
 
-// replicate proposes a command and waits for its result. If the state machine refuses the command, the refusal is
-// returned as the error.
-func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
-	applied, err := s.cfg.Node.Propose(ctx, cmd)
-	if err != nil {
-		return nothingApplied, err
-	}
-	if applied.Reply.Refusal != nil {
-		return applied, s.explain(cmd, applied.Reply.Refusal)
-	}
-	return applied, nil
-}
-
-// explain adds what this node knows about a missing license to the refusal of a request for seats.
-func (s *Server) explain(cmd lease.Command, r *lease.Refusal) *lease.Refusal {
-	if r.Reason != lease.NoFeature && r.Reason != lease.NotGenuine {
-		return r
-	}
-	s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
-		switch c := cmd.(type) {
-		case lease.Checkout:
-			r = ld.ExplainMissingLicense(c.Tenant, c.Items, r)
-		case lease.Borrow:
-			r = ld.ExplainMissingLicense(c.Tenant, []lease.Item{c.Item}, r)
-		}
-	})
-	return r
-}
-
 func (h *seats) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
 	asked, err := proofRequestOf(r.GetNonce(), r.GetKnownLicenses())
 	if err != nil {
@@ -291,4 +262,50 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 		answer.Lease = encode.Lease(found)
 	}
 	return answer, nil
+}
+
+// RenewBatch renews many sessions with one command.
+func (h *seats) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb.RenewBatchResponse, error) {
+	cmd, err := decode.RenewMany(r)
+	if err != nil {
+		return nil, err
+	}
+	applied, err := h.s.replicate(ctx, cmd)
+	if err != nil {
+		return nil, err
+	}
+	h.s.metrics.Renewed.Add(float64(len(cmd.Sessions)))
+	return renewBatchPB(applied), nil
+}
+
+func renewBatchPB(a cluster.Applied) *pb.RenewBatchResponse {
+	n := len(a.Reply.Renewed)
+	x := pb.RenewBatchResponseFromVTPool()
+	x.RaftIndex, x.Term = a.Index, a.Term
+	x.Results = slices.Grow(x.Results, n)
+	x.HeldSums = slices.Grow(x.HeldSums, n)
+	x.RemainingMs = slices.Grow(x.RemainingMs, n)
+	x.GraceMs = slices.Grow(x.GraceMs, n)
+	for i := range a.Reply.Renewed {
+		r := &a.Reply.Renewed[i]
+		x.Results = append(x.Results, renewResult(r))
+		x.HeldSums = append(x.HeldSums, r.HeldSum)
+		x.RemainingMs = append(x.RemainingMs, encode.Millis(r.Remaining))
+		x.GraceMs = append(x.GraceMs, encode.Millis(r.Grace))
+	}
+	return x
+}
+
+func renewResult(r *lease.Renewed) pb.RenewResult {
+	switch {
+	case r.Reason == "" && r.News:
+		return pb.RenewResult_RENEW_RESULT_RENEWED_WITH_NEWS
+	case r.Reason == "":
+		return pb.RenewResult_RENEW_RESULT_RENEWED
+	case r.Reason == lease.Forbidden:
+		return pb.RenewResult_RENEW_RESULT_FORBIDDEN
+	case r.Reason == lease.Fenced:
+		return pb.RenewResult_RENEW_RESULT_FENCED
+	}
+	return pb.RenewResult_RENEW_RESULT_SESSION_UNKNOWN
 }

@@ -6,6 +6,7 @@ package apierror
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"net/http"
@@ -361,3 +362,13 @@ func InvalidProblem(message string) *pb.Problem {
 
 // CodeName returns the name of a gRPC code as the specification spells it, such as NOT_FOUND.
 func CodeName(c codes.Code) string { return code.Code(c).String() }
+
+// LostSince checks the response to a retried checkout. If one of the leases has been lost since the first attempt,
+// LostSince returns a refusal. Otherwise it returns nil.
+func LostSince(r *pb.CheckoutResponse) *lease.Refusal {
+	if len(r.GetLost()) == 0 {
+		return nil
+	}
+	return &lease.Refusal{Reason: lease.Fenced, Final: true, Message: fmt.Sprintf(
+		"lease %d was granted to this request but has since been lost; the session keeps its other leases; check out again with a higher seq", r.Lost[0].Id)}
+}

@@ -5,6 +5,7 @@ package auth
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/x509"
 	"fmt"
 	"slices"
@@ -410,4 +411,15 @@ func metadataOf(ctx context.Context, key string) string {
 		return values[0]
 	}
 	return ""
+}
+
+// Mint generates a new access token. It stores the ID and digest in t and returns the secret text.
+func Mint(t *access.Token) string {
+	var id [access.IDBytes]byte
+	var secret [access.SecretBytes]byte
+	rand.Read(id[:])
+	rand.Read(secret[:])
+	text := access.Text(id, secret)
+	t.ID, t.Digest, _ = access.Parse(text)
+	return text
 }

@@ -7,7 +7,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -248,4 +250,32 @@ func RenewMany(r *pb.RenewBatchRequest) (cmd lease.RenewMany, err error) {
 		}
 	}
 	return cmd, nil
+}
+
+// Date parses an RFC 3339 timestamp. An empty string gives the zero date.
+func Date(field, s string) (lease.Date, error) {
+	if s == "" {
+		return 0, nil
+	}
+	t, err := time.Parse(time.RFC3339, s)
+	if err != nil {
+		return 0, apierror.Invalid(field + " must be a date and time such as 2026-01-31T08:00:00Z")
+	}
+	return lease.DateOf(t), nil
+}
+
+// FormatDate formats a date as RFC 3339. The zero date gives an empty string.
+func FormatDate(c lease.Date) string {
+	if c == 0 {
+		return ""
+	}
+	return c.Time().Format(time.RFC3339)
+}
+
+// Duration converts milliseconds to a duration. Values that would overflow become the maximum duration.
+func Duration(ms uint64) time.Duration {
+	if ms > math.MaxInt64/uint64(time.Millisecond) {
+		return math.MaxInt64
+	}
+	return time.Duration(ms) * time.Millisecond
 }

@@ -196,12 +196,3 @@ func tokenPB(x access.Token, today lease.Date) *pb.AccessToken {
 	return &pb.AccessToken{Id: x.ID, Role: x.Role.String(), Tenant: x.Tenant, User: x.User, Vendor: x.Vendor, Description: x.Description,
 		Created: encode.Date(x.Created), Expires: encode.Date(x.Expires), Expired: x.Expired(today)}
 }
-
-// author returns the caller's name, which is recorded as the author of a license or policy change. It returns "" while
-// the cluster's log version is too old to store authors.
-func (s *Services) author(ctx context.Context) string {
-	if s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion < fsm.AuthorsVersion {
-		return ""
-	}
-	return auth.CallerOf(ctx).Name
-}

@@ -20,6 +20,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/reports"
 )
@@ -93,4 +94,13 @@ func (s *Services) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterPricesServer(r, &pricesService{s: s})
 	pb.RegisterTenantsServer(r, &tenantsService{s: s})
 	pb.RegisterTrustServer(r, &trustService{s: s})
+}
+
+// author returns the caller's name, which is recorded as the author of a license or policy change. It returns "" while
+// the cluster's log version is too old to store authors.
+func (s *Services) author(ctx context.Context) string {
+	if s.cfg.Node.ReadStale(func(*lease.Ledger) {}).LogVersion < fsm.AuthorsVersion {
+		return ""
+	}
+	return auth.CallerOf(ctx).Name
 }

@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -130,4 +135,168 @@ func membershipError(err error) error {
 		return err
 	}
 	return apierror.Invalid(err.Error())
+}
+
+func (h *clusterService) TransferLeadership(ctx context.Context, r *pb.TransferLeadershipRequest) (*pb.TransferLeadershipResponse, error) {
+	node := h.s.cfg.Node
+	if !node.Leading() {
+		return nil, &cluster.NotLeaderError{}
+	}
+	to := ""
+	if r.GetTo() != "" {
+		p, err := h.successor(r.GetTo())
+		if err != nil {
+			return nil, err
+		}
+		to = p.ID
+	}
+	if err := node.TransferLeadership(ctx, to); err != nil {
+		return nil, membershipError(err)
+	}
+	answer := &pb.TransferLeadershipResponse{Leader: to}
+	if epoch, ok := node.Leader(); ok && epoch.Node != node.ID() {
+		answer.Leader = epoch.Node
+	}
+	return answer, nil
+}
+
+// RemovePeer removes a member that is permanently down. Dead voters are never removed automatically. Removing them
+// would shrink the quorum, which could let a minority of the cluster take over.
+func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
+	node := h.s.cfg.Node
+	if !node.Leading() {
+		return nil, &cluster.NotLeaderError{}
+	}
+	p, err := h.removable(r.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if !r.GetDiscardHistory() {
+		if err := node.CheckHistoryKept(ctx, p.ID); err != nil {
+			return nil, membershipError(err)
+		}
+	}
+	if err := node.RemovePeer(ctx, p.ID); err != nil {
+		return nil, membershipError(err)
+	}
+	return &pb.RemovePeerResponse{Id: p.ID}, nil
+}
+
+// removable finds a member by ID or unique name, and checks that it may be removed.
+func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
+	if id == "" {
+		return found, apierror.Invalid("id is missing; specify the member to remove")
+	}
+	for _, p := range h.s.cfg.Node.Peers() {
+		switch {
+		case p.ID == id:
+			found = p
+			err = nil
+		case p.Name != id:
+			continue
+		case found.ID == "":
+			found = p
+			continue
+		default:
+			err = apierror.Invalid("two members are called " + id + "; specify the one to remove by its ID")
+			continue
+		}
+		break
+	}
+	switch {
+	case err != nil:
+	case found.ID == "":
+		err = apierror.Invalid("no member is called " + id)
+	case found.ID == h.s.cfg.Node.ID():
+		err = apierror.Invalid(found.ID + " is the leader; transfer leadership first")
+	case found.Health == "alive":
+		err = apierror.Invalid(found.ID + " is alive: stop it first, or use seatkeeper operator raft retire-peer")
+	}
+	return found, err
+}
+
+// successor finds a member by ID or name, and checks that leadership may be transferred to it.
+func (h *clusterService) successor(to string) (cluster.Peer, error) {
+	for _, p := range h.s.cfg.Node.Peers() {
+		if p.ID != to && p.Name != to {
+			continue
+		}
+		switch {
+		case p.ID == h.s.cfg.Node.ID():
+			return p, apierror.Invalid("node " + to + " is already the leader")
+		case !p.Voter:
+			return p, apierror.Invalid("node " + to + " is a non-voter and cannot become the leader yet")
+		}
+		return p, nil
+	}
+	return cluster.Peer{}, apierror.Invalid("no member is called " + to)
+}
+
+// RetirePeer implements pb.MembershipServer.
+func (h *membershipService) RetirePeer(ctx context.Context, r *pb.RetirePeerRequest) (*pb.RetirePeerResponse, error) {
+	if r.GetId() == "" {
+		return nil, apierror.Invalid("id is missing; specify the node to retire")
+	}
+	node := h.s.cfg.Node
+	if !node.Leading() {
+		return nil, &cluster.NotLeaderError{}
+	}
+	if err := node.CheckVersion("retiring a node", fsm.RetirementVersion); err != nil {
+		return nil, err
+	}
+	id, err := node.RetirePeer(ctx, cluster.Retirement{Node: r.GetId(), DiscardHistory: r.GetDiscardHistory(), By: auth.CallerOf(ctx).Name})
+	if err != nil {
+		return nil, membershipError(err)
+	}
+	return &pb.RetirePeerResponse{Id: id}, nil
+}
+
+// AdmitPeer implements pb.MembershipServer. The leader adds the node once gossip shows it.
+func (h *membershipService) AdmitPeer(ctx context.Context, r *pb.AdmitPeerRequest) (*pb.AdmitPeerResponse, error) {
+	if r.GetId() == "" {
+		return nil, apierror.Invalid("id is missing; specify the retired node to admit")
+	}
+	st, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {})
+	if err != nil {
+		return nil, err
+	}
+	id := r.GetId()
+	switch named := st.Retired.Named(id); {
+	case st.Retired.Has(id):
+	case len(named) == 1:
+		id = named[0]
+	case len(named) > 1:
+		return nil, apierror.Invalid(fmt.Sprintf("more than one retired node is named %s; admit each of %s", id, strings.Join(named, ", ")))
+	default:
+		return nil, apierror.Invalid(fmt.Sprintf("no retired node is called %.80q; seatkeeper operator autopilot state lists the retired nodes", id))
+	}
+	if _, err := h.s.cfg.Replicate(ctx, fsm.RetireNode{ID: id, Admit: true, By: auth.CallerOf(ctx).Name}); err != nil {
+		return nil, err
+	}
+	return &pb.AdmitPeerResponse{Id: id}, nil
+}
+
+// retired returns the retired nodes as this node knows them.
+func (s *Services) retired() fsm.Retired { return s.cfg.Node.ReadStale(func(*lease.Ledger) {}).Retired }
+
+// ConnectionTarget implements pb.MembershipServer. Only the leader responds, because a node that is cut off or retired may
+// have outdated members and CAs.
+func (h *membershipService) ConnectionTarget(ctx context.Context, _ *pb.ConnectionTargetRequest) (*pb.ConnectionTargetResponse, error) {
+	cfg := &h.s.cfg
+	if _, err := cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
+		return nil, err
+	}
+	target := &pb.ConnectionTargetResponse{PeerName: cfg.PeerName}
+	for _, p := range cfg.Node.Peers() {
+		if p.APIAddress != "" {
+			target.Addresses = append(target.Addresses, p.APIAddress)
+		}
+	}
+	if cfg.Certificates != nil {
+		for _, ca := range cfg.Certificates()["ca"] {
+			fingerprint := connection.FingerprintOf(ca)
+			target.CaSha256 = append(target.CaSha256, fingerprint[:])
+		}
+	}
+	return target, nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
@@ -178,99 +177,4 @@ func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersReque
 func fromProgram(ctx context.Context) bool {
 	token := auth.CallerOf(ctx).Token
 	return token != nil && token.Role == access.Client || listener.PeerOf(ctx).UsedForSeats()
-}
-
-func (h *clusterService) TransferLeadership(ctx context.Context, r *pb.TransferLeadershipRequest) (*pb.TransferLeadershipResponse, error) {
-	node := h.s.cfg.Node
-	if !node.Leading() {
-		return nil, &cluster.NotLeaderError{}
-	}
-	to := ""
-	if r.GetTo() != "" {
-		p, err := h.successor(r.GetTo())
-		if err != nil {
-			return nil, err
-		}
-		to = p.ID
-	}
-	if err := node.TransferLeadership(ctx, to); err != nil {
-		return nil, membershipError(err)
-	}
-	answer := &pb.TransferLeadershipResponse{Leader: to}
-	if epoch, ok := node.Leader(); ok && epoch.Node != node.ID() {
-		answer.Leader = epoch.Node
-	}
-	return answer, nil
-}
-
-// RemovePeer removes a member that is permanently down. Dead voters are never removed automatically. Removing them
-// would shrink the quorum, which could let a minority of the cluster take over.
-func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
-	node := h.s.cfg.Node
-	if !node.Leading() {
-		return nil, &cluster.NotLeaderError{}
-	}
-	p, err := h.removable(r.GetId())
-	if err != nil {
-		return nil, err
-	}
-	if !r.GetDiscardHistory() {
-		if err := node.CheckHistoryKept(ctx, p.ID); err != nil {
-			return nil, membershipError(err)
-		}
-	}
-	if err := node.RemovePeer(ctx, p.ID); err != nil {
-		return nil, membershipError(err)
-	}
-	return &pb.RemovePeerResponse{Id: p.ID}, nil
-}
-
-// removable finds a member by ID or unique name, and checks that it may be removed.
-func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
-	if id == "" {
-		return found, apierror.Invalid("id is missing; specify the member to remove")
-	}
-	for _, p := range h.s.cfg.Node.Peers() {
-		switch {
-		case p.ID == id:
-			found = p
-			err = nil
-		case p.Name != id:
-			continue
-		case found.ID == "":
-			found = p
-			continue
-		default:
-			err = apierror.Invalid("two members are called " + id + "; specify the one to remove by its ID")
-			continue
-		}
-		break
-	}
-	switch {
-	case err != nil:
-	case found.ID == "":
-		err = apierror.Invalid("no member is called " + id)
-	case found.ID == h.s.cfg.Node.ID():
-		err = apierror.Invalid(found.ID + " is the leader; transfer leadership first")
-	case found.Health == "alive":
-		err = apierror.Invalid(found.ID + " is alive: stop it first, or use seatkeeper operator raft retire-peer")
-	}
-	return found, err
-}
-
-// successor finds a member by ID or name, and checks that leadership may be transferred to it.
-func (h *clusterService) successor(to string) (cluster.Peer, error) {
-	for _, p := range h.s.cfg.Node.Peers() {
-		if p.ID != to && p.Name != to {
-			continue
-		}
-		switch {
-		case p.ID == h.s.cfg.Node.ID():
-			return p, apierror.Invalid("node " + to + " is already the leader")
-		case !p.Voter:
-			return p, apierror.Invalid("node " + to + " is a non-voter and cannot become the leader yet")
-		}
-		return p, nil
-	}
-	return cluster.Peer{}, apierror.Invalid("no member is called " + to)
 }

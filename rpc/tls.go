@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
@@ -193,5 +195,24 @@ func (s *Server) serveTicketKeys(w http.ResponseWriter, r *http.Request) {
 		gateway.WriteError(w, r, s.errorStatus(apierror.Invalid("the request body is not a list of session ticket keys")).Err())
 	} else {
 		_ = json.NewEncoder(w).Encode(s.tickets.merge(theirs))
+	}
+}
+
+// caCheck is how often a node looks for connections whose CA it no longer trusts.
+const caCheck = time.Second
+
+// watchCAs runs until the server stops. It closes the connections whose client certificate is from a CA that has been
+// removed from the CA file.
+func (s *Server) watchCAs(l *listener.Listener) {
+	tick := time.NewTicker(caCheck)
+	defer tick.Stop()
+	for {
+		select {
+		case <-s.stopping:
+			return
+		case <-tick.C:
+		}
+		roots := s.cfg.PeerTLS().RootCAs
+		l.CloseUntrusted(func(ca *x509.Certificate) bool { return transport.HasCA(roots, ca) })
 	}
 }
