@@ -119,8 +119,8 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 		return none, err
 	}
 	defer endWait()
-	woken := h.s.watch.add(place.Session)
-	defer h.s.watch.remove(place.Session, woken)
+	woken := h.s.queueWatch.add(place.Session)
+	defer h.s.queueWatch.remove(place.Session, woken)
 	var waits bool // the booking may have been granted before the watch began
 	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { _, waits = b.QueueEntryByHandle("", place.Handle) })
 	if waits {
@@ -170,7 +170,7 @@ func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest
 	var list []lease.Booking
 	var last uint64
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		list, last = b.BookingsOfFeature(r.GetTenant(), r.GetVendor(), r.GetFeature(), after, pageOf(r.GetLimit()))
+		list, last = b.BookingsOfFeature(r.GetTenant(), r.GetVendor(), r.GetFeature(), after, pageSizeOf(r.GetLimit()))
 	})
 	if err != nil {
 		return nil, err

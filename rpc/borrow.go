@@ -33,13 +33,13 @@ const BorrowRenewAfter = 2
 // most this long.
 const jwksMaxAge = "max-age=300"
 
-// borrowing implements the Borrowing service, which lends seats for offline use.
-type borrowing struct {
+// borrowingService implements the Borrowing service, which lends seats for offline use.
+type borrowingService struct {
 	pb.UnimplementedBorrowingServer
 	s *Server
 }
 
-func (h *borrowing) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb.BorrowResponse, error) {
+func (h *borrowingService) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb.BorrowResponse, error) {
 	cmd, err := borrowOf(ctx, r)
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ type issued struct {
 }
 
 // token signs a borrow token for the lease that was granted.
-func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
+func (h *borrowingService) token(a cluster.Applied, prove bool) (issued, error) {
 	if len(a.Reply.Leases) != 1 || a.Reply.Lent == nil {
 		return issued{}, &lease.Refusal{
 			Reason:  lease.Fenced,
@@ -190,7 +190,7 @@ func jwks(keys []lease.BorrowKey) offline.Keys {
 // verifyToken checks the signature of a borrow token and returns its claims. A valid signature authorizes the caller to
 // renew or return the seat. Expiry is not checked here, because the replicated state decides whether the lease still
 // exists.
-func (h *borrowing) verifyToken(ctx context.Context, token string) (c offline.Claims, err error) {
+func (h *borrowingService) verifyToken(ctx context.Context, token string) (c offline.Claims, err error) {
 	if token == "" {
 		return c, apierror.Invalid("token is missing")
 	}
@@ -214,7 +214,7 @@ func (h *borrowing) verifyToken(ctx context.Context, token string) (c offline.Cl
 	return c, &lease.Refusal{Reason: lease.Forbidden, Message: err.Error(), Final: true}
 }
 
-func (h *borrowing) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (*pb.RenewBorrowResponse, error) {
+func (h *borrowingService) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (*pb.RenewBorrowResponse, error) {
 	c, err := h.verifyToken(ctx, r.GetToken())
 	if err != nil {
 		return nil, err
@@ -237,7 +237,7 @@ func (h *borrowing) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (
 		RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-func (h *borrowing) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest) (*pb.ReturnBorrowResponse, error) {
+func (h *borrowingService) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest) (*pb.ReturnBorrowResponse, error) {
 	c, err := h.verifyToken(ctx, r.GetToken())
 	if err != nil {
 		return nil, err
@@ -249,7 +249,7 @@ func (h *borrowing) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest)
 	return &pb.ReturnBorrowResponse{Released: encode.Released(nil, applied.Reply.Released)[0], RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest) (*pb.RevokeBorrowResponse, error) {
+func (h *borrowingService) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest) (*pb.RevokeBorrowResponse, error) {
 	tenant, err := decode.Tenant(r)
 	if err != nil {
 		return nil, err
@@ -298,7 +298,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 
 // BorrowKeys lists the public keys that verify borrow tokens. BorrowKeys reads from the leader, so it shows a key
 // rotation immediately. The JWK set that a follower serves may be out of date.
-func (h *borrowing) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*pb.BorrowKeysResponse, error) {
+func (h *borrowingService) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*pb.BorrowKeysResponse, error) {
 	var keys []lease.BorrowKey
 	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { keys = b.BorrowKeys() }); err != nil {
 		return nil, err
@@ -311,7 +311,7 @@ func (h *borrowing) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*p
 	return answer, nil
 }
 
-func (h *borrowing) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRequest) (*pb.RotateBorrowKeyResponse, error) {
+func (h *borrowingService) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRequest) (*pb.RotateBorrowKeyResponse, error) {
 	cmd, err := newBorrowKey()
 	if err != nil {
 		return nil, err
@@ -325,7 +325,7 @@ func (h *borrowing) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRe
 }
 
 // ensureKey creates the first signing key when the first seat is borrowed.
-func (h *borrowing) ensureKey(ctx context.Context) error {
+func (h *borrowingService) ensureKey(ctx context.Context) error {
 	var have bool
 	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { have = b.CanSign() })
 	if have {

@@ -248,7 +248,7 @@ func TestARetiredNodeGetsNoTicketKeys(t *testing.T) {
 			settings.NextProtos = nil
 			return settings
 		}}}
-		peer.tickets.start(func([][32]byte) {})
+		peer.tlsTickets.start(func([][32]byte) {})
 		if err := peer.exchangeTicketKeys(a.addr); (err == nil) != allowed {
 			t.Errorf("the exchange with %s: %v", id, err)
 		}

@@ -25,7 +25,7 @@ func (s *Server) routeByContentType(next http.Handler) http.Handler {
 			body := newPacedBody(r.Body)
 			r = r.WithContext(context.WithValue(r.Context(), pacedBodyKey{}, body))
 			r.Body = body
-			s.mixed.ServeHTTP(&timedWriter{w, http.NewResponseController(w)}, r)
+			s.grpcOverHTTP.ServeHTTP(&timedWriter{w, http.NewResponseController(w)}, r)
 			return
 		}
 		if r.ProtoMajor == 1 && conn.Leaving() {

@@ -82,14 +82,14 @@ func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(text)
 }
 
-// health implements the standard gRPC health service. The Watch method is not implemented, because keeping a stream
+// healthService implements the standard gRPC health service. The Watch method is not implemented, because keeping a stream
 // open for each health checker costs more than polling. Clients treat a server without Watch as healthy.
-type health struct {
+type healthService struct {
 	healthpb.UnimplementedHealthServer
 	s *Server
 }
 
-func (h *health) Check(context.Context, *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+func (h *healthService) Check(context.Context, *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
 	answer := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}
 	if h.s.notReady() != nil {
 		answer.Status = healthpb.HealthCheckResponse_NOT_SERVING

@@ -167,7 +167,7 @@ func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[st
 			continue
 		}
 		wg.Go(func() {
-			st, err := s.polled.status(ctx, p.APIAddress)
+			st, err := s.statusPeers.status(ctx, p.APIAddress)
 			if err != nil {
 				return
 			}

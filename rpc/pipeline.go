@@ -45,8 +45,8 @@ const (
 	answerWeight = 4096
 )
 
-// pipeTimes holds the intervals and timeouts of a pipeline.
-type pipeTimes struct {
+// pipelineTimes holds the intervals and timeouts of a pipeline.
+type pipelineTimes struct {
 	// tick is how often a stream checks for lost leadership, unread responses and calls that have timed out.
 	tick time.Duration
 	// idle is how long a stream stays open without a request. The timeout is twice the longest heartbeat interval in
@@ -56,12 +56,12 @@ type pipeTimes struct {
 	unread time.Duration
 }
 
-var defaultPipeTimes = pipeTimes{tick: time.Second, idle: 10 * time.Minute, unread: gateway.WriteTimeout}
+var defaultPipelineTimes = pipelineTimes{tick: time.Second, idle: 10 * time.Minute, unread: gateway.WriteTimeout}
 
 // Pipeline serves one stream with three goroutines. One goroutine receives calls and proposes them to Raft, and a
 // second one sends the responses. The goroutine that runs the handler checks timeouts and resumes calls that were
 // waiting for admission. When the handler returns, the stream closes, and the receiving and sending goroutines stop.
-func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]) error {
+func (h *seatsService) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]) error {
 	s := h.s
 	if !s.cfg.Node.Leading() {
 		if auth.AsksForward(stream.Context()) {
@@ -92,7 +92,7 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 		return err
 	}
 	p := &pipeline{s: s, cluster: named, conn: conn, ctx: stream.Context(), stream: stream, ended: make(chan error, 2),
-		woke: make(chan struct{}, 1), admitting: make(map[*piped]struct{})}
+		woke: make(chan struct{}, 1), admitting: make(map[*pipelineCall]struct{})}
 	p.space.L = &p.mu
 	p.work.L = &p.mu
 	defer p.close()
@@ -124,15 +124,15 @@ type pipeline struct {
 
 	mu          sync.Mutex // never held while calling admission control or proposing
 	space, work sync.Cond
-	open        int                 // calls received but not yet answered
-	sessions    int                 // sessions in the open calls
-	ready       []*piped            // finished calls whose responses are not yet sent
-	admitting   map[*piped]struct{} // checkouts that wait for admission
-	awake       []*piped            // waiting checkouts that are ready for their next step
-	sent        []*proposal         // proposals in flight, oldest first
-	drained     bool                // the stream closes once all open calls are answered
-	over        error               // if set, new calls fail with this error, and so does the stream
-	closed      bool                // the handler has returned
+	open        int                        // calls received but not yet answered
+	sessions    int                        // sessions in the open calls
+	ready       []*pipelineCall            // finished calls whose responses are not yet sent
+	admitting   map[*pipelineCall]struct{} // checkouts that wait for admission
+	awake       []*pipelineCall            // waiting checkouts that are ready for their next step
+	sent        []*proposal                // proposals in flight, oldest first
+	drained     bool                       // the stream closes once all open calls are answered
+	over        error                      // if set, new calls fail with this error, and so does the stream
+	closed      bool                       // the handler has returned
 }
 
 // errClientDone means that the client closed its side of the stream. The error stops the receiving goroutine, but
@@ -151,7 +151,7 @@ func (p *pipeline) runRecovering(run func() error) {
 
 // watch blocks until the stream must close, and returns the stream's final error.
 func (p *pipeline) watch() error {
-	ticker := time.NewTicker(p.s.pipes.tick)
+	ticker := time.NewTicker(p.s.pipelineTimes.tick)
 	defer ticker.Stop()
 	stopping := p.s.stopping
 	for {
@@ -179,10 +179,10 @@ func (p *pipeline) watch() error {
 func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 	since := p.sending.Load()
 	switch {
-	case since != 0 && now.Sub(time.Unix(0, since)) > p.s.pipes.unread:
+	case since != 0 && now.Sub(time.Unix(0, since)) > p.s.pipelineTimes.unread:
 		p.s.metrics.SlowStreams.Inc()
 		return true, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the stream was closed because the client stopped reading responses"}
-	case now.Sub(time.Unix(0, p.touched.Load())) > p.s.pipes.idle:
+	case now.Sub(time.Unix(0, p.touched.Load())) > p.s.pipelineTimes.idle:
 		p.drain(nil)
 	case p.cluster != p.s.clusterIDFor(p.ctx): // a restore changed the cluster ID; a new stream will report it
 		p.drain(nil)
@@ -252,8 +252,8 @@ func (p *pipeline) receive() error {
 
 // startCalls starts the calls of one message. It returns false if the stream has closed.
 func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
-	list := make([]piped, len(calls))
-	var b bundle
+	list := make([]pipelineCall, len(calls))
+	var b callGroup
 	for i, c := range calls {
 		x := &list[i]
 		x.began = now
@@ -268,7 +268,7 @@ func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 		case x.err != nil:
 			b.finished = append(b.finished, x)
 		case x.what == callCheckout:
-			p.seekAdmission(x, &b)
+			p.beginAdmission(x, &b)
 		default:
 			b.renewals = append(b.renewals, x)
 		}
@@ -279,7 +279,7 @@ func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 
 // enterWindow counts a call toward the stream's limit on calls in flight, and reports whether it succeeded. If the
 // limit has been reached, enterWindow either blocks or fails, depending on the wait argument.
-func (p *pipeline) enterWindow(x *piped, wait bool) bool {
+func (p *pipeline) enterWindow(x *pipelineCall, wait bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for !p.closed && (p.open >= pipeWindow || p.sessions > 0 && p.sessions+x.size > pipeSessions) {
@@ -327,7 +327,7 @@ func (p *pipeline) answer() error {
 }
 
 // awaitFinished waits for finished calls. It returns a nil list when the stream is drained or closed.
-func (p *pipeline) awaitFinished() ([]*piped, error) {
+func (p *pipeline) awaitFinished() ([]*pipelineCall, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for !p.closed && len(p.ready) == 0 && !(p.drained && p.open == 0) {
@@ -341,7 +341,7 @@ func (p *pipeline) awaitFinished() ([]*piped, error) {
 	return list, nil
 }
 
-func (p *pipeline) answered(list []*piped) {
+func (p *pipeline) answered(list []*pipelineCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -357,7 +357,7 @@ func (p *pipeline) answered(list []*piped) {
 
 // response fills an empty message with the responses to as many calls as fit, and returns how many that is. The error
 // result is set if one of the responses says that this node is no longer the leader.
-func (p *pipeline) response(r *pb.PipelineResponse, list []*piped) (n int, lost error) {
+func (p *pipeline) response(r *pb.PipelineResponse, list []*pipelineCall) (n int, lost error) {
 	r.Answers = slices.Grow(r.Answers, len(list))
 	for weight := 0; n < len(list) && weight < answerWeight; n++ {
 		var a *pb.PipelineAnswer

@@ -16,19 +16,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// pipedCall is the kind of a call on a pipeline.
-type pipedCall uint8
+// callKind is the kind of a call on a pipeline.
+type callKind uint8
 
 const (
-	callNone pipedCall = iota
+	callNone callKind = iota
 	callRenew
 	callRenewBatch
 	callCheckout
 	callCheckin
 )
 
-// pipedMethods maps each kind of call to the equivalent unary method, for metrics and authorization.
-var pipedMethods = [...]string{
+// callMethods maps each kind of call to the equivalent unary method, for metrics and authorization.
+var callMethods = [...]string{
 	callNone:       pb.Seats_Pipeline_FullMethodName,
 	callRenew:      pb.Seats_Renew_FullMethodName,
 	callRenewBatch: pb.Seats_RenewBatch_FullMethodName,
@@ -36,10 +36,10 @@ var pipedMethods = [...]string{
 	callCheckin:    pb.Seats_Checkin_FullMethodName,
 }
 
-// piped is one call of a pipeline.
-type piped struct {
+// pipelineCall is one call of a pipeline.
+type pipelineCall struct {
 	number uint64
-	what   pipedCall
+	what   callKind
 	cmd    lease.Command
 	minted string // secret of the session, if the server created one for this call
 	size   int    // number of sessions in the call
@@ -57,7 +57,7 @@ type piped struct {
 }
 
 // read authorizes and decodes a call. If either step fails, it sets x.err.
-func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
+func (x *pipelineCall) read(p *pipeline, c *pb.PipelineCall) {
 	x.number = c.GetNumber()
 	x.size = 1
 	x.applied = &nothingApplied
@@ -79,7 +79,7 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 		x.err = apierror.Invalid("the call is empty; set one of renew, batch, checkout and checkin")
 		return
 	}
-	who, err := p.s.auth.Authenticate(p.ctx, pipedMethods[x.what], req)
+	who, err := p.s.auth.Authenticate(p.ctx, callMethods[x.what], req)
 	if err == nil {
 		_, err = decode.Tenant(req)
 	}
@@ -108,7 +108,7 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 	}
 }
 
-func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller) {
+func (x *pipelineCall) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller) {
 	if r.GetWaitMs() > 0 || r.GetQueueMs() > 0 {
 		x.err = apierror.Invalid("wait_ms and queue_ms are not supported on a pipeline; call Checkout instead")
 		return
@@ -127,13 +127,13 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 }
 
 // answer builds the response to a call and updates the metrics.
-func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
+func (x *pipelineCall) answer(s *Server, a *pb.PipelineAnswer) {
 	a.Number = x.number
 	err := x.err
 	if err == nil && x.applied.Reply.Refusal != nil {
 		err = s.explain(x.cmd, x.applied.Reply.Refusal)
 	}
-	method := pipedMethods[x.what]
+	method := callMethods[x.what]
 	s.metrics.Of(method).Seconds.Observe(time.Since(x.began).Seconds())
 	if err != nil {
 		problem, elsewhere, code := s.problem(err)

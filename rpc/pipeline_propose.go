@@ -9,9 +9,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// bundle groups the calls of a stream that are handled together. The renewals field holds heartbeats and check-ins, and
+// callGroup groups the calls of a stream that are handled together. The renewals field holds heartbeats and check-ins, and
 // the checkouts field holds admitted checkouts. The finished field holds calls that already have a result.
-type bundle struct{ renewals, checkouts, finished []*piped }
+type callGroup struct{ renewals, checkouts, finished []*pipelineCall }
 
 // proposal tracks commands that were proposed together.
 type proposal struct {
@@ -20,9 +20,9 @@ type proposal struct {
 	left   int // commands that have no result yet
 }
 
-// seekAdmission passes a checkout through admission control. If the checkout is admitted or refused immediately, it is
+// beginAdmission passes a checkout through admission control. If the checkout is admitted or refused immediately, it is
 // added to the given group of calls. A checkout that has to wait is continued later by resumeWoken.
-func (p *pipeline) seekAdmission(x *piped, b *bundle) {
+func (p *pipeline) beginAdmission(x *pipelineCall, b *callGroup) {
 	t := &x.ticket
 	if p.conn != nil {
 		x.counted = true
@@ -52,7 +52,7 @@ func (p *pipeline) seekAdmission(x *piped, b *bundle) {
 
 // stepAttempt continues the admission of a waiting checkout. Once the checkout is admitted or refused, it is added to
 // the given group of calls.
-func (p *pipeline) stepAttempt(x *piped, b *bundle, step func() (bool, error)) {
+func (p *pipeline) stepAttempt(x *pipelineCall, b *callGroup, step func() (bool, error)) {
 	finished, err := step()
 	if !finished {
 		return
@@ -73,7 +73,7 @@ func (p *pipeline) stepAttempt(x *piped, b *bundle, step func() (bool, error)) {
 
 // wake schedules a waiting checkout to continue with admission control. Admission control holds its lock while it calls
 // wake.
-func (p *pipeline) wake(x *piped) {
+func (p *pipeline) wake(x *pipelineCall) {
 	p.mu.Lock()
 	p.awake = append(p.awake, x)
 	p.mu.Unlock()
@@ -89,7 +89,7 @@ func (p *pipeline) resumeWoken() {
 	list := p.awake
 	p.awake = nil
 	p.mu.Unlock()
-	var b bundle
+	var b callGroup
 	for _, x := range list {
 		p.stepAttempt(x, &b, x.attempt.Step)
 	}
@@ -98,15 +98,15 @@ func (p *pipeline) resumeWoken() {
 
 // flush proposes a group of calls to Raft, with renewals first. It also queues the responses of the calls that have
 // already finished, and returns an empty group.
-func (p *pipeline) flush(b bundle) bundle {
+func (p *pipeline) flush(b callGroup) callGroup {
 	if len(b.finished) > 0 {
 		p.finishCalls(b.finished)
 	}
 	if len(b.renewals) > 0 {
 		n := int64(len(b.renewals))
-		if !p.s.streamed.TryAcquire(n) && p.s.streamed.Acquire(p.ctx, n) != nil {
+		if !p.s.streamedRenewals.TryAcquire(n) && p.s.streamedRenewals.Acquire(p.ctx, n) != nil {
 			p.finishCalls(b.checkouts) // the stream has closed, so this only releases their tickets
-			return bundle{}
+			return callGroup{}
 		}
 		for _, x := range b.renewals {
 			x.permit = true
@@ -121,10 +121,10 @@ func (p *pipeline) flush(b bundle) bundle {
 	if err != nil {
 		p.fail(append(b.renewals, b.checkouts...), err)
 	}
-	return bundle{}
+	return callGroup{}
 }
 
-func (p *pipeline) submit(list []*piped) error {
+func (p *pipeline) submit(list []*pipelineCall) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -161,14 +161,14 @@ func (p *pipeline) submit(list []*piped) error {
 	return nil
 }
 
-func (p *pipeline) takeAnswers(sent *proposal, list []*piped) {
+func (p *pipeline) takeAnswers(sent *proposal, list []*pipelineCall) {
 	p.mu.Lock()
 	sent.left -= len(list)
 	p.mu.Unlock()
 	p.finishCalls(list)
 }
 
-func (p *pipeline) fail(list []*piped, err error) {
+func (p *pipeline) fail(list []*pipelineCall, err error) {
 	for _, x := range list {
 		x.err = err
 	}
@@ -176,7 +176,7 @@ func (p *pipeline) fail(list []*piped, err error) {
 }
 
 // finishCalls releases the calls' resources and queues their responses.
-func (p *pipeline) finishCalls(list []*piped) {
+func (p *pipeline) finishCalls(list []*pipelineCall) {
 	permits := int64(0)
 	for _, x := range list {
 		if x.permit {
@@ -186,7 +186,7 @@ func (p *pipeline) finishCalls(list []*piped) {
 		p.release(x)
 	}
 	if permits > 0 {
-		p.s.streamed.Release(permits)
+		p.s.streamedRenewals.Release(permits)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,7 +210,7 @@ func (p *pipeline) giveUp(cause error, then time.Time) {
 }
 
 // release frees a call's concurrency slot and removes the call from its connection's in-flight count.
-func (p *pipeline) release(x *piped) {
+func (p *pipeline) release(x *pipelineCall) {
 	if x.counted {
 		x.counted = false
 		p.conn.InFlight.Add(-1)

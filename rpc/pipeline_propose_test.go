@@ -54,10 +54,10 @@ func TestPipelinedCheckoutsKeepToTheLimitsOfTheirTenant(t *testing.T) {
 func (a *api) empty(t *testing.T) {
 	t.Helper()
 	eventually(t, "all places are free again", func() bool {
-		if a.admission.InFlight() > 0 || !a.streamed.TryAcquire(maxStreamedRenewals) {
+		if a.admission.InFlight() > 0 || !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {
 			return false
 		}
-		a.streamed.Release(maxStreamedRenewals)
+		a.streamedRenewals.Release(maxStreamedRenewals)
 		return true
 	})
 }
@@ -167,7 +167,7 @@ func TestPipelineKeepsBeforeItAsks(t *testing.T) {
 func TestPipelineWaitsForItsTurnAmongTheStreams(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
-	if !a.streamed.TryAcquire(maxStreamedRenewals) {
+	if !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {
 		t.Fatal("not all turns are free")
 	}
 	waits, cut := a.pipe(t), a.pipe(t)
@@ -176,7 +176,7 @@ func TestPipelineWaitsForItsTurnAmongTheStreams(t *testing.T) {
 	eventually(t, "one checkout has a place", func() bool { return a.admission.InFlight() == 1 })
 	cut.cancel()
 	eventually(t, "it has none", func() bool { return a.admission.InFlight() == 0 })
-	a.streamed.Release(maxStreamedRenewals)
+	a.streamedRenewals.Release(maxStreamedRenewals)
 	if r := waits.answer(); r.GetRenewed() == nil {
 		t.Error(r)
 	}

@@ -243,9 +243,9 @@ func TestPipelineTakesNoEmptyAndNoOversizedMessage(t *testing.T) {
 func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	a.pipes.tick = 50 * time.Millisecond
+	a.pipelineTimes.tick = 50 * time.Millisecond
 	asked := startAPI(t, node, nil) // it hears of the new leader when it is asked, and not before
-	asked.pipes.tick = time.Hour
+	asked.pipelineTimes.tick = time.Hour
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	leads := func(err error) {
 		t.Helper()
@@ -292,7 +292,7 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 30 * time.Millisecond })
-	a.pipes.tick = 10 * time.Millisecond
+	a.pipelineTimes.tick = 10 * time.Millisecond
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	p := a.pipe(t)
 	for name, change := range map[string]func(){
@@ -349,7 +349,7 @@ func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 // A client that asks and does not read its answers is cut off, and told honestly.
 func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	a.pipes.tick, a.pipes.unread = 5*time.Millisecond, 50*time.Millisecond
+	a.pipelineTimes.tick, a.pipelineTimes.unread = 5*time.Millisecond, 50*time.Millisecond
 	p := a.pipe(t)
 	if _, err := p.Header(); err != nil {
 		t.Fatal(err)
@@ -374,7 +374,7 @@ func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 
 func TestIdlePipelineEndsWithoutError(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	a.pipes.tick, a.pipes.idle = 5*time.Millisecond, time.Second
+	a.pipelineTimes.tick, a.pipelineTimes.idle = 5*time.Millisecond, time.Second
 	p := a.pipe(t)
 	p.send(asksAs(1, "ann"))
 	p.answer()

@@ -18,8 +18,8 @@ type queueService struct {
 	s *Server
 }
 
-// pageOf returns the page size for a requested limit. A limit that is 0 or too large selects the maximum page size.
-func pageOf(limit uint32) int {
+// pageSizeOf returns the page size for a requested limit. A limit that is 0 or too large selects the maximum page size.
+func pageSizeOf(limit uint32) int {
 	if limit == 0 || limit > decode.MaxPage {
 		return decode.MaxPage
 	}
@@ -44,9 +44,9 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	var external []lease.ExternalPoolRecord
 	var more bool
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		places, more = b.QueueOfUser(r.GetTenant(), r.GetFeature(), r.GetUser(), after, pageOf(r.GetLimit()))
+		places, more = b.QueueOfUser(r.GetTenant(), r.GetFeature(), r.GetUser(), after, pageSizeOf(r.GetLimit()))
 		if r.GetPageToken() == "" && r.GetUser() == "" {
-			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageOf(r.GetLimit()))
+			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageSizeOf(r.GetLimit()))
 		}
 	})
 	if err != nil {

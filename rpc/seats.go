@@ -17,8 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// seats implements the Seats service, which handles checkouts, renewals and check-ins.
-type seats struct {
+// seatsService implements the Seats service, which handles checkouts, renewals and check-ins.
+type seatsService struct {
 	pb.UnimplementedSeatsServer
 	s *Server
 }
@@ -33,7 +33,7 @@ func newSession() (id lease.SessionID, secret string) {
 	return id, hex.EncodeToString(s[:])
 }
 
-func (h *seats) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
+func (h *seatsService) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
 	cmd, minted, err := h.s.checkoutOf(ctx, r)
 	if err != nil {
 		return nil, err
@@ -42,9 +42,9 @@ func (h *seats) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.Checko
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.checkoutOrWait(ctx, cmd, waitOf(r), queueOf(r))
+	applied, err := h.checkoutOrWait(ctx, cmd, waitOf(r), queueTimeOf(r))
 	if err != nil {
-		return nil, queuedAnswer(applied, cmp.Or(minted, r.GetSessionSecret()), err)
+		return nil, queuedError(applied, cmp.Or(minted, r.GetSessionSecret()), err)
 	}
 	answer := checkoutPB(applied, minted)
 	answer.Proof = h.s.prove(asked, applied)
@@ -103,7 +103,7 @@ func (s *Server) checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lea
 	return cmd, secret, nil
 }
 
-func (h *seats) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+func (h *seatsService) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
 	asked, err := proofRequestOf(r.GetNonce(), r.GetKnownLicenses())
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ func renewPB(a cluster.Applied) *pb.RenewResponse {
 	return x
 }
 
-func (h *seats) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.CheckinResponse, error) {
+func (h *seatsService) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.CheckinResponse, error) {
 	cmd, err := h.s.checkinOf(r)
 	if err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func checkinPB(a cluster.Applied) *pb.CheckinResponse {
 	return x
 }
 
-func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewResponse, error) {
+func (h *seatsService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewResponse, error) {
 	var cmd lease.Checkout
 	var err error
 	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
@@ -244,7 +244,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 	return answer, nil
 }
 
-func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {
+func (h *seatsService) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {
 	if r.GetLeaseId() == 0 || r.GetFencingToken() == 0 {
 		return nil, apierror.Invalid("lease_id and fencing_token are both required")
 	}
@@ -265,7 +265,7 @@ func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResp
 }
 
 // RenewBatch renews many sessions with one command.
-func (h *seats) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb.RenewBatchResponse, error) {
+func (h *seatsService) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb.RenewBatchResponse, error) {
 	cmd, err := decode.RenewMany(r)
 	if err != nil {
 		return nil, err

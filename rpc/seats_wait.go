@@ -20,23 +20,23 @@ import (
 // only waits for that decision and then collects the granted seats. While a request waits, the node repeats its
 // checkout at the heartbeat interval to keep the session alive.
 
-// queueOf returns how long a checkout request may stay in the wait queue.
-func queueOf(r *pb.CheckoutRequest) time.Duration {
+// queueTimeOf returns how long a checkout request may stay in the wait queue.
+func queueTimeOf(r *pb.CheckoutRequest) time.Duration {
 	return min(max(time.Duration(r.GetQueueMs())*time.Millisecond, waitOf(r)), lease.MaxWait)
 }
 
 // checkoutOrWait proposes a checkout. If the checkout is queued, the call blocks until seats are granted or the wait
 // time is over. The keep argument is how long the checkout stays in the queue, and is never shorter than the wait time.
-func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, keep time.Duration) (cluster.Applied, error) {
+func (h *seatsService) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, keep time.Duration) (cluster.Applied, error) {
 	if keep <= 0 {
 		return h.s.replicate(ctx, cmd)
 	}
 	now := time.Now()
 	x := &waitingCheckout{cmd: cmd, until: now.Add(wait), kept: now.Add(keep)}
-	x.woken = h.s.watch.add(cmd.Session.ID) // subscribe first, so that no grant is missed
-	defer h.s.watch.remove(cmd.Session.ID, x.woken)
+	x.woken = h.s.queueWatch.add(cmd.Session.ID) // subscribe first, so that no grant is missed
+	defer h.s.queueWatch.remove(cmd.Session.ID, x.woken)
 	x.cmd.Wait = keep
-	applied, err := h.askOnce(ctx, x)
+	applied, err := h.proposeOnce(ctx, x)
 	if wait <= 0 || !keepsWaiting(applied, err) {
 		return applied, err
 	}
@@ -72,9 +72,9 @@ func tooManyLongCalls() error {
 	return apierror.Overloaded("this node has no connection to spare for another waiting request or stream (limits.connections); try again later")
 }
 
-// askOnce proposes a waiting checkout once. Each attempt has a separate timeout, because the deadline of ctx covers the
+// proposeOnce proposes a waiting checkout once. Each attempt has a separate timeout, because the deadline of ctx covers the
 // whole wait.
-func (h *seats) askOnce(ctx context.Context, x *waitingCheckout) (cluster.Applied, error) {
+func (h *seatsService) proposeOnce(ctx context.Context, x *waitingCheckout) (cluster.Applied, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.s.cfg.RequestTimeout)
 	defer cancel()
 	return h.s.replicate(ctx, x.cmd)
@@ -91,7 +91,7 @@ type waitingCheckout struct {
 // await repeats a waiting checkout until it has a final result. The checkout is repeated when it leaves the queue, at
 // each heartbeat interval, and once more at the deadline. The request releases its concurrency slot while it sleeps, so
 // that waiting requests do not block others.
-func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.Applied, queued error) (cluster.Applied, error) {
+func (h *seatsService) await(ctx context.Context, x *waitingCheckout, applied cluster.Applied, queued error) (cluster.Applied, error) {
 	ticket := ticketOf(ctx)
 	pause := pauseAfter(applied)
 	for {
@@ -119,7 +119,7 @@ func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.A
 		if err := h.s.auth.RecheckCheckout(ctx, x.cmd.Tenant); err != nil {
 			return applied, h.stillQueued(x, applied, err)
 		}
-		next, err := h.askOnce(ctx, x)
+		next, err := h.proposeOnce(ctx, x)
 		if last || !keepsWaiting(next, err) {
 			if moved := (*cluster.NotLeaderError)(nil); errors.As(err, &moved) && x.cmd.Ephemeral && isQueued(queued) {
 				return applied, queued // a redirect would lose the session that owns the queue entry
@@ -135,9 +135,9 @@ func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.A
 	}
 }
 
-// waiterLimit limits the requests that wait for seats on this node. One tenant may use at most three quarters of the
-// limit, so that other tenants can still wait.
-type waiterLimit struct {
+// tenantLimit limits one kind of long request on this node, such as waiting checkouts or reports. One tenant may use at
+// most three quarters of the limit, so that it cannot lock out the others.
+type tenantLimit struct {
 	most int
 
 	mu  sync.Mutex
@@ -145,9 +145,9 @@ type waiterLimit struct {
 	of  map[string]int
 }
 
-func newWaiterLimit(most int) *waiterLimit { return &waiterLimit{most: most, of: map[string]int{}} }
+func newTenantLimit(most int) *tenantLimit { return &tenantLimit{most: most, of: map[string]int{}} }
 
-func (w *waiterLimit) enter(tenant string) bool {
+func (w *tenantLimit) enter(tenant string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all >= w.most || w.of[tenant] >= (3*w.most+3)/4 {
@@ -158,7 +158,7 @@ func (w *waiterLimit) enter(tenant string) bool {
 	return true
 }
 
-func (w *waiterLimit) leave(tenant string) {
+func (w *tenantLimit) leave(tenant string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.all--
@@ -171,13 +171,13 @@ func (w *waiterLimit) leave(tenant string) {
 // abandon handles a caller that disconnected while it was waiting. If the caller never learned its session ID, it
 // cannot resume the wait, so its queue entry is removed. A caller that knows its session ID keeps its queue entry until
 // the TTL and grace period have passed.
-func (h *seats) abandon(x *waitingCheckout) {
+func (h *seatsService) abandon(x *waitingCheckout) {
 	if x.cmd.Ephemeral {
 		go h.closeSession(x)
 	}
 }
 
-func (h *seats) closeSession(x *waitingCheckout) {
+func (h *seatsService) closeSession(x *waitingCheckout) {
 	ctx, cancel := context.WithTimeout(context.Background(), h.s.cfg.RequestTimeout)
 	defer cancel()
 	_, _ = h.s.replicate(ctx, lease.CheckIn{Session: x.cmd.Session, Close: true, Reason: lease.ReleasedClientExit})
@@ -186,7 +186,7 @@ func (h *seats) closeSession(x *waitingCheckout) {
 // stillQueued returns the error for a waiting checkout whose latest attempt failed. Reporting only "not applied" would
 // be wrong, because an earlier attempt has already queued the checkout. If the caller knows its session ID, the error
 // identifies the queue entry. If the server generated the session ID, the queue entry is removed instead.
-func (h *seats) stillQueued(x *waitingCheckout, applied cluster.Applied, err error) error {
+func (h *seatsService) stillQueued(x *waitingCheckout, applied cluster.Applied, err error) error {
 	if x.cmd.Ephemeral {
 		h.closeSession(x)
 		return err
@@ -237,8 +237,8 @@ func pauseAfter(a cluster.Applied) time.Duration {
 	return a.Reply.Session.Heartbeat
 }
 
-// queuedAnswer adds the queue position, the session and the session's secret to a "queued" refusal.
-func queuedAnswer(a cluster.Applied, secret string, err error) error {
+// queuedError adds the queue position, the session and the session's secret to a "queued" refusal.
+func queuedError(a cluster.Applied, secret string, err error) error {
 	if !isQueued(err) || a.Reply.Place == nil {
 		return err
 	}
@@ -247,9 +247,9 @@ func queuedAnswer(a cluster.Applied, secret string, err error) error {
 	return &apierror.QueuedError{Refusal: err.(*lease.Refusal), Place: a.Reply.Place, Session: session}
 }
 
-// watch wakes waiting requests when their entries leave the wait queue. A single goroutine reads the node's events for
+// queueWatch wakes waiting requests when their entries leave the wait queue. A single goroutine reads the node's events for
 // all waiting requests. The goroutine runs only while at least one request is waiting.
-type watch struct {
+type queueWatch struct {
 	node Node
 
 	mu      sync.Mutex
@@ -257,12 +257,12 @@ type watch struct {
 	idle    chan struct{} // closed to stop the reading goroutine; nil while none is running
 }
 
-func newWatch(node Node) *watch {
-	return &watch{node: node, waiting: map[lease.SessionID][]chan struct{}{}}
+func newQueueWatch(node Node) *queueWatch {
+	return &queueWatch{node: node, waiting: map[lease.SessionID][]chan struct{}{}}
 }
 
 // add returns a channel that is signaled whenever one of the session's entries leaves the wait queue.
-func (w *watch) add(id lease.SessionID) chan struct{} {
+func (w *queueWatch) add(id lease.SessionID) chan struct{} {
 	woken := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -274,7 +274,7 @@ func (w *watch) add(id lease.SessionID) chan struct{} {
 	return woken
 }
 
-func (w *watch) remove(id lease.SessionID, woken chan struct{}) {
+func (w *queueWatch) remove(id lease.SessionID, woken chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	list := w.waiting[id]
@@ -295,7 +295,7 @@ func (w *watch) remove(id lease.SessionID, woken chan struct{}) {
 }
 
 // read processes the node's events until no request is waiting.
-func (w *watch) read(at fsm.Mark, idle <-chan struct{}) {
+func (w *queueWatch) read(at fsm.Mark, idle <-chan struct{}) {
 	for {
 		events, next, whole, more := w.node.DequeuedSince(at)
 		at = next

@@ -128,7 +128,7 @@ func TestWaitersAreBounded(t *testing.T) {
 }
 
 func TestATenantLeavesPlacesToWaitForOthers(t *testing.T) {
-	w := newWaiterLimit(8)
+	w := newTenantLimit(8)
 	for i := range 7 {
 		if got := w.enter("greedy"); got != (i < 6) {
 			t.Errorf("place %d of one tenant: %v", i+1, got)
@@ -254,9 +254,9 @@ func TestACallerWhoGoesAwayWithoutASessionLosesItsPlace(t *testing.T) {
 		return free
 	})
 	eventually(t, "nobody reads the events", func() bool {
-		a.watch.mu.Lock()
-		defer a.watch.mu.Unlock()
-		return a.watch.idle == nil && len(a.watch.waiting) == 0
+		a.queueWatch.mu.Lock()
+		defer a.queueWatch.mu.Unlock()
+		return a.queueWatch.idle == nil && len(a.queueWatch.waiting) == 0
 	})
 }
 
@@ -338,7 +338,7 @@ func TestAPartialCheckoutOverHTTP(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","partial":true,"wait_ms":5}`), http.StatusBadRequest, lease.Invalid)
 }
 
-func (w *waiterLimit) count() int {
+func (w *tenantLimit) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.all

@@ -35,30 +35,30 @@ import (
 
 // Server serves the API of one node.
 type Server struct {
-	cfg         Config
-	metrics     *metrics.API
-	admission   *admission.Gate
-	auth        auth.Authenticator
-	known       knownTenants
-	peers       *peerConns
-	polled      *peerConns // separate connections for status requests, which close them on a timeout
-	waiters     *waiterLimit
-	openReports *waiterLimit
-	watch       *watch
-	pipelines   atomic.Int64
-	clusterID   atomic.Pointer[clusterIDCopy]
-	streamed    *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
-	pipes       pipeTimes
-	grpc        *grpc.Server // serves connections that carry only gRPC
-	mixed       *grpc.Server // serves the gRPC calls that arrive through http
-	tickets     ticketKeys
-	leaderless  atomic.Bool // the node has had no leader for Config.LeaderlessAfter
-	http        *http.Server
-	operator    *operatorService
-	diagnosis   *diagnosis.Service
-	reports     *reports.Service
-	trusted     atomic.Pointer[[]string] // the vendors' public keys
-	signer      *proof.Signer
+	cfg              Config
+	metrics          *metrics.API
+	admission        *admission.Gate
+	auth             auth.Authenticator
+	knownTenants     knownTenants
+	peers            *peerConns
+	statusPeers      *peerConns // separate connections for status requests, which close them on a timeout
+	waiters          *tenantLimit
+	openReports      *tenantLimit
+	queueWatch       *queueWatch
+	pipelines        atomic.Int64
+	clusterID        atomic.Pointer[clusterIDCopy]
+	streamedRenewals *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
+	pipelineTimes    pipelineTimes
+	grpc             *grpc.Server // serves connections that carry only gRPC
+	grpcOverHTTP     *grpc.Server // serves the gRPC calls that arrive through http
+	tlsTickets       tlsTicketKeys
+	leaderless       atomic.Bool // the node has had no leader for Config.LeaderlessAfter
+	http             *http.Server
+	operator         *operatorService
+	diagnosis        *diagnosis.Service
+	reports          *reports.Service
+	trustedKeys      atomic.Pointer[[]string] // the vendors' public keys
+	signer           *proof.Signer
 
 	stopOnce sync.Once
 	stopping chan struct{} // closed by Shutdown, which makes waiting requests return
@@ -99,16 +99,16 @@ func New(cfg Config) (*Server, error) {
 			PeerName:       cfg.PeerName,
 			Proxies:        cfg.TrustedProxies,
 		},
-		known:       knownTenants{node: cfg.Node},
-		peers:       newPeerConns(cfg.PeerTLS),
-		polled:      newPeerConns(cfg.PeerTLS),
-		waiters:     newWaiterLimit(cfg.Waiters),
-		openReports: newWaiterLimit(maxReports),
-		watch:       newWatch(cfg.Node),
-		streamed:    semaphore.NewWeighted(maxStreamedRenewals),
-		pipes:       defaultPipeTimes,
-		signer:      proof.NewSigner(),
-		stopping:    make(chan struct{}),
+		knownTenants:     knownTenants{node: cfg.Node},
+		peers:            newPeerConns(cfg.PeerTLS),
+		statusPeers:      newPeerConns(cfg.PeerTLS),
+		waiters:          newTenantLimit(cfg.Waiters),
+		openReports:      newTenantLimit(maxReports),
+		queueWatch:       newQueueWatch(cfg.Node),
+		streamedRenewals: semaphore.NewWeighted(maxStreamedRenewals),
+		pipelineTimes:    defaultPipelineTimes,
+		signer:           proof.NewSigner(),
+		stopping:         make(chan struct{}),
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.SetClientSettings(cfg.Clients)
@@ -119,10 +119,10 @@ func New(cfg Config) (*Server, error) {
 	// new goroutine for each call would have to grow its stack twice before it reaches the state machine. When all
 	// workers are busy, gRPC starts a new goroutine for the call.
 	s.grpc = s.newGRPC(grpc.NumStreamWorkers(streamWorkers))
-	s.mixed = s.newGRPC() // a separate server, because GracefulStop does not support calls from ServeHTTP
+	s.grpcOverHTTP = s.newGRPC() // a separate server, because GracefulStop does not support calls from ServeHTTP
 	s.operator = newOperatorService(s)
 	pb.RegisterOperatorServer(s.grpc, s.operator) // not on the JSON gateway, which has no streams
-	pb.RegisterOperatorServer(s.mixed, s.operator)
+	pb.RegisterOperatorServer(s.grpcOverHTTP, s.operator)
 	s.diagnosis = s.newDiagnosis()
 	if book := cfg.Diagnosis.Log; book != nil {
 		for _, c := range book.Metrics() {
@@ -133,10 +133,10 @@ func New(cfg Config) (*Server, error) {
 	}
 	local := gateway.NewInProcess(s.intercept)
 	signIn := signin.New(cfg.SignIn, cfg.Node, auth.CallerOf, cfg.Logger)
-	for _, r := range []grpc.ServiceRegistrar{s.grpc, s.mixed, local} {
-		pb.RegisterSeatsServer(r, &seats{s: s})
+	for _, r := range []grpc.ServiceRegistrar{s.grpc, s.grpcOverHTTP, local} {
+		pb.RegisterSeatsServer(r, &seatsService{s: s})
 		pb.RegisterSignInServer(r, signIn)
-		pb.RegisterBorrowingServer(r, &borrowing{s: s})
+		pb.RegisterBorrowingServer(r, &borrowingService{s: s})
 		pb.RegisterHistoryServer(r, s.reports)
 		pb.RegisterQueueServer(r, &queueService{s: s})
 		pb.RegisterDiagnosisServer(r, s.diagnosis)
@@ -176,7 +176,7 @@ func (s *Server) newManagement() *manage.Services {
 		CallLeader:     s.forwardOnce,
 		StatusOfPeers:  s.statusOfPeers,
 		NodeAlarms:     func() []lease.Alarm { return nodeAlarms(s.cfg.Node) },
-		TrustedKeys:    func() []string { return *s.trusted.Load() },
+		TrustedKeys:    func() []string { return *s.trustedKeys.Load() },
 		Certificates:   s.cfg.Diagnosis.Certificates,
 		Admission:      s.admission,
 		Reports:        s.reports,
@@ -187,7 +187,7 @@ func (s *Server) newDiagnosis() *diagnosis.Service {
 	node, _ := s.cfg.Node.(diagnosis.Node) // only test doubles lack this interface
 	return diagnosis.New(node, s.cfg.Diagnosis, diagnosis.API{
 		Version: s.cfg.Version, Connections: s.cfg.Connections, TLS: s.cfg.TLS != nil, TokensRequired: s.cfg.TokensRequired,
-		TrustedKeys: func() []string { return *s.trusted.Load() }, Gatherer: s.cfg.Gatherer,
+		TrustedKeys: func() []string { return *s.trustedKeys.Load() }, Gatherer: s.cfg.Gatherer,
 		Dial: s.peers.dial, Peer: s.peers.to, Within: s.operator.within, Recheck: s.auth.Recheck, Status: s.errorStatus, Stopping: s.stopping,
 	})
 }
@@ -206,7 +206,7 @@ func (l httpLog) Write(line []byte) (int, error) {
 }
 
 // SetTrustedKeys replaces Config.TrustedKeys. The new keys apply to licenses that are installed from now on.
-func (s *Server) SetTrustedKeys(keys []string) { s.trusted.Store(&keys) }
+func (s *Server) SetTrustedKeys(keys []string) { s.trustedKeys.Store(&keys) }
 
 // SetClientSettings replaces Config.Clients for future requests.
 func (s *Server) SetClientSettings(settings auth.ClientSettings) { s.auth.SetClientSettings(settings) }
@@ -241,7 +241,7 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
 			MinTime: grpcMinPing, PermitWithoutStream: true}),
 	)...)
-	healthpb.RegisterHealthServer(g, &health{s: s})
+	healthpb.RegisterHealthServer(g, &healthService{s: s})
 	reflection.Register(g)
 	return g
 }
@@ -276,7 +276,7 @@ func (s *Server) Serve(l net.Listener) error {
 
 	go s.watchLeader(capped)
 	if s.cfg.TLS != nil {
-		s.tickets.start(capped.SetTicketKeys)
+		s.tlsTickets.start(capped.SetTicketKeys)
 		go s.shareTicketKeys()
 		go s.watchCAs(capped)
 	}
@@ -315,10 +315,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		l.CloseAll() // includes connections that have not yet sent their first bytes
 	}
 	s.grpc.Stop()
-	s.mixed.Stop()
+	s.grpcOverHTTP.Stop()
 	_ = s.http.Close()
 	s.peers.close()
-	s.polled.close()
+	s.statusPeers.close()
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}

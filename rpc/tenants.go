@@ -31,7 +31,7 @@ func (s *Server) bucketFor(tenant string, who auth.Caller) string {
 	switch {
 	case who.Token != nil && (who.Token.Tenant == tenant || who.Token.Role != access.Client):
 	case tenant == lease.DefaultTenant: // used by every request that names no tenant
-	case s.known.has(tenant):
+	case s.knownTenants.has(tenant):
 	default:
 		s.metrics.Strangers.Inc()
 		return admission.UnknownTenants

@@ -40,7 +40,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &Server{cfg: Config{Node: n}, metrics: m, known: knownTenants{node: n}}
+		s := &Server{cfg: Config{Node: n}, metrics: m, knownTenants: knownTenants{node: n}}
 		anybody := auth.Caller{}
 		room := func(want, tenant string, who auth.Caller) {
 			t.Helper()

@@ -46,8 +46,8 @@ type sharedTicketKey struct {
 	Age time.Duration `json:"age"`
 }
 
-// ticketKeys holds the session ticket keys that this node knows.
-type ticketKeys struct {
+// tlsTicketKeys holds the session ticket keys that this node knows.
+type tlsTicketKeys struct {
 	mu      sync.Mutex
 	install func([][32]byte)
 	own     [32]byte
@@ -55,7 +55,7 @@ type ticketKeys struct {
 }
 
 // start creates the first key. install is called with all keys whenever they change, and this node's key comes first.
-func (t *ticketKeys) start(install func([][32]byte)) {
+func (t *tlsTicketKeys) start(install func([][32]byte)) {
 	t.mu.Lock()
 	t.install = install
 	t.created = map[[32]byte]time.Time{}
@@ -64,7 +64,7 @@ func (t *ticketKeys) start(install func([][32]byte)) {
 }
 
 // rotate replaces this node's key if it is due or exposed, and returns the current key.
-func (t *ticketKeys) rotate(exposed bool) [32]byte {
+func (t *tlsTicketKeys) rotate(exposed bool) [32]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if exposed || time.Since(t.created[t.own]) >= ticketKeyRotation {
@@ -76,7 +76,7 @@ func (t *ticketKeys) rotate(exposed bool) [32]byte {
 }
 
 // merge adds another node's keys and returns all keys.
-func (t *ticketKeys) merge(theirs []sharedTicketKey) (all []sharedTicketKey) {
+func (t *tlsTicketKeys) merge(theirs []sharedTicketKey) (all []sharedTicketKey) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range theirs {
@@ -92,7 +92,7 @@ func (t *ticketKeys) merge(theirs []sharedTicketKey) (all []sharedTicketKey) {
 }
 
 // prune drops the keys that are too old or too many, and installs the others. The caller must hold mu.
-func (t *ticketKeys) prune() {
+func (t *tlsTicketKeys) prune() {
 	keep := [][32]byte{t.own}
 	newestFirst := func(a, b [32]byte) int { return t.created[b].Compare(t.created[a]) }
 	for _, key := range slices.SortedFunc(maps.Keys(t.created), newestFirst) {
@@ -122,7 +122,7 @@ func (s *Server) shareTicketKeys() {
 	for {
 		retiredBefore := retired
 		retired = s.lockedOutCount()
-		key := s.tickets.rotate(retired > retiredBefore) // a retired node knows the old key
+		key := s.tlsTickets.rotate(retired > retiredBefore) // a retired node knows the old key
 		before := members
 		members = map[string]progress{}
 		for _, peer := range s.cfg.Node.Peers() {
@@ -162,7 +162,7 @@ func (s *Server) lockedOutCount() (count int) {
 func (s *Server) exchangeTicketKeys(address string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), peerPingTimeout)
 	defer cancel()
-	body, _ := json.Marshal(s.tickets.merge(nil))
+	body, _ := json.Marshal(s.tlsTickets.merge(nil))
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+ticketKeysPath, bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (s *Server) exchangeTicketKeys(address string) error {
 	if err := json.NewDecoder(io.LimitReader(response.Body, gateway.MaxBody)).Decode(&theirs); err != nil {
 		return err
 	}
-	s.tickets.merge(theirs)
+	s.tlsTickets.merge(theirs)
 	return nil
 }
 
@@ -194,7 +194,7 @@ func (s *Server) serveTicketKeys(w http.ResponseWriter, r *http.Request) {
 	} else if err := json.NewDecoder(r.Body).Decode(&theirs); err != nil {
 		gateway.WriteError(w, r, s.errorStatus(apierror.Invalid("the request body is not a list of session ticket keys")).Err())
 	} else {
-		_ = json.NewEncoder(w).Encode(s.tickets.merge(theirs))
+		_ = json.NewEncoder(w).Encode(s.tlsTickets.merge(theirs))
 	}
 }
 

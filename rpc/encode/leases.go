@@ -26,7 +26,7 @@ func Session(s lease.SessionInfo) *pb.Session {
 	return x
 }
 
-func seatsPB(out []int32, seats []int) []int32 {
+func appendSeats(out []int32, seats []int) []int32 {
 	out = slices.Grow(out, len(seats))
 	for _, n := range seats {
 		out = append(out, int32(n))
@@ -50,12 +50,12 @@ func Leases(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 		x.Feature = l.Feature
 		x.Version = l.Version
 		x.Count = int32(l.Count)
-		x.Seats = seatsPB(x.Seats, l.Seats)
+		x.Seats = appendSeats(x.Seats, l.Seats)
 		x.State = l.State.String()
 		x.RemainingMs = Millis(l.Remaining)
 		x.GraceMs = Millis(l.Grace)
 		x.Until = until(*l)
-		x.Overdraft = overdraftPB(l)
+		x.Overdraft = overdraft(l)
 		x.Vendor = l.Vendor
 		x.Variant = l.Origin.Variant
 		x.LicenseId = l.Origin.Licence
@@ -116,7 +116,7 @@ func LeaseEntry(l lease.Lease) *pb.LeaseEntry {
 		Feature:          l.Feature,
 		Version:          l.Version,
 		Count:            int32(l.Count),
-		Seats:            seatsPB(nil, l.Seats),
+		Seats:            appendSeats(nil, l.Seats),
 		User:             l.Principal.User,
 		Host:             l.Principal.Host,
 		Display:          l.Principal.Display,
@@ -131,20 +131,20 @@ func LeaseEntry(l lease.Lease) *pb.LeaseEntry {
 		InstanceId:       l.InstanceID,
 		RequestedVersion: l.RequestedVersion,
 		Until:            until(l),
-		Overdraft:        overdraftPB(&l),
+		Overdraft:        overdraft(&l),
 		Vendor:           l.Vendor,
 		Charge:           l.Charge,
 		Sharers:          uint32(l.Sharers),
-		Draw:             drawPB(l.Drawn),
+		Draw:             leaseDraw(l.Drawn),
 		LicenseId:        l.Origin.Licence,
 		Customer:         l.Origin.Customer,
 		Variant:          l.Origin.Variant,
 		LicenseEnd:       Date(l.Origin.End),
-		External:         externalLeasePB(l.External),
+		External:         externalLease(l.External),
 	}
 }
 
-func drawPB(d *lease.Drawn) *pb.LeaseDraw {
+func leaseDraw(d *lease.Drawn) *pb.LeaseDraw {
 	if d == nil {
 		return nil
 	}
@@ -159,8 +159,8 @@ func LeaseEntries(ls []lease.Lease) []*pb.LeaseEntry {
 	return out
 }
 
-// overdraftPB returns nil unless the lease uses an overdraft seat, so that most responses omit the field.
-func overdraftPB(l *lease.Lease) *bool {
+// overdraft returns nil unless the lease uses an overdraft seat, so that most responses omit the field.
+func overdraft(l *lease.Lease) *bool {
 	if !l.Overdraft {
 		return nil
 	}

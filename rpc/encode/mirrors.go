@@ -12,7 +12,7 @@ func ExternalKey(k lease.ExternalKey) *pb.ExternalKey {
 
 func ExternalFacts(f *lease.ExternalFacts) *pb.ExternalFacts {
 	x := &pb.ExternalFacts{HighestVersion: f.Highest, Headroom: int32(f.Headroom), UseLicense: f.UseLicense,
-		Reservations: externalReservationsPB(f.Reservations), Queue: externalWaitersPB(f.Queue)}
+		Reservations: externalReservations(f.Reservations), Queue: externalWaiters(f.Queue)}
 	if f.Total != lease.UnknownTotal {
 		x.Total = new(int32(f.Total))
 	}
@@ -22,29 +22,29 @@ func ExternalFacts(f *lease.ExternalFacts) *pb.ExternalFacts {
 	return x
 }
 
-func externalReservationsPB(list []lease.ExternalReservation) (out []*pb.ExternalReservation) {
+func externalReservations(list []lease.ExternalReservation) (out []*pb.ExternalReservation) {
 	for _, r := range list {
 		out = append(out, &pb.ExternalReservation{WhoType: r.For.Type.String(), Who: r.For.Name, Seats: int32(r.Seats)})
 	}
 	return out
 }
 
-func externalWaitersPB(list []lease.ExternalWaiter) (out []*pb.ExternalWaiter) {
+func externalWaiters(list []lease.ExternalWaiter) (out []*pb.ExternalWaiter) {
 	for _, w := range list {
 		out = append(out, &pb.ExternalWaiter{User: w.User, Host: w.Host, Version: w.Version, Count: int32(w.Count)})
 	}
 	return out
 }
 
-func externalPoolPB(x *lease.ExternalStatus) *pb.ExternalPool {
+func externalPool(x *lease.ExternalStatus) *pb.ExternalPool {
 	if x == nil {
 		return nil
 	}
 	return &pb.ExternalPool{Mirror: x.Mirror, Server: x.Server, ReportAgeMs: AgeMillis(x.ReportAge), Stale: x.Stale, HighestVersion: x.Highest,
-		ExpiryUnknown: x.ExpiryUnknown, Headroom: int32(x.Headroom), Reservations: externalReservationsPB(x.Reservations), Queue: externalWaitersPB(x.Queue)}
+		ExpiryUnknown: x.ExpiryUnknown, Headroom: int32(x.Headroom), Reservations: externalReservations(x.Reservations), Queue: externalWaiters(x.Queue)}
 }
 
-func externalLeasePB(x *lease.ExternalLease) *pb.ExternalLease {
+func externalLease(x *lease.ExternalLease) *pb.ExternalLease {
 	if x == nil {
 		return nil
 	}
@@ -54,7 +54,7 @@ func externalLeasePB(x *lease.ExternalLease) *pb.ExternalLease {
 func ExternalQueues(pools []lease.ExternalPoolRecord) (out []*pb.ExternalQueue) {
 	for i := range pools {
 		p := &pools[i]
-		out = append(out, &pb.ExternalQueue{Tenant: p.Tenant, Mirror: p.Mirror, Key: ExternalKey(p.ExternalKey), Waiters: externalWaitersPB(p.Queue)})
+		out = append(out, &pb.ExternalQueue{Tenant: p.Tenant, Mirror: p.Mirror, Key: ExternalKey(p.ExternalKey), Waiters: externalWaiters(p.Queue)})
 	}
 	return out
 }

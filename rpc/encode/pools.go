@@ -19,7 +19,7 @@ func Pools(pools []lease.PoolStatus) []*pb.PoolStatus {
 			InUse:            int32(p.InUse),
 			Reserved:         int32(p.Reserved),
 			Booked:           int32(p.Booked),
-			ReservedFor:      reservedPB(p.ReservedFor),
+			ReservedFor:      poolReservations(p.ReservedFor),
 			OverdraftAllowed: int32(p.OverdraftAllowed),
 			Queued:           int32(p.Queued),
 			Vendor:           p.Vendor,
@@ -27,7 +27,7 @@ func Pools(pools []lease.PoolStatus) []*pb.PoolStatus {
 			Tz:               license.FormatZone(p.Zone),
 			Expiring:         int32(p.Expiring),
 			Tenant:           p.Tenant,
-			External:         externalPoolPB(p.External),
+			External:         externalPool(p.External),
 		}, &pools[i])
 		for _, e := range p.Ends {
 			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: Date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: Date(e.GraceEnd)})
@@ -64,7 +64,7 @@ func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 	return out
 }
 
-func reservedPB(list []lease.Reservation) []*pb.PoolReservation {
+func poolReservations(list []lease.Reservation) []*pb.PoolReservation {
 	var out []*pb.PoolReservation
 	for _, x := range list {
 		out = append(out, &pb.PoolReservation{WhoType: x.For.Type.String(), Who: x.For.Name, Seats: int32(x.Seats), Of: int32(x.Of)})

@@ -71,13 +71,13 @@ func (q *handshakeQueue) enter(ctx context.Context, t *handshakeTurn, priority b
 	return <-result
 }
 
-// restAndLeave passes the caller's slot on after a pause that is at least as long as the handshake took, so that
+// pauseAndLeave passes the caller's slot on after a pause that is at least as long as the handshake took, so that
 // handshakes use at most half of each CPU. If one handshake woke the next directly, Go's scheduler would keep running
 // them, and would rarely get to goroutines that the network or the disk has woken, such as Raft's.
 //
-// A new client causes more work after its handshake, so its slot rests longer. It rests again if goroutines are waiting
+// A new client causes more work after its handshake, so its slot pauses longer. It pauses again if goroutines are waiting
 // for a CPU, as they do during a garbage collection.
-func (q *handshakeQueue) restAndLeave(took time.Duration, priority bool) {
+func (q *handshakeQueue) pauseAndLeave(took time.Duration, priority bool) {
 	if !priority {
 		took *= newClientRest
 	}

@@ -41,7 +41,7 @@ func (l *Listener) withHandshakeQueue(settings *tls.Config) *tls.Config {
 			return nil, err // the client receives the alert "internal error"
 		}
 		began := time.Now()
-		c.socket.beforeWrite = func() { l.handshakes.restAndLeave(time.Since(began), priority) }
+		c.socket.beforeWrite = func() { l.handshakes.pauseAndLeave(time.Since(began), priority) }
 		if settings.GetConfigForClient == nil {
 			return nil, nil
 		}

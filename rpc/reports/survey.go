@@ -199,7 +199,7 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 	rows := s.rows()
 	to := min(cmp.Or(s.query.To, r.Now()), r.Now())
 	for _, x := range rows { // the parts of a row come before it
-		if err := s.judge(x, r, c, history.Dates(s.query.From, to)); err != nil {
+		if err := s.evaluate(x, r, c, history.Dates(s.query.From, to)); err != nil {
 			return nil, c, err
 		}
 		if x.product != nil {

@@ -26,8 +26,8 @@ const (
 	maxTypos = 2
 )
 
-// judge fills in the figures of a row, and says how far they can be trusted. The row's parts must have been judged.
-func (s *survey) judge(x *row, r reader, c history.Coverage, period history.Range) error {
+// evaluate fills in the figures of a row, and says how far they can be trusted. The row's parts must have been evaluated.
+func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.Range) error {
 	if x.feature == nil {
 		s.combine(x)
 	} else if err := s.observe(x, r, c, period); err != nil {

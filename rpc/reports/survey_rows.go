@@ -28,7 +28,7 @@ type row struct {
 	// hidden is true for the only pool of a product that has the same name.
 	hidden bool
 
-	// These fields are set by survey.judge, even if the row has too little evidence to show a recommendation.
+	// These fields are set by survey.evaluate, even if the row has too little evidence to show a recommendation.
 	need                             plan.Recommendation
 	observed                         lease.Date
 	withheld                         string
