@@ -264,14 +264,6 @@ func Date(field, s string) (lease.Date, error) {
 	return lease.DateOf(t), nil
 }
 
-// FormatDate formats a date as RFC 3339. The zero date gives an empty string.
-func FormatDate(c lease.Date) string {
-	if c == 0 {
-		return ""
-	}
-	return c.Time().Format(time.RFC3339)
-}
-
 // Duration converts milliseconds to a duration. Values that would overflow become the maximum duration.
 func Duration(ms uint64) time.Duration {
 	if ms > math.MaxInt64/uint64(time.Millisecond) {

@@ -16,6 +16,7 @@ var presences = map[string]lease.Presence{
 	wire.PoolRemoved: lease.PoolRemoved,
 }
 
+// ExternalChange decodes what a mirror reports about one pool. The caller adds the position in the request to an error.
 func ExternalChange(x *pb.ExternalChange) (c lease.ExternalChange, err error) {
 	presence, known := presences[x.GetState()]
 	if !known {

@@ -75,7 +75,7 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 }
 
 // Each failure names a place that a new field of lease.Entitlement has to reach. The test is here
-// because this package sees all of them.
+// because the API message is the last of them.
 func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
 	shown := []*pb.License{License(licenseWith(plain), nil, someDay)}
@@ -83,7 +83,7 @@ func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 		change, known := attributes[name]
 		if !known {
 			t.Errorf("%s is new: add it to attributes. Also give it a limit in Entitlement.Check, a place in docs/reference/license-format.md, and show it in "+
-				"cmd/seatkeeper/internal/view and, if it is one of lease.Terms, in entitledPB", name)
+				"cmd/seatkeeper/internal/view and, if it is one of lease.Terms, in addLicenseTerms", name)
 		}
 		if change == nil {
 			continue

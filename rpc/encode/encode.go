@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
 // Millis converts d to milliseconds. It rounds down, so that a client never overestimates the time it has left.
@@ -15,7 +14,13 @@ func Millis(d time.Duration) uint32 {
 	return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32))
 }
 
-func Date(c lease.Date) string { return decode.FormatDate(c) }
+// Date formats a date as RFC 3339. The zero date gives an empty string.
+func Date(c lease.Date) string {
+	if c == 0 {
+		return ""
+	}
+	return c.Time().Format(time.RFC3339)
+}
 
 // AppendReused appends an empty message to a list, and returns the list and the message. To avoid an allocation, it
 // reuses a message that is left in the slice's spare capacity.
@@ -31,4 +36,5 @@ func AppendReused[M any](list []*M) ([]*M, *M) {
 	return list, list[n]
 }
 
+// AgeMillis converts an age to milliseconds. A negative age gives 0.
 func AgeMillis(d time.Duration) uint64 { return uint64(max(0, d.Milliseconds())) }

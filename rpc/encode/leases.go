@@ -18,6 +18,7 @@ func until(l lease.Lease) *string {
 	return &s
 }
 
+// Session converts a session, without its secret. The message comes from a pool.
 func Session(s lease.SessionInfo) *pb.Session {
 	x := pb.SessionFromVTPool()
 	x.Id = s.ID.String()
@@ -34,6 +35,7 @@ func appendSeats(out []int32, seats []int) []int32 {
 	return out
 }
 
+// Lease converts a lease for its holder. LeaseEntry converts it for a listing.
 func Lease(l lease.Lease) *pb.Lease { return Leases(nil, []lease.Lease{l})[0] }
 
 // Leases converts leases to API messages. The destination slice must be empty, and messages in its spare capacity are
@@ -66,6 +68,7 @@ func Leases(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 	return out
 }
 
+// Lost converts the leases that a session has lost.
 func Lost(ls []lease.Lost) []*pb.LostLease {
 	out := make([]*pb.LostLease, len(ls))
 	for i, l := range ls {
@@ -91,6 +94,7 @@ func Released(out []*pb.ReleasedLease, rs []lease.Released) []*pb.ReleasedLease 
 	return out
 }
 
+// Preview converts the results of a preview.
 func Preview(items []lease.PreviewItem) []*pb.PreviewItem {
 	out := make([]*pb.PreviewItem, len(items))
 	for i, it := range items {
@@ -109,6 +113,7 @@ func Preview(items []lease.PreviewItem) []*pb.PreviewItem {
 	return out
 }
 
+// LeaseEntry converts a lease for a listing, which also shows who holds it.
 func LeaseEntry(l lease.Lease) *pb.LeaseEntry {
 	return &pb.LeaseEntry{
 		Id:               uint64(l.ID),
@@ -151,6 +156,7 @@ func leaseDraw(d *lease.Drawn) *pb.LeaseDraw {
 	return &pb.LeaseDraw{Id: d.ID, Feature: d.Feature, Version: d.Version, Seats: int32(d.Seats)}
 }
 
+// LeaseEntries converts the leases of a listing.
 func LeaseEntries(ls []lease.Lease) []*pb.LeaseEntry {
 	out := make([]*pb.LeaseEntry, len(ls))
 	for i, l := range ls {

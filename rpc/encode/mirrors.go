@@ -6,10 +6,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// ExternalKey converts the key of a mirrored pool.
 func ExternalKey(k lease.ExternalKey) *pb.ExternalKey {
 	return &pb.ExternalKey{Server: k.Server, Vendor: k.Vendor, Feature: k.Feature, Version: k.Version}
 }
 
+// ExternalFacts converts what a mirror has reported about a pool.
 func ExternalFacts(f *lease.ExternalFacts) *pb.ExternalFacts {
 	x := &pb.ExternalFacts{HighestVersion: f.Highest, Headroom: int32(f.Headroom), UseLicense: f.UseLicense,
 		Reservations: externalReservations(f.Reservations), Queue: externalWaiters(f.Queue)}
@@ -51,6 +53,7 @@ func externalLease(x *lease.ExternalLease) *pb.ExternalLease {
 	return &pb.ExternalLease{Mirror: x.Mirror, Server: x.Server, StartUnknown: x.StartUnknown, Linger: x.Linger, Stale: x.Stale}
 }
 
+// ExternalQueues converts the wait queues of third-party license servers.
 func ExternalQueues(pools []lease.ExternalPoolRecord) (out []*pb.ExternalQueue) {
 	for i := range pools {
 		p := &pools[i]

@@ -5,6 +5,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// Policy converts a policy, without its YAML text.
 func Policy(p lease.Policy) *pb.Policy {
 	x := &pb.Policy{Tenant: p.Tenant, Version: p.Version, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
@@ -19,6 +20,7 @@ func Policy(p lease.Policy) *pb.Policy {
 	return x
 }
 
+// Finding converts one result of a policy check.
 func Finding(f lease.Finding) *pb.PolicyFinding {
 	return &pb.PolicyFinding{Group: int32(f.Group), Rule: int32(f.Rule), Severity: string(f.Severity), Means: f.Means, Now: f.Now}
 }

@@ -9,6 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// Pools converts the status of pools.
 func Pools(pools []lease.PoolStatus) []*pb.PoolStatus {
 	out := make([]*pb.PoolStatus, len(pools))
 	for i, p := range pools {

@@ -7,6 +7,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// QueueEntry converts an entry of the wait queue.
 func QueueEntry(p lease.QueueEntry) *pb.QueuePlace {
 	return &pb.QueuePlace{
 		Position:    uint32(p.Position),
@@ -28,6 +29,7 @@ func QueueEntry(p lease.QueueEntry) *pb.QueuePlace {
 	}
 }
 
+// Items converts the items of a request for seats.
 func Items(items []lease.Item) (out []*pb.Item) {
 	for _, it := range items {
 		out = append(out, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count), Accept: decode.FormatAccept(it.Accept)})
@@ -35,6 +37,7 @@ func Items(items []lease.Item) (out []*pb.Item) {
 	return out
 }
 
+// Refused converts the items that a partial checkout did not get.
 func Refused(list []lease.Refused) (out []*pb.RefusedItem) {
 	for _, x := range list {
 		out = append(out, &pb.RefusedItem{Feature: x.Item.Feature, Version: x.Item.Version, Count: int32(x.Item.Count),
@@ -44,6 +47,7 @@ func Refused(list []lease.Refused) (out []*pb.RefusedItem) {
 	return out
 }
 
+// Booking converts a booking.
 func Booking(x *lease.Booking) *pb.Booking {
 	if x == nil {
 		return nil

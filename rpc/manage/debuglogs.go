@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -173,7 +174,7 @@ func (h *debugLogsService) DebugLogAppend(ctx context.Context, r *pb.DebugLogApp
 	}
 	if batch.To > status.Calendar+lease.Date(history.MaxLogLead.Milliseconds()) {
 		return nil, apierror.Invalid(fmt.Sprintf("the log reaches %s, which is in the future; check the log's time zone and the server's clock",
-			decode.FormatDate(batch.To)))
+			encode.Date(batch.To)))
 	}
 	id, err := store.AppendLog(ctx, batch)
 	if err != nil {

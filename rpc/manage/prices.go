@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -81,7 +82,7 @@ func priceList(prices []lease.Price, now lease.Date) *pb.PriceListResponse {
 func datedValues(t lease.Timeline, now lease.Date, unit float64) (list []*pb.DatedValue) {
 	current, _ := t.Before(now + 1)
 	for _, d := range t {
-		list = append(list, &pb.DatedValue{From: decode.FormatDate(d.From), Value: float64(d.Value) / unit, Current: d == current})
+		list = append(list, &pb.DatedValue{From: encode.Date(d.From), Value: float64(d.Value) / unit, Current: d == current})
 	}
 	return list
 }

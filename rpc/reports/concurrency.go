@@ -13,7 +13,7 @@ import (
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -204,7 +204,7 @@ func (c *chart) points() (points []*pb.ConcurrencyPoint) {
 		l := c.lines[k]
 		for i, x := range l.steps {
 			known := c.knownOf(l, i)
-			p := &pb.ConcurrencyPoint{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, Start: decode.FormatDate(c.edges[i]),
+			p := &pb.ConcurrencyPoint{Tenant: k.tenant, Vendor: k.vendor, Feature: k.feature, Version: k.version, Start: encode.Date(c.edges[i]),
 				Peak: int32(x.peak), Mean: float64(x.charged) / float64(max(known, 1)), Denials: uint32(x.denials), NoData: known == 0}
 			if x.peak == 0 && l.stale != nil && len(l.stale.Lacking(history.Dates(c.edges[i], c.edges[i+1]))) == 0 {
 				p.NoData = true

@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 )
 
 // MaxExclusions limits the users, and also the periods, that one request leaves out.
@@ -66,7 +67,7 @@ func (x exclusions) describe() (notes []string) {
 	var periods []string
 	for _, r := range x.periods {
 		from, to := r.Span()
-		periods = append(periods, decode.FormatDate(from)+" to "+decode.FormatDate(to))
+		periods = append(periods, encode.Date(from)+" to "+encode.Date(to))
 	}
 	if len(periods) > 0 {
 		notes = append(notes, "The figures leave out these periods: "+strings.Join(periods, ", ")+".")

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -61,8 +61,8 @@ func (s *Service) makePlan(ctx context.Context, req *pb.PlanRequest, progress fu
 		return nil, apierror.Invalid(err.Error())
 	}
 	answer.Replayed = uint32(len(result.Outcomes))
-	answer.From = decode.FormatDate(result.From)
-	answer.To = decode.FormatDate(result.To)
+	answer.From = encode.Date(result.From)
+	answer.To = encode.Date(result.To)
 	answer.Requests = uint32(result.Requests)
 	answer.People = uint32(result.People)
 	answer.Licensed = int32(result.Licensed)

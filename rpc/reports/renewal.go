@@ -8,7 +8,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -64,8 +64,8 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 			report.describePrice(row)
 			answer.Pools = append(answer.Pools, row.RenewalPool)
 		}
-		answer.From = decode.FormatDate(q.From)
-		answer.To = decode.FormatDate(to)
+		answer.From = encode.Date(q.From)
+		answer.To = encode.Date(to)
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		answer.Notes = renewalNotes(report, rows)
 		if costs != nil {

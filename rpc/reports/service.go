@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-	_ "time/tzdata" // the container image has no time zone files
+	_ "time/tzdata"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cluster/history"
@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -121,17 +122,17 @@ func (r reader) coverage(c history.Coverage, to lease.Date) (out *pb.Coverage, t
 		}
 		c.Gaps = append(c.Gaps[:maxGaps-1], joined)
 	}
-	out = &pb.Coverage{Rounded: c.Rounded, SampleUntil: decode.FormatDate(c.SampleUntil)}
+	out = &pb.Coverage{Rounded: c.Rounded, SampleUntil: encode.Date(c.SampleUntil)}
 	for _, g := range c.Gaps {
 		out.Gaps = append(out.Gaps, &pb.HistoryGap{
-			From:        decode.FormatDate(g.From),
-			To:          decode.FormatDate(g.To),
+			From:        encode.Date(g.From),
+			To:          encode.Date(g.To),
 			Reason:      string(g.Reason),
 			DenialsOnly: g.DenialsOnly,
 		})
 	}
 	for _, g := range c.External[:min(len(c.External), maxGaps)] {
-		out.ExternalGaps = append(out.ExternalGaps, &pb.ExternalGap{From: decode.FormatDate(g.From), To: decode.FormatDate(g.To),
+		out.ExternalGaps = append(out.ExternalGaps, &pb.ExternalGap{From: encode.Date(g.From), To: encode.Date(g.To),
 			Tenant: g.Tenant, Mirror: g.Mirror, Server: g.Server, Vendor: g.Vendor, Feature: g.Feature, Stale: g.Stale})
 	}
 	return out, truncated

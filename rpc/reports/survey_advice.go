@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 )
 
 const (
@@ -246,7 +246,7 @@ func (s *survey) describeProduct(x, busiest *row) {
 		x.Version, x.Variant = busiest.Version, busiest.Variant
 	}
 	if renewal := x.product.Renewal; renewal != 0 {
-		x.Expiry, x.ExpiryUnknown = decode.FormatDate(renewal+history.Day), false
+		x.Expiry, x.ExpiryUnknown = encode.Date(renewal+history.Day), false
 	}
 	if seats, entered := x.product.SeatsBefore(s.today); entered {
 		if x.SeatsUnknown || x.Seats != int32(seats) {

@@ -10,7 +10,7 @@ import (
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -44,7 +44,7 @@ type part struct {
 func newRow(c lease.Capacity) *row {
 	return &row{licensed: c.Seats, RenewalPool: &pb.RenewalPool{Tenant: c.Tenant, Vendor: c.Vendor, Feature: c.Feature, Version: c.Version,
 		Variant: c.Variant, Server: c.Source.Server, Seats: int32(max(c.Seats, 0)), Uncounted: c.Seats == lease.Unlimited,
-		Expiry: decode.FormatDate(c.Expiry), ExpiryUnknown: c.ExpiryUnknown, PaidBy: c.PaidBy}}
+		Expiry: encode.Date(c.Expiry), ExpiryUnknown: c.ExpiryUnknown, PaidBy: c.PaidBy}}
 }
 
 // rows returns all rows without their figures. A bundle comes after its parts.

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -31,7 +31,7 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 	})
 }
 
-func formatDate(millis int64) string { return decode.FormatDate(lease.Date(millis)) }
+func formatDate(millis int64) string { return encode.Date(lease.Date(millis)) }
 
 // sessionText returns "" for a record from a debug log, which has no session.
 func sessionText(session []byte) string {
