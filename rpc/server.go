@@ -112,7 +112,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
 	s.SetClientSettings(cfg.Clients)
-	s.reports = reports.New(cfg.Node, decode.Policy)
+	s.reports = reports.New(cfg.Node)
 	management := s.newManagement()
 	s.reports.AwaitPrices = management.AwaitPrices
 	// gRPC calls run on reusable worker goroutines, whose stacks have already grown to the size that a call needs. A

@@ -79,7 +79,7 @@ func newEmptySite(t *testing.T) *site {
 func (s *site) node(keep history.Retention) *site {
 	n := &site{Site: s.Site, t: s.t, store: s.Open(history.Config{Dir: s.t.TempDir(), Retention: keep})}
 	s.t.Cleanup(n.store.Close)
-	n.api = New(n, nil)
+	n.api = New(n)
 	return n
 }
 
@@ -363,7 +363,7 @@ func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 			return 1 << 40
 		}})}
 	t.Cleanup(short.store.Close)
-	short.api = New(short, nil)
+	short.api = New(short)
 	short.fetch(full)
 	armed.Store(true)
 	short.maintain()
@@ -380,7 +380,7 @@ func TestAGapAffectsTheHoursBeforeIt(t *testing.T) {
 	start := func() *site {
 		n := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: dir})}
 		t.Cleanup(n.store.Close)
-		n.api = New(n, nil)
+		n.api = New(n)
 		return n
 	}
 	flaky := start()

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -41,7 +42,7 @@ func (s *Service) makePlan(ctx context.Context, req *pb.PlanRequest, progress fu
 	}
 	v.target = cmp.Or(req.GetTargetPercent(), plan.DefaultTarget)
 	if req.GetPolicy() != nil {
-		trial, err := s.decodePolicy(&pb.UsageRequest{Tenant: tenant}, req.GetPolicy())
+		trial, err := decode.Policy(&pb.UsageRequest{Tenant: tenant}, req.GetPolicy())
 		if err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ func newSite(t *testing.T, seats ...int) *site {
 	s := &site{Site: simulated.NewSite("c1", sunday), t: t}
 	s.store = s.Open(history.Config{Dir: t.TempDir()})
 	t.Cleanup(s.store.Close)
-	s.api = New(s, nil)
+	s.api = New(s)
 	l := lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
 	for i, n := range seats {
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: "cad", Version: fmt.Sprint(i + 1), Serial: fmt.Sprint(i), Count: n,

@@ -34,25 +34,21 @@ type Node interface {
 	History() *history.Store
 }
 
-// PolicyDecoder decodes the policy that a request contains.
-type PolicyDecoder func(request interface{ GetTenant() string }, policy *pb.Policy) (lease.Policy, error)
-
 // Service implements the History service, and the listings of the Cluster service that read many records.
 type Service struct {
 	pb.UnimplementedHistoryServer
 	// AwaitPrices, if set, waits briefly until this node has the latest prices of a tenant.
 	AwaitPrices func(ctx context.Context, tenant string)
 
-	node         Node
-	decodePolicy PolicyDecoder
+	node Node
 	// Pages of records and lease listings have their own semaphores, so that they do not wait behind long reports.
 	historySlots, pageSlots, leaseSlots semaphore
 	plans                               planner
 }
 
 // New creates the report service for a node.
-func New(node Node, decodePolicy PolicyDecoder) *Service {
-	return &Service{node: node, decodePolicy: decodePolicy,
+func New(node Node) *Service {
+	return &Service{node: node,
 		historySlots: make(semaphore, maxAtOnce), pageSlots: make(semaphore, maxAtOnce), leaseSlots: make(semaphore, maxAtOnce)}
 }
 

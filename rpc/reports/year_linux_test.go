@@ -143,7 +143,7 @@ func BenchmarkYear(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Logf("the database has %d MiB", s.store.Status().Bytes>>20)
-	api, ctx, from := New(s, nil), b.Context(), stamp(sunday.Add(15*time.Hour))
+	api, ctx, from := New(s), b.Context(), stamp(sunday.Add(15*time.Hour))
 	for _, report := range []struct {
 		name string
 		run  func() (truncated bool)
