@@ -7,7 +7,10 @@
 // both protocols get the same checks.
 //
 // A call passes through the packages listener, gateway (JSON only), auth, admission and decode, in that order. The
-// interceptor in intercept.go runs the checks, and then calls one of this package's handlers.
+// interceptor in intercept.go runs the checks, and then calls a handler, which builds its response with package encode.
+//
+// This package has the handlers for seats, the wait queue, bookings, borrowing and backups. The management services are
+// in package manage. The packages reports, signin and diagnosis each implement one further service.
 //
 // The package uses these terms:
 //
@@ -19,7 +22,8 @@
 //	           request this with "X-Seatkeeper-Forward: 1". It is the default for most JSON calls.
 //	stale      A stale read is served from the node's local state, without contacting the leader.
 //	ticket     A request's concurrency slot in admission control. A request that waits for seats
-//	           releases its ticket while it sleeps.
+//	           releases its ticket while it sleeps. The API field "ticket" is unrelated: it numbers a
+//	           queue entry.
 //
 // Every call has one of four outcomes: success, refusal, not applied, or unknown. A refusal says whether a retry can
 // succeed. A call that was not applied (not_leader or overloaded) is safe to retry on any node. If the outcome is
