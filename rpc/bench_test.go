@@ -20,7 +20,7 @@ import (
 
 // BenchmarkIntercept is what every call costs beside its work.
 func BenchmarkIntercept(b *testing.B) {
-	s, err := New(Config{Node: &fakeNode{}})
+	s, err := New(Config{Node: newFakeNode(b)})
 	if err != nil {
 		b.Fatal(err)
 	}
