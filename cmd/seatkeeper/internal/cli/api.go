@@ -43,6 +43,16 @@ func (a *App) Dial(wait time.Duration) (*Conn, error) {
 	return c, err
 }
 
+// WithConn calls use with a connection to the configured cluster, and closes the connection afterwards.
+func (a *App) WithConn(use func(*Conn) error) error {
+	c, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return use(c)
+}
+
 func DialCluster(c config.Client, timeout time.Duration) (*Conn, error) {
 	cl, err := NewClient(c, timeout)
 	if err != nil {

@@ -141,37 +141,34 @@ func (o options) listOrphans(ctx context.Context, a *cli.App, cancel bool) error
 	if err != nil {
 		return err
 	}
-	conn, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	tenant, err := cli.OwnTenant(ctx, a, conn)
-	if err != nil {
-		return err
-	}
-	finder := orphanFinder{kube, conn.Client.Queue(), o.name, tenant}
-	byNamespace, err := finder.bookings(ctx)
-	if err != nil {
-		return cli.APIError(err)
-	}
-	if len(byNamespace) == 0 {
-		a.Warnf("no booking belongs to a gate named %s", o.name)
-	}
-	var all []*pb.Booking
-	var unreadable error
-	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
-		if len(o.namespaces) > 0 && !slices.Contains(o.namespaces, namespace) {
-			continue
+	return a.WithConn(func(conn *cli.Conn) error {
+		tenant, err := cli.OwnTenant(ctx, a, conn)
+		if err != nil {
+			return err
 		}
-		orphans, err := finder.orphans(ctx, namespace, byNamespace[namespace])
-		all, unreadable = append(all, orphans...), errors.Join(unreadable, err)
-	}
-	if cancel {
-		if err := finder.cancel(ctx, all); err != nil {
+		finder := orphanFinder{kube, conn.Client.Queue(), o.name, tenant}
+		byNamespace, err := finder.bookings(ctx)
+		if err != nil {
 			return cli.APIError(err)
 		}
-	}
-	err = a.Print(&pb.BookingListResponse{Bookings: all}, func(t *cli.Table) { view.DrawBookings(t, all) })
-	return cmp.Or(err, unreadable)
+		if len(byNamespace) == 0 {
+			a.Warnf("no booking belongs to a gate named %s", o.name)
+		}
+		var all []*pb.Booking
+		var unreadable error
+		for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
+			if len(o.namespaces) > 0 && !slices.Contains(o.namespaces, namespace) {
+				continue
+			}
+			orphans, err := finder.orphans(ctx, namespace, byNamespace[namespace])
+			all, unreadable = append(all, orphans...), errors.Join(unreadable, err)
+		}
+		if cancel {
+			if err := finder.cancel(ctx, all); err != nil {
+				return cli.APIError(err)
+			}
+		}
+		err = a.Print(&pb.BookingListResponse{Bookings: all}, func(t *cli.Table) { view.DrawBookings(t, all) })
+		return cmp.Or(err, unreadable)
+	})
 }

@@ -58,31 +58,28 @@ func listCommand(a *cli.App) *cobra.Command {
 }
 
 func list(ctx context.Context, a *cli.App) error {
-	conn, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	tenant := a.Cfg.Client.Tenant
-	mirrors, err := pb.NewMirrorsClient(conn.Client).MirrorList(ctx, &pb.MirrorListRequest{Tenant: tenant})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	imports, err := pb.NewDebugLogsClient(conn.Client).DebugLogList(ctx, &pb.DebugLogListRequest{Tenant: tenant})
-	logsKnown := status.Code(err) != codes.Unimplemented
-	if !logsKnown {
-		a.Warnf("the periods of debug logs are not shown, because the leader runs an earlier release")
-	} else if err != nil {
-		return cli.APIError(err)
-	}
-	out := listing{Mirrors: listMirrors(mirrors.Mirrors)}
-	if logsKnown {
-		out.Logs = loggedPeriods(imports.Imports)
-	}
-	if len(out.Mirrors)+len(out.Logs) == 0 {
-		a.WarnOfUnknownName(ctx, conn, "")
-	}
-	return a.Print(out, out.draw)
+	return a.WithConn(func(conn *cli.Conn) error {
+		tenant := a.Cfg.Client.Tenant
+		mirrors, err := pb.NewMirrorsClient(conn.Client).MirrorList(ctx, &pb.MirrorListRequest{Tenant: tenant})
+		if err != nil {
+			return cli.APIError(err)
+		}
+		imports, err := pb.NewDebugLogsClient(conn.Client).DebugLogList(ctx, &pb.DebugLogListRequest{Tenant: tenant})
+		logsKnown := status.Code(err) != codes.Unimplemented
+		if !logsKnown {
+			a.Warnf("the periods of debug logs are not shown, because the leader runs an earlier release")
+		} else if err != nil {
+			return cli.APIError(err)
+		}
+		out := listing{Mirrors: listMirrors(mirrors.Mirrors)}
+		if logsKnown {
+			out.Logs = loggedPeriods(imports.Imports)
+		}
+		if len(out.Mirrors)+len(out.Logs) == 0 {
+			a.WarnOfUnknownName(ctx, conn, "")
+		}
+		return a.Print(out, out.draw)
+	})
 }
 
 func listMirrors(mirrors []*pb.MirrorStatus) []listedMirror {

@@ -67,45 +67,39 @@ func run(ctx context.Context, a *cli.App) error {
 	if a.Cfg.Client.Token != "" {
 		a.AdoptTenant(ctx)
 	}
-	conn, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	s := settings{client: conn.Client, logger: cli.Logger(a).With("mirror", c.Name), name: c.Name, format: report.Format(c.Format), anyHost: c.AnyHost,
-		read:      func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) },
-		selection: selection{features: map[string]bool{}, prefix: c.Prefix, headroomSeats: c.HeadroomSeats, headroomPercent: c.Headroom}}
-	s.every, s.stale = c.Times()
-	for _, name := range c.Features {
-		s.features[name] = true
-		s.useLicense = c.UsesLicenses()
-	}
-	s.whileActive = func(ctx context.Context, alarm func(key, text string)) {
-		followLogs(ctx, &s, follow, c.DebugLogs, alarm)
-	}
-	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
-	defer stop()
-	s.logger.Info("started; on standby until no other process is active for this mirror", "cluster", a.Cfg.Client.Addr)
-	return cli.APIError(newProcess(s).run(ctx))
+	return a.WithConn(func(conn *cli.Conn) error {
+		s := settings{client: conn.Client, logger: cli.Logger(a).With("mirror", c.Name), name: c.Name, format: report.Format(c.Format), anyHost: c.AnyHost,
+			read:      func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) },
+			selection: selection{features: map[string]bool{}, prefix: c.Prefix, headroomSeats: c.HeadroomSeats, headroomPercent: c.Headroom}}
+		s.every, s.stale = c.Times()
+		for _, name := range c.Features {
+			s.features[name] = true
+			s.useLicense = c.UsesLicenses()
+		}
+		s.whileActive = func(ctx context.Context, alarm func(key, text string)) {
+			followLogs(ctx, &s, follow, c.DebugLogs, alarm)
+		}
+		ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
+		defer stop()
+		s.logger.Info("started; on standby until no other process is active for this mirror", "cluster", a.Cfg.Client.Addr)
+		return cli.APIError(newProcess(s).run(ctx))
+	})
 }
 
 func remove(ctx context.Context, a *cli.App, name string) error {
 	if err := lease.CheckMirrorName(name); err != nil {
 		return cli.Usagef("%w", err)
 	}
-	conn, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	response, err := pb.NewMirrorsClient(conn.Client).MirrorRemove(ctx, &pb.MirrorRemoveRequest{Tenant: conn.Client.Tenant(), Name: name})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	// This is not an error, so that a script can repeat the command.
-	if !slices.Contains(response.Mirrors, name) {
-		a.Warnf("nothing was removed, because there is no mirror named %s; existing mirrors: %s", name, cmp.Or(strings.Join(response.Mirrors, ", "), "none"))
-		return a.PrintIfStructured(map[string]string{"removed": ""})
-	}
-	return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("removed mirror %s", name) })
+	return a.WithConn(func(conn *cli.Conn) error {
+		response, err := pb.NewMirrorsClient(conn.Client).MirrorRemove(ctx, &pb.MirrorRemoveRequest{Tenant: conn.Client.Tenant(), Name: name})
+		if err != nil {
+			return cli.APIError(err)
+		}
+		// This is not an error, so that a script can repeat the command.
+		if !slices.Contains(response.Mirrors, name) {
+			a.Warnf("nothing was removed, because there is no mirror named %s; existing mirrors: %s", name, cmp.Or(strings.Join(response.Mirrors, ", "), "none"))
+			return a.PrintIfStructured(map[string]string{"removed": ""})
+		}
+		return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("removed mirror %s", name) })
+	})
 }

@@ -71,19 +71,16 @@ checks them out.`,
 			if wait > 0 {
 				return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], Items: items, User: user, Host: host, Project: project, Job: job.identity(), Label: label}, span, wait)
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Queue().BookingCreate(cmd.Context(), &pb.BookingCreateRequest{
-				Id: args[0], Items: items, ForMs: uint64(span.Milliseconds()), User: user, Host: host, Project: project, Tenant: a.Cfg.Client.Tenant,
-				Job: job.identity(), Label: label,
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Queue().BookingCreate(cmd.Context(), &pb.BookingCreateRequest{
+					Id: args[0], Items: items, ForMs: uint64(span.Milliseconds()), User: user, Host: host, Project: project, Tenant: a.Cfg.Client.Tenant,
+					Job: job.identity(), Label: label,
+				})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
 			})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
 		},
 	}
 	cmd.Flags().IntVarP(&count, "count", "n", 1, countHelp)
@@ -162,26 +159,23 @@ func bookingListCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, req := &pb.BookingListResponse{}, &pb.BookingListRequest{Tenant: a.Cfg.Client.Tenant}
-			for {
-				page, err := c.Client.Queue().BookingList(cmd.Context(), req)
-				if err != nil {
-					return cli.APIError(err)
-				}
-				answer.Bookings = append(answer.Bookings, page.Bookings...)
-				answer.RaftIndex, answer.Term = page.RaftIndex, page.Term
-				if req.PageToken = page.NextPageToken; req.PageToken == "" {
-					if len(answer.Bookings) == 0 {
-						a.WarnOfUnknownName(cmd.Context(), c, "")
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, req := &pb.BookingListResponse{}, &pb.BookingListRequest{Tenant: a.Cfg.Client.Tenant}
+				for {
+					page, err := c.Client.Queue().BookingList(cmd.Context(), req)
+					if err != nil {
+						return cli.APIError(err)
 					}
-					return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, answer.Bookings) })
+					answer.Bookings = append(answer.Bookings, page.Bookings...)
+					answer.RaftIndex, answer.Term = page.RaftIndex, page.Term
+					if req.PageToken = page.NextPageToken; req.PageToken == "" {
+						if len(answer.Bookings) == 0 {
+							a.WarnOfUnknownName(cmd.Context(), c, "")
+						}
+						return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, answer.Bookings) })
+					}
 				}
-			}
+			})
 		},
 	}
 }
@@ -197,19 +191,16 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Queue().BookingCancel(cmd.Context(), &pb.BookingCancelRequest{Id: args[0], Tenant: a.Cfg.Client.Tenant, TakeBack: takeBack})
-			if ifExists && client.ReasonOf(err) == lease.BookingUnknown {
-				return a.PrintIfStructured(&pb.BookingCancelResponse{})
-			}
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Queue().BookingCancel(cmd.Context(), &pb.BookingCancelRequest{Id: args[0], Tenant: a.Cfg.Client.Tenant, TakeBack: takeBack})
+				if ifExists && client.ReasonOf(err) == lease.BookingUnknown {
+					return a.PrintIfStructured(&pb.BookingCancelResponse{})
+				}
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, []*pb.Booking{answer.Booking}) })
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&takeBack, "take-back", false, "also revoke the leases on the booked seats; use this after the job has exited, to clean up after killed programs")

@@ -136,24 +136,21 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	if err != nil {
 		return err
 	}
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	s, err := c.Client.Borrow(ctx, client.BorrowConfig{Item: items[0], For: term, Folder: dir, InstanceID: f.instanceID, Held: held,
-		Principal: lease.Principal{User: f.user, Host: f.host}})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	defer s.Release() // unlock the borrowed seat so that other programs can use it
-	if s.Claims.For(offline.Holder{User: config.OSUser(), Host: config.OSHost()}) != nil {
-		a.Warnf("to use this seat, give `seatkeeper run` the same --user, --host or --instance-id")
-	}
-	shown := showSeat(s, f.holder())
-	return a.Print(shown, func(t *cli.Table) {
-		t.Text("borrowed %s of %s %s until %s (lease %s)", cli.Plural(shown.Count, "seat"), shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
-		t.Text("`seatkeeper run` now uses the borrowed seat first, online or offline; to release it early, run `seatkeeper return %s`", view.ItemWord(shown.Feature, ""))
+	return a.WithConn(func(c *cli.Conn) error {
+		s, err := c.Client.Borrow(ctx, client.BorrowConfig{Item: items[0], For: term, Folder: dir, InstanceID: f.instanceID, Held: held,
+			Principal: lease.Principal{User: f.user, Host: f.host}})
+		if err != nil {
+			return cli.APIError(err)
+		}
+		defer s.Release() // unlock the borrowed seat so that other programs can use it
+		if s.Claims.For(offline.Holder{User: config.OSUser(), Host: config.OSHost()}) != nil {
+			a.Warnf("to use this seat, give `seatkeeper run` the same --user, --host or --instance-id")
+		}
+		shown := showSeat(s, f.holder())
+		return a.Print(shown, func(t *cli.Table) {
+			t.Text("borrowed %s of %s %s until %s (lease %s)", cli.Plural(shown.Count, "seat"), shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
+			t.Text("`seatkeeper run` now uses the borrowed seat first, online or offline; to release it early, run `seatkeeper return %s`", view.ItemWord(shown.Feature, ""))
+		})
 	})
 }
 
@@ -294,16 +291,13 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 
 // verifyOnline checks a borrowed seat with the cluster, because only the cluster knows whether it was revoked.
 func verifyOnline(ctx context.Context, a *cli.App, s *client.BorrowedSeat) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	err = c.Client.CheckBorrowed(ctx, s)
-	if offline.CodeOf(err) != "" {
-		return cli.Exitf(cli.ExitNotAllowed, "%w", err)
-	}
-	return cli.APIError(err)
+	return a.WithConn(func(c *cli.Conn) error {
+		err := c.Client.CheckBorrowed(ctx, s)
+		if offline.CodeOf(err) != "" {
+			return cli.Exitf(cli.ExitNotAllowed, "%w", err)
+		}
+		return cli.APIError(err)
+	})
 }
 
 func borrowRenewCommand(a *cli.App) *cobra.Command {
@@ -323,16 +317,13 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if err := c.Client.RenewBorrowed(cmd.Context(), seat, term); err != nil {
-				return cli.APIError(err)
-			}
-			shown := showSeat(seat, f.holder())
-			return a.Print(shown, func(t *cli.Table) { t.Text("borrowed %s until %s", shown.Feature, cli.LocalTime(shown.Until)) })
+			return a.WithConn(func(c *cli.Conn) error {
+				if err := c.Client.RenewBorrowed(cmd.Context(), seat, term); err != nil {
+					return cli.APIError(err)
+				}
+				shown := showSeat(seat, f.holder())
+				return a.Print(shown, func(t *cli.Table) { t.Text("borrowed %s until %s", shown.Feature, cli.LocalTime(shown.Until)) })
+			})
 		},
 	}
 	f.add(cmd)
@@ -373,54 +364,51 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 	if err != nil {
 		return err
 	}
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	open, err := client.UnansweredBorrows(dir)
-	if err != nil {
-		return err
-	}
-	open = ofTenant(a, open)
-	seats = append(open, ofTenant(a, seats)...)
-	left := featuresToReturn(features, seats)
-	out := struct {
-		Returned []Shown `json:"returned"`
-	}{Returned: []Shown{}}
-	for i, s := range seats {
-		if !selected(&s.Claims) {
-			continue
+	return a.WithConn(func(c *cli.Conn) error {
+		open, err := client.UnansweredBorrows(dir)
+		if err != nil {
+			return err
 		}
-		if !all && !left[s.Claims.Feature] {
-			if slices.ContainsFunc(out.Returned, func(r Shown) bool { return r.Feature == s.Claims.Feature }) {
-				a.Warnf("another seat of %s is still borrowed (lease %s): run the command again to return it", s.Claims.Feature, s.Claims.LeaseID)
-			}
-			continue
-		}
-		if i < len(open) {
-			lent, err := c.Client.FinishBorrow(ctx, s)
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if !lent {
+		open = ofTenant(a, open)
+		seats = append(open, ofTenant(a, seats)...)
+		left := featuresToReturn(features, seats)
+		out := struct {
+			Returned []Shown `json:"returned"`
+		}{Returned: []Shown{}}
+		for i, s := range seats {
+			if !selected(&s.Claims) {
 				continue
 			}
+			if !all && !left[s.Claims.Feature] {
+				if slices.ContainsFunc(out.Returned, func(r Shown) bool { return r.Feature == s.Claims.Feature }) {
+					a.Warnf("another seat of %s is still borrowed (lease %s): run the command again to return it", s.Claims.Feature, s.Claims.LeaseID)
+				}
+				continue
+			}
+			if i < len(open) {
+				lent, err := c.Client.FinishBorrow(ctx, s)
+				if err != nil {
+					return cli.APIError(err)
+				}
+				if !lent {
+					continue
+				}
+			}
+			delete(left, s.Claims.Feature)
+			shown := showSeat(s, f.holder())
+			if err := c.Client.ReturnBorrowed(ctx, s); err != nil {
+				return cli.APIError(err)
+			}
+			out.Returned = append(out.Returned, shown)
 		}
-		delete(left, s.Claims.Feature)
-		shown := showSeat(s, f.holder())
-		if err := c.Client.ReturnBorrowed(ctx, s); err != nil {
-			return cli.APIError(err)
+		for name := range left {
+			return cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: run `seatkeeper borrow list` to see the borrowed seats", name)
 		}
-		out.Returned = append(out.Returned, shown)
-	}
-	for name := range left {
-		return cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: run `seatkeeper borrow list` to see the borrowed seats", name)
-	}
-	return a.Print(out, func(t *cli.Table) {
-		for _, s := range out.Returned {
-			t.Text("returned %s of %s %s (lease %s)", cli.Plural(s.Count, "seat"), s.Feature, s.Version, s.Lease)
-		}
+		return a.Print(out, func(t *cli.Table) {
+			for _, s := range out.Returned {
+				t.Text("returned %s of %s %s (lease %s)", cli.Plural(s.Count, "seat"), s.Feature, s.Version, s.Lease)
+			}
+		})
 	})
 }
 
@@ -449,23 +437,20 @@ func borrowKeysCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Borrowing().BorrowKeys(cmd.Context(), &pb.BorrowKeysRequest{})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if set {
-				return printJWKS(a, answer)
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				t.Row("KID", "SIGNS", "CREATED", "TOKENS VALID UNTIL")
-				for _, k := range answer.Keys {
-					t.Row(k.Kid, k.Signs, cli.LocalTime(k.Created), cli.LocalTime(k.ValidUntil))
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Borrowing().BorrowKeys(cmd.Context(), &pb.BorrowKeysRequest{})
+				if err != nil {
+					return cli.APIError(err)
 				}
+				if set {
+					return printJWKS(a, answer)
+				}
+				return a.Print(answer, func(t *cli.Table) {
+					t.Row("KID", "SIGNS", "CREATED", "TOKENS VALID UNTIL")
+					for _, k := range answer.Keys {
+						t.Row(k.Kid, k.Signs, cli.LocalTime(k.Created), cli.LocalTime(k.ValidUntil))
+					}
+				})
 			})
 		},
 	}
@@ -494,16 +479,13 @@ func borrowRotateCommand(a *cli.App) *cobra.Command {
 		Example: `  seatkeeper borrow rotate`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Borrowing().RotateBorrowKey(cmd.Context(), &pb.RotateBorrowKeyRequest{})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("borrow tokens are now signed with key %s", answer.Kid) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Borrowing().RotateBorrowKey(cmd.Context(), &pb.RotateBorrowKeyRequest{})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) { t.Text("borrow tokens are now signed with key %s", answer.Kid) })
+			})
 		},
 	}
 }
@@ -541,27 +523,24 @@ with --now.`,
 				}
 				req.Handle = uint32(n)
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Borrowing().RevokeBorrow(cmd.Context(), req)
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				if q := answer.Quarantined; q != nil {
-					t.Text("revoked: the seat of %s (lease %d) stays in use until %s", q.Feature, q.Id, cli.LocalTime(q.GetUntil()))
-					return
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Borrowing().RevokeBorrow(cmd.Context(), req)
+				if err != nil {
+					return cli.APIError(err)
 				}
-				if l := answer.Lingering; l != nil {
-					t.Text("revoked: the seat of %s (lease %d) stays in use for another %s, because the license sets a linger or minimum checkout time; its borrower may still use it until the borrow token expires (an overdraft)",
-						l.Feature, l.Id, cli.Millis(l.GetLingerMs()))
-					return
-				}
-				r := answer.Released
-				t.Text("revoked: the seat of %s (lease %d) is free; its borrower may still use it until the borrow token expires (an overdraft)", r.GetFeature(), r.GetId())
+				return a.Print(answer, func(t *cli.Table) {
+					if q := answer.Quarantined; q != nil {
+						t.Text("revoked: the seat of %s (lease %d) stays in use until %s", q.Feature, q.Id, cli.LocalTime(q.GetUntil()))
+						return
+					}
+					if l := answer.Lingering; l != nil {
+						t.Text("revoked: the seat of %s (lease %d) stays in use for another %s, because the license sets a linger or minimum checkout time; its borrower may still use it until the borrow token expires (an overdraft)",
+							l.Feature, l.Id, cli.Millis(l.GetLingerMs()))
+						return
+					}
+					r := answer.Released
+					t.Text("revoked: the seat of %s (lease %d) is free; its borrower may still use it until the borrow token expires (an overdraft)", r.GetFeature(), r.GetId())
+				})
 			})
 		},
 	}

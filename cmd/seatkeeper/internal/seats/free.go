@@ -40,25 +40,22 @@ job, and respects the policy's caps and exclusions.`,
 			if len(items) > 1 || items[0].Count > 1 || lease.CheckVersion(items[0].Version) != nil {
 				return cli.Usagef("specify exactly one feature, such as solver or solver:2026.0")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if identity := job.identity(); identity != nil {
-				response, err := c.Client.Queue().BookingFree(cmd.Context(), &pb.BookingFreeRequest{Tenant: a.Cfg.Client.Tenant, Item: items[0], Jobs: []*pb.JobIdentity{identity}})
-				if err != nil {
-					return cli.APIError(err)
+			return a.WithConn(func(c *cli.Conn) error {
+				if identity := job.identity(); identity != nil {
+					response, err := c.Client.Queue().BookingFree(cmd.Context(), &pb.BookingFreeRequest{Tenant: a.Cfg.Client.Tenant, Item: items[0], Jobs: []*pb.JobIdentity{identity}})
+					if err != nil {
+						return cli.APIError(err)
+					}
+					_, err = fmt.Fprintln(a.Stdout, response.Free)
+					return err
 				}
-				_, err = fmt.Fprintln(a.Stdout, response.Free)
+				free, err := seatrequest.FreeSeats(cmd.Context(), a, c, items[0])
+				if err != nil {
+					return err
+				}
+				_, err = fmt.Fprintln(a.Stdout, free)
 				return err
-			}
-			free, err := seatrequest.FreeSeats(cmd.Context(), a, c, items[0])
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintln(a.Stdout, free)
-			return err
+			})
 		},
 	}
 	job.add(cmd, "")

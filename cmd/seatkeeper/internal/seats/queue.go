@@ -76,42 +76,39 @@ func QueueCommand(a *cli.App) *cobra.Command {
 }
 
 func listQueue(ctx context.Context, a *cli.App, feature string) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	answer, err := cli.AllPlaces(ctx, c, &pb.QueueListRequest{Tenant: a.Cfg.Client.Tenant, Feature: feature})
-	if err != nil {
-		return err
-	}
-	a.NoteOwnRecords(ctx, c, "requests")
-	if len(answer.Places)+len(answer.External) == 0 {
-		unknown := a.UnknownName(ctx, c, feature)
-		if unknown != nil && (feature == "list" || feature == "ls") {
-			return listQueue(ctx, a, "")
-		} else if unknown != nil {
-			a.Warnf("%v", unknown)
+	return a.WithConn(func(c *cli.Conn) error {
+		answer, err := cli.AllPlaces(ctx, c, &pb.QueueListRequest{Tenant: a.Cfg.Client.Tenant, Feature: feature})
+		if err != nil {
+			return err
 		}
-	}
-	return a.Print(answer, func(t *cli.Table) {
-		t.Secondary("SINCE", "PRIORITY", "HOST")
-		t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
-		for _, p := range answer.Places {
-			var notes []string
-			var givesUp any = cli.Millis(p.RemainingMs)
-			if p.Books != "" {
-				notes, givesUp = append(notes, "booking "+p.Books), "" // the cluster does not know how long a job scheduler will wait
+		a.NoteOwnRecords(ctx, c, "requests")
+		if len(answer.Places)+len(answer.External) == 0 {
+			unknown := a.UnknownName(ctx, c, feature)
+			if unknown != nil && (feature == "list" || feature == "ls") {
+				return listQueue(ctx, a, "")
+			} else if unknown != nil {
+				a.Warnf("%v", unknown)
 			}
-			if p.Label != "" {
-				notes = append(notes, p.Label)
-			}
-			if p.Aside {
-				notes = append(notes, "blocked by a cap, or by seats that will not be free in time")
-			}
-			t.Row(p.Position, view.ItemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
 		}
-		drawExternalQueues(t, answer.External)
+		return a.Print(answer, func(t *cli.Table) {
+			t.Secondary("SINCE", "PRIORITY", "HOST")
+			t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
+			for _, p := range answer.Places {
+				var notes []string
+				var givesUp any = cli.Millis(p.RemainingMs)
+				if p.Books != "" {
+					notes, givesUp = append(notes, "booking "+p.Books), "" // the cluster does not know how long a job scheduler will wait
+				}
+				if p.Label != "" {
+					notes = append(notes, p.Label)
+				}
+				if p.Aside {
+					notes = append(notes, "blocked by a cap, or by seats that will not be free in time")
+				}
+				t.Row(p.Position, view.ItemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
+			}
+			drawExternalQueues(t, answer.External)
+		})
 	})
 }
 
@@ -145,21 +142,18 @@ queue again with a new request, and so may the scheduler of a waiting booking.`,
 			if err != nil || handle == 0 {
 				return cli.Usagef("%q is not a valid handle: use the number in the HANDLE column of `seatkeeper queue`", args[0])
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Queue().QueueCancel(cmd.Context(), &pb.QueueCancelRequest{Tenant: a.Cfg.Client.Tenant, Handle: uint32(handle)})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				p := answer.GetPlace()
-				t.Text("removed request %d for %s from the queue", handle, view.ItemsText(p.GetItems()))
-				if p.GetBooks() != "" {
-					t.Text("it was for booking %s, whose scheduler may queue again; cancel the job to prevent that", p.GetBooks())
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Queue().QueueCancel(cmd.Context(), &pb.QueueCancelRequest{Tenant: a.Cfg.Client.Tenant, Handle: uint32(handle)})
+				if err != nil {
+					return cli.APIError(err)
 				}
+				return a.Print(answer, func(t *cli.Table) {
+					p := answer.GetPlace()
+					t.Text("removed request %d for %s from the queue", handle, view.ItemsText(p.GetItems()))
+					if p.GetBooks() != "" {
+						t.Text("it was for booking %s, whose scheduler may queue again; cancel the job to prevent that", p.GetBooks())
+					}
+				})
 			})
 		},
 	}

@@ -257,32 +257,29 @@ are revoked with the reason "timeout" instead of being renewed.`,
 			if err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			req := &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant}
-			if idle > 0 {
-				ms := uint64(idle.Milliseconds())
-				req.IdleMs = &ms
-			}
-			answer, err := c.Seats.Renew(cmd.Context(), req)
-			if err != nil {
-				return s.explain(err)
-			}
-			if err := a.Print(answer, func(t *cli.Table) {
-				drawLeases(t, answer.Leases)
-				for _, l := range answer.Lost {
-					t.Text("lost: lease %d of %s (%s)", l.Id, l.Feature, l.Reason)
+			return a.WithConn(func(c *cli.Conn) error {
+				req := &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant}
+				if idle > 0 {
+					ms := uint64(idle.Milliseconds())
+					req.IdleMs = &ms
 				}
-			}); err != nil {
-				return err
-			}
-			if len(answer.Lost) > 0 {
-				return cli.Exitf(cli.ExitError1, "this session has lost %s: check out again", cli.Plural(len(answer.Lost), "lease"))
-			}
-			return nil
+				answer, err := c.Seats.Renew(cmd.Context(), req)
+				if err != nil {
+					return s.explain(err)
+				}
+				if err := a.Print(answer, func(t *cli.Table) {
+					drawLeases(t, answer.Leases)
+					for _, l := range answer.Lost {
+						t.Text("lost: lease %d of %s (%s)", l.Id, l.Feature, l.Reason)
+					}
+				}); err != nil {
+					return err
+				}
+				if len(answer.Lost) > 0 {
+					return cli.Exitf(cli.ExitError1, "this session has lost %s: check out again", cli.Plural(len(answer.Lost), "lease"))
+				}
+				return nil
+			})
 		},
 	}
 	id.add(cmd)
@@ -333,46 +330,43 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 	if err != nil {
 		return err
 	}
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	var renewed *pb.RenewResponse
-	if len(ids) == 0 { // the check-in response omits borrowed leases, so list the leases first
-		// Errors other than Unreachable are ignored here, because the check-in below reports them.
-		renewed, err = c.Seats.Renew(ctx, &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant})
-		if client.ReasonOf(err) == client.Unreachable {
+	return a.WithConn(func(c *cli.Conn) error {
+		var renewed *pb.RenewResponse
+		if len(ids) == 0 { // the check-in response omits borrowed leases, so list the leases first
+			// Errors other than Unreachable are ignored here, because the check-in below reports them.
+			renewed, err = c.Seats.Renew(ctx, &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant})
+			if client.ReasonOf(err) == client.Unreachable {
+				return s.explain(err)
+			}
+		}
+		wasOpen := renewed != nil
+		answer, err := c.Seats.Checkin(ctx, &pb.CheckinRequest{
+			SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Seq: seq,
+			LeaseIds: ids, Close: len(ids) == 0, Tenant: a.Cfg.Client.Tenant,
+		})
+		if wasOpen && client.ReasonOf(err) == lease.SessionUnknown {
+			// The first attempt closed the session, its response was lost, and the retry was refused.
+			answer, err = releasedByClose(renewed.Leases), nil
+		}
+		if err != nil {
 			return s.explain(err)
 		}
-	}
-	wasOpen := renewed != nil
-	answer, err := c.Seats.Checkin(ctx, &pb.CheckinRequest{
-		SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Seq: seq,
-		LeaseIds: ids, Close: len(ids) == 0, Tenant: a.Cfg.Client.Tenant,
-	})
-	if wasOpen && client.ReasonOf(err) == lease.SessionUnknown {
-		// The first attempt closed the session, its response was lost, and the retry was refused.
-		answer, err = releasedByClose(renewed.Leases), nil
-	}
-	if err != nil {
-		return s.explain(err)
-	}
-	for _, l := range renewed.GetLeases() {
-		if l.State == lease.Borrowed.String() {
-			fmt.Fprintf(a.Stderr, "seatkeeper: lease %d of %s is still borrowed until %s; run `seatkeeper return %[2]s` to release it\n", l.Id, l.Feature, cli.LocalTime(l.GetUntil()))
+		for _, l := range renewed.GetLeases() {
+			if l.State == lease.Borrowed.String() {
+				fmt.Fprintf(a.Stderr, "seatkeeper: lease %d of %s is still borrowed until %s; run `seatkeeper return %[2]s` to release it\n", l.Id, l.Feature, cli.LocalTime(l.GetUntil()))
+			}
 		}
-	}
-	if len(ids) == 0 {
-		if err := s.forget(); err != nil {
-			return err
+		if len(ids) == 0 {
+			if err := s.forget(); err != nil {
+				return err
+			}
 		}
-	}
-	return a.Print(answer, func(t *cli.Table) {
-		t.Row("LEASE", "FEATURE", "COUNT", "REASON")
-		for _, r := range answer.Released {
-			t.Row(r.Id, r.Feature, r.Count, r.Reason)
-		}
+		return a.Print(answer, func(t *cli.Table) {
+			t.Row("LEASE", "FEATURE", "COUNT", "REASON")
+			for _, r := range answer.Released {
+				t.Row(r.Id, r.Feature, r.Count, r.Reason)
+			}
+		})
 	})
 }
 
@@ -407,28 +401,25 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			req := &pb.PreviewRequest{
-				Items: items, User: seats.user, Host: seats.host, Display: seats.display,
-				VendorDefined: seats.vendorDefined, Project: seats.project, SessionId: session, Tenant: a.Cfg.Client.Tenant,
-				Booking: seats.booking,
-			}
-			answer, err := c.Seats.Preview(cmd.Context(), req)
-			if err == nil && seats.bookingOptional && cli.ReasonOf(previewVerdict(answer)) == string(lease.BookingUnknown) {
-				req.Booking = ""
-				answer, err = c.Seats.Preview(cmd.Context(), req)
-			}
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if err := a.Print(answer, func(t *cli.Table) { drawPreview(t, answer) }); err != nil {
-				return err
-			}
-			return previewVerdict(answer)
+			return a.WithConn(func(c *cli.Conn) error {
+				req := &pb.PreviewRequest{
+					Items: items, User: seats.user, Host: seats.host, Display: seats.display,
+					VendorDefined: seats.vendorDefined, Project: seats.project, SessionId: session, Tenant: a.Cfg.Client.Tenant,
+					Booking: seats.booking,
+				}
+				answer, err := c.Seats.Preview(cmd.Context(), req)
+				if err == nil && seats.bookingOptional && cli.ReasonOf(previewVerdict(answer)) == string(lease.BookingUnknown) {
+					req.Booking = ""
+					answer, err = c.Seats.Preview(cmd.Context(), req)
+				}
+				if err != nil {
+					return cli.APIError(err)
+				}
+				if err := a.Print(answer, func(t *cli.Table) { drawPreview(t, answer) }); err != nil {
+					return err
+				}
+				return previewVerdict(answer)
+			})
 		},
 	}
 	seats.add(cmd)
@@ -493,26 +484,23 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 			if len(ids) != 1 || token == 0 {
 				return cli.Usagef("specify one lease and its fencing token: use `seatkeeper verify LEASE --token N`")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Seats.Verify(cmd.Context(), &pb.VerifyRequest{LeaseId: ids[0], FencingToken: token, Tenant: a.Cfg.Client.Tenant})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if err := a.Print(answer, func(t *cli.Table) {
-				if answer.Valid {
-					drawLeases(t, []*pb.Lease{answer.Lease})
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Seats.Verify(cmd.Context(), &pb.VerifyRequest{LeaseId: ids[0], FencingToken: token, Tenant: a.Cfg.Client.Tenant})
+				if err != nil {
+					return cli.APIError(err)
 				}
-			}); err != nil {
-				return err
-			}
-			if !answer.Valid {
-				return cli.Exitf(cli.ExitNotAllowed, "lease %d with fencing token %d does not hold its seat: reject work from this holder", ids[0], token)
-			}
-			return nil
+				if err := a.Print(answer, func(t *cli.Table) {
+					if answer.Valid {
+						drawLeases(t, []*pb.Lease{answer.Lease})
+					}
+				}); err != nil {
+					return err
+				}
+				if !answer.Valid {
+					return cli.Exitf(cli.ExitNotAllowed, "lease %d with fencing token %d does not hold its seat: reject work from this holder", ids[0], token)
+				}
+				return nil
+			})
 		},
 	}
 	cmd.Flags().Uint64Var(&token, "token", 0, "fencing token that was issued with the lease")

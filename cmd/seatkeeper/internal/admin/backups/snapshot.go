@@ -327,40 +327,37 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []
 		return cli.Exitf(cli.ExitError1, "%s: %s", info.File, files.Message(err))
 	}
 	defer f.Close()
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	bar := view.NewBar(a, "sending", info.Size)
-	upload := &view.CountedFile{File: f, Bar: bar}
-	var r *pb.SnapshotRestoreResponse
-	if rehearsal {
-		r, err = c.Client.RehearseRestore(ctx, upload)
-	} else {
-		r, err = c.Client.RestoreSnapshot(ctx, upload, forceID)
-	}
-	bar.End()
-	if err != nil {
-		return cli.APIError(err)
-	}
-	if r.HistoryError == "" {
-		if err := restoreHistory(ctx, a, c, days); err != nil {
-			r.HistoryError = err.Error()
+	return a.WithConn(func(c *cli.Conn) error {
+		bar := view.NewBar(a, "sending", info.Size)
+		upload := &view.CountedFile{File: f, Bar: bar}
+		var r *pb.SnapshotRestoreResponse
+		if rehearsal {
+			r, err = c.Client.RehearseRestore(ctx, upload)
+		} else {
+			r, err = c.Client.RestoreSnapshot(ctx, upload, forceID)
 		}
-	}
-	if r.CaDiffers {
-		a.Warnf("the backup was made by a cluster with another CA, so clients that trust only that CA cannot connect: give them this cluster's CA certificate, or switch the nodes to the old CA (see docs/deploy/tls.md)")
-	}
-	if len(r.TrustedKeysAdded) > 0 {
-		a.Warnf("the cluster now also trusts these vendor keys from the backup: %s; remove any that you no longer trust with `seatkeeper license untrust ID`", strings.Join(r.TrustedKeysAdded, ", "))
-	}
-	err = a.Print(r, func(t *cli.Table) {
-		t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", a.Named(info.File), r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)
-		t.Text("checkouts resume in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
+		bar.End()
+		if err != nil {
+			return cli.APIError(err)
+		}
+		if r.HistoryError == "" {
+			if err := restoreHistory(ctx, a, c, days); err != nil {
+				r.HistoryError = err.Error()
+			}
+		}
+		if r.CaDiffers {
+			a.Warnf("the backup was made by a cluster with another CA, so clients that trust only that CA cannot connect: give them this cluster's CA certificate, or switch the nodes to the old CA (see docs/deploy/tls.md)")
+		}
+		if len(r.TrustedKeysAdded) > 0 {
+			a.Warnf("the cluster now also trusts these vendor keys from the backup: %s; remove any that you no longer trust with `seatkeeper license untrust ID`", strings.Join(r.TrustedKeysAdded, ", "))
+		}
+		err = a.Print(r, func(t *cli.Table) {
+			t.Text("restored %s (raft index %d) at raft index %d: %s, %s, sha256 %s", a.Named(info.File), r.BackupRaftIndex, r.RaftIndex, cli.Plural(r.Sessions, "session"), cli.Plural(r.Leases, "lease"), r.Sha256)
+			t.Text("checkouts resume in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
+		})
+		if err == nil && r.HistoryError != "" {
+			return historyNotRestored(r.HistoryError)
+		}
+		return err
 	})
-	if err == nil && r.HistoryError != "" {
-		return historyNotRestored(r.HistoryError)
-	}
-	return err
 }

@@ -81,17 +81,14 @@ func restoreHistory(ctx context.Context, a *cli.App, c *cli.Conn, paths []string
 }
 
 func restoreOnlyHistory(ctx context.Context, a *cli.App, info SnapshotInfo, days []string) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	// A server of an earlier release would ignore the request for history only, but it also refuses the file's format.
-	if err := restoreHistory(ctx, a, c, append([]string{info.File}, days...)); err != nil {
-		return err
-	}
-	return a.Print(info.History, func(t *cli.Table) {
-		t.Text("added the usage history of %s: %s", a.Named(info.File), describeHistory(info.History))
+	return a.WithConn(func(c *cli.Conn) error {
+		// A server of an earlier release would ignore the request for history only, but it also refuses the file's format.
+		if err := restoreHistory(ctx, a, c, append([]string{info.File}, days...)); err != nil {
+			return err
+		}
+		return a.Print(info.History, func(t *cli.Table) {
+			t.Text("added the usage history of %s: %s", a.Named(info.File), describeHistory(info.History))
+		})
 	})
 }
 

@@ -50,12 +50,9 @@ waiting for seats, use "seatkeeper queue cancel".`,
 				return err
 			}
 			req.Tenant = a.Cfg.Client.Tenant
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			return kill(cmd.Context(), a, c, &req, yes)
+			return a.WithConn(func(c *cli.Conn) error {
+				return kill(cmd.Context(), a, c, &req, yes)
+			})
 		},
 	}
 	f := cmd.Flags()

@@ -27,24 +27,21 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			req.Tenant, req.IncludeDrawn = a.Cfg.Client.Tenant, true
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := cli.AllLeases(cmd.Context(), c, &req)
-			if err != nil {
-				return err
-			}
-			if req.User == "" {
-				a.NoteOwnRecords(cmd.Context(), c, "leases")
-			}
-			if len(answer.Leases) == 0 {
-				if err := a.UnknownName(cmd.Context(), c, req.Feature); err != nil {
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := cli.AllLeases(cmd.Context(), c, &req)
+				if err != nil {
 					return err
 				}
-			}
-			return a.Print(answer, func(t *cli.Table) { view.DrawLeases(t, answer.Leases) })
+				if req.User == "" {
+					a.NoteOwnRecords(cmd.Context(), c, "leases")
+				}
+				if len(answer.Leases) == 0 {
+					if err := a.UnknownName(cmd.Context(), c, req.Feature); err != nil {
+						return err
+					}
+				}
+				return a.Print(answer, func(t *cli.Table) { view.DrawLeases(t, answer.Leases) })
+			})
 		},
 	}
 	f := cmd.Flags()

@@ -332,34 +332,31 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 			} else if text {
 				return cli.Usagef("--text prints one license: give its ID")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Cluster.LicenseList(cmd.Context(), req)
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if req.Id != "" && len(answer.Licenses) == 0 && len(answer.Revocations) > 0 {
-				return cli.Exitf(cli.ExitError1, "%s", view.RevocationText(answer.Revocations[0]))
-			}
-			if req.Id != "" && len(answer.Licenses) == 0 {
-				return cli.Exitf(cli.ExitError1, "no license %q in tenant %s: run `seatkeeper license list` to see the installed licenses", req.Id, req.Tenant)
-			}
-			if text && len(answer.Licenses) > 1 {
-				return cli.Usagef("%d vendors have a license with the ID %s: select one with --vendor", len(answer.Licenses), req.Id)
-			}
-			if text {
-				return a.PrintFile(answer.Licenses[0].File)
-			}
-			if len(answer.Licenses) == 0 {
-				a.WarnOfUnknownName(cmd.Context(), c, "")
-			}
-			for _, l := range answer.Revocations { // on standard error, so that the table keeps its form
-				fmt.Fprintln(a.Stderr, view.RevocationText(l))
-			}
-			return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, answer.Licenses) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Cluster.LicenseList(cmd.Context(), req)
+				if err != nil {
+					return cli.APIError(err)
+				}
+				if req.Id != "" && len(answer.Licenses) == 0 && len(answer.Revocations) > 0 {
+					return cli.Exitf(cli.ExitError1, "%s", view.RevocationText(answer.Revocations[0]))
+				}
+				if req.Id != "" && len(answer.Licenses) == 0 {
+					return cli.Exitf(cli.ExitError1, "no license %q in tenant %s: run `seatkeeper license list` to see the installed licenses", req.Id, req.Tenant)
+				}
+				if text && len(answer.Licenses) > 1 {
+					return cli.Usagef("%d vendors have a license with the ID %s: select one with --vendor", len(answer.Licenses), req.Id)
+				}
+				if text {
+					return a.PrintFile(answer.Licenses[0].File)
+				}
+				if len(answer.Licenses) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+				for _, l := range answer.Revocations { // on standard error, so that the table keeps its form
+					fmt.Fprintln(a.Stderr, view.RevocationText(l))
+				}
+				return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, answer.Licenses) })
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&text, "text", false, "print the signed file of the license with the given ID")

@@ -72,41 +72,38 @@ func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o a
 			return err
 		}
 	}
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if o.trust != "" {
-		if err := trustForLicense(ctx, a, c, l, file, o); err != nil {
-			return err
-		}
-	}
-	if o.dryRun {
-		return previewLicense(ctx, a, c, l, file, o)
-	}
-	var shown []string
-	if l.Final && !o.yes && a.Attended() {
-		if shown, err = confirmFinal(ctx, a, c, file); err != nil {
-			return err
-		}
-	}
-	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
-	if reason := client.ReasonOf(err); reason == lease.Invalid || reason == client.UnknownOutcome {
-		if same := installedCopy(ctx, c, l); same != nil {
-			if reason == lease.Invalid {
-				fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
+	return a.WithConn(func(c *cli.Conn) error {
+		if o.trust != "" {
+			if err := trustForLicense(ctx, a, c, l, file, o); err != nil {
+				return err
 			}
-			answer, err = &pb.LicenseApplyResponse{License: same}, nil
 		}
-	}
-	if err != nil {
-		return cli.APIError(err)
-	}
-	if len(shown) == 0 {
-		warnAll(a, answer.Warnings)
-	}
-	return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, []*pb.License{answer.License}) })
+		if o.dryRun {
+			return previewLicense(ctx, a, c, l, file, o)
+		}
+		var shown []string
+		if l.Final && !o.yes && a.Attended() {
+			if shown, err = confirmFinal(ctx, a, c, file); err != nil {
+				return err
+			}
+		}
+		answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
+		if reason := client.ReasonOf(err); reason == lease.Invalid || reason == client.UnknownOutcome {
+			if same := installedCopy(ctx, c, l); same != nil {
+				if reason == lease.Invalid {
+					fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
+				}
+				answer, err = &pb.LicenseApplyResponse{License: same}, nil
+			}
+		}
+		if err != nil {
+			return cli.APIError(err)
+		}
+		if len(shown) == 0 {
+			warnAll(a, answer.Warnings)
+		}
+		return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, []*pb.License{answer.License}) })
+	})
 }
 
 // confirmFinal asks for confirmation if a final file causes warnings, and returns the warnings that it has shown.
@@ -245,22 +242,19 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if !yes && a.Attended() {
-				if err := confirmRemoval(cmd.Context(), a, c, args[0], vendor); err != nil {
-					return err
+			return a.WithConn(func(c *cli.Conn) error {
+				if !yes && a.Attended() {
+					if err := confirmRemoval(cmd.Context(), a, c, args[0], vendor); err != nil {
+						return err
+					}
 				}
-			}
-			answer, err := c.Cluster.LicenseRemove(cmd.Context(), &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			warnAll(a, answer.Warnings)
-			return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
+				answer, err := c.Cluster.LicenseRemove(cmd.Context(), &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				warnAll(a, answer.Warnings)
+				return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
+			})
 		},
 	}
 	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")

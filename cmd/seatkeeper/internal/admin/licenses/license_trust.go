@@ -28,16 +28,13 @@ once, so the command needs an admin token that is not scoped to a tenant.`,
 			if err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			added, err := addTrustedKey(cmd.Context(), c, key, false)
-			if err != nil {
-				return err
-			}
-			return a.Print(added, func(t *cli.Table) { t.Text("%s", trustedText(added)) })
+			return a.WithConn(func(c *cli.Conn) error {
+				added, err := addTrustedKey(cmd.Context(), c, key, false)
+				if err != nil {
+					return err
+				}
+				return a.Print(added, func(t *cli.Table) { t.Text("%s", trustedText(added)) })
+			})
 		},
 	}
 }
@@ -112,23 +109,20 @@ the configuration of every node.`,
 					return fmt.Errorf("%w (or use an ID from `seatkeeper license keys`)", err)
 				}
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			removed, err := pb.NewTrustClient(c.Client).TrustedKeyRemove(cmd.Context(), &pb.TrustedKeyRemoveRequest{Key: ref})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if removed.Key.GetInConfig() {
-				a.Warnf("key %s is still trusted because it is also in the configuration: remove it from trusted_keys on every node, and reload the nodes", removed.Key.GetId())
-			}
-			return a.Print(removed, func(t *cli.Table) {
-				t.Text("key %s removed from the cluster", removed.Key.GetId())
-				if removed.Licenses > 0 {
-					t.Text("it has signed %s, which the cluster continues to serve; to remove a license, run `seatkeeper license remove ID`", cli.Plural(removed.Licenses, "installed license"))
+			return a.WithConn(func(c *cli.Conn) error {
+				removed, err := pb.NewTrustClient(c.Client).TrustedKeyRemove(cmd.Context(), &pb.TrustedKeyRemoveRequest{Key: ref})
+				if err != nil {
+					return cli.APIError(err)
 				}
+				if removed.Key.GetInConfig() {
+					a.Warnf("key %s is still trusted because it is also in the configuration: remove it from trusted_keys on every node, and reload the nodes", removed.Key.GetId())
+				}
+				return a.Print(removed, func(t *cli.Table) {
+					t.Text("key %s removed from the cluster", removed.Key.GetId())
+					if removed.Licenses > 0 {
+						t.Text("it has signed %s, which the cluster continues to serve; to remove a license, run `seatkeeper license remove ID`", cli.Plural(removed.Licenses, "installed license"))
+					}
+				})
 			})
 		},
 	}
@@ -144,21 +138,18 @@ key, and "config" means that the key is in the leader's trusted_keys setting.`,
 		Annotations: cli.Traits(cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			list, err := pb.NewTrustClient(c.Client).TrustedKeyList(cmd.Context(), &pb.TrustedKeyListRequest{})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(list, func(t *cli.Table) {
-				t.Secondary("KEY")
-				t.Row("VENDOR", "ID", "SOURCE", "KEY")
-				for _, k := range list.Keys {
-					t.Row(k.Vendor, k.Id, keySource(k), k.Key)
+			return a.WithConn(func(c *cli.Conn) error {
+				list, err := pb.NewTrustClient(c.Client).TrustedKeyList(cmd.Context(), &pb.TrustedKeyListRequest{})
+				if err != nil {
+					return cli.APIError(err)
 				}
+				return a.Print(list, func(t *cli.Table) {
+					t.Secondary("KEY")
+					t.Row("VENDOR", "ID", "SOURCE", "KEY")
+					for _, k := range list.Keys {
+						t.Row(k.Vendor, k.Id, keySource(k), k.Key)
+					}
+				})
 			})
 		},
 	}

@@ -24,16 +24,13 @@ The command needs the admin role, and is recorded in the audit log.`,
 		Example: `  seatkeeper operator confirm-date 2026-12-28`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Cluster.ConfirmDate(cmd.Context(), &pb.ConfirmDateRequest{Date: args[0]})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("the cluster's date is %s", answer.Calendar) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Cluster.ConfirmDate(cmd.Context(), &pb.ConfirmDateRequest{Date: args[0]})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) { t.Text("the cluster's date is %s", answer.Calendar) })
+			})
 		},
 	}
 }

@@ -36,30 +36,27 @@ log, and raises the alarm fence_lifted.`,
 			if err := cli.Needs(cmd, !all, "without --all-tenants, which lifts every fence", "tenant", "feature"); err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			req := &pb.LiftFenceRequest{Tenant: cmp.Or(a.Cfg.Client.Tenant, lease.DefaultTenant), Feature: feature, AcceptDoubleUse: true}
-			if all {
-				me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
+			return a.WithConn(func(c *cli.Conn) error {
+				req := &pb.LiftFenceRequest{Tenant: cmp.Or(a.Cfg.Client.Tenant, lease.DefaultTenant), Feature: feature, AcceptDoubleUse: true}
+				if all {
+					me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
+					if err != nil {
+						return cli.APIError(err)
+					}
+					if me.Tenant != "" { // the server would lift only the fences of the access token's tenant
+						return cli.Refusal(lease.Forbidden, "no fence was lifted, because the access token is scoped to one tenant: use --tenant "+me.Tenant, true)
+					}
+					req.Tenant = ""
+				}
+				if err := confirmLift(a, fenceScope(req), yes); err != nil {
+					return err
+				}
+				answer, err := c.Cluster.LiftFence(cmd.Context(), req)
 				if err != nil {
 					return cli.APIError(err)
 				}
-				if me.Tenant != "" { // the server would lift only the fences of the access token's tenant
-					return cli.Refusal(lease.Forbidden, "no fence was lifted, because the access token is scoped to one tenant: use --tenant "+me.Tenant, true)
-				}
-				req.Tenant = ""
-			}
-			if err := confirmLift(a, fenceScope(req), yes); err != nil {
-				return err
-			}
-			answer, err := c.Cluster.LiftFence(cmd.Context(), req)
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("lifted the fence of %s", fenceScope(req)) })
+				return a.Print(answer, func(t *cli.Table) { t.Text("lifted the fence of %s", fenceScope(req)) })
+			})
 		},
 	}
 	cmd.Flags().StringVar(&feature, "feature", "", "lift only the fence of this feature")

@@ -47,17 +47,14 @@ adds a fourth voter to a three-voter cluster.`,
 			if id == "" {
 				return cli.Usagef("no node given: specify the node's ID, which it logs at startup")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Membership().AddPeer(cmd.Context(), &pb.AddPeerRequest{Id: id, Address: address})
-			if err != nil {
-				return memberError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				t.Text("%s is now a member; run `seatkeeper operator autopilot state` to see whether it has caught up and become a voter", answer.Id)
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Membership().AddPeer(cmd.Context(), &pb.AddPeerRequest{Id: id, Address: address})
+				if err != nil {
+					return memberError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) {
+					t.Text("%s is now a member; run `seatkeeper operator autopilot state` to see whether it has caught up and become a voter", answer.Id)
+				})
 			})
 		},
 	}
@@ -97,34 +94,31 @@ the command again.`,
 }
 
 func replacePeer(ctx context.Context, a *cli.App, r *pb.ReplacePeerRequest, timeout time.Duration) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	poll := time.NewTicker(replacePoll)
-	defer poll.Stop()
-	for lastStep := ""; ; {
-		x, err := c.Client.Membership().ReplacePeer(ctx, r)
-		if err != nil {
-			return memberError(err)
+	return a.WithConn(func(c *cli.Conn) error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		poll := time.NewTicker(replacePoll)
+		defer poll.Stop()
+		for lastStep := ""; ; {
+			x, err := c.Client.Membership().ReplacePeer(ctx, r)
+			if err != nil {
+				return memberError(err)
+			}
+			if x.Done {
+				return a.Print(x, func(t *cli.Table) { t.Text("%s", x.Step) })
+			}
+			r.Old, r.New, r.Begun = x.Old, x.New, true
+			if x.Step != lastStep {
+				lastStep = x.Step
+				fmt.Fprintln(a.Stderr, lastStep)
+			}
+			select {
+			case <-poll.C:
+			case <-ctx.Done():
+				return cli.Exitf(cli.ExitError1, "the replacement did not finish within %v (%s): run the command again to resume it", timeout, lastStep)
+			}
 		}
-		if x.Done {
-			return a.Print(x, func(t *cli.Table) { t.Text("%s", x.Step) })
-		}
-		r.Old, r.New, r.Begun = x.Old, x.New, true
-		if x.Step != lastStep {
-			lastStep = x.Step
-			fmt.Fprintln(a.Stderr, lastStep)
-		}
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
-			return cli.Exitf(cli.ExitError1, "the replacement did not finish within %v (%s): run the command again to resume it", timeout, lastStep)
-		}
-	}
+	})
 }
 
 // removePeer removes a member. If the outcome of the request is unknown, removePeer checks the member list instead. The
@@ -215,16 +209,13 @@ remove or replace them yourself.`,
 		Annotations: cli.Traits(cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			state, err := c.Client.Membership().AutopilotState(cmd.Context(), &pb.AutopilotStateRequest{})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(state, func(t *cli.Table) { drawAutopilot(t, state) })
+			return a.WithConn(func(c *cli.Conn) error {
+				state, err := c.Client.Membership().AutopilotState(cmd.Context(), &pb.AutopilotStateRequest{})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(state, func(t *cli.Table) { drawAutopilot(t, state) })
+			})
 		},
 	})
 	return cmd

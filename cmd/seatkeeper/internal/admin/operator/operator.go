@@ -113,17 +113,14 @@ keep a node out, use retire-peer.`,
 			if id == "" {
 				return cli.Usagef("no member given: run `seatkeeper operator raft list-peers` to see the member IDs")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := removePeer(cmd.Context(), c, id, discardHistory)
-			if err != nil {
-				return memberError(err)
-			}
-			fmt.Fprintf(a.Stderr, "the node joins again if it is started; to keep it out, run `seatkeeper operator raft retire-peer %s`\n", answer.Id)
-			return a.Print(answer, func(t *cli.Table) { t.Text("%s is no longer a member", answer.Id) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := removePeer(cmd.Context(), c, id, discardHistory)
+				if err != nil {
+					return memberError(err)
+				}
+				fmt.Fprintf(a.Stderr, "the node joins again if it is started; to keep it out, run `seatkeeper operator raft retire-peer %s`\n", answer.Id)
+				return a.Print(answer, func(t *cli.Table) { t.Text("%s is no longer a member", answer.Id) })
+			})
 		},
 	}
 	cmd.Flags().StringVar(&id, "id", "", "ID of the member (an alternative to the argument, as in Consul)")
@@ -145,16 +142,13 @@ func transferLeaderCommand(a *cli.App) *cobra.Command {
 			if err := cli.ArgOrFlag(args, 0, "id", &to); err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := transferLeader(cmd.Context(), c, to, a.RequestTimeout())
-			if err != nil {
-				return memberError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("leader is now %s", answer.Leader) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := transferLeader(cmd.Context(), c, to, a.RequestTimeout())
+				if err != nil {
+					return memberError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) { t.Text("leader is now %s", answer.Leader) })
+			})
 		},
 	}
 	cmd.Flags().StringVar(&to, "id", "", "ID of the new leader, as in Consul (default: the most up-to-date follower)")

@@ -41,22 +41,19 @@ The host still has the cluster's keys. If it was stolen or compromised, add
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completePeers(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Membership().RetirePeer(cmd.Context(), &pb.RetirePeerRequest{Id: args[0], DiscardHistory: discardHistory})
-			if err != nil {
-				return memberError(err)
-			}
-			r := retirement{ID: answer.Id}
-			if untrusted {
-				if r.Steps, err = stepsForUntrustedHost(cmd.Context(), c); err != nil {
-					return fmt.Errorf("%s is retired, but the remaining steps are unknown: %w; run the command again", r.ID, cli.APIError(err))
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Membership().RetirePeer(cmd.Context(), &pb.RetirePeerRequest{Id: args[0], DiscardHistory: discardHistory})
+				if err != nil {
+					return memberError(err)
 				}
-			}
-			return a.Print(r, r.draw)
+				r := retirement{ID: answer.Id}
+				if untrusted {
+					if r.Steps, err = stepsForUntrustedHost(cmd.Context(), c); err != nil {
+						return fmt.Errorf("%s is retired, but the remaining steps are unknown: %w; run the command again", r.ID, cli.APIError(err))
+					}
+				}
+				return a.Print(r, r.draw)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&untrusted, "untrusted", false, "also print the steps that replace the keys and access tokens that the host has")
@@ -134,16 +131,13 @@ gossip key, it joins within seconds. A new node can use the name again, too.`,
 		Example: `  seatkeeper operator raft admit-peer node-3`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := c.Client.Membership().AdmitPeer(cmd.Context(), &pb.AdmitPeerRequest{Id: args[0]})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(answer, func(t *cli.Table) { t.Text("%s is no longer retired", answer.Id) })
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := c.Client.Membership().AdmitPeer(cmd.Context(), &pb.AdmitPeerRequest{Id: args[0]})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(answer, func(t *cli.Table) { t.Text("%s is no longer retired", answer.Id) })
+			})
 		},
 	}
 }

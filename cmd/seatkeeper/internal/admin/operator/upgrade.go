@@ -78,17 +78,14 @@ automatically, and you can no longer downgrade to a release that lacks it.`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			st, err := cli.LeaderStatus(cmd.Context(), c, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant}, cmp.Or(a.Timeout, cli.StatusTimeout))
-			if err != nil {
-				return cli.APIError(err)
-			}
-			s := upgradeStateOf(st)
-			return a.Print(s, func(t *cli.Table) { drawUpgrade(t, s) })
+			return a.WithConn(func(c *cli.Conn) error {
+				st, err := cli.LeaderStatus(cmd.Context(), c, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant}, cmp.Or(a.Timeout, cli.StatusTimeout))
+				if err != nil {
+					return cli.APIError(err)
+				}
+				s := upgradeStateOf(st)
+				return a.Print(s, func(t *cli.Table) { drawUpgrade(t, s) })
+			})
 		},
 	}
 }

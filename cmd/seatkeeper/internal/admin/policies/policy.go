@@ -106,38 +106,35 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				v := uint64(expected)
 				req.ExpectedVersion = &v
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			a.WarnOfSimilarTenant(cmd.Context(), c, req.Tenant)
-			if err := refuseTooNew(cmd.Context(), c.Cluster, req.Tenant, src.Policy); err != nil {
-				return err
-			}
-			answer, err := pb.NewPoliciesClient(c.Client).PolicyApply(cmd.Context(), req)
-			if err != nil {
-				return cli.APIError(err)
-			}
-			for _, l := range account {
-				if l.Fate == license.Unknown || l.Fate == license.NotUsed {
-					fmt.Fprintf(a.Stderr, "%s:%d:%d: %s: %s (%s)\n", args[0], l.Line, l.Column, l.Fate, l.Text, l.Becomes)
+			return a.WithConn(func(c *cli.Conn) error {
+				a.WarnOfSimilarTenant(cmd.Context(), c, req.Tenant)
+				if err := refuseTooNew(cmd.Context(), c.Cluster, req.Tenant, src.Policy); err != nil {
+					return err
 				}
-			}
-			merged.Report(a, "removed")
-			if answer.CommentsLost != "" {
-				a.Warnf("the policy was applied, but comments were not kept: %s", answer.CommentsLost)
-			}
-			for _, w := range ofFile(src, answer.Warnings) {
-				at := placeOf(src, w)
-				fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				if answer.Unchanged {
-					t.Text("the policy of tenant %s is already up to date (version %d)", req.Tenant, answer.Version)
-				} else {
-					t.Text("policy of tenant %s applied (version %d): %s, %s", req.Tenant, answer.Version, cli.Plural(len(src.Policy.Groups), "group"), cli.Plural(len(src.Policy.Rules), "rule"))
+				answer, err := pb.NewPoliciesClient(c.Client).PolicyApply(cmd.Context(), req)
+				if err != nil {
+					return cli.APIError(err)
 				}
+				for _, l := range account {
+					if l.Fate == license.Unknown || l.Fate == license.NotUsed {
+						fmt.Fprintf(a.Stderr, "%s:%d:%d: %s: %s (%s)\n", args[0], l.Line, l.Column, l.Fate, l.Text, l.Becomes)
+					}
+				}
+				merged.Report(a, "removed")
+				if answer.CommentsLost != "" {
+					a.Warnf("the policy was applied, but comments were not kept: %s", answer.CommentsLost)
+				}
+				for _, w := range ofFile(src, answer.Warnings) {
+					at := placeOf(src, w)
+					fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
+				}
+				return a.Print(answer, func(t *cli.Table) {
+					if answer.Unchanged {
+						t.Text("the policy of tenant %s is already up to date (version %d)", req.Tenant, answer.Version)
+					} else {
+						t.Text("policy of tenant %s applied (version %d): %s, %s", req.Tenant, answer.Version, cli.Plural(len(src.Policy.Groups), "group"), cli.Plural(len(src.Policy.Rules), "rule"))
+					}
+				})
 			})
 		},
 	}
@@ -159,35 +156,32 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := pb.NewPoliciesClient(c.Client).PolicyGet(cmd.Context(), &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant, WithText: true})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			commented := answer.GetText()
-			answer.Text = nil // JSON and YAML output can be edited and applied, which would contradict the text
-			p, err := policyinput.OfMessage(answer.Policy)
-			if err != nil {
-				return err
-			}
-			text, err := policyfile.Write(p)
-			if err != nil {
-				return err
-			}
-			if answer.Policy.Version == 0 {
-				a.WarnOfUnknownName(cmd.Context(), c, "")
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				if answer.Policy.Version == 0 {
-					t.Text("# tenant %s has no policy: all users may use all seats", answer.Policy.Tenant)
-				} else {
-					t.Text("# version %d", answer.Policy.Version)
+			return a.WithConn(func(c *cli.Conn) error {
+				answer, err := pb.NewPoliciesClient(c.Client).PolicyGet(cmd.Context(), &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant, WithText: true})
+				if err != nil {
+					return cli.APIError(err)
 				}
-				fmt.Fprint(a.Stdout, cmp.Or(commented, string(text))) // the table would expand tabs
+				commented := answer.GetText()
+				answer.Text = nil // JSON and YAML output can be edited and applied, which would contradict the text
+				p, err := policyinput.OfMessage(answer.Policy)
+				if err != nil {
+					return err
+				}
+				text, err := policyfile.Write(p)
+				if err != nil {
+					return err
+				}
+				if answer.Policy.Version == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+				return a.Print(answer, func(t *cli.Table) {
+					if answer.Policy.Version == 0 {
+						t.Text("# tenant %s has no policy: all users may use all seats", answer.Policy.Tenant)
+					} else {
+						t.Text("# version %d", answer.Policy.Version)
+					}
+					fmt.Fprint(a.Stdout, cmp.Or(commented, string(text))) // the table would expand tabs
+				})
 			})
 		},
 	}

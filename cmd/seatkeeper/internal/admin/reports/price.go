@@ -211,28 +211,25 @@ func priceListCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			list, err := listPrices(cmd.Context(), c, a.Cfg.Client.Tenant)
-			if err != nil {
-				return err
-			}
-			if len(list.Prices) == 0 {
-				a.WarnOfUnknownName(cmd.Context(), c, "")
-			}
-			rows := [][]any{{"FEATURE", "VERSION", "VENDOR", "PRICE", "TENANT", "VARIANT", "SINCE", "HISTORY"}}
-			for _, p := range list.Prices {
-				since := ""
-				if at := slices.IndexFunc(p.History, (*pb.DatedValue).GetCurrent); at >= 0 {
-					since = localDay(a, p.History[at].From)
+			return a.WithConn(func(c *cli.Conn) error {
+				list, err := listPrices(cmd.Context(), c, a.Cfg.Client.Tenant)
+				if err != nil {
+					return err
 				}
-				history := strings.Join(otherValues(a, p.History, "%.2f"), ", ")
-				rows = append(rows, []any{p.Feature, p.Version, p.Vendor, money(p.GetPrice()), p.Tenant, p.Variant, since, history})
-			}
-			return printRows(a, list, rows)
+				if len(list.Prices) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+				rows := [][]any{{"FEATURE", "VERSION", "VENDOR", "PRICE", "TENANT", "VARIANT", "SINCE", "HISTORY"}}
+				for _, p := range list.Prices {
+					since := ""
+					if at := slices.IndexFunc(p.History, (*pb.DatedValue).GetCurrent); at >= 0 {
+						since = localDay(a, p.History[at].From)
+					}
+					history := strings.Join(otherValues(a, p.History, "%.2f"), ", ")
+					rows = append(rows, []any{p.Feature, p.Version, p.Vendor, money(p.GetPrice()), p.Tenant, p.Variant, since, history})
+				}
+				return printRows(a, list, rows)
+			})
 		},
 	}
 }

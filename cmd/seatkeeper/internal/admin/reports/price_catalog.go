@@ -31,30 +31,28 @@ type catalog struct {
 
 // withCatalog connects to the cluster and calls run.
 func withCatalog(ctx context.Context, a *cli.App, run func(*catalog) error) error {
-	conn, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	c := &catalog{a: a, conn: conn, client: pb.NewPricesClient(conn.Client)}
-	if c.status, err = conn.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenantOfPrice(a)}); err != nil {
-		return cli.APIError(err)
-	}
-	if c.status.LogVersion >= lease.ProductsVersion {
-		list, err := c.client.ProductList(ctx, &pb.ProductListRequest{Tenant: tenantOfPrice(a)})
-		if err != nil {
+	return a.WithConn(func(conn *cli.Conn) error {
+		c := &catalog{a: a, conn: conn, client: pb.NewPricesClient(conn.Client)}
+		var err error
+		if c.status, err = conn.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenantOfPrice(a)}); err != nil {
 			return cli.APIError(err)
 		}
-		c.products = list.Products
-	}
-	c.used = sync.OnceValue(func() []*pb.UsageSum {
-		sums, err := pb.NewHistoryClient(conn.Client).UsageSums(ctx, &pb.UsageSumsRequest{Tenant: tenantOfPrice(a), By: "feature"})
-		if err != nil {
-			a.Warnf("failed to look up features in the usage history: %v", cli.APIError(err))
+		if c.status.LogVersion >= lease.ProductsVersion {
+			list, err := c.client.ProductList(ctx, &pb.ProductListRequest{Tenant: tenantOfPrice(a)})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			c.products = list.Products
 		}
-		return sums.GetSums()
+		c.used = sync.OnceValue(func() []*pb.UsageSum {
+			sums, err := pb.NewHistoryClient(conn.Client).UsageSums(ctx, &pb.UsageSumsRequest{Tenant: tenantOfPrice(a), By: "feature"})
+			if err != nil {
+				a.Warnf("failed to look up features in the usage history: %v", cli.APIError(err))
+			}
+			return sums.GetSums()
+		})
+		return run(c)
 	})
-	return run(c)
 }
 
 // requireUpgrade refuses what an older server lacks or would silently ignore.

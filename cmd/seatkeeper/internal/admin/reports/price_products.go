@@ -241,23 +241,20 @@ func priceProductsCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			list, err := pb.NewPricesClient(c.Client).ProductList(cmd.Context(), &pb.ProductListRequest{Tenant: a.Cfg.Client.Tenant})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if len(list.Products) == 0 {
-				a.WarnOfUnknownName(cmd.Context(), c, "")
-			}
-			rows := [][]any{productHeader()}
-			for _, p := range list.Products {
-				rows = append(rows, productRow(a, p))
-			}
-			return printRows(a, list, rows)
+			return a.WithConn(func(c *cli.Conn) error {
+				list, err := pb.NewPricesClient(c.Client).ProductList(cmd.Context(), &pb.ProductListRequest{Tenant: a.Cfg.Client.Tenant})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				if len(list.Products) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+				rows := [][]any{productHeader()}
+				for _, p := range list.Products {
+					rows = append(rows, productRow(a, p))
+				}
+				return printRows(a, list, rows)
+			})
 		},
 	}
 }

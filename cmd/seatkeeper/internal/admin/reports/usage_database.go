@@ -117,34 +117,31 @@ func saveDatabase(ctx context.Context, a *cli.App, name string, from lease.Date)
 }
 
 func downloadHistory(ctx context.Context, a *cli.App, from lease.Date, add func(*history.Chunk) error) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	received, sent := io.Pipe()
-	stored := make(chan error, 1)
-	go func() {
-		f, err := backupfile.Open(received)
-		if err == nil {
-			err = f.Finish(add)
+	return a.WithConn(func(c *cli.Conn) error {
+		received, sent := io.Pipe()
+		stored := make(chan error, 1)
+		go func() {
+			f, err := backupfile.Open(received)
+			if err == nil {
+				err = f.Finish(add)
+			}
+			if err == nil && f.History != nil && f.History.Error != "" {
+				err = errors.New(f.History.Error)
+			}
+			received.CloseWithError(err)
+			stored <- err
+		}()
+		bar := view.NewBar(a, "copying", 0)
+		defer bar.End()
+		var since time.Time
+		if from != 0 {
+			since = from.Time()
 		}
-		if err == nil && f.History != nil && f.History.Error != "" {
-			err = errors.New(f.History.Error)
+		err := c.Client.SaveHistory(ctx, io.MultiWriter(sent, bar), since)
+		sent.CloseWithError(err)
+		if storeErr := <-stored; err == nil && storeErr != nil {
+			return fmt.Errorf("cannot copy the usage history: %w", storeErr)
 		}
-		received.CloseWithError(err)
-		stored <- err
-	}()
-	bar := view.NewBar(a, "copying", 0)
-	defer bar.End()
-	var since time.Time
-	if from != 0 {
-		since = from.Time()
-	}
-	err = c.Client.SaveHistory(ctx, io.MultiWriter(sent, bar), since)
-	sent.CloseWithError(err)
-	if storeErr := <-stored; err == nil && storeErr != nil {
-		return fmt.Errorf("cannot copy the usage history: %w", storeErr)
-	}
-	return cli.APIError(err)
+		return cli.APIError(err)
+	})
 }

@@ -57,13 +57,10 @@ first. To undo an import, run "seatkeeper usage imports remove".`,
 			if err != nil {
 				return cli.Usagef("invalid --encoding: %w", err)
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			o.Client, o.Tenant = c.Client, a.Cfg.Client.Tenant
-			return importLogs(cmd.Context(), a, o, args)
+			return a.WithConn(func(c *cli.Conn) error {
+				o.Client, o.Tenant = c.Client, a.Cfg.Client.Tenant
+				return importLogs(cmd.Context(), a, o, args)
+			})
 		},
 	}
 	f := cmd.Flags()

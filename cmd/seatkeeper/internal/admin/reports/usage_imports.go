@@ -47,31 +47,28 @@ A mirror that follows the log imports the period again, if it still has the file
 }
 
 func listImports(ctx context.Context, a *cli.App) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	list, err := pb.NewDebugLogsClient(c.Client).DebugLogList(ctx, &pb.DebugLogListRequest{Tenant: a.Cfg.Client.Tenant})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	if len(list.Imports) == 0 {
-		a.WarnOfUnknownName(ctx, c, "")
-	}
-	rows := [][]any{{"ID", "VENDOR", "SERVER", "HOST", "MIRROR", "FROM", "TO", "IMPORTED", "MISSING", "TENANT"}}
-	for _, x := range list.Imports {
-		s := x.GetSource()
-		rows = append(rows, []any{x.Id, s.GetVendor(), cmp.Or(s.GetServer(), "unknown"), s.GetHost(), s.GetMirror(),
-			importTime(x.FromMs), importTime(x.ToMs), importTime(x.ImportedMs), cli.YesNo(x.Missing), x.Tenant})
-	}
-	if err := printRows(a, list, rows); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(list.Imports, (*pb.DebugLogImport).GetMissing) {
-		a.Warnf("the leader lacks records of some imports; unless it is still fetching them from another node, import those logs again or remove the imports")
-	}
-	return nil
+	return a.WithConn(func(c *cli.Conn) error {
+		list, err := pb.NewDebugLogsClient(c.Client).DebugLogList(ctx, &pb.DebugLogListRequest{Tenant: a.Cfg.Client.Tenant})
+		if err != nil {
+			return cli.APIError(err)
+		}
+		if len(list.Imports) == 0 {
+			a.WarnOfUnknownName(ctx, c, "")
+		}
+		rows := [][]any{{"ID", "VENDOR", "SERVER", "HOST", "MIRROR", "FROM", "TO", "IMPORTED", "MISSING", "TENANT"}}
+		for _, x := range list.Imports {
+			s := x.GetSource()
+			rows = append(rows, []any{x.Id, s.GetVendor(), cmp.Or(s.GetServer(), "unknown"), s.GetHost(), s.GetMirror(),
+				importTime(x.FromMs), importTime(x.ToMs), importTime(x.ImportedMs), cli.YesNo(x.Missing), x.Tenant})
+		}
+		if err := printRows(a, list, rows); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(list.Imports, (*pb.DebugLogImport).GetMissing) {
+			a.Warnf("the leader lacks records of some imports; unless it is still fetching them from another node, import those logs again or remove the imports")
+		}
+		return nil
+	})
 }
 
 func importTime(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339) }
@@ -85,21 +82,18 @@ func removeImports(ctx context.Context, a *cli.App, args []string) error {
 		}
 		request.Ids = append(request.Ids, id)
 	}
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	response, err := pb.NewDebugLogsClient(c.Client).DebugLogRemove(ctx, request)
-	if err != nil {
-		return cli.APIError(err)
-	}
-	if until := response.SummariesKeptUntilMs; until != 0 {
-		a.Warnf("daily totals before %s may still include the imports, because the records from which they were computed have expired", importTime(until))
-	}
-	return a.Print(response, func(t *cli.Table) {
-		for _, x := range response.Removed {
-			t.Text("removed import %d (%s from %s to %s)", x.Id, x.GetSource().GetVendor(), importTime(x.FromMs), importTime(x.ToMs))
+	return a.WithConn(func(c *cli.Conn) error {
+		response, err := pb.NewDebugLogsClient(c.Client).DebugLogRemove(ctx, request)
+		if err != nil {
+			return cli.APIError(err)
 		}
+		if until := response.SummariesKeptUntilMs; until != 0 {
+			a.Warnf("daily totals before %s may still include the imports, because the records from which they were computed have expired", importTime(until))
+		}
+		return a.Print(response, func(t *cli.Table) {
+			for _, x := range response.Removed {
+				t.Text("removed import %d (%s from %s to %s)", x.Id, x.GetSource().GetVendor(), importTime(x.FromMs), importTime(x.ToMs))
+			}
+		})
 	})
 }

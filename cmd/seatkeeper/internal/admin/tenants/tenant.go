@@ -46,16 +46,13 @@ token. The last three columns count each tenant's requests on the leader:
 		Annotations: cli.Traits(cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			all, err := Tenants(cmd.Context(), c, "")
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(all, func(t *cli.Table) { drawTenants(t, all) })
+			return a.WithConn(func(c *cli.Conn) error {
+				all, err := Tenants(cmd.Context(), c, "")
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return a.Print(all, func(t *cli.Table) { drawTenants(t, all) })
+			})
 		},
 	}
 }
@@ -161,19 +158,16 @@ func tenantShowCommand(a *cli.App) *cobra.Command {
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.WarnOfOtherTenant("the output", args[0])
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			v, err := tenant(cmd.Context(), c, args[0])
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if x := v.use; !x.GetKnown() && x.GetSessions() == 0 && !x.GetPolicy() {
-				return cli.UnknownTenant(cmd.Context(), c, args[0])
-			}
-			return a.Print(v, func(t *cli.Table) { drawTenant(t, v) })
+			return a.WithConn(func(c *cli.Conn) error {
+				v, err := tenant(cmd.Context(), c, args[0])
+				if err != nil {
+					return cli.APIError(err)
+				}
+				if x := v.use; !x.GetKnown() && x.GetSessions() == 0 && !x.GetPolicy() {
+					return cli.UnknownTenant(cmd.Context(), c, args[0])
+				}
+				return a.Print(v, func(t *cli.Table) { drawTenant(t, v) })
+			})
 		},
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, x2 string) ([]string, cobra.ShellCompDirective) {
 			return completeTenants(a, cmd, args, x2)

@@ -25,19 +25,16 @@ func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
 		return err
 	}
 	defer os.Remove(path) // on success, the server has already deleted the reset file
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	r, err := c.Client.Access().AclBootstrap(cmd.Context(), &pb.AclBootstrapRequest{
-		Description: description, TokenId: id, TokenDigest: digest, ResetAdmin: true})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	if err := printToken(a, r.GetToken(), text); err != nil {
-		return err
-	}
-	fmt.Fprintln(a.Stderr, "the other access tokens remain valid: review them with `seatkeeper token list` and revoke any that are no longer needed")
-	return nil
+	return a.WithConn(func(c *cli.Conn) error {
+		r, err := c.Client.Access().AclBootstrap(cmd.Context(), &pb.AclBootstrapRequest{
+			Description: description, TokenId: id, TokenDigest: digest, ResetAdmin: true})
+		if err != nil {
+			return cli.APIError(err)
+		}
+		if err := printToken(a, r.GetToken(), text); err != nil {
+			return err
+		}
+		fmt.Fprintln(a.Stderr, "the other access tokens remain valid: review them with `seatkeeper token list` and revoke any that are no longer needed")
+		return nil
+	})
 }

@@ -83,40 +83,37 @@ See docs/use/workstations.md.`,
 }
 
 func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) error {
-	c, err := a.Dial(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	target, err := c.Client.Membership().ConnectionTarget(ctx, &pb.ConnectionTargetRequest{})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	s, err := o.stringFor(target)
-	if err != nil {
-		return err
-	}
-	s.Tenant = a.TenantFlag()
-	a.WarnOfSimilarTenant(ctx, c, s.Tenant)
-	var tokenID string
-	switch {
-	case o.newToken:
-		r := &pb.TokenCreateRequest{Role: access.Client.String(), Tenant: s.Tenant, User: o.user, Description: o.description, ExpiresInS: uint32(o.life / time.Second)}
-		s.Token, r.TokenId, r.TokenDigest = cli.MintToken()
-		made, err := c.Client.Access().TokenCreate(ctx, r)
+	return a.WithConn(func(c *cli.Conn) error {
+		target, err := c.Client.Membership().ConnectionTarget(ctx, &pb.ConnectionTargetRequest{})
 		if err != nil {
 			return cli.APIError(err)
 		}
-		s.Tenant = made.GetToken().GetTenant()
-		tokenID = r.TokenId
-		fmt.Fprintf(a.Stderr, "created access token %s: save the string now, because it is not shown again, and keep it as secret as the token\n", tokenID)
-	case o.tokenFile != "":
-		if err := includeToken(ctx, a, &s, o.tokenFile); err != nil {
+		s, err := o.stringFor(target)
+		if err != nil {
 			return err
 		}
-	}
-	printed := printedString{s.Encode(), s.Addresses, s.Tenant, tokenID}
-	return a.Print(printed, func(t *cli.Table) { t.Text("%s", printed.String) })
+		s.Tenant = a.TenantFlag()
+		a.WarnOfSimilarTenant(ctx, c, s.Tenant)
+		var tokenID string
+		switch {
+		case o.newToken:
+			r := &pb.TokenCreateRequest{Role: access.Client.String(), Tenant: s.Tenant, User: o.user, Description: o.description, ExpiresInS: uint32(o.life / time.Second)}
+			s.Token, r.TokenId, r.TokenDigest = cli.MintToken()
+			made, err := c.Client.Access().TokenCreate(ctx, r)
+			if err != nil {
+				return cli.APIError(err)
+			}
+			s.Tenant = made.GetToken().GetTenant()
+			tokenID = r.TokenId
+			fmt.Fprintf(a.Stderr, "created access token %s: save the string now, because it is not shown again, and keep it as secret as the token\n", tokenID)
+		case o.tokenFile != "":
+			if err := includeToken(ctx, a, &s, o.tokenFile); err != nil {
+				return err
+			}
+		}
+		printed := printedString{s.Encode(), s.Addresses, s.Tenant, tokenID}
+		return a.Print(printed, func(t *cli.Table) { t.Text("%s", printed.String) })
+	})
 }
 
 // stringFor returns a connection string without a token.

@@ -67,17 +67,14 @@ writing a single-use file there, which the server checks and deletes.`,
 			if dataDir != "" {
 				return cli.Usagef("--data-dir can be used only with --reset")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			text, id, digest := cli.MintToken()
-			r, err := c.Client.Access().AclBootstrap(cmd.Context(), &pb.AclBootstrapRequest{Description: description, TokenId: id, TokenDigest: digest})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return printToken(a, r.GetToken(), text)
+			return a.WithConn(func(c *cli.Conn) error {
+				text, id, digest := cli.MintToken()
+				r, err := c.Client.Access().AclBootstrap(cmd.Context(), &pb.AclBootstrapRequest{Description: description, TokenId: id, TokenDigest: digest})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				return printToken(a, r.GetToken(), text)
+			})
 		},
 	}
 	f := bootstrap.Flags()
@@ -141,29 +138,26 @@ the token can see the usage of all vendors and remove their licenses.`,
 			if err := checkTokenLife(cmd, life); err != nil {
 				return err
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			a.WarnOfSimilarTenant(cmd.Context(), c, r.Tenant)
-			r.ExpiresInS = uint32(life / time.Second)
-			var text string
-			text, r.TokenId, r.TokenDigest = cli.MintToken()
-			made, err := c.Client.Access().TokenCreate(cmd.Context(), &r)
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if made.GetToken().GetVendor() != r.Vendor {
-				return discardUnbound(cmd.Context(), c, r.TokenId)
-			}
-			if role == access.Join {
-				return printJoinToken(a, made.GetToken(), jointoken.Token{Access: text, JoinTarget: made.GetJoin()})
-			}
-			if role == access.Vendor && r.Vendor == "" {
-				a.Warnf("this access token can see the licenses and usage of all vendors, and can remove their licenses; to limit it to one vendor, use --vendor")
-			}
-			return printToken(a, made.GetToken(), text)
+			return a.WithConn(func(c *cli.Conn) error {
+				a.WarnOfSimilarTenant(cmd.Context(), c, r.Tenant)
+				r.ExpiresInS = uint32(life / time.Second)
+				var text string
+				text, r.TokenId, r.TokenDigest = cli.MintToken()
+				made, err := c.Client.Access().TokenCreate(cmd.Context(), &r)
+				if err != nil {
+					return cli.APIError(err)
+				}
+				if made.GetToken().GetVendor() != r.Vendor {
+					return discardUnbound(cmd.Context(), c, r.TokenId)
+				}
+				if role == access.Join {
+					return printJoinToken(a, made.GetToken(), jointoken.Token{Access: text, JoinTarget: made.GetJoin()})
+				}
+				if role == access.Vendor && r.Vendor == "" {
+					a.Warnf("this access token can see the licenses and usage of all vendors, and can remove their licenses; to limit it to one vendor, use --vendor")
+				}
+				return printToken(a, made.GetToken(), text)
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -235,30 +229,27 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			r, err := c.Client.Access().TokenList(cmd.Context(), &pb.TokenListRequest{})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			if tenant := a.TenantFlag(); tenant != "" {
-				if r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant }); len(r.Tokens) == 0 {
-					a.WarnOfUnknownName(cmd.Context(), c, "")
+			return a.WithConn(func(c *cli.Conn) error {
+				r, err := c.Client.Access().TokenList(cmd.Context(), &pb.TokenListRequest{})
+				if err != nil {
+					return cli.APIError(err)
 				}
-			}
-			return a.Print(r, func(t *cli.Table) {
-				t.Secondary("CREATED")
-				t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION", "VENDOR")
-				for _, x := range r.GetTokens() {
-					expires := x.GetExpires()
-					if x.GetExpired() {
-						expires += " (expired)"
+				if tenant := a.TenantFlag(); tenant != "" {
+					if r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant }); len(r.Tokens) == 0 {
+						a.WarnOfUnknownName(cmd.Context(), c, "")
 					}
-					t.Row(x.GetId(), x.GetRole(), x.GetTenant(), x.GetUser(), x.GetCreated(), expires, x.GetDescription(), x.GetVendor())
 				}
+				return a.Print(r, func(t *cli.Table) {
+					t.Secondary("CREATED")
+					t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION", "VENDOR")
+					for _, x := range r.GetTokens() {
+						expires := x.GetExpires()
+						if x.GetExpired() {
+							expires += " (expired)"
+						}
+						t.Row(x.GetId(), x.GetRole(), x.GetTenant(), x.GetUser(), x.GetCreated(), expires, x.GetDescription(), x.GetVendor())
+					}
+				})
 			})
 		},
 	}
@@ -276,16 +267,13 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
 				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
 			}
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			if _, err := c.Client.Access().TokenRevoke(cmd.Context(), &pb.TokenRevokeRequest{Id: args[0]}); err != nil {
-				return cli.APIError(err)
-			}
-			fmt.Fprintf(a.Stderr, "revoked access token %s\n", args[0])
-			return a.PrintIfStructured(map[string]string{"revoked": args[0]})
+			return a.WithConn(func(c *cli.Conn) error {
+				if _, err := c.Client.Access().TokenRevoke(cmd.Context(), &pb.TokenRevokeRequest{Id: args[0]}); err != nil {
+					return cli.APIError(err)
+				}
+				fmt.Fprintf(a.Stderr, "revoked access token %s\n", args[0])
+				return a.PrintIfStructured(map[string]string{"revoked": args[0]})
+			})
 		},
 	}
 }
@@ -298,22 +286,19 @@ func whoAmICommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			r, err := c.Client.Access().WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
-			if err != nil {
-				return cli.APIError(err)
-			}
-			return a.Print(r, func(t *cli.Table) {
-				t.Row("NAME", "ROLE", "TENANT", "USER", "EXPIRES", "VENDOR")
-				role := r.GetRole()
-				if !r.GetEnforced() {
-					role = "(authentication is disabled: no access token exists yet)"
+			return a.WithConn(func(c *cli.Conn) error {
+				r, err := c.Client.Access().WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
+				if err != nil {
+					return cli.APIError(err)
 				}
-				t.Row(r.GetName(), role, r.GetTenant(), r.GetUser(), r.GetExpires(), r.GetVendor())
+				return a.Print(r, func(t *cli.Table) {
+					t.Row("NAME", "ROLE", "TENANT", "USER", "EXPIRES", "VENDOR")
+					role := r.GetRole()
+					if !r.GetEnforced() {
+						role = "(authentication is disabled: no access token exists yet)"
+					}
+					t.Row(r.GetName(), role, r.GetTenant(), r.GetUser(), r.GetExpires(), r.GetVendor())
+				})
 			})
 		},
 	}
