@@ -13,18 +13,14 @@ import (
 // AllLeases fetches all pages of leases and merges them into one response.
 func AllLeases(ctx context.Context, c *Conn, req *pb.LeasesRequest) (*pb.LeasesResponse, error) {
 	all := &pb.LeasesResponse{}
-	for {
-		page, err := c.Cluster.Leases(ctx, req)
+	for page, err := range Pages(ctx, c.Cluster.Leases, req, &req.PageToken) {
 		if err != nil {
 			return nil, APIError(err)
 		}
 		all.Leases = append(all.Leases, page.Leases...)
 		all.RaftIndex, all.Term = page.RaftIndex, page.Term
-		if page.NextPageToken == "" {
-			return all, nil
-		}
-		req.PageToken = page.NextPageToken
 	}
+	return all, nil
 }
 
 // The "status" command has short timeouts, because people often run it when the cluster has no leader. StatusTimeout is
@@ -67,15 +63,26 @@ func OwnTenant(ctx context.Context, a *App, c *Conn) (string, error) {
 // AllPlaces fetches all pages of the wait queue.
 func AllPlaces(ctx context.Context, c *Conn, req *pb.QueueListRequest) (*pb.QueueListResponse, error) {
 	all := &pb.QueueListResponse{}
-	for {
-		page, err := c.Client.Queue().QueueList(ctx, req)
+	for page, err := range Pages(ctx, c.Client.Queue().QueueList, req, &req.PageToken) {
 		if err != nil {
 			return nil, APIError(err)
 		}
 		all.Places, all.External = append(all.Places, page.Places...), append(all.External, page.External...)
 		all.RaftIndex, all.Term = page.RaftIndex, page.Term
-		if req.PageToken = page.NextPageToken; req.PageToken == "" {
-			return all, nil
-		}
 	}
+	return all, nil
+}
+
+// AllBookings fetches all pages of a tenant's bookings.
+func AllBookings(ctx context.Context, c *Conn, tenant string) (*pb.BookingListResponse, error) {
+	all := &pb.BookingListResponse{}
+	req := &pb.BookingListRequest{Tenant: tenant}
+	for page, err := range Pages(ctx, c.Client.Queue().BookingList, req, &req.PageToken) {
+		if err != nil {
+			return nil, APIError(err)
+		}
+		all.Bookings = append(all.Bookings, page.Bookings...)
+		all.RaftIndex, all.Term = page.RaftIndex, page.Term
+	}
+	return all, nil
 }

@@ -37,10 +37,10 @@ func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 	losses := map[string]int{}
 	counted := map[string]bool{} // if a session loses several leases at once, count only one loss
 	req := &pb.UsageRequest{Tenant: d.client.Tenant, From: d.Now().Add(-lossWindow).Format(time.RFC3339)}
-	for range maxUsagePages {
-		page, err := api.Usage(ctx, req)
+	pages := 0
+	for page, err := range cli.Pages(ctx, api.Usage, req, &req.PageToken) {
 		if err != nil {
-			if req.PageToken == "" { // if a later page fails, check the records read so far
+			if pages == 0 { // if a later page fails, check the records read so far
 				d.warn("clients", "", "skipped because the usage records cannot be read: "+cli.APIError(err).Error(), "try seatkeeper usage --since 1d, on this node and on another (--addr)")
 			}
 			break
@@ -51,7 +51,8 @@ func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 				losses[clientOf(r)]++
 			}
 		}
-		if req.PageToken = page.NextPageToken; req.PageToken == "" {
+		pages++
+		if pages == maxUsagePages {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -36,32 +37,27 @@ type bookingRef struct{ tenant, id string }
 // the access token may see. It lists the entries first, so that an entry that becomes a booking meanwhile is not missed.
 func listSeats(ctx context.Context, queue pb.QueueClient, tenant string) (map[bookingRef]*pb.Booking, map[bookingRef]uint64, error) {
 	bookings, entries := map[bookingRef]*pb.Booking{}, map[bookingRef]uint64{}
-	for page := (&pb.QueueListRequest{Tenant: tenant}); ; {
-		answer, err := queue.QueueList(ctx, page)
+	entriesRequest := &pb.QueueListRequest{Tenant: tenant}
+	for page, err := range cli.Pages(ctx, queue.QueueList, entriesRequest, &entriesRequest.PageToken) {
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, place := range answer.Places {
+		for _, place := range page.Places {
 			entries[bookingRef{place.Tenant, place.Books}] = place.Ticket
 		}
-		if page.PageToken = answer.NextPageToken; page.PageToken == "" {
-			break
-		}
 	}
-	for page := (&pb.BookingListRequest{Tenant: tenant}); ; {
-		answer, err := queue.BookingList(ctx, page)
+	bookingsRequest := &pb.BookingListRequest{Tenant: tenant}
+	for page, err := range cli.Pages(ctx, queue.BookingList, bookingsRequest, &bookingsRequest.PageToken) {
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, b := range answer.Bookings {
+		for _, b := range page.Bookings {
 			ref := bookingRef{b.Tenant, b.Id}
 			bookings[ref] = b
 			delete(entries, ref)
 		}
-		if page.PageToken = answer.NextPageToken; page.PageToken == "" {
-			return bookings, entries, nil
-		}
 	}
+	return bookings, entries, nil
 }
 
 // readSeats returns the gate's own and inherited bookings and queue entries.

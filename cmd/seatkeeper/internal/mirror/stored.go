@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -31,8 +32,8 @@ func keyPB(k lease.ExternalKey) *pb.ExternalKey {
 
 func loadPools(ctx context.Context, api pb.MirrorsClient, tenant, name string) (storedPools, error) {
 	stored := storedPools{}
-	for request := (&pb.MirrorPoolsRequest{Tenant: tenant, Name: name}); ; {
-		page, err := api.MirrorPools(ctx, request)
+	request := &pb.MirrorPoolsRequest{Tenant: tenant, Name: name}
+	for page, err := range cli.Pages(ctx, api.MirrorPools, request, &request.PageToken) {
 		if err != nil {
 			return nil, err
 		}
@@ -46,10 +47,8 @@ func loadPools(ctx context.Context, api pb.MirrorsClient, tenant, name string) (
 			}
 			stored[keyOf(x.Key)] = pool
 		}
-		if request.PageToken = page.NextPageToken; request.PageToken == "" {
-			return stored, nil
-		}
 	}
+	return stored, nil
 }
 
 // apply records changes that the cluster has accepted.

@@ -172,21 +172,13 @@ func (s *site) extend(ctx context.Context, c *cli.Conn, active []string) (int64,
 }
 
 // bookings returns the bookings of the tenant that the prolog uses.
-func (s *site) bookings(ctx context.Context, c *cli.Conn) (list []*pb.Booking, err error) {
+func (s *site) bookings(ctx context.Context, c *cli.Conn) ([]*pb.Booking, error) {
 	tenant, err := cli.OwnTenant(ctx, s.app, c)
 	if err != nil {
 		return nil, err
 	}
-	for req := (&pb.BookingListRequest{Tenant: tenant}); ; {
-		page, err := c.Client.Queue().BookingList(ctx, req)
-		if err != nil {
-			return nil, cli.APIError(err)
-		}
-		list = append(list, page.Bookings...)
-		if req.PageToken = page.NextPageToken; req.PageToken == "" {
-			return list, nil
-		}
-	}
+	all, err := cli.AllBookings(ctx, c, tenant)
+	return all.GetBookings(), err
 }
 
 // free returns how many seats of a feature the scheduler should consider free: the unreserved seats, or more if seats

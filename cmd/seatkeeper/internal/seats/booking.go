@@ -160,21 +160,14 @@ func bookingListCommand(a *cli.App) *cobra.Command {
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithConn(func(c *cli.Conn) error {
-				answer, req := &pb.BookingListResponse{}, &pb.BookingListRequest{Tenant: a.Cfg.Client.Tenant}
-				for {
-					page, err := c.Client.Queue().BookingList(cmd.Context(), req)
-					if err != nil {
-						return cli.APIError(err)
-					}
-					answer.Bookings = append(answer.Bookings, page.Bookings...)
-					answer.RaftIndex, answer.Term = page.RaftIndex, page.Term
-					if req.PageToken = page.NextPageToken; req.PageToken == "" {
-						if len(answer.Bookings) == 0 {
-							a.WarnOfUnknownName(cmd.Context(), c, "")
-						}
-						return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, answer.Bookings) })
-					}
+				answer, err := cli.AllBookings(cmd.Context(), c, a.Cfg.Client.Tenant)
+				if err != nil {
+					return err
 				}
+				if len(answer.Bookings) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+				return a.Print(answer, func(t *cli.Table) { view.DrawBookings(t, answer.Bookings) })
 			})
 		},
 	}

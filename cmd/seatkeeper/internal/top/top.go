@@ -115,17 +115,17 @@ func (s *Cluster) Look(ctx context.Context, search string) (Frame, error) {
 		return f, cli.APIError(err)
 	}
 	req := &pb.LeasesRequest{Tenant: s.tenant, Search: search, Stale: f.Stale}
-	for {
-		page, err := s.Conn.Cluster.Leases(ctx, req)
+	for page, err := range cli.Pages(ctx, s.Conn.Cluster.Leases, req, &req.PageToken) {
 		if err != nil {
 			return f, cli.APIError(err)
 		}
 		f.Leases = append(f.Leases, page.Leases...)
-		req.PageToken = page.NextPageToken
-		if f.more = req.PageToken != ""; !f.more || len(f.Leases) >= topMaxLeases {
-			return f, nil
+		f.more = page.NextPageToken != ""
+		if len(f.Leases) >= topMaxLeases {
+			break
 		}
 	}
+	return f, nil
 }
 
 func (s *Cluster) Kill(ctx context.Context, l *pb.LeaseEntry) ([]*pb.LeaseEntry, error) {
