@@ -10,6 +10,7 @@ func Logger(a *App) *slog.Logger {
 	return AgentLogger(a.Cfg.Log.Format, a.Stderr, SlogLevel(a.Cfg.Log.Level))
 }
 
+// AgentLogger returns a logger that writes to w. The format is "json" or plain text.
 func AgentLogger(format string, w io.Writer, level slog.Leveler) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {
@@ -18,6 +19,7 @@ func AgentLogger(format string, w io.Writer, level slog.Leveler) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, o))
 }
 
+// SlogLevel converts the value of log.level.
 func SlogLevel(name string) slog.Level {
 	switch name {
 	case "trace", "debug":

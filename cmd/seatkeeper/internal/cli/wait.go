@@ -28,9 +28,11 @@ func WaitFor(ctx context.Context, what string, bound time.Duration, check func(c
 	}
 }
 
-func Pause(ctx context.Context, d time.Duration) {
+// Pause waits for the given time. It returns false as soon as ctx is canceled.
+func Pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):
 	}
+	return ctx.Err() == nil
 }

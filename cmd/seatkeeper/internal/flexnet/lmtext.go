@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
@@ -116,14 +117,7 @@ func (p *lmPool) inUse() (n int) {
 func (p *lmPool) lines() int { return len(p.Reservations) + len(p.Users) + len(p.Waiting) }
 
 // The licenses function formats a count as "1 license" or "N licenses".
-func licenses(n int) string { return plural(n, "license") }
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return strconv.Itoa(n) + " " + noun + "s"
-}
+func licenses(n int) string { return cli.Plural(n, "license") }
 
 // lmView selects which parts of the lmstat output to print.
 type lmView struct {
@@ -275,7 +269,7 @@ func (p *lmPrinter) pool(d *lmVendor, f *lmFeature, q *lmPool, at lmNode) {
 	}
 	p.line("")
 	for _, r := range q.Reservations {
-		p.line("\t%s for %s %s (%s/%d)", plural(r.Count, "RESERVATION"), r.Type, r.Name, at.Host, at.Port)
+		p.line("\t%s for %s %s (%s/%d)", cli.Plural(r.Count, "RESERVATION"), r.Type, r.Name, at.Host, at.Port)
 	}
 	for _, u := range q.Users {
 		p.user(q, &u, at)

@@ -114,7 +114,7 @@ func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 		if err != nil {
 			return u.fail(ctx, "lmreread", err)
 		}
-		fmt.Fprintf(u.stdout, "nothing to read again: %s installed in the cluster.\n", plural(len(installed), "feature line"))
+		fmt.Fprintf(u.stdout, "nothing to read again: %s installed in the cluster.\n", cli.Plural(len(installed), "feature line"))
 		return nil
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -55,7 +56,7 @@ func newElection(c *controller) *election {
 func (e *election) run(ctx context.Context, work func(context.Context)) {
 	e.log.Info("joined the leader election", "identity", e.self)
 	defer e.release(context.WithoutCancel(ctx))
-	for logged := ""; ctx.Err() == nil; sleep(ctx, electionInterval) {
+	for logged := ""; ctx.Err() == nil; cli.Pause(ctx, electionInterval) {
 		begun := time.Now()
 		elected, err := e.campaign(ctx)
 		if elected {
@@ -89,7 +90,7 @@ func (e *election) lead(ctx context.Context, renewed time.Time, work func(contex
 	deadline := time.AfterFunc(time.Until(renewed.Add(renewDeadline)), endTerm)
 	defer deadline.Stop()
 	working.Go(func() { work(term) })
-	for sleep(term, electionInterval) {
+	for cli.Pause(term, electionInterval) {
 		begun, elected := time.Now(), false
 		if elected, err = e.campaign(term); elected {
 			deadline.Reset(time.Until(begun.Add(renewDeadline)))

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -75,15 +76,6 @@ func (c *controller) run(ctx context.Context) {
 	}
 }
 
-// The sleep function waits for the given time. It returns false as soon as ctx is canceled.
-func sleep(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(duration):
-	}
-	return ctx.Err() == nil
-}
-
 // A gate books seats for the pods of one namespace, or of all namespaces if the namespace field is empty.
 type gate struct {
 	*controller
@@ -131,7 +123,7 @@ func (g *gate) run(ctx context.Context) {
 			pause = pollInterval
 			continue
 		}
-		sleep(ctx, pause)
+		cli.Pause(ctx, pause)
 		pause = min(2*pause, maxBackoff)
 	}
 }

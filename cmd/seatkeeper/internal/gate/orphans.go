@@ -82,7 +82,7 @@ func (f orphanFinder) cancel(ctx context.Context, orphans []*pb.Booking) error {
 func (c *controller) sweep(ctx context.Context) {
 	finder := orphanFinder{c.kube, c.queue, c.name, c.tenant}
 	warned := map[string]bool{}
-	for sleep(ctx, sweepInterval) {
+	for cli.Pause(ctx, sweepInterval) {
 		byNamespace, _ := finder.bookings(ctx) // the gates of the listed namespaces report a failure of Seatkeeper
 		for namespace, bookings := range byNamespace {
 			if slices.Contains(c.namespaces, namespace) {

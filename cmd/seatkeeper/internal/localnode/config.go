@@ -62,6 +62,7 @@ func Certificates(l *config.Loaded, log hclog.Logger) (*certs.Files, error) {
 	return keys, nil
 }
 
+// ClusterConfig converts a validated config file to the settings of a cluster node.
 func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer, fatal func(string)) cluster.Config {
 	keys, _ := l.Gossip.GossipKeys() // Validate has already checked the keys and the timeout
 	timeout, _ := l.Raft.Patience()

@@ -22,6 +22,7 @@ const (
 	vendorRulesVersion = 4
 )
 
+// AddOptionsFlags adds the flags --from-options and --vendor to a command.
 func AddOptionsFlags(cmd *cobra.Command, fromOptions *bool, vendor *string) {
 	cmd.Flags().BoolVar(fromOptions, "from-options", false, "read the policy from a FlexNet options file, which replaces only the rules for its vendor")
 	cmd.Flags().StringVar(vendor, "vendor", "", "vendor of the options file, or '*' for all vendors (default: inferred from the file's name and features)")

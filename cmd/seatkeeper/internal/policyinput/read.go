@@ -132,6 +132,7 @@ func TenantOf(a *cli.App, src *policyfile.Source) string {
 	return a.Cfg.Client.Tenant
 }
 
+// Message converts a policy to its API message.
 func Message(p lease.Policy) *pb.Policy {
 	x := &pb.Policy{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
@@ -146,6 +147,7 @@ func Message(p lease.Policy) *pb.Policy {
 	return x
 }
 
+// OfMessage converts an API message to a policy. It fails if this version does not know one of the rules.
 func OfMessage(x *pb.Policy) (lease.Policy, error) {
 	p := lease.Policy{Tenant: x.GetTenant(), Version: x.GetVersion(), FoldCase: x.GetIgnoreCase(), FoldCaseOf: x.GetIgnoreCaseOf()}
 	for _, g := range x.GetGroups() {

@@ -5,6 +5,7 @@ import (
 	"time"
 )
 
+// Day returns the date of an RFC 3339 time, as it is written.
 func Day(s string) string {
 	date, _, _ := strings.Cut(s, "T")
 	return date

@@ -10,6 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
+// DrawFeatures prints a table with one row for each feature of the licenses.
 func DrawFeatures(t *cli.Table, licenses []*pb.License) {
 	if len(licenses) == 1 && licenses[0].Revoked {
 		t.Text("%s", RevocationText(licenses[0]))
@@ -132,6 +133,7 @@ func poolNotes(p *pb.PoolStatus, all []*pb.PoolStatus) string {
 	return strings.Join(notes, ", ")
 }
 
+// PoolExpiry returns the text of a pool's EXPIRY column.
 func PoolExpiry(p *pb.PoolStatus) string {
 	if p.External.GetExpiryUnknown() {
 		return Unknown
@@ -139,6 +141,7 @@ func PoolExpiry(p *pb.PoolStatus) string {
 	return ExpiryOf(p.Expiry, p.Tz)
 }
 
+// PoolVersionText returns the text of a pool's VERSION column.
 func PoolVersionText(p *pb.PoolStatus) string {
 	if p.External == nil {
 		return p.Version

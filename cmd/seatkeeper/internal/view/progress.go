@@ -39,6 +39,7 @@ type Bar struct {
 	drawn       time.Time
 }
 
+// NewBar returns a progress bar for a transfer of total bytes.
 func NewBar(a *cli.App, what string, total int64) *Bar {
 	b := &Bar{What: what, Total: total}
 	if cli.IsTerminal(a.Stderr) {
