@@ -122,7 +122,7 @@ func (ld *Ledger) keptSeats(pool poolSlot) int {
 func (ld *Ledger) capacity(pool poolSlot) int {
 	st := &ld.poolIndex.states[pool]
 	if p := ld.pools.At(pool); p.Draw.Of != "" {
-		return min(st.signed+st.overdraft, max(st.total, int(p.Charged)))
+		return min(st.signed+st.overdraft, max(st.payable, int(p.Charged)))
 	}
 	return st.signed + st.overdraft
 }

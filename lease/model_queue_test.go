@@ -168,13 +168,17 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 	}
 	claimed := 0
 	for _, x := range s.after.places {
-		if !servedBefore(x, own) || x.Aside || !s.inReach(x, pool) {
+		if !servedBefore(x, own) {
 			continue
 		}
-		if s.mayNeedSeatsOf(x, g) { // this includes a place that the command has added
+		old, waited := s.before.place(x.Ticket)
+		claimedBefore := waited && !old.Aside
+		claims := !x.Aside && s.inReach(x, pool)
+		// The grant itself may have put the place out of reach, and the command may have added the place.
+		if (claims || claimedBefore) && s.mayNeedSeatsOf(x, g) {
 			break
 		}
-		if old, waited := s.before.place(x.Ticket); waited && !old.Aside {
+		if claims && claimedBefore {
 			claimed += s.after.wants(x, pool)
 		}
 	}

@@ -80,6 +80,20 @@ func TestARenewalThatWasInstalledInAdvanceKeepsTheProgramsOfEachEdition(t *testi
 	w.equal("programs that keep running", w.survivors(1), 1)
 }
 
+func TestTheOverdraftOfARenewedSuiteKeepsItsPrograms(t *testing.T) {
+	suite := func(version string, count, overdraft int) lease.Entitlement {
+		e := strict(feature("studio", count))
+		e.Version = version
+		e.Overdraft = overdraft
+		e.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
+		return e
+	}
+	w := newWorld(t, suite("2026.0", 2, 0))
+	w.must(checkout(1, "paint", 2))
+	w.must(replace(suite("2027.0", 1, 1)))
+	w.equal("programs that keep running", w.survivors(1), 1)
+}
+
 func TestSeatsBorrowedBeforeARenewalCountAgainstTheirEdition(t *testing.T) {
 	licensed := func(version string) []lease.Entitlement {
 		list := editions(lendable("cad", 1, 720), version)

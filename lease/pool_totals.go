@@ -37,6 +37,8 @@ type poolState struct {
 	// many seats the pool may grant above its total. mostOverdrawn is the most seats that one token or suite pool can
 	// pay for, including its overdraft.
 	paidOverdraft, mostOverdrawn int
+	// payable is how many seats the license tokens or suite seats could pay for if a policy allowed their whole overdraft.
+	payable int
 	// origin and sources are allocated again whenever the seats are recounted, because earlier responses still point to
 	// the old values.
 	origin  *Origin
@@ -186,6 +188,8 @@ func (ld *Ledger) boundByPayers(pool poolSlot) {
 		seats := ld.poolIndex.states[t].total * p.Draw.Per / p.Draw.Cost
 		sum = min(sum+seats, MaxSeats)
 		most = max(most, seats)
+		overdrawn := ld.poolIndex.states[t].total + ld.poolIndex.states[t].overdraft
+		st.payable = min(st.payable+overdrawn*p.Draw.Per/p.Draw.Cost, MaxSeatNumber)
 	}
 	st.total = min(st.total, sum)
 	st.most = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
