@@ -14,7 +14,7 @@ import (
 // stopTime is the longest that a node takes to stop, as its program says.
 func stopTime(t *testing.T) time.Duration {
 	t.Helper()
-	source, err := os.ReadFile("../../cmd/seatkeeper/internal/server/server.go")
+	source, err := os.ReadFile("../../cmd/seatkeeper/internal/localnode/config.go")
 	if err != nil {
 		t.Fatal(err)
 	}

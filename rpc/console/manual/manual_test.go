@@ -107,7 +107,7 @@ func search(h http.Handler, query string) (status int, body string, links []stri
 	return status, body, links
 }
 
-func TestSearchFindsTheSectionsWithAllWords(t *testing.T) {
+func TestSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 	h := manual.New(filesOf(map[string]string{
 		"README.md": "# Manual\n",
 		"a/one.md":  "# One\n\n## Backups\n\nRestore a backup on a *new* host.\n\n## Hosts\n\n| Key |\n|---|\n| `limits.connections` |\n",
@@ -117,7 +117,10 @@ func TestSearchFindsTheSectionsWithAllWords(t *testing.T) {
 		"How do I RESTORE a backup?": "a/two.md#restore-a-backup a/one.md#backups",
 		"restore new host":           "a/one.md#backups",
 		"limits.connections":         "a/one.md#hosts",
-		"restore connections":        "",
+		"restoring new hosts":        "a/one.md#backups",
+		"connections (37 of 37)":     "a/one.md#hosts",
+		"docs/a/one.md#hosts":        "a/one.md#hosts",
+		"store":                      "",
 		" ":                          "",
 	} {
 		if _, _, links := search(h, query); strings.Join(links, " ") != want {

@@ -16,6 +16,8 @@ const MaxQuery = 200
 
 const (
 	shownResults = 30
+	// maxCounted is the number of matches in a section beyond which more do not raise its rank.
+	maxCounted = 10
 	// excerptBefore and excerptLength say which bytes around the first match a result shows.
 	excerptBefore, excerptLength = 60, 240
 )
@@ -25,6 +27,7 @@ type result struct {
 	Page    *page
 	Section *section
 	Excerpt []span
+	points  []float64 // for each term
 	score   float64
 }
 
@@ -43,7 +46,7 @@ func (s *site) answer(v *view, query string) int {
 	}
 	v.Query = strings.ToValidUTF8(query, "")
 	terms := termsOf(v.Query)
-	results := s.search(terms)
+	results, complete := s.search(terms)
 	v.Results = results[:min(len(results), shownResults)]
 	for i := range v.Results {
 		v.Results[i].Excerpt = v.Results[i].Section.excerpt(terms)
@@ -52,7 +55,9 @@ func (s *site) answer(v *view, query string) int {
 	case len(terms) == 0:
 		v.Message = "Enter a word, a command or an error message."
 	case len(results) == 0:
-		v.Message = "No section contains all of these words. Try fewer words."
+		v.Message = "The manual has none of these words."
+	case !complete:
+		v.Message = "No section has all of these words. The following sections have some of them."
 	case len(results) > shownResults:
 		v.Message = fmt.Sprintf("These are the best %d of %d sections.", shownResults, len(results))
 	}
@@ -70,66 +75,126 @@ func fold(text string) string {
 	return string(folded)
 }
 
-// termsOf returns the distinct words of a query. People type questions, so it omits the words that say nothing about
+// termsOf returns the distinct terms of a query. People type questions, so it omits the words that say nothing about
 // the subject, unless there are no others.
 func termsOf(query string) []string {
 	const common = " a an and are can do does for how i in is it my of on or should the to was what when where why "
 	var words []string
 	for word := range strings.FieldsSeq(fold(query)) {
-		word = strings.TrimFunc(word, unicode.IsPunct)
+		word = strings.TrimRight(strings.Trim(word, "?!,;:()\"'`"), ".")
 		if word != "" && !slices.Contains(words, word) {
 			words = append(words, word)
 		}
 	}
 	terms := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return strings.Contains(common, " "+word+" ") })
 	if len(terms) == 0 {
-		return words
+		terms = words
+	}
+	for i, term := range terms {
+		terms[i] = stem(term)
 	}
 	return terms
 }
 
-// search returns the sections that contain all terms, best first.
-func (s *site) search(terms []string) (results []result) {
-	for _, p := range s.pages {
-		for i := range p.Sections {
-			if score := p.score(&p.Sections[i], terms); score > 0 {
-				results = append(results, result{Page: p, Section: &p.Sections[i], score: score})
-			}
+// isName reports whether a term is a flag, a key, an error reason or a path instead of a plain word.
+func isName(term string) bool { return strings.ContainsAny(term, "_.-/") }
+
+// stem removes the ending of a plain word. A term matches every word that begins with it, so it then finds all forms.
+func stem(term string) string {
+	const shortest = 4
+	if isName(term) {
+		return term
+	}
+	term = strings.Replace(term, "licenc", "licens", 1)
+	for _, ending := range []string{"ing", "ed", "s"} {
+		if rest, ok := strings.CutSuffix(term, ending); ok && len(rest) >= shortest {
+			return rest
 		}
 	}
+	return term
+}
+
+// search returns the sections that contain all terms, best first. If there are none, it returns those that contain
+// some, because a pasted error message also has names and numbers that the manual lacks.
+func (s *site) search(terms []string) (results []result, complete bool) {
+	sections := 0
+	containing := make([]int, len(terms))
+	for _, p := range s.pages {
+		for i := range p.Sections {
+			sections++
+			r := result{Page: p, Section: &p.Sections[i]}
+			for n, term := range terms {
+				points := p.rate(r.Section, term)
+				r.points = append(r.points, points)
+				if points > 0 {
+					containing[n]++
+				}
+			}
+			results = append(results, r)
+		}
+	}
+	lacksTerm := func(r result) bool { return slices.Contains(r.points, 0) }
+	complete = slices.ContainsFunc(results, func(r result) bool { return !lacksTerm(r) })
+	for i := range results {
+		for n, points := range results[i].points {
+			rarity := math.Log1p(float64(sections) / float64(max(containing[n], 1)))
+			results[i].score += points * rarity
+		}
+	}
+	results = slices.DeleteFunc(results, func(r result) bool { return r.score == 0 || complete && lacksTerm(r) })
 	slices.SortStableFunc(results, func(a, b result) int {
 		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.Page.Path, b.Page.Path))
 	})
-	return results
+	return results, complete
 }
 
-// score rates a section, or returns 0 if it lacks a term. A match in a heading counts most. A guide explains more than
-// a reference page, so it comes first.
-func (p *page) score(s *section, terms []string) (score float64) {
-	heading, title := fold(s.Title), fold(p.Title)
-	for _, term := range terms {
-		points := math.Log1p(float64(strings.Count(s.folded, term)))
-		if strings.Contains(heading, term) {
-			points += 4
+// rate says how well a section matches a term, or returns 0. A match in a heading counts most. A guide explains a plain
+// word better than a reference page does.
+func (p *page) rate(s *section, term string) float64 {
+	matches := 0
+	for rest := s.folded; matches < maxCounted; matches++ {
+		at := indexWord(rest, term)
+		if at < 0 {
+			break
 		}
-		if strings.Contains(title, term) {
-			points += 1.5
-		}
-		if points == 0 {
-			return 0
-		}
-		score += points
+		rest = rest[at+len(term):]
 	}
-	if strings.HasPrefix(p.Path, "reference/") || p.Path == indexPage {
-		score /= 2
+	points := math.Log1p(float64(matches))
+	if indexWord(fold(s.Title), term) >= 0 {
+		points += 4
 	}
-	return score
+	if indexWord(fold(p.Title), term) >= 0 {
+		points += 1.5
+	}
+	if pointer := "docs/" + p.Path; term == pointer+"#"+s.Anchor || term == pointer && s.Level == 1 {
+		points += 10
+	}
+	isGuide := !strings.HasPrefix(p.Path, "reference/") && p.Path != indexPage
+	if !isGuide && !isName(term) {
+		points /= 2
+	}
+	return points
+}
+
+// indexWord returns the position of the first word of a folded text that begins with a term, or -1.
+func indexWord(folded, term string) int {
+	for from := 0; ; {
+		i := strings.Index(folded[from:], term)
+		if i < 0 {
+			return -1
+		}
+		at := from + i
+		if before, _ := utf8.DecodeLastRuneInString(folded[:at]); !unicode.IsLetter(before) && !unicode.IsDigit(before) {
+			return at
+		}
+		from = at + len(term)
+	}
 }
 
 // nextMatch returns the position and length of the first term in a folded text. The length is 0 if there is none.
 func nextMatch(folded string, terms []string) (at, length int) {
 	for _, term := range terms {
-		i := strings.Index(folded, term)
+		i := indexWord(folded, term)
 		if i >= 0 && (length == 0 || i < at) {
 			at, length = i, len(term)
 		}

@@ -62,7 +62,9 @@ func emptyRoot(a *cli.App) *cobra.Command {
 		Use:   "seatkeeper",
 		Short: "A highly available floating license server",
 		Long: `Seatkeeper is a highly available floating license server. It replicates its
-state with Raft, usually across three or five nodes.`,
+state with Raft, usually across three or five nodes.
+
+Every node serves the manual at /ui/docs/. Messages name its pages as docs/PAGE.`,
 		Example: `  seatkeeper dev
   seatkeeper run cad -- /opt/cad/bin/cad
   seatkeeper help license apply`,
