@@ -97,19 +97,26 @@ func (s *stage) reader() io.Reader {
 	return io.MultiReader(readers...)
 }
 
+// intact reports whether the chunks have the checksum that the upload announced. A backup ends with its own checksum.
+func (s *stage) intact() bool {
+	hash := sha256.New()
+	_, err := io.CopyN(hash, s.reader(), int64(s.size)-sha256.Size)
+	return err == nil && [sha256.Size]byte(hash.Sum(nil)) == s.sum
+}
+
 func notStaged(format string, args ...any) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Invalid, Message: "not restored: " + fmt.Sprintf(format, args...), Final: true}
 }
 
-// restore replaces the ledger with the uploaded backup. If the upload is incomplete, every node refuses the command.
-// If the backup is complete but unreadable, a newer build must have written it. A node that cannot read the backup
+// restore replaces the ledger with the uploaded backup. If the upload is incomplete or damaged, every node refuses the
+// command. If the backup is intact but unreadable, a newer build must have written it. A node that cannot read the backup
 // stops, because other nodes may have restored it and the states would diverge.
 func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	if f.stage.sum != c.Sum || f.stage.size != c.Size {
 		return notStaged("the upload is incomplete (%d of %d bytes are staged)", f.stage.size, c.Size)
 	}
 	backup, err := readWholeBackup(f.stage.reader(), f.opts.Understands)
-	if err == nil && backup.Sum != c.Sum {
+	if err == nil && backup.Sum != c.Sum || err != nil && !f.stage.intact() {
 		return notStaged("%v", ErrDamaged)
 	}
 	if err != nil {

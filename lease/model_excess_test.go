@@ -24,11 +24,28 @@ func (m *model) family(of *modelPool) (pools []*modelPool) {
 func (m *model) unused(p *modelPool) int {
 	n, _, _ := m.total(p)
 	for charge, seats := range p.charges {
-		if _, excess := p.excess[charge]; !excess {
+		if _, excess := p.excess[charge]; !excess && !m.idle(p, charge) {
 			n -= len(seats)
 		}
 	}
 	return n
+}
+
+// idle reports whether a charge has only replaced leases. Those can never be renewed, so they displace no program.
+func (m *model) idle(p *modelPool, charge string) bool {
+	return !slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.pool == p && l.charge == charge && l.over == 0 })
+}
+
+// mayJoin reports whether a new session may use the seats of a charge. Idle seats need room like new ones.
+func (m *model) mayJoin(p *modelPool, charge string) bool {
+	overused := func(p *modelPool) bool {
+		total, _, _ := m.total(p)
+		return p.inUse() > total
+	}
+	if !m.idle(p, charge) || !slices.ContainsFunc(m.family(p), overused) {
+		return true
+	}
+	return !overused(p) && len(p.charges[charge]) <= m.room(p)
 }
 
 // room returns how many more seats of a pool the licenses could cover. A license covers its own version and lower ones.
@@ -64,7 +81,7 @@ func (m *model) chooseExcess() {
 
 func (m *model) markAllAsExcess(p *modelPool) {
 	for charge := range p.charges {
-		if _, excess := p.excess[charge]; excess {
+		if _, excess := p.excess[charge]; excess || m.idle(p, charge) {
 			continue
 		}
 		running := 0

@@ -246,6 +246,8 @@ func (m *model) release(l *modelLease, why lease.Release) lease.Lost {
 	l.pool.charges[l.charge] = l.pool.charges[l.charge][:need]
 	if need == 0 {
 		delete(l.pool.charges, l.charge)
+	}
+	if m.idle(l.pool, l.charge) {
 		delete(l.pool.excess, l.charge)
 	}
 	m.keepWhatFits(l.pool)

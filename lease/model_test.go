@@ -420,7 +420,7 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 	}
 	w := modelPlan{pool: p, charge: charge, replaces: replaces}
 	need := count - min(count, len(p.charges[charge]))
-	if _, excess := p.excess[charge]; excess {
+	if _, excess := p.excess[charge]; excess || len(p.charges[charge]) > 0 && !m.mayJoin(p, charge) {
 		if replaces != nil {
 			return modelPlan{}, lease.NoSeats
 		}
