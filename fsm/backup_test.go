@@ -131,6 +131,7 @@ func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
 		"a hole":         {fsm.RestorePart{Sum: b.Sum, Data: file[:half]}, fsm.RestorePart{Sum: b.Sum, Offset: uint64(half + 1), Data: file[half+1:]}, good},
 		"dropped":        {fsm.RestorePart{Sum: b.Sum, Data: file}, fsm.RestorePart{}, good},
 		"another":        {fsm.RestorePart{Sum: [32]byte{1}, Data: file}, good},
+		"wrong chunks":   {fsm.RestorePart{Sum: b.Sum, Data: file[half:]}, fsm.RestorePart{Sum: b.Sum, Offset: uint64(len(file) - half), Data: file[:half]}, good},
 	} {
 		before, st := f.Status(), f.Status()
 		data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now, st.Calendar, cmds)
