@@ -77,10 +77,10 @@ func TestReadmeIsFollowedToTheLetter(t *testing.T) {
 	}
 	printed := followPage(t, commands.String())
 	wantPrinted(t, printed, 1, "LEASE")
-	// IDs, secrets and fencing tokens differ from run to run.
+	// Session IDs, secrets, fencing tokens and remaining times differ from run to run.
 	normalize := func(text string) string {
 		text = regexp.MustCompile(`(?m)^exit code .*$`).ReplaceAllString(text, "")
-		text = regexp.MustCompile(`\b[0-9a-f]{2,}\b|\dm\d+s`).ReplaceAllString(text, "N")
+		text = regexp.MustCompile(`\b[0-9a-f]{32}\b|\d+ +active +\S+`).ReplaceAllString(text, "N")
 		return strings.Join(strings.Fields(text), " ")
 	}
 	if normalize(printed) != normalize(shown.String()) {
