@@ -68,11 +68,13 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 	defer cancel()
 	w := &pendingCheckout{items: items, partial: partial, booking: s.cfg.Booking}
 	doubt := false // true if an attempt without a response may have been granted
+	// Such an attempt triggers a heartbeat itself, but that cannot release the seats if it ends before this checkout does.
+	unanswered := false
 	defer func() {
 		if w.asked {
 			s.stopWaiting()
 		}
-		if doubt {
+		if doubt || unanswered {
 			s.resolveDoubt()
 		}
 	}()
@@ -83,6 +85,7 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 		leases, refused, err := s.checkoutOnce(ctx, left, w)
 		e, _ := err.(*Error)
 		s.noteQueued(w, e)
+		unanswered = e != nil && e.doubted
 		doubt = e != nil && !resolvesDoubt(e.Reason) && (doubt || e.doubted)
 		switch {
 		case e == nil:

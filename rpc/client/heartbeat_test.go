@@ -331,9 +331,11 @@ func TestLeaseOfAnAbandonedCheckoutIsReturned(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		keep := take(t, s, "mesh")
+		var applied atomic.Bool
 		f.set(func() {
 			f.after = func(method string, _ any) error {
 				if method == "checkout" {
+					applied.Store(f.seatsInUse() == 2)
 					time.Sleep(time.Minute) // the answer never gets through
 				}
 				return nil
@@ -344,7 +346,7 @@ func TestLeaseOfAnAbandonedCheckoutIsReturned(t *testing.T) {
 		if _, err := s.Checkout(ctx, Item{Feature: "cad", Count: 1}); ReasonOf(err) != UnknownOutcome {
 			t.Errorf("abandoned checkout: %v", err)
 		}
-		if f.seatsInUse() != 2 {
+		if !applied.Load() {
 			t.Fatal("the request was not applied: the test tests nothing")
 		}
 		time.Sleep(5 * time.Second)
