@@ -493,7 +493,7 @@ func (ld *Ledger) lineOf(r *BookingRecord, it Item) (int, *Refusal) {
 
 // replaceBooking stores a booking whose counts or pools have changed.
 func (ld *Ledger) replaceBooking(slot bookingSlot, record *BookingRecord) {
-	ld.recordChanges(ld.bookingAt(slot), record)
+	ld.recordChanges(ld.bookingAt(slot), ld, record)
 	ld.freeBookedSeats(ld.bookingAt(slot))
 	*ld.bookings.Edit(ld.gen, slot) = record
 	for k := range record.Lines {

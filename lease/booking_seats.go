@@ -372,7 +372,7 @@ func (ld *Ledger) moveLine(slot bookingSlot, k int) {
 	ld.markAfterReturn(line.payer())
 	line.moveTo(ld.poolForLine(&record, *line))
 	ld.postBookedLine(&record, line, 1)
-	ld.recordChanges(ld.bookingAt(slot), &record)
+	ld.recordChanges(ld.bookingAt(slot), ld, &record)
 	*ld.bookings.Edit(ld.gen, slot) = &record
 }
 

@@ -59,13 +59,15 @@ func (ld *Ledger) bookingEvent(kind EventKind, r *BookingRecord, k int) Event {
 }
 
 // recordChanges emits a BookingChanged event for each item whose seats or holder differ between two records of a booking.
-func (ld *Ledger) recordChanges(before, after *BookingRecord) {
+// The later record belongs to the ledger "next", which is another one only during a restore.
+func (ld *Ledger) recordChanges(before *BookingRecord, next *Ledger, after *BookingRecord) {
 	if !before.recorded() {
 		return
 	}
 	for k, was := range before.Lines {
 		is := after.Lines[k]
-		if was.Item.Count != is.Item.Count || was.Pool != is.Pool || was.Payer != is.Payer || before.Holder != after.Holder {
+		moved := ld.samePool(next, is.pool()) != was.pool() || ld.samePool(next, is.payer()) != was.payer()
+		if moved || was.Item.Count != is.Item.Count || before.Holder != after.Holder {
 			ld.events = append(ld.events, ld.bookingEvent(BookingChanged, before, k))
 		}
 	}
@@ -105,7 +107,7 @@ func (ld *Ledger) completeHolder(x BookedLease, program Principal) {
 	}
 	record := *r
 	record.Holder = holder
-	ld.recordChanges(r, &record)
+	ld.recordChanges(r, ld, &record)
 	*ld.bookings.Edit(ld.gen, x.booking()) = &record
 }
 

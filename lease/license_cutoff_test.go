@@ -96,3 +96,19 @@ func TestARevocationRemovesItsLicense(t *testing.T) {
 		w.equal("revocations", len(w.Freeze().Revocations("")), 0)
 	}
 }
+
+func TestBorrowingEndsBeforeTheSupersessionOfARemovedFinalFile(t *testing.T) {
+	w := newWorld(t)
+	w.must(key("k1"))
+	w.replace(issuedOn(1, license("old", lendable("cad", 10, 24))))
+	successor := feature("mesh", 1)
+	successor.Supersedes = []string{"cad"}
+	successor.Start = launch + lease.Date(time.Hour.Milliseconds())
+	final := issuedOn(2, license("new", successor))
+	final.Final = true
+	w.replace(final)
+	w.must(lease.RemoveLicense{Tenant: "default", ID: "new"})
+
+	w.refused(lease.BorrowTooLong, borrow(1, "cad", 2*time.Hour))
+	w.must(borrow(2, "cad", 30*time.Minute))
+}

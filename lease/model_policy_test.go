@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -28,8 +29,8 @@ func is(who lease.Principal, s lease.Subject) bool {
 type standing struct {
 	policy lease.Policy
 	status lease.PoolStatus
-	leases []lease.Lease
-	most   int // seats that may be used, overdraft included
+	leases []lease.Lease // oldest first, which is the order in which lingering seats are reused
+	most   int           // seats that may be used, overdraft included
 	// charges are the seats and the first holder of each charge.
 	charges map[uint32]charge
 }
@@ -65,6 +66,7 @@ func standingIn(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy
 		c.seats = max(c.seats, cost(l.Feature, l.Count, name))
 		s.charges[l.Charge] = c
 	}
+	slices.SortFunc(s.leases, func(x, y lease.Lease) int { return cmp.Compare(x.ID, y.ID) })
 	return s
 }
 

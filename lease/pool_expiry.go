@@ -190,8 +190,13 @@ type supersession struct {
 // issue date.
 type supersessions map[vendorFeature][]supersession
 
-func supersessionsIn(licenses []*License) supersessions {
+// supersessionsIn collects the supersessions of installed licenses, and those that removed final files have announced.
+func supersessionsIn(licenses []*License, announced []*Cutoff) supersessions {
 	all := supersessions{}
+	for _, c := range announced {
+		k := vendorFeature{c.Tenant, c.Vendor, c.Name}
+		all[k] = append(all[k], supersession{issued: c.Issued, start: c.Start, begins: c.Start})
+	}
 	for _, x := range licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]

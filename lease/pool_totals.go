@@ -78,12 +78,17 @@ func (ld *Ledger) countTotals(tenant string) {
 	c.nextDate = 0
 	c.packages = map[string]*Entitlement{}
 	c.superseded = ld.superseded(tenant, licenses)
+	var announced []*Cutoff
 	for _, x := range ld.cutoffsOf(tenant) {
-		if x.Start > now {
-			c.nextDate = earlierDate(c.nextDate, x.Start)
+		if x.Start <= now {
+			continue
+		}
+		c.nextDate = earlierDate(c.nextDate, x.Start)
+		if ld.applies(cutoffsEndTerms) {
+			announced = append(announced, x)
 		}
 	}
-	superseding := supersessionsIn(licenses)
+	superseding := supersessionsIn(licenses, announced)
 	terms := make([]termSeats, 0, countLines(licenses...))
 	for _, x := range licenses {
 		provenance := x.Provenance()

@@ -100,8 +100,8 @@ func (ld *Ledger) Recover(fence time.Duration) { ld.resume(NewLedger(), false, m
 
 // restoreBookings updates the bookings in a restored backup. If the cluster still has its state from just before the
 // restore, the bookings of that state replace the backup's bookings. Otherwise each booking's expiry is shifted by the
-// change in cluster time, so that no booking expires early. It emits no events, because the cluster has already reported
-// these changes.
+// change in cluster time, so that no booking expires early. It emits no events, because endMissing reports the changes
+// from the point of view of the replaced ledger.
 func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 	events := ld.events
 	ld.eachBooking(func(slot bookingSlot, r *BookingRecord) bool {
@@ -123,8 +123,8 @@ func (ld *Ledger) restoreBookings(later *Ledger, known bool, moved Time) {
 	if known {
 		ld.copyBookings(later)
 	}
-	ld.events = events
 	ld.rebook()
+	ld.events = events
 }
 
 // updateBooking replaces a booking of the backup with its later record. The used seats are still those of the restored
@@ -256,6 +256,8 @@ func (ld *Ledger) endMissing(next *Ledger) {
 		kept := next.bookingAt(next.booking.find(bookingKey{r.Tenant, r.ID}))
 		if kept == nil || kept.Number != r.Number || kept.Made != r.Made {
 			ld.recordEnd(r, ReleasedByAdmin)
+		} else {
+			ld.recordChanges(r, next, kept)
 		}
 	}
 }

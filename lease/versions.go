@@ -196,6 +196,8 @@ const (
 	poolsRememberLicenses ruleChange = 6
 	// renamesRaiseTokens raises the minimum fencing token when a mirror's report renames a pool.
 	renamesRaiseTokens ruleChange = 6
+	// cutoffsEndTerms ends a license line's term when a final file supersedes it, even if that file has been removed.
+	cutoffsEndTerms ruleChange = 6
 
 	// Log version 6: the wait queue.
 

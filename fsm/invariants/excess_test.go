@@ -55,7 +55,10 @@ func (a *account) checkCovered(h *holding) {
 	if slices.ContainsFunc(a.held, func(x *holding) bool { return x.borrowedUntil != 0 && x.sharesSeatWith(h) }) {
 		return // a borrowed seat is kept until it is reclaimed, and checkBorrow has checked it
 	}
-	h.coveredIn = a.era
+	// A program on a larger shared seat may continue on room that is promised to nobody, until the larger programs have ended.
+	if !slices.ContainsFunc(a.held, func(x *holding) bool { return a.outsizes(x, h) && x.coveredIn != a.era }) {
+		h.coveredIn = a.era
+	}
 	others := a.where(func(x *holding) bool {
 		running := !x.released && x.usableUntil.Sub(a.now) > x.grace
 		// Borrowed seats come first in their own pool, but do not displace the seats of a pool that continues it.
@@ -96,6 +99,11 @@ func (a *account) checkEndIsNeeded(h *holding, held []*holding) {
 // sharesSeatWith reports whether two leases have the same seats, or pay with the same ones.
 func (h *holding) sharesSeatWith(other *holding) bool {
 	return h.charge == other.charge || h.drawn.ID != 0 && h.drawn.ID == other.drawn.ID
+}
+
+// outsizes reports whether a lease shares seats with another one and needs more of them.
+func (a *account) outsizes(x, h *holding) bool {
+	return x.sharesSeatWith(h) && slices.ContainsFunc(a.payers(h.family), func(f family) bool { return a.cost(x, f) > a.cost(h, f) })
 }
 
 func (a *account) endsAtExpiry(h *holding) bool {

@@ -36,7 +36,7 @@ func (c *change) checkBookingEvents() {
 		require(lives && ends[id] == 0 || !lives && ends[id] == 1, "booking %s has %d ends, and is live: %v", was.Booking, ends[id], lives)
 		if e, found := first[id]; found {
 			require(same(e, was), "the event %+v does not describe the booking %+v", e, was)
-		} else if !c.restored() {
+		} else {
 			require(same(is, was), "the booking %+v became %+v without an event", was, is)
 		}
 	}
