@@ -143,7 +143,7 @@ func TestTheAPICertificateIsOnlyForItsOwnNames(t *testing.T) {
 		corporate.issue("api", elliptic.P256(), web)
 		time.Sleep(100 * day)
 		if err := f.Check(); err == nil || !strings.Contains(err.Error(), "tls.api_cert") || tryHandshake(f.Raft()) != nil {
-			t.Errorf("an expired API certificate must be reported, and must not affect the node's own: %v", err)
+			t.Errorf("an expired API certificate must be reported, and must not affect the node's own certificate: %v", err)
 		}
 	})
 }

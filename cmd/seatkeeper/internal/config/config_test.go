@@ -24,7 +24,7 @@ import (
 func TestDefaultConfigIsValid(t *testing.T) {
 	c := config.Default()
 	if found := c.Validate(); len(found) > 0 {
-		t.Fatalf("the defaults are refused: %v", found)
+		t.Fatalf("the default config is invalid: %v", found)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
 		key := f.Key[strings.LastIndexByte(f.Key, '.')+1:]
 		switch f.Key {
 		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.proxy", "client.format":
-			continue // flags and variables rather than a file
+			continue // these are normally set with flags or environment variables, not in the file
 		case "log_store":
 			continue // still accepted, but it has no effect
 		}
@@ -92,13 +92,13 @@ func TestSettingsComeFromFlagThenEnvironmentThenFileThenDefault(t *testing.T) {
 	}
 }
 
-// One tenant may have another number than all the others.
+// limits.in_flight_of overrides the limit on in-flight requests for individual tenants.
 func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
 	for name, c := range map[string]struct{ file, env, want string }{
-		"from the file":       {"limits: {in_flight_of: {umbra: 30, acme: 200, 2024: 5}}", "", "2024=5,acme=200,umbra=30"},
-		"from a variable":     {"limits: {in_flight_of: {acme: 200}}", "umbra=30, acme=100", "acme=100,umbra=30"},
-		"without a number":    {"limits: {in_flight_of: {acme: many}}", "", `"many" is not valid here: expected a whole number`},
-		"a variable of words": {"", "acme", `limits.in_flight_of (env SEATKEEPER_LIMITS_IN_FLIGHT_OF): invalid item "acme": use a comma-separated list of NAME=NUMBER`},
+		"from the file":             {"limits: {in_flight_of: {umbra: 30, acme: 200, 2024: 5}}", "", "2024=5,acme=200,umbra=30"},
+		"from a variable":           {"limits: {in_flight_of: {acme: 200}}", "umbra=30, acme=100", "acme=100,umbra=30"},
+		"value is not a number":     {"limits: {in_flight_of: {acme: many}}", "", `"many" is not valid here: expected a whole number`},
+		"variable without a number": {"", "acme", `limits.in_flight_of (env SEATKEEPER_LIMITS_IN_FLIGHT_OF): invalid item "acme": use a comma-separated list of NAME=NUMBER`},
 	} {
 		env := func(key string) (string, bool) {
 			return map[string]string{"SEATKEEPER_LIMITS_IN_FLIGHT_OF": c.env}[key], true
@@ -126,7 +126,7 @@ func TestANodeWaitsAsLongAsItsConfigSays(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := localnode.ClusterConfig(l, nil, nil, nil).HeartbeatTimeout; got != 800*time.Millisecond {
-		t.Errorf("it waits %v", got)
+		t.Errorf("the heartbeat timeout is %v, want 800ms", got)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestFileWithoutAKeyLeavesTheDefaults(t *testing.T) {
 	}
 }
 
-// Notepad saves "UTF-8 with BOM" and "Unicode".
+// Windows Notepad can save a file as "UTF-8 with BOM" or as "Unicode", which means UTF-16.
 func TestYAMLIsReadAsWindowsSavesIt(t *testing.T) {
 	settings, policy := "# Müller\r\nname: node-7\r\n", "groups:\r\n  - {name: designers, members: [jörg]}\r\n"
 	for how, encoding := range map[string]encoding.Encoding{
@@ -172,17 +172,17 @@ func TestServerReachableByOthersNeedsInsecure(t *testing.T) {
 		insecure, want        bool
 	}{
 		{"loopback", "127.0.0.1:7800", "", false, true},
-		{"loopback of IPv6", "[::1]:7800", "", false, true},
+		{"IPv6 loopback", "[::1]:7800", "", false, true},
 		{"localhost", "localhost:7800", "", false, true},
-		{"everywhere", "0.0.0.0:7800", "127.0.0.1:7800", false, false},
-		{"everywhere of IPv6", "[::]:7800", "127.0.0.1:7800", false, false},
+		{"all interfaces", "0.0.0.0:7800", "127.0.0.1:7800", false, false},
+		{"all IPv6 interfaces", "[::]:7800", "127.0.0.1:7800", false, false},
 		{"without a host", ":7800", "127.0.0.1:7800", false, false},
-		{"an address", "192.0.2.1:7800", "", false, false},
-		{"a name", "node-1.example.com:7800", "", false, false},
-		{"advertised to others", "127.0.0.1:7800", "192.0.2.1:7800", false, false},
-		{"accepted", "0.0.0.0:7800", "192.0.2.1:7800", true, true},
-		{"everywhere advertised", "0.0.0.0:7800", "0.0.0.0:7800", true, false},
-		{"everywhere without an address to dial", "0.0.0.0:7800", "", true, false},
+		{"non-loopback address", "192.0.2.1:7800", "", false, false},
+		{"host name", "node-1.example.com:7800", "", false, false},
+		{"non-loopback advertised address", "127.0.0.1:7800", "192.0.2.1:7800", false, false},
+		{"allowed by insecure", "0.0.0.0:7800", "192.0.2.1:7800", true, true},
+		{"wildcard advertised address", "0.0.0.0:7800", "0.0.0.0:7800", true, false},
+		{"all interfaces without an advertised address", "0.0.0.0:7800", "", true, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := config.Default()
@@ -231,7 +231,7 @@ func TestNumbersHaveLimits(t *testing.T) {
 	}
 }
 
-// The journal keeps what a server says about its config.
+// A server's config errors end up in the system journal, so they must not quote a secret from the file.
 func TestAMistakeInAConfigFileShowsNoSecret(t *testing.T) {
 	const secret = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3I="
 	for _, text := range []string{
@@ -256,7 +256,7 @@ func TestAMistakeInAConfigFileShowsNoSecret(t *testing.T) {
 		a := &cli.App{Stderr: &out, LookupEnv: clitest.NoEnv}
 		_, err := localnode.LoadServerConfig(a, []string{clitest.WriteFile(t, "node.yaml", strings.ReplaceAll(text, "SECRET", secret))})
 		if err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 			continue
 		}
 		if a.Report(err); strings.Contains(out.String(), secret[:8]) {

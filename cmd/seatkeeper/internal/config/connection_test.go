@@ -31,16 +31,16 @@ func TestAConnectionStringHasThePrecedenceOfItsSource(t *testing.T) {
 		env, flags settings
 		want       string // the address, the token and the CA file
 	}{
-		"a saved connection":           {want: "https://saved saved "},
-		"a token beside it":            {env: settings{"SEATKEEPER_TOKEN": "env", "SEATKEEPER_CACERT": "old.pem"}, want: "https://saved env "},
-		"another address":              {env: settings{"SEATKEEPER_ADDR": "other"}, want: "other  "},
-		"a config file":                {file: admin, want: "https://file file ca.pem"},
-		"a node's config file":         {file: save("node.yaml", "name: n1"), want: "127.0.0.1:7800  "},
-		"an agent's config file":       {file: save("agent.yaml", "log: {level: debug}"), want: "https://saved saved "},
-		"a string in a config file":    {file: save("own.yaml", "client: {addr: "+pinnedString("file")+"}"), want: "https://file file "},
-		"a variable over a file":       {file: admin, env: settings{"SEATKEEPER_ADDR": pinnedString("env")}, want: "https://env env "},
-		"a token variable beside that": {env: settings{"SEATKEEPER_ADDR": pinnedString("env"), "SEATKEEPER_TOKEN": "own"}, want: "https://env own "},
-		"a flag over a variable":       {env: settings{"SEATKEEPER_TOKEN": "env"}, flags: settings{"client.addr": pinnedString("flag")}, want: "https://flag flag "},
+		"a saved connection":                      {want: "https://saved saved "},
+		"a saved connection and a token variable": {env: settings{"SEATKEEPER_TOKEN": "env", "SEATKEEPER_CACERT": "old.pem"}, want: "https://saved env "},
+		"another address":                         {env: settings{"SEATKEEPER_ADDR": "other"}, want: "other  "},
+		"a config file":                           {file: admin, want: "https://file file ca.pem"},
+		"a node's config file":                    {file: save("node.yaml", "name: n1"), want: "127.0.0.1:7800  "},
+		"an agent's config file":                  {file: save("agent.yaml", "log: {level: debug}"), want: "https://saved saved "},
+		"a string in a config file":               {file: save("own.yaml", "client: {addr: "+pinnedString("file")+"}"), want: "https://file file "},
+		"a variable over a file":                  {file: admin, env: settings{"SEATKEEPER_ADDR": pinnedString("env")}, want: "https://env env "},
+		"a string and a token in variables":       {env: settings{"SEATKEEPER_ADDR": pinnedString("env"), "SEATKEEPER_TOKEN": "own"}, want: "https://env own "},
+		"a flag over a variable":                  {env: settings{"SEATKEEPER_TOKEN": "env"}, flags: settings{"client.addr": pinnedString("flag")}, want: "https://flag flag "},
 	} {
 		l, err := Load(c.file, func(name string) (string, bool) { return c.env[name], c.env[name] != "" }, c.flags)
 		if err == nil {
@@ -65,7 +65,7 @@ func TestTheTokenOfAStringGoesOnlyToItsOwnCluster(t *testing.T) {
 	}
 	other := connection.String{Addresses: []string{"https://another-cluster.example.com"}}
 	if c, _ := pinned.At(other.Encode()); c.Token != "" {
-		t.Error("the cluster of another string gets the token")
+		t.Error("the token is sent to the cluster of a different connection string")
 	}
 	other.Token = "b"
 	if c, _ := (Client{}).With(other).At("https://elsewhere"); c.Token != "" {

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// keyFiles changes to a new directory with keys of every kind and with files that people mistake for them.
+// createKeyFiles changes to a new directory, and fills it with keys of every kind and with files that users mistake for keys.
 func keyFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	put(t, "doc.txt", "seatkeeper-license/1\nlicense: L\nvendor: acme\ntenant: default\ncluster: any\nissued: 2026-01-01\n"+

@@ -33,7 +33,7 @@ func TestAChartHasNoDataWhereOnlyAnotherLogHasSome(t *testing.T) {
 	s.load(Options{Server: "eu"}, logOf("acme", "cad", "16:00:00"))
 	s.load(Options{Server: "us"}, logOf("acme", "cam", "12:00:00"))
 	s.load(Options{}, logOf("omega", "fea", "09:30:00"))
-	for range 2 { // from the records, and from the summary
+	for range 2 { // query the raw records first, and then the daily summary
 		for feature, want := range map[string]string{
 			"cad":    "0.5 0.0 0.0 0.0 -",
 			"cam":    "0.5 0.0 - - -",

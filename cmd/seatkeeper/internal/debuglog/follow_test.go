@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// followed is a site with a log that a follower can read. It must be used in a synctest bubble.
+// followerSite is a site with a debug log file for Follow to read. It must be used in a synctest bubble.
 type followed struct {
 	*site
 	path    string
@@ -34,7 +34,7 @@ func newFollowed(t *testing.T) *followed {
 	return &followed{site: s, path: filepath.Join(s.dir, "lmgrd.log"), zone: time.UTC}
 }
 
-// pass lets time pass for the cluster too.
+// pass advances both the synctest clock and the cluster's clock.
 func (s *followed) pass(d time.Duration) {
 	for ; d > 0; d -= 10 * time.Second {
 		time.Sleep(10 * time.Second)
@@ -78,7 +78,7 @@ func (s *followed) wantLogged(times int, text string) {
 	}
 }
 
-// uncovered returns how long ago the imported period ends.
+// importLag returns the time between the end of the imported period and now.
 func (s *followed) uncovered() time.Duration {
 	state := must(pb.NewDebugLogsClient(s.conn).DebugLogState(s.t.Context(), &pb.DebugLogStateRequest{Source: &pb.DebugLogSource{Vendor: "acme"}}))
 	return time.Since(time.UnixMilli(state.Imported[len(state.Imported)-1].ToMs))
@@ -114,7 +114,7 @@ func TestFollow(t *testing.T) {
 		log(`IN: "cad" kim@ws`, `DENIED: "cad" eve@ws  (No seats. (-4,342))`, "TIMESTAMP 1/1/2000")
 		pass(time.Minute)
 
-		// No follower runs while the log is rotated, and the standby has only the last two files.
+		// The log is rotated while Follow is not running. The process that takes over finds only the last two files.
 		stop()
 		log(`OUT: "cad" lee@ws`)
 		s.check(os.Rename(path, path+".1"))

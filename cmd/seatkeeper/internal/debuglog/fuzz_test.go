@@ -13,11 +13,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checker is a cluster that checks what the API documents about requests.
+// requestChecker is a mock cluster that checks each append request against the rules that the API documents.
 type checker struct {
 	grpc.ClientConnInterface
 	t    *testing.T
-	ends []int64          // by import
+	ends []int64          // the end of the period that each import has sent so far
 	open []map[int64]bool // the starts of each import's open checkouts
 }
 
@@ -76,7 +76,7 @@ func FuzzImport(f *testing.F) {
 	})
 }
 
-// FuzzParseLine checks that the cluster would accept every usage line that is understood.
+// FuzzParseLine checks that every usage line that parseLine accepts has values that the cluster would accept too.
 func FuzzParseLine(f *testing.F) {
 	for text := range strings.Lines(restartsLog + queueLog + tuesday) {
 		f.Add([]byte(text))

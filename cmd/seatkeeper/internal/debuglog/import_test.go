@@ -18,7 +18,8 @@ import (
 
 var march = utc("2025-03-01 12:00:00")
 
-// In these three files, old has a seat from before the first one, and ann holds hers throughout the second.
+// mondayLog, tuesdayLog and lastLog are three consecutive log files. The user "old" checked out a seat before the first file
+// begins, and ann holds her seat throughout the second file. threeFileSums is the usage of each user across all three.
 const (
 	monday = `20:00:00 (acme) OUT: "cad" ann@ws1
 21:00:00 (acme) IN: "cad" old@ws0
@@ -81,7 +82,7 @@ what is this
 func TestRestartsEndCheckouts(t *testing.T) {
 	s := newSite(t, march)
 	summary := s.load(Options{}, restartsLog)
-	// The second restart follows a crash, so the checkouts end with the last sign of life.
+	// The second restart follows a crash, so the open checkouts end at the last line that the server logged before the crash.
 	s.want("ann 10T09:00-10T10:00 missed_heartbeat, ann 10T10:30-10T11:00 missed_heartbeat, bob 10T09:00-10T11:00 missed_heartbeat",
 		strings.Join(sorted(strings.Split(s.leases(), ", ")), ", "))
 	s.wantSums("user", "ann 2 90m 1 0/0, kim 1 20m 1 0/0, bob 1 120m 1 0/0")
@@ -220,7 +221,7 @@ func TestRetentionAppliesToImportedRecords(t *testing.T) {
 	s.Pass(48 * time.Hour)
 	s.wantSums("user", kept)
 	s.want("", s.leases())
-	// A new node gets the summaries, and learns that a log covers them.
+	// A new node receives the daily summaries, and learns that an imported log covers those days.
 	replacement := s.newStore(history.Retention{RecordDays: 3})
 	s.fetch(replacement)
 	s.store.Store(replacement)
@@ -261,7 +262,7 @@ func TestAnImportContinuesAfterTheLeaderHasChanged(t *testing.T) {
 	follower := s.newStore(history.Retention{})
 	s.load(Options{}, monday)
 	s.fetch(follower)
-	s.load(Options{}, tuesday) // the follower never gets this
+	s.load(Options{}, tuesday) // this import never reaches the follower node
 	old := s.store.Swap(follower)
 	s.load(Options{}, tuesday, later)
 	s.wantSums("user", threeFiles)

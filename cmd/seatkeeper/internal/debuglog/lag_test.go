@@ -12,11 +12,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// These tests cover the time between the end of a followed log and the present, which only polling has seen.
+// These tests cover the time between the last imported line of a debug log and now. For that time, the only source of usage
+// is the mirror, which polls the license server.
 
 const logStart = " 7:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n"
 
-// annHolds returns a change in which polling sees checkouts of ann end and begin.
+// annCheckouts returns a polled update in which the given checkouts of the user ann end and begin.
 func annHolds(ended []uint64, begun ...uint64) lease.ExternalChange {
 	c := pool("27000@lic1", ended)
 	for _, id := range begun {
@@ -25,7 +26,7 @@ func annHolds(ended []uint64, begun ...uint64) lease.ExternalChange {
 	return c
 }
 
-// wantCheckouts checks the checkouts in the totals, the number of listed leases, and the requests of a plan.
+// wantCheckouts checks three counts: the checkouts in the usage totals, the ended leases, and the requests in a capacity plan.
 func (s *site) wantCheckouts(want string) {
 	s.t.Helper()
 	sums := must(s.reports.UsageSums(s.t.Context(), &pb.UsageSumsRequest{})).Sums
@@ -87,7 +88,7 @@ func TestACheckoutCountsOnceWhileTheLogLags(t *testing.T) {
 		s.load(Options{}, logStart+"8:00:10"+out+"8:00:40"+in+"8:00:45"+out)
 		s.wantCheckouts("2 1 2")
 	})
-	t.Run("midnight lies in between", func(t *testing.T) {
+	t.Run("midnight passes between the log line and the poll", func(t *testing.T) {
 		s, m := start(t, "23:59:00")
 		m.poll(70*time.Second, annHolds(nil, 1))
 		s.load(Options{}, logStart+"23:59:50"+out)

@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// mirror polls servers that have three seats of cad.
+// mirror simulates a mirror process that polls third-party servers, each with three seats of the feature cad.
 type mirror struct{ s *site }
 
 func (s *site) startMirror(staleAfter time.Duration) *mirror {
@@ -39,7 +39,8 @@ func (m *mirror) poll(after time.Duration, pools ...lease.ExternalChange) {
 	}
 }
 
-// lic1Log has what happened on lic1 from 7:00 to 11:00. The mirror misses kim, and sees the others a minute late.
+// lic1Log is the debug log of the server lic1 from 7:00 to 11:00. The mirror's polls miss kim's short checkout, and see the
+// other checkouts up to a minute earlier or later than the log does.
 const lic1Log = ` 7:00:00 (lmgrd) FlexNet Licensing (v11) started on LIC1.example.com (linux) (2/10/2025)
  7:00:00 (acme) OUT: "cad" old@ws  (3 licenses)
  7:30:00 (acme) IN: "cad" old@ws  (3 licenses)
@@ -52,7 +53,7 @@ const lic1Log = ` 7:00:00 (lmgrd) FlexNet Licensing (v11) started on LIC1.exampl
 11:00:00 (lmgrd) TIMESTAMP 2/10/2025
 `
 
-// mirroredSite has polled the servers from 8:00 to 12:00, when ann returned her seat.
+// mirroredSite returns a site whose mirror has polled lic1 and the given servers from 8:00 until 12:00, when ann checked in.
 func mirroredSite(t *testing.T, servers ...string) *site {
 	s := newSite(t, utc("2025-02-10 08:00:00"))
 	m := s.startMirror(3 * time.Hour)
@@ -179,7 +180,7 @@ func TestUseIsUnknownWhileTheReportIsStale(t *testing.T) {
 	if r := s.ApplyAfter(time.Minute, lease.RemoveMirror{Tenant: lease.DefaultTenant, Name: "m"}); r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
-	for range 3 { // from the records, from the summary, and after the records have expired
+	for range 3 { // query the raw records, then the daily summary, and then again after the records have expired
 		s.wantSums("", "cad 1 15m 1 0/0")
 		r := must(s.reports.Concurrency(t.Context(), &pb.ConcurrencyRequest{From: "2025-02-10T08:00:00Z", To: "2025-02-10T11:00:00Z", StepMs: 3600_000}))
 		s.want("polled 27000@lic1 02-10T08:00 02-10T08:10, stale 27000@lic1 02-10T08:10 02-10T10:00, polled 27000@lic1 02-10T10:00 02-10T10:06", gapsOf(r.Coverage))

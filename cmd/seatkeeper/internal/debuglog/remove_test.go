@@ -46,7 +46,7 @@ func (s *site) remove(tenant string, ids ...int64) *pb.DebugLogRemoveResponse {
 	return must(s.tryRemove(tenant, ids...))
 }
 
-// sync ends an import as the command does.
+// sync sends the DebugLogSync request with which the import command finishes an import.
 func (s *site) sync() {
 	must(pb.NewDebugLogsClient(s.conn).DebugLogSync(s.t.Context(), &pb.DebugLogSyncRequest{}))
 }
@@ -95,7 +95,7 @@ func TestRemovalIsLimitedToOneTenantAndToKnownImports(t *testing.T) {
 	s.want("lab acme   10T20:00-10T23:00 false", s.listed(""))
 }
 
-// copied returns the users in the records and the summaries of a copy for SQL tools.
+// usersInSQLCopy exports the history to an SQLite file, and returns the users in its records and summaries.
 func (s *site) copied() (users string) {
 	path := filepath.Join(s.t.TempDir(), "copy.db")
 	db := must(history.NewCopy(path))

@@ -13,7 +13,7 @@ import (
 
 func sharing(rules ...string) Sharing { return must(ParseSharing(rules)) }
 
-// sessions returns a line for each of the holders. Each is written as "VENDOR FEATURE USER@HOST".
+// usageLines returns one OUT or IN log line for each holder. A holder is written as "VENDOR FEATURE USER@HOST".
 func sessions(clock, word string, holders ...string) (log string) {
 	for _, h := range holders {
 		fields := strings.Fields(h)
@@ -22,7 +22,7 @@ func sessions(clock, word string, holders ...string) (log string) {
 	return log
 }
 
-// hourOf returns a log in which the holders have their seats from 9:00 to 10:00.
+// oneHourLog returns a log in which each holder has a seat from 9:00 to 10:00.
 func hourOf(holders ...string) string {
 	return morning + sessions(" 9:00:00", "OUT", holders...) + sessions("10:00:00", "IN", holders...)
 }
@@ -69,7 +69,7 @@ func TestSeatsAreNotSharedBetweenServersOrTenants(t *testing.T) {
 	for _, r := range must(pb.NewClusterClient(s.conn).Usage(t.Context(), &pb.UsageRequest{})).Records {
 		numbers[r.SharedSeat]++
 		if r.SharedSeat < 1<<31 {
-			t.Errorf("the ledger could use the number %d too", r.SharedSeat)
+			t.Errorf("the shared seat number %d could collide with one that the ledger assigns", r.SharedSeat)
 		}
 	}
 	s.want("3", len(numbers))

@@ -29,7 +29,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// site is a node with the real API, ledger and history, and a clock that the test moves.
+// site is a single test node with the real API, ledger and history store, and a clock that the test advances.
 type site struct {
 	*simulated.Site
 	t       *testing.T
@@ -39,11 +39,11 @@ type site struct {
 	reports pb.HistoryClient
 	// records counts the checkouts and denials that have been sent.
 	records atomic.Int64
-	// pending is how many parts of the history the node says that it has yet to fetch.
+	// pending is the number of history parts that the node reports as not yet fetched from other nodes.
 	pending atomic.Int64
 }
 
-// node has the methods that the API needs for these tests.
+// node implements the methods of rpc.Node that the API server needs in these tests.
 type node struct {
 	rpc.Node
 	s *site
@@ -125,14 +125,15 @@ func (c counting) Invoke(ctx context.Context, method string, req, reply any, opt
 	return c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
 }
 
-// newStore adds a node that has no history yet.
+// newStore opens an empty history store, which represents another node.
 func (s *site) newStore(retention history.Retention) *history.Store {
 	store := s.Open(history.Config{Dir: s.t.TempDir(), Retention: retention})
 	s.t.Cleanup(store.Close)
 	return store
 }
 
-// fetch copies what a node lacks from the serving one, as nodes do among themselves. It returns the number of records.
+// fetch replicates the missing history from the serving node's store to another store, as real nodes do. It returns the
+// number of records copied.
 func (s *site) fetch(to *history.Store) (records int) {
 	ctx, from := s.t.Context(), s.store.Load()
 	s.maintain() // so that no summary appears during the copy
@@ -141,7 +142,7 @@ func (s *site) fetch(to *history.Store) (records int) {
 		s.check(from.Export(ctx, part, func(c *history.Chunk) error { records += len(c.Leases) + len(c.Denials); return in.Add(ctx, c) }))
 	}
 	if left := must(to.Wanted(ctx, must(from.Inventory(ctx)))); len(left) > 0 {
-		s.t.Errorf("the node still wants %v", left)
+		s.t.Errorf("the node still lacks %v after replication", left)
 	}
 	return records
 }
@@ -173,7 +174,7 @@ func (s *site) try(o Options, paths ...string) (*Summary, error) {
 	return Import(s.t.Context(), o, paths)
 }
 
-// load imports files that have the given contents.
+// importLogs writes each text to a file and imports the files. It fails the test on an error.
 func (s *site) load(o Options, logs ...string) *Summary {
 	s.t.Helper()
 	var paths []string
@@ -202,7 +203,7 @@ func (s *site) wantSums(by, want string) {
 	s.want(want, s.sums(&pb.UsageSumsRequest{By: by}))
 }
 
-// leases lists the ended leases as "USER START-END REASON", one per page.
+// leases lists the ended leases as "USER START-END REASON". It requests one lease per page.
 func (s *site) leases() string {
 	var rows []string
 	for req := (&pb.UsageRequest{OldestFirst: true, PageSize: 1}); ; {
@@ -216,6 +217,7 @@ func (s *site) leases() string {
 	}
 }
 
+// want checks that the values in got, separated by spaces, equal want.
 func (s *site) want(want string, got ...any) {
 	s.t.Helper()
 	if text := strings.TrimSpace(fmt.Sprintln(got...)); text != want {

@@ -23,15 +23,15 @@ var (
 	perDay = flag.Int("per-day", 150, "requests a day in the generated debug log")
 )
 
-// truth is what happened to one feature of a simulated server.
+// expectedUsage is the actual usage of one feature of the simulated server, which an import of its log must reproduce.
 type truth struct {
 	seats, inUse                           int
 	peak, checkouts, attempts, trueDenials int
 	seatSeconds                            int64
 }
 
-// generate writes the log of a simulated server into rotated files, every other one compressed. A denied user tries again four
-// times, and then gives up for two hours.
+// generateLog writes the debug log of a simulated server to rotated files, and compresses every second file. A denied user
+// retries four times, and then gives up for two hours.
 func generate(dir string, from, to time.Time, perDay int) (paths []string, features []*truth) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 5 {
@@ -169,7 +169,7 @@ func TestAGeneratedLogGivesItsTrueFigures(t *testing.T) {
 			}
 		}
 		if features[0].trueDenials == 0 {
-			t.Error("the generator denied nobody")
+			t.Error("the generated log contains no true denials")
 		}
 		s.maintain()
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// What should never get into a bundle is taken out of it all the same.
+// Secrets should never reach a support bundle. As a second line of defense, the bundle redacts anything that looks like one.
 func TestWhatLooksLikeASecretIsTakenOut(t *testing.T) {
 	var id [access.IDBytes]byte
 	var secret [access.SecretBytes]byte
@@ -37,12 +37,12 @@ func TestWhatLooksLikeASecretIsTakenOut(t *testing.T) {
 	lines := strings.Split(string(keyPEM), "\n")
 	for _, bad := range []string{token, "abcdefgh12345678", strings.TrimSpace(signer), lines[1], "0123456789abcdef"} {
 		if strings.Contains(text, bad) {
-			t.Errorf("%q is left in\n%s", bad, text)
+			t.Errorf("%q was not redacted from\n%s", bad, text)
 		}
 	}
 	for _, good := range []string{"a line", `"feature":"cad"`, strings.TrimSpace(verifier)} {
 		if !strings.Contains(text, good) {
-			t.Errorf("%q is gone from\n%s", good, text)
+			t.Errorf("%q was wrongly redacted from\n%s", good, text)
 		}
 	}
 }

@@ -14,10 +14,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
-// chains end the lines of a file, and not those of a replay.
+// chainField matches the hash chain field that ends each line of an audit log file. Lines replayed from a data directory do
+// not have it.
 var chains = regexp.MustCompile(`,"chain":"[0-9a-f]{64}"}`)
 
-// appliedDir is the data directory of a node that was stopped, and its audit log.
+// stoppedNode starts and stops a node, and returns its data directory and audit log file. The returned function restarts the
+// node, calls its argument while the node is running, and stops the node again.
 func appliedDir(t *testing.T) (dir, file string, while func(func())) {
 	t.Helper()
 	dir, file = filepath.Join(t.TempDir(), "n"), filepath.Join(t.TempDir(), "applied.jsonl")

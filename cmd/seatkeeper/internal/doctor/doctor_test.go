@@ -42,9 +42,9 @@ func writeYAML(t *testing.T, file string, v any) {
 func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	t.Parallel()
 	w := newDoctorWorld(t)
-	w.nodes[2].who.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)} // a small part of much
+	w.nodes[2].who.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)} // a low percentage, but plenty of space
 	for _, n := range w.nodes {
-		n.who.HistoryTrouble = "it has a gap" // all were moved
+		n.who.HistoryTrouble = "it has a gap" // a gap on all nodes is normal after a restore into a new cluster
 	}
 	renewed := &pb.PoolStatus{Feature: "mesh", Version: "1", Total: 1, Free: proto.Int32(1), Expiry: time.Now().Add(time.Hour).Format(time.RFC3339)}
 	w.pools = append(w.pools, renewed)
@@ -60,35 +60,35 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	}
 }
 
-// plantedFault is one thing that is wrong, and what doctor must say of it.
+// plantedFault is a fault to inject into a healthy cluster, and the finding that doctor must report for it.
 type plantedFault struct {
 	name         string
 	plant        func(w *doctorWorld)
 	level, check string
-	what, do     string
+	what, do     string // substrings of the finding's description and of its remedy
 	code         int
-	first        bool   // before everything else
-	not          string // a check that must find nothing: its advice would mislead
+	first        bool   // the finding must be the first one in the report
+	not          string // a check that must not fail, because its advice would be misleading
 }
 
 var plantedFaults = []plantedFault{
-	// The way there, on real sockets.
+	// Connectivity, tested with real sockets.
 	{name: "closed port", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelFail, check: "api", what: "connection refused", do: "seatkeeper doctor --config FILE", code: 1},
 	{name: "name that does not resolve", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "no-such-host.invalid," + w.nodes[0].address },
 		level: doctor.LevelFail, check: "name", what: "the name no-such-host.invalid does not resolve on this host", do: "DNS or /etc/hosts", code: 1},
-	{name: "a node that takes connections and never answers", plant: func(w *doctorWorld) { w.nodes[1].silent = true },
+	{name: "node that accepts connections but never responds", plant: func(w *doctorWorld) { w.nodes[1].silent = true },
 		level: doctor.LevelFail, check: "api", what: "does not respond", do: "restart", code: 1},
-	{name: "somebody else's port", plant: func(w *doctorWorld) { w.nodes[1].foreign = true },
+	{name: "another service on the API port", plant: func(w *doctorWorld) { w.nodes[1].foreign = true },
 		level: doctor.LevelFail, check: "api", what: "not a Seatkeeper node", do: "7800", code: 1},
-	{name: "nobody at all", plant: func(w *doctorWorld) {
+	{name: "all nodes down", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.closed = true
 		}
 	}, level: doctor.LevelFail, check: "api", what: "nothing is listening", do: "systemctl status", code: cli.ExitUnreachable},
-	{name: "an address that is none", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "ftp://x," + w.nodes[0].address },
+	{name: "invalid address", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "ftp://x," + w.nodes[0].address },
 		level: doctor.LevelFail, check: "address", what: "ftp://x", do: "host:port", code: 1},
-	{name: "API out of reach, Raft not", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
+	{name: "API port unreachable but Raft port reachable", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelFail, check: "api", what: "the other nodes can reach its Raft port", do: "api.bind", code: 1},
 
 	// TLS, with real certificates.
@@ -102,7 +102,7 @@ var plantedFaults = []plantedFault{
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "soon"}, 240*time.Hour+time.Minute, time.Now())
 		w.secure(pair)
 	}, level: doctor.LevelWarn, check: "tls/dates", what: "expires in 10 days", do: "tls cert renew"},
-	{name: "certificate of tomorrow", plant: func(w *doctorWorld) {
+	{name: "certificate that is not valid yet", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "early"}, 9000*time.Hour, time.Now().Add(48*time.Hour))
 		w.secure(pair)
 	}, level: doctor.LevelFail, check: "tls/dates", what: "not valid before", do: "clock of this machine"},
@@ -129,19 +129,19 @@ var plantedFaults = []plantedFault{
 		}
 	}, level: doctor.LevelFail, check: "tls/client", what: "requires a client certificate", do: "SEATKEEPER_CLIENT_CERT", code: cli.ExitUnreachable},
 
-	{name: "no handshake", plant: func(w *doctorWorld) {
+	{name: "failed TLS handshake", plant: func(w *doctorWorld) {
 		w.secure(tls.Certificate{})
 		for _, n := range w.nodes {
 			n.tls = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, errors.New("none") }}
 		}
 	}, level: doctor.LevelFail, check: "tls", what: "TLS handshake with", do: "doctor --config FILE", code: cli.ExitUnreachable},
-	{name: "CA file that is not there", plant: func(w *doctorWorld) {
+	{name: "missing CA file on the client", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
 		w.secure(pair)
 		w.env["SEATKEEPER_CACERT"] = filepath.Join(w.dir, "nosuch.pem")
 	}, level: doctor.LevelFail, check: "tls/client", what: "nosuch.pem", do: "SEATKEEPER_CACERT", code: cli.ExitUnreachable},
 
-	{name: "a mirror that was down, not its holders", plant: func(w *doctorWorld) {
+	{name: "missed heartbeats attributed to a mirror instead of its users", plant: func(w *doctorWorld) {
 		for _, user := range []string{"ann", "bob"} {
 			w.usage = append(w.usage, &pb.UsageRecord{SessionId: user, User: user, Project: "mirror:old", Reason: "missed_heartbeat"})
 		}
@@ -151,17 +151,17 @@ var plantedFaults = []plantedFault{
 	},
 		level: doctor.LevelWarn, check: "clients", what: "input/output error", do: "seatkeeper usage"},
 
-	// Who may ask.
+	// Authentication and authorization.
 	{name: "token missing", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.refuse = clitest.ProblemError(codes.Unauthenticated, "unauthenticated", `this cluster requires an access token; send it as "Authorization: Bearer TOKEN"`)
 		}
 	}, level: doctor.LevelFail, check: "token", what: "requires an access token", do: "SEATKEEPER_TOKEN", code: 1},
-	{name: "token of a role that is not enough", plant: func(w *doctorWorld) {
+	{name: "token with an insufficient role", plant: func(w *doctorWorld) {
 		w.nodes[0].refuse = clitest.ProblemError(codes.PermissionDenied, "forbidden", "a token with the role viewer may not do this")
 	}, level: doctor.LevelFail, check: "token", what: "role viewer", do: "role operator", code: 1},
 
-	// The cluster.
+	// Cluster membership and replication.
 	{name: "no quorum", plant: func(w *doctorWorld) {
 		w.nodes[1].closed, w.nodes[2].closed, w.leaderless = true, true, true
 		w.nodes[0].who.RaftState.State, w.nodes[0].who.RaftState.Leader = "candidate", ""
@@ -177,39 +177,39 @@ var plantedFaults = []plantedFault{
 			}
 		}
 	}, level: doctor.LevelFail, check: "reach", what: "node-3-00000003 is unreachable from all other nodes on all ports", do: "start the node", code: 1},
-	{name: "a newcomer that died before it was a member", plant: func(w *doctorWorld) {
+	{name: "new node that went down before it became a member", plant: func(w *doctorWorld) {
 		w.nodes[0].who.Probes = append(w.nodes[0].who.Probes, &pb.PeerProbe{Id: "node-9-00000009", Port: "raft", Address: "10.0.0.9:7801", Error: "connection refused"})
 	}, level: doctor.LevelFail, check: "reach", what: "node-9-00000009 is unreachable from all other nodes on all ports", do: "start the node", code: 1},
-	{name: "a voter that does not answer here", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
+	{name: "voter that is unreachable from this host", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelWarn, check: "quorum", what: "is the leader, but not all 3 voters are reachable from this host; unreachable: node-3-00000003", do: "the cluster needs 2 of 3", code: 1},
 	{name: "one direction blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "raft").Error = "i/o timeout" },
 		level: doctor.LevelFail, check: "reach/raft", what: "node-2 cannot reach node-1 at Raft", do: "one direction is blocked; allow connections from node-2", code: 1},
-	{name: "a node that has moved", plant: func(w *doctorWorld) {
+	{name: "node whose Raft address has changed", plant: func(w *doctorWorld) {
 		w.nodes[0].who.Raft, w.probe(1, 0, "raft").Error = &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}, "i/o timeout"
 	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 10.0.0.7:7801, but node-2 still tries to reach it at 127.", do: "join", not: "reach/raft"},
-	{name: "gossip under the address that a name had", plant: func(w *doctorWorld) {
+	{name: "gossip sent to a node's former IP address", plant: func(w *doctorWorld) {
 		for _, port := range []string{"gossip_tcp", "gossip_udp"} {
 			w.probe(1, 0, port).Address, w.probe(1, 0, port).Error = "10.0.0.7:7802", "i/o timeout"
 		}
 	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 127.0.0.1, but node-2 still tries to reach it at 10.0.0.7:7802", do: "restart it", not: "reach/gossip_tcp"},
-	{name: "an MTU hole", plant: func(w *doctorWorld) {
+	{name: "MTU black hole", plant: func(w *doctorWorld) {
 		w.probe(1, 0, "raft").DropsLargePackets, w.probe(0, 1, "raft").Error = true, "i/o timeout"
 	},
 		level: doctor.LevelFail, check: "reach/mtu", what: "small packets from node-2 reach node-1", do: "the same MTU", not: "reach/raft"},
-	{name: "a machine that was copied", plant: func(w *doctorWorld) {
+	{name: "cloned machine with a duplicate node ID", plant: func(w *doctorWorld) {
 		w.nodes[2].who.Id, w.nodes[2].who.Raft = w.nodes[1].who.Id, &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}
 	}, level: doctor.LevelFail, check: "cluster/name", what: "two nodes have the ID node-2-00000002", do: "stop the clone"},
 	{name: "gossip by UDP blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "gossip_udp").Error = "no answer by UDP" },
 		level: doctor.LevelFail, check: "reach/gossip_udp", what: "node-2 cannot reach node-1", do: "UDP as well as TCP", code: 1},
-	{name: "nodes on two continents", plant: func(w *doctorWorld) {
+	{name: "round-trip time above the Raft timeout", plant: func(w *doctorWorld) {
 		for port := range doctor.PortNames {
 			w.probe(1, 0, port).TookUs = 300_000
 		}
 	}, level: doctor.LevelFail, check: "reach/distance", what: "the round-trip time from node-2 to node-1 is 300ms", do: "less than raft.timeout (200ms); reduce the latency, or raise raft.timeout", code: 1},
-	{name: "a node with less clitest.Timeout", plant: func(w *doctorWorld) {
+	{name: "node with a shorter Raft timeout", plant: func(w *doctorWorld) {
 		w.nodes[0].who.RaftState.TimeoutMs, w.nodes[2].who.RaftState.TimeoutMs = 1000, 1000
 	}, level: doctor.LevelWarn, check: "raft/timeout", what: "1s on node-1, node-3; 200ms on node-2", do: "same raft.timeout"},
-	{name: "all are there and none leads", plant: func(w *doctorWorld) {
+	{name: "no leader although all voters are reachable", plant: func(w *doctorWorld) {
 		w.leaderless = true
 		for _, n := range w.nodes {
 			n.who.RaftState.State, n.who.RaftState.Leader = "candidate", ""
@@ -217,16 +217,16 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "quorum", what: "no leader, although all voters (3) are reachable", do: "the other findings", code: 1},
 	{name: "lagging follower", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagWarn + 1 },
 		level: doctor.LevelWarn, check: "lag", what: "node-2 is 5001 entries behind", do: "disk and its network connection"},
-	{name: "follower that is a snapshot behind", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagFail + 1 },
+	{name: "follower that lags far behind", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagFail + 1 },
 		level: doctor.LevelFail, check: "lag", what: "entries behind", do: "restart", code: 1},
-	{name: "follower that does not hear the leader", plant: func(w *doctorWorld) { w.nodes[2].who.RaftState.LastContactMs = 9000 },
+	{name: "follower without contact to the leader", plant: func(w *doctorWorld) { w.nodes[2].who.RaftState.LastContactMs = 9000 },
 		level: doctor.LevelWarn, check: "lag", what: "node-3 has not heard from the leader for 9s", do: "Raft port"},
 	{name: "voter that does not advance", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[2].StalledMs = 80_000 },
 		level: doctor.LevelWarn, check: "lag/stalled", what: "node-3 has not advanced for 1m20s", do: "Raft port"},
 	{name: "follower that is receiving a snapshot", plant: func(w *doctorWorld) {
 		w.nodes[0].who.RaftState.Members[2].Receiving, w.nodes[2].who.RaftState.LastContactMs = true, 60_000
 	}, level: doctor.LevelWarn, check: "lag", what: "is catching up", do: "wait"},
-	{name: "tie-breaker that leads", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[0].TieBreaker = true },
+	{name: "tie-breaker as the leader", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[0].TieBreaker = true },
 		level: doctor.LevelWarn, check: "raft/tie-breaker", what: "node-1 is a tie-breaker, but it is the leader", do: "has caught up"},
 	{name: "only tie-breakers", plant: func(w *doctorWorld) {
 		for _, m := range w.nodes[0].who.RaftState.Members {
@@ -237,10 +237,10 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "cluster", what: "belongs to cluster c9, but the others belong to c1", do: "--addr", code: 1},
 	{name: "another node at a node's API address", plant: func(w *doctorWorld) { w.probe(0, 1, "api").AnsweredId = "node-7-00000007" },
 		level: doctor.LevelFail, check: "cluster", what: "found node-7-00000007", do: "api.advertise", code: 1},
-	{name: "a node that has joined nothing", plant: func(w *doctorWorld) {
+	{name: "node that has not joined a cluster", plant: func(w *doctorWorld) {
 		w.nodes[2].who.RaftState.Members, w.nodes[2].who.ClusterId, w.nodes[2].who.GossipMembers = nil, "", []string{"node-3-00000003"}
 	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "gossip.key", code: 1},
-	{name: "a node that cannot be taken in", plant: func(w *doctorWorld) {
+	{name: "node that cannot join because its Raft port is blocked", plant: func(w *doctorWorld) {
 		w.nodes[2].who.RaftState.Members, w.nodes[2].who.ClusterId = nil, ""
 		w.probe(0, 2, "raft").Error, w.probe(1, 2, "raft").Error = "connection refused", "connection refused"
 		w.probe(0, 2, "api").ClusterId, w.probe(1, 2, "api").ClusterId = "", ""
@@ -256,15 +256,15 @@ var plantedFaults = []plantedFault{
 			n.who.LogVersion, n.who.LogVersionUnderstood = 3, uint32(4-i/2)
 		}
 	}, level: doctor.LevelWarn, check: "version/log", what: "node-3 supports log version 3, but other nodes support 4; the cluster stays at version 3", do: "operator upgrade"},
-	{name: "log version held down by a node that is off", plant: func(w *doctorWorld) {
+	{name: "log version upgrade blocked by a stopped node", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.who.LogVersion, n.who.LogVersionUnderstood = 3, 4
 		}
 		w.nodes[2].closed = true
 	}, level: doctor.LevelWarn, check: "version/log", what: "the log stays at version 3 although all reachable nodes support 4; the cluster is waiting for node-3", do: "start the node", code: 1},
-	{name: "token that ends soon", plant: func(w *doctorWorld) { w.tokenEnds(100 * time.Hour) },
+	{name: "token that expires soon", plant: func(w *doctorWorld) { w.tokenEnds(100 * time.Hour) },
 		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expires in 4 days", do: "token create --role client"},
-	{name: "token that has ended", plant: func(w *doctorWorld) { w.tokenEnds(-time.Hour) },
+	{name: "expired token", plant: func(w *doctorWorld) { w.tokenEnds(-time.Hour) },
 		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expired on", do: "token revoke ab12"},
 	{name: "one voter among three", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
@@ -277,18 +277,18 @@ var plantedFaults = []plantedFault{
 		}
 	}, level: doctor.LevelWarn, check: "quorum", what: "2 voters tolerate no more node failures (0) than 1 would", do: "three or five"},
 
-	{name: "join address at which nobody is", plant: func(w *doctorWorld) {
+	{name: "unreachable join address", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.who.Probes = append(n.who.Probes, &pb.PeerProbe{Address: "10.0.0.9:7802", Port: "gossip_tcp", Error: "no route to host"})
 		}
 	}, level: doctor.LevelWarn, check: "reach/join", what: "no node is reachable at the join address 10.0.0.9:7802", do: "from join"},
 
-	// Machines.
-	{name: "clock off by a minute and more", plant: func(w *doctorWorld) { w.nodes[1].ahead = 3 * time.Minute },
+	// The nodes' hosts: clocks, disks, limits and alarms.
+	{name: "clock off by minutes", plant: func(w *doctorWorld) { w.nodes[1].ahead = 3 * time.Minute },
 		level: doctor.LevelFail, check: "clock", what: "node-2 is 3m0", do: "chronyc", code: 1},
 	{name: "clock off by seconds", plant: func(w *doctorWorld) { w.nodes[1].ahead = -20 * time.Second },
 		level: doctor.LevelWarn, check: "clock", what: "behind", do: "chronyc"},
-	{name: "our own clock off", plant: func(w *doctorWorld) {
+	{name: "clock off on the local host", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.ahead = time.Hour
 		}
@@ -297,7 +297,7 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "clock/rate", what: "as fast on node-2", do: "transfer-leader", code: 1},
 	{name: "slow disk", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 60_000 },
 		level: doctor.LevelWarn, check: "disk/sync", what: "node-1: fsync latency is 60ms", do: "SSD"},
-	{name: "disk too slow to lead", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 600_000 },
+	{name: "disk too slow for a leader", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 600_000 },
 		level: doctor.LevelFail, check: "disk/sync", what: "lose its leadership", do: "SSD", code: 1},
 	{name: "full disk", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.FreeBytes = 3 << 30 },
 		level: doctor.LevelFail, check: "disk/space", what: "3.0 GiB free of 100.0 GiB (3 %)", do: "free space", code: 1},
@@ -306,38 +306,38 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "disk/space", what: "0 KiB free of 100.0 GiB (0 %)", do: "free space", code: 1, first: true},
 	{name: "disk without inodes", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "open /d/disk.probe: no space left on device" },
 		level: doctor.LevelFail, check: "disk/space", what: "cannot create files", do: "df -i", code: 1},
-	{name: "disk that the operator calls full", plant: func(w *doctorWorld) {
+	{name: "disk below the configured free space threshold", plant: func(w *doctorWorld) {
 		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.NearlyFull = 20<<30, proto.Bool(true)
 	}, level: doctor.LevelFail, check: "disk/space", what: "20.0 GiB free of 100.0 GiB (20 %)", do: "free space", code: 1},
-	{name: "disk that fills up", plant: func(w *doctorWorld) {
+	{name: "disk that is filling up", plant: func(w *doctorWorld) {
 		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.NearlyFull = 7<<30, proto.Bool(false)
 	}, level: doctor.LevelWarn, check: "disk/space", what: "7.0 GiB free of 100.0 GiB (7 %)", do: "free space"},
 	{name: "disk that hangs", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "the disk did not respond within 3s and may be hung" },
 		level: doctor.LevelFail, check: "disk", what: "may be hung", do: "dmesg", code: 1},
-	{name: "too few open files", plant: func(w *doctorWorld) { w.nodes[1].who.Limits.OpenFiles = 1024 },
+	{name: "low open file limit", plant: func(w *doctorWorld) { w.nodes[1].who.Limits.OpenFiles = 1024 },
 		level: doctor.LevelWarn, check: "limits", what: "node-2 can open 1024 files", do: "LimitNOFILE"},
-	{name: "few open files lower the default connection limit",
+	{name: "low open file limit that reduces the connection limit",
 		plant: func(w *doctorWorld) { w.nodes[1].who.Limits = &pb.ProcessLimits{OpenFiles: 1024, Connections: 524} },
 		level: doctor.LevelWarn, check: "limits", what: "limits it to 524 connections", do: "LimitNOFILE"},
 	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].who.Alarms = []string{"the calendar jumped"} },
 		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/reference/alarms.md"},
 	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].who.HistoryTrouble = "it has a gap" },
 		level: doctor.LevelWarn, check: "history", what: "on node-2 is incomplete", do: "another node"},
-	{name: "gossip that hears nothing", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },
+	{name: "no gossip received from a peer", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },
 		level: doctor.LevelWarn, check: "gossip", what: "node-2 receives no gossip from node-3", do: "gossip port"},
 
 	// Licenses.
-	{name: "expired licence", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
+	{name: "expired license", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
 		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
-	{name: "expired licence of another place, on older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
+	{name: "expired license with a time zone, reported by older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
 		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
-	{name: "seats about to end", plant: func(w *doctorWorld) {
+	{name: "seats that expire soon", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 2, At: time.Now().Add(100 * time.Hour).Format(time.RFC3339)}}
 	}, level: doctor.LevelWarn, check: "licence", what: "2 of 5 seats of cad 1 expires in 4 days", do: "--replace"},
-	{name: "licence in its days of grace", plant: func(w *doctorWorld) {
+	{name: "license in its grace period", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
 	}, level: doctor.LevelWarn, check: "licence", what: "in its grace period until 2090-01-01", do: "--replace"},
-	{name: "licence that has not begun", plant: func(w *doctorWorld) {
+	{name: "license that is not valid yet", plant: func(w *doctorWorld) {
 		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
 		w.pools[0].Total = 0
 	}, level: doctor.LevelWarn, check: "licence", what: "is not valid until 2090-01-02", do: "wait"},
@@ -345,7 +345,7 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "licence", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
 	{name: "license file for another cluster", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "cluster: any", "cluster: c7")} },
 		level: doctor.LevelFail, check: "licence/file", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
-	{name: "licence file that was edited", plant: func(w *doctorWorld) {
+	{name: "license file that was edited", plant: func(w *doctorWorld) {
 		file := signedLicense(w, "", "")
 		data, _ := os.ReadFile(file)
 		if err := os.WriteFile(file, []byte("x"+string(data[:len(data)/2])), 0o600); err != nil {
@@ -353,25 +353,25 @@ var plantedFaults = []plantedFault{
 		}
 		w.args = []string{file}
 	}, level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "must not be edited", code: 1},
-	{name: "licence file that is not there", plant: func(w *doctorWorld) { w.args = []string{filepath.Join(w.dir, "nosuch.lic")} },
+	{name: "missing license file", plant: func(w *doctorWorld) { w.args = []string{filepath.Join(w.dir, "nosuch.lic")} },
 		level: doctor.LevelFail, check: "licence/file", what: "nosuch.lic", do: "can read", code: 1},
 	{name: "license file with a past expiry date", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "expiry: never", "expiry: 2020-01-02")} },
 		level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "ask the vendor for a new license", code: 1},
-	{name: "licence file of a vendor that nobody trusts", plant: func(w *doctorWorld) {
+	{name: "license file from an untrusted vendor", plant: func(w *doctorWorld) {
 		_, verifier, err := license.GenerateKey("other")
 		if err != nil {
 			w.t.Fatal(err)
 		}
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.TrustedKeys = []string{verifier} }), signedLicense(w, "", "")}
 	}, level: doctor.LevelFail, check: "licence/file", what: "signed by acme", do: "trusted_keys", code: 1},
-	{name: "licences that nobody can tell of", plant: func(w *doctorWorld) { w.leaderless = true },
+	{name: "licenses that cannot be listed without a leader", plant: func(w *doctorWorld) { w.leaderless = true },
 		level: doctor.LevelWarn, check: "licence", what: "cannot read the licenses", do: "a leader first"},
 	{name: "no license", plant: func(w *doctorWorld) { w.licenses = nil },
 		level: doctor.LevelWarn, check: "licence", what: "has no license", do: "license apply"},
-	{name: "all seats taken", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].Queued = 5, 2 },
+	{name: "all seats in use", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].Queued = 5, 2 },
 		level: doctor.LevelWarn, check: "pool", what: "cad 1: no seats available (5 licensed, 5 in use, 0 reserved, 2 queued)", do: "seatkeeper leases --feature cad"},
 
-	{name: "more seats out than licensed", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].OverUse = 7, 2 },
+	{name: "more seats in use than licensed", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].OverUse = 7, 2 },
 		level: doctor.LevelWarn, check: "pool", what: "cad 1: usage exceeds the license by 2 seats", do: "seatkeeper leases --feature cad"},
 
 	// This host's config and files.
@@ -390,7 +390,7 @@ var plantedFaults = []plantedFault{
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Name = "No Name" })}
 	},
 		level: doctor.LevelFail, check: "config", what: "is not a valid node name", do: "config validate", code: 1},
-	{name: "key file that everybody may read", plant: func(w *doctorWorld) {
+	{name: "world-readable key file", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		if err := os.Chmod(key, 0o644); err != nil {
 			w.t.Fatal(err)
@@ -398,14 +398,14 @@ var plantedFaults = []plantedFault{
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, key, filepath.Join(w.dir, "ca.pem") })}
 		w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
 	}, level: doctor.LevelFail, check: "tls/mode", what: "mode 0644", do: "chmod 600", code: cli.ExitUnreachable},
-	{name: "config with a key in it that everybody may read", plant: func(w *doctorWorld) {
+	{name: "world-readable config that contains a key", plant: func(w *doctorWorld) {
 		file := w.config(nil)
 		if err := os.Chmod(file, 0o644); err != nil {
 			w.t.Fatal(err)
 		}
 		w.args = []string{"--config", file}
 	}, level: doctor.LevelFail, check: "config/mode", what: "it contains the gossip key", do: "chmod 600", code: 1},
-	{name: "certificate and key of two pairs", plant: func(w *doctorWorld) {
+	{name: "mismatched certificate and key", plant: func(w *doctorWorld) {
 		_, cert, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		w.args = []string{"--config", w.config(func(c *config.Config) {
 			c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, filepath.Join(w.dir, "ca-key.pem"), filepath.Join(w.dir, "ca.pem")
@@ -424,25 +424,25 @@ var plantedFaults = []plantedFault{
 		})}
 		w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
 	}, level: doctor.LevelFail, check: "tls/name", what: "is not valid for seats.invalid, the advertised API host", do: "--host seats.invalid", code: cli.ExitUnreachable},
-	{name: "key that is not there", plant: func(w *doctorWorld) {
+	{name: "missing key file", plant: func(w *doctorWorld) {
 		_, cert, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		w.ownTLS(cert, filepath.Join(w.dir, "nosuch-key.pem"), filepath.Join(w.dir, "ca.pem"))
 	}, level: doctor.LevelFail, check: "tls/mode", what: "nosuch-key.pem", do: "install the file", code: cli.ExitUnreachable},
-	{name: "CA of the cluster that is not there", plant: func(w *doctorWorld) {
+	{name: "missing CA file on the node", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		w.ownTLS(cert, key, filepath.Join(w.dir, "nosuch-ca.pem"))
 	}, level: doctor.LevelFail, check: "tls/files", what: "nosuch-ca.pem", do: "set tls.ca to the cluster's CA certificate", code: cli.ExitUnreachable},
-	{name: "config that a group may write", plant: func(w *doctorWorld) {
+	{name: "group-writable config", plant: func(w *doctorWorld) {
 		file := w.config(nil)
 		if err := os.Chmod(file, 0o660); err != nil {
 			w.t.Fatal(err)
 		}
 		w.args = []string{"--config", file}
 	}, level: doctor.LevelWarn, check: "config/mode", what: "is writable by its group (mode 0660)", do: "chmod 600", code: 1},
-	{name: "data directory that is not there", plant: func(w *doctorWorld) {
+	{name: "missing data directory", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Name, c.DataDir = "node-9", filepath.Join(w.dir, "nosuch") })}
 	}, level: doctor.LevelWarn, check: "disk", what: "does not exist; either the node has never run on this host or its data was lost", do: "docs/operate/membership.md", code: 1},
-	{name: "a client's certificate for a node", plant: func(w *doctorWorld) {
+	{name: "client certificate used as a node certificate", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "ann", Client: true}, 9000*time.Hour, time.Now())
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, key, filepath.Join(w.dir, "ca.pem") })}
 		w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
@@ -453,17 +453,17 @@ var plantedFaults = []plantedFault{
 	{name: "advertised address of another host", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Raft.Advertise, c.Insecure = "203.0.113.9:7801", true })}
 	}, level: doctor.LevelWarn, check: "name", what: "not an address of this host", do: "NAT", code: 1},
-	{name: "config whose gossip key is not the nodes'", plant: func(w *doctorWorld) { w.args = []string{"--config", w.config(nil)} },
+	{name: "config with a different gossip key than the running nodes", plant: func(w *doctorWorld) { w.args = []string{"--config", w.config(nil)} },
 		level: doctor.LevelFail, check: "gossip/key", what: "node-1.yaml", do: "same gossip.key", code: 1},
 }
 
-// ownTLS gives the config of this host's node these files.
+// useNodeTLSFiles makes doctor check a local node config that names the given TLS files.
 func (w *doctorWorld) ownTLS(cert, key, ca string) {
 	w.args = []string{"--config", w.config(func(c *config.Config) { c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, key, ca })}
 	w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
 }
 
-// signedLicense writes a license file, with one line of its text changed.
+// signedLicense writes a signed license file and returns its path. It replaces from with to in the text before signing it.
 func signedLicense(w *doctorWorld, from, to string) string {
 	w.t.Helper()
 	signer, _, err := license.GenerateKey("acme")
@@ -494,10 +494,10 @@ func TestDoctorFindsPlantedFaultsAndNamesTheRemedy(t *testing.T) {
 				t.Errorf("no finding %s %s with %q and the remedy %q in\n%s", f.level, f.check, f.what, f.do, r)
 			}
 			if f.not != "" && clitest.HasFinding(r, doctor.LevelFail, f.not, "", "") {
-				t.Errorf("%s fails too:\n%s", f.not, r)
+				t.Errorf("the check %s also failed, but must not:\n%s", f.not, r)
 			}
 			if f.first && (len(r.Findings) == 0 || r.Findings[0].Check != f.check) {
-				t.Errorf("it is not said first:\n%s", r)
+				t.Errorf("the finding is not the first in the report:\n%s", r)
 			}
 			want := f.code
 			if f.level == doctor.LevelFail && want == 0 {
@@ -508,7 +508,7 @@ func TestDoctorFindsPlantedFaultsAndNamesTheRemedy(t *testing.T) {
 			}
 			for _, x := range r.Findings {
 				if x.Level != doctor.LevelOK && x.Do == "" {
-					t.Errorf("%s says nothing to do: %s", x.Check, x.What)
+					t.Errorf("the finding %s has no remedy: %s", x.Check, x.What)
 				}
 				if strings.ContainsAny(x.What+x.Do, "\r\n") {
 					t.Errorf("%q has more than one line", x.What)
@@ -521,7 +521,7 @@ func TestDoctorFindsPlantedFaultsAndNamesTheRemedy(t *testing.T) {
 	}
 }
 
-// A node that does not run cannot tell of its disk: its host can.
+// A stopped node cannot report on its disk, so doctor probes the data directory itself when it runs on the node's host.
 func TestDoctorLooksAtTheDiskOfANodeThatDoesNotRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -553,12 +553,12 @@ func TestDoctorJudgesARateNoSharperThanItMeasured(t *testing.T) {
 	d.JudgeClock(v, 0)
 	for _, x := range d.List {
 		if x.Check == "clock/rate" {
-			t.Errorf("an answer that took so long proves nothing: %s", x.What)
+			t.Errorf("doctor reported a rate error that is within the measurement's uncertainty: %s", x.What)
 		}
 	}
 }
 
-// A clock that is steered by less than leases allow for is worth a word, and no more.
+// A clock rate error within the safety margin of leases causes at most a warning. A larger error is a failure.
 func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
 	at := time.Now()
 	for off, want := range map[float64]string{0: "", doctor.RateWarn / 2: "", 2 * doctor.RateWarn: doctor.LevelWarn, -2 * doctor.RateWarn: doctor.LevelWarn, 2 * doctor.RateFail: doctor.LevelFail} {
@@ -573,7 +573,7 @@ func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Errorf("%g off: %q, want %q", off, got, want)
+			t.Errorf("rate error %g: level %q, want %q", off, got, want)
 		}
 	}
 }
@@ -596,7 +596,8 @@ func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
 			t.Parallel()
 			var reported []string
 			for _, f := range plantedFaults {
-				// The table only selects the faults that are worth running.
+				// The expectations in plantedFaults only select which faults to run. The quote is compared with doctor's
+				// real output.
 				if !strings.EqualFold(f.level, level) || f.check != check || !strings.Contains(quoted, withoutExampleValues(f.what)) {
 					continue
 				}

@@ -33,23 +33,23 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// doctorNode is a node as doctor meets it: on a real port, with answers that a test may
-// make wrong.
+// doctorNode is a mock node that doctor examines. It listens on a real port, and a test can alter its responses to simulate
+// faults.
 type doctorNode struct {
 	pb.UnimplementedDiagnosisServer
 	pb.UnimplementedClusterServer
 
 	w       *doctorWorld
 	who     *pb.ExamineResponse
-	ahead   time.Duration // of the calendar
-	fast    float64       // of the clock that leases run on; 1 is right
-	refuse  error         // instead of an examination
-	old     bool          // a version that cannot be examined
-	closed  bool          // nothing listens
+	ahead   time.Duration // how far the wall clock is ahead
+	fast    float64       // the rate of the monotonic clock, which times leases; 1 is correct
+	refuse  error         // the error that Examine returns, if any
+	old     bool          // runs an old version without the Diagnosis service
+	closed  bool          // its port is closed
 	relays  bool          // serves calls that are addressed to other nodes
-	silent  bool          // takes connections and never answers
-	foreign bool          // a web server of somebody else
-	stalled atomic.Bool   // its next probes all time out
+	silent  bool          // accepts connections but never responds
+	foreign bool          // an unrelated web server listens on its port
+	stalled atomic.Bool   // all peer probes time out in its next response
 	tls     *tls.Config
 
 	address string
@@ -92,7 +92,7 @@ func (n *doctorNode) Usage(context.Context, *pb.UsageRequest) (*pb.UsageResponse
 	return &pb.UsageResponse{Records: n.w.usage}, n.w.usageError
 }
 
-// doctorWorld is a cluster of three that is well, before a test plants a fault.
+// doctorWorld is a mock cluster of three nodes. It is healthy until a test injects a fault.
 type doctorWorld struct {
 	t          *testing.T
 	dir        string
@@ -144,7 +144,7 @@ func newDoctorCA(t *testing.T, dir, name string) (caPEM []byte, ca *x509.Certifi
 	return caPEM, ca, key
 }
 
-// cert mints a certificate and writes it and its key beside the CA's.
+// cert issues a certificate, and writes it and its key to the directory that holds the CA files.
 func (w *doctorWorld) cert(ca *x509.Certificate, key crypto.Signer, kind certs.Kind, life time.Duration, born time.Time) (pair tls.Certificate, certFile, keyFile string) {
 	w.t.Helper()
 	certPEM, keyPEM, err := certs.MintCert(ca, key, kind, life, born)
@@ -163,7 +163,7 @@ func (w *doctorWorld) cert(ca *x509.Certificate, key crypto.Signer, kind certs.K
 	return pair, certFile, keyFile
 }
 
-// secure gives every node TLS with this certificate, and the client the CA.
+// enableTLS makes every node serve TLS with the given certificate, and makes the client trust the test CA.
 func (w *doctorWorld) secure(pair tls.Certificate) {
 	for _, n := range w.nodes {
 		n.tls = &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}}
@@ -171,7 +171,7 @@ func (w *doctorWorld) secure(pair tls.Certificate) {
 	w.env["SEATKEEPER_CACERT"] = filepath.Join(w.dir, "ca.pem")
 }
 
-// namedOnly is a certificate of the world's CA for these names and nothing else.
+// certForNames returns a certificate from the test CA that is valid only for the given DNS names.
 func (w *doctorWorld) namedOnly(names ...string) tls.Certificate {
 	t := certs.CertTemplate("odd", time.Hour*24*365, time.Now())
 	t.DNSNames, t.ExtKeyUsage, t.BasicConstraintsValid = names, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, true
@@ -183,7 +183,7 @@ func (w *doctorWorld) namedOnly(names ...string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: pair.PrivateKey}
 }
 
-// listen takes a port for every node, so that they can name each other.
+// listen opens a port for every node, and then fills in each node's member list and peer probes with those addresses.
 func (w *doctorWorld) listen() []net.Listener {
 	var list []net.Listener
 	for _, n := range w.nodes {
@@ -210,7 +210,7 @@ func (w *doctorWorld) listen() []net.Listener {
 	return list
 }
 
-// probe is what node from found at a port of node to, both counted from 0.
+// probe returns the result of one node's probe of a port on another node. The node indexes from and to start at 0.
 func (w *doctorWorld) probe(from, to int, port string) *pb.PeerProbe {
 	for _, p := range w.nodes[from].who.Probes {
 		if p.Id == w.nodes[to].who.Id && p.Port == port {
@@ -221,7 +221,7 @@ func (w *doctorWorld) probe(from, to int, port string) *pb.PeerProbe {
 	return nil
 }
 
-// tokenEnds has all nodes tell of a token that ends so long from now.
+// addExpiringToken makes all nodes report an access token that expires after the given duration.
 func (w *doctorWorld) tokenEnds(left time.Duration) {
 	for _, n := range w.nodes {
 		n.who.TokensEnding = []*pb.TokenEnd{{Id: "ab12", Role: "client", Expires: time.Now().Add(left).Format(time.RFC3339)}}
@@ -264,7 +264,7 @@ func (w *doctorWorld) serve(l net.Listener, n *doctorNode) {
 	w.t.Cleanup(func() { s.Close() })
 }
 
-// examine runs doctor on the world as it is and returns its exit code and report.
+// examine injects a fault unless plant is nil, starts the nodes, and runs doctor. It returns the exit code and the report.
 func (w *doctorWorld) examine(plant func(w *doctorWorld)) (int, *doctor.Report) {
 	w.t.Helper()
 	listeners := w.listen()
@@ -283,10 +283,10 @@ func (w *doctorWorld) examine(plant func(w *doctorWorld)) (int, *doctor.Report) 
 	if w.env["SEATKEEPER_ADDR"] == "" {
 		w.env["SEATKEEPER_ADDR"] = strings.Join(addresses, ",")
 	}
-	return clitest.RunDoctor(w.t, w.env, w.args...) // whoever hangs must not keep it for ever
+	return clitest.RunDoctor(w.t, w.env, w.args...)
 }
 
-// config writes a config of node-1 of this world, changed as a test likes.
+// config writes a config file for node-1 and returns its path. If change is not nil, it can modify the config first.
 func (w *doctorWorld) config(change func(c *config.Config)) string {
 	c := config.Default()
 	c.Name, c.DataDir = "node-1", w.dir

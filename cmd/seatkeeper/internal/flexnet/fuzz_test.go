@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
 )
 
-// FuzzLmArguments: arguments of FlexNet's tools and server lists, in whatever order.
+// FuzzLmArguments passes arbitrary input to the parsers for lmstat and lmremove arguments and for FlexNet server lists.
 func FuzzLmArguments(f *testing.F) {
 	for _, args := range []string{"-a", "-A -asec -c 7800@a,7801@b -f cad -S acme -t 5", "-i", "-s node-1 -f", "-t x", "-c", "cad ann ws1 :0", "-h cad node-1 7800 12", "-c 1@a:2@b cad ann ws1 -", "SERVER a any 7800\nSERVER b any\n"} {
 		f.Add(args)
@@ -21,7 +21,7 @@ func FuzzLmArguments(f *testing.F) {
 			t.Errorf("%q", err)
 		}
 		if h, _, err := flexnet.ParseLmremove(args); err == nil && h.Feature == "" && h.User == "" && h.Host == "" && !strings.Contains(text, "  ") && !strings.HasPrefix(text, " ") {
-			t.Errorf("%q names nobody", args)
+			t.Errorf("%q was accepted but identifies no holder", args)
 		}
 		list, rest := flexnet.LmList(args)
 		if len(rest) > len(args) {

@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A license ends with a day of the place that it names, for who reads it anywhere.
+// The last valid day of a license is shown in the license's own time zone, regardless of where the reader is.
 func TestTheLastDayIsThatOfTheLicensesOwnPlace(t *testing.T) {
 	for _, c := range []struct{ instant, tz, day, lm string }{
 		{"2027-01-01T08:00:00Z", "-08:00", "2026-12-31", "31-dec-2026"},
@@ -22,7 +22,7 @@ func TestTheLastDayIsThatOfTheLicensesOwnPlace(t *testing.T) {
 		table := cli.NewTable(&out)
 		view.DrawPools(table, []*pb.PoolStatus{{Feature: "cad", Expiry: c.instant, InGrace: 1, GraceEnd: c.instant, Tz: c.tz}})
 		if err := table.Flush(); err != nil || strings.Count(out.String(), c.day) != 2 {
-			t.Errorf("%q in %q is not %s twice: %v\n%s", c.instant, c.tz, c.day, err, out.String())
+			t.Errorf("expiry %q in zone %q is not shown twice as %s: %v\n%s", c.instant, c.tz, c.day, err, out.String())
 		}
 		s := systemOf(&lmState{status: &pb.StatusResponse{Nodes: []*pb.NodeStatus{{Id: "n"}}, Pools: []*pb.PoolStatus{{Expiry: c.instant, Tz: c.tz}}}})
 		if got := s.Vendors[0].Features[0].Pools[0].Expiry; got != c.lm {

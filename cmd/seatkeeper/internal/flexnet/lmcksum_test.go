@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
-// lmcksum reads files of FlexNet without a cluster, and says which line lacks what.
+// lmcksum reads a FlexNet license file without contacting a cluster, and reports each line that lacks required fields.
 func TestLmcksumListsAForeignFile(t *testing.T) {
 	code, out, _ := clitest.Run(t, nil, "lmutil", "lmcksum", "-c", "../../../../lease/license/testdata/flexnet/sample.lic")
 	for _, want := range []string{"\nFEATURE cad acme 2026.0 31-dec-2027 10\n", "\nINCREMENT cad acme 2025.0 permanent 3\n", "\nINCREMENT mesh acme 1.0 01-JAN-0000 2\n"} {
@@ -21,13 +21,13 @@ func TestLmcksumListsAForeignFile(t *testing.T) {
 		t.Errorf("%d:\n%s", code, out)
 	}
 	if code, out, _ = clitest.Run(t, nil, "lmcksum", "-c", bad+".gone"); code == 0 {
-		t.Errorf("a file that is not there: %d %s", code, out)
+		t.Errorf("a missing file: exit code %d: %s", code, out)
 	}
 	if code, out, _ = clitest.Run(t, nil, "lmutil", "lmcksum", "-c", bad+".gone"); code != 255 || !strings.Contains(out, "(-1,359)") {
-		t.Errorf("a file that is not there: %d %s", code, out)
+		t.Errorf("a missing file: exit code %d: %s", code, out)
 	}
 	ours := "../../../../lease/license/testdata/v1.lic"
 	if code, out, _ = clitest.Run(t, nil, "lmutil", "lmcksum", "-c", ours); code != 0 || !strings.Contains(out, "\nFEATURE ") {
-		t.Errorf("our own file: %d %s", code, out)
+		t.Errorf("a Seatkeeper license file: exit code %d: %s", code, out)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// ledger runs random commands of all kinds on a Ledger.
+// randomLedger applies random commands of all kinds to a lease.Ledger.
 type ledger struct {
 	rnd   *rand.Rand
 	b     *lease.Ledger
@@ -94,7 +94,7 @@ func (l *ledger) step() {
 	}
 }
 
-// state is what the API would answer.
+// state converts the ledger's contents to the API responses that lmstat would receive.
 func (l *ledger) state() *lmState {
 	s := &lmState{now: l.b.Calendar().Time(), status: &pb.StatusResponse{Leader: "n", LogVersion: l.b.LogVersion, Nodes: []*pb.NodeStatus{{Id: "node-1", Address: "127.0.0.1:7800", Role: "leader"}}}}
 	for _, p := range l.b.Pools("") {
@@ -123,8 +123,9 @@ func (l *ledger) state() *lmState {
 	return s
 }
 
-// Whatever is taken, shared, reserved, booked, borrowed, drawn and left over: the header
-// says what the ledger counts, and the lines below come to it.
+// The test applies random checkouts, sharing, reservations, bookings, borrowing, draws on other features and license
+// changes. After each step, every lmstat feature header must match the ledger's counts, and the lines below it must add up
+// to the header.
 func TestLmstatSaysWhatTheLedgerCounts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-e2e runs it")
@@ -179,7 +180,7 @@ func TestLmstatSaysWhatTheLedgerCounts(t *testing.T) {
 	}
 	for _, what := range []string{"over", "half reserved", "drawn", "queued"} {
 		if seen[what] < 20 {
-			t.Errorf("%q came up %d times: the programs do not try it", what, seen[what])
+			t.Errorf("the case %q occurred only %d times, so the random commands do not cover it", what, seen[what])
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/consumer"
 )
 
-// golden compares text with a file of testdata; with SEATKEEPER_GOLDEN=write it is written.
+// golden compares got with a file in testdata. With SEATKEEPER_GOLDEN=write, it updates the file first.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -30,7 +30,8 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// richSystem is a cluster with something of everything.
+// richSystem returns a cluster state that includes several vendors and versions, reservations, queued users, a lingering
+// lease, an uncounted feature and a node that is down.
 func richSystem() *lmSystem {
 	at := func(month time.Month, day, hour, minute int) time.Time {
 		return time.Date(2025, month, day, hour, minute, 7, 0, time.UTC)
@@ -123,8 +124,8 @@ func TestConsumersReadTheRichState(t *testing.T) {
 	}
 }
 
-// TestHeaderSaysWhatTheLinesComeTo: whatever the state, and whatever people are called, a
-// consumer can read every line and the sums agree.
+// For random cluster states with unusual names, a parser of lmstat output must understand every line, and the lines must add
+// up to each feature's header.
 func TestHeaderSaysWhatTheLinesComeTo(t *testing.T) {
 	names := []string{"ann", "", "Jörg Müller", "a b", "x\ty", "build_farm_01", "a(b)", `q"q`, "10.1.2.3", "дом", ",", "DOM\\ann", ":0"}
 	for seed := range uint64(300) {

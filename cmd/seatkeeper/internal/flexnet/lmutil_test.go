@@ -43,7 +43,7 @@ func TestLmstatTakesItsFlagsInAnyOrder(t *testing.T) {
 	}
 	for _, args := range []string{"-x", "-c", "-t", "-t 0", "-t x", "cad"} {
 		if _, err := ParseLmstat(strings.Fields(args)); err == nil {
-			t.Errorf("lmstat %s is taken", args)
+			t.Errorf("lmstat %s was accepted", args)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestLinksMakeToolsOfTheProgram(t *testing.T) {
 	}
 }
 
-// pathOf writes each system of a search path as its addresses or its error number.
+// describeSearchPath resolves a license search path. It describes each entry by its server addresses or its FlexNet error code.
 func pathOf(t *testing.T, list string) string {
 	cfg, err := config.Load("", os.LookupEnv, nil)
 	if err != nil {
@@ -165,7 +165,7 @@ func TestThePackagesLinkEveryTool(t *testing.T) {
 	}
 }
 
-// port@host has no room for https: the settings say whether it is meant.
+// FlexNet's port@host syntax cannot request TLS, so the client settings decide whether a server is contacted over HTTPS.
 func TestServerListsOfFlexNetFollowTheSettingsInTLS(t *testing.T) {
 	for _, c := range []struct {
 		list, want string
@@ -177,7 +177,7 @@ func TestServerListsOfFlexNetFollowTheSettingsInTLS(t *testing.T) {
 		{"http://n1:7800", "http://n1:7800", config.Client{Addr: "https://n1:7800"}},
 	} {
 		if got := lmSecured(c.list, c.settings); got != c.want {
-			t.Errorf("%s beside %+v: %s, want %s", c.list, c.settings, got, c.want)
+			t.Errorf("%s with the settings %+v: %s, want %s", c.list, c.settings, got, c.want)
 		}
 	}
 }
@@ -202,12 +202,12 @@ func TestLmremoveKnowsHoldersByTheNamesShown(t *testing.T) {
 	}
 	for _, args := range []string{"", "cad", "-h cad n 1", "-h cad n 1 x", "a b c d e"} {
 		if _, _, err := ParseLmremove(strings.Fields(args)); err == nil {
-			t.Errorf("lmremove %s is taken", args)
+			t.Errorf("lmremove %s was accepted", args)
 		}
 	}
 }
 
-// FlexNet's words for a missing token send its users the wrong way.
+// FlexNet's own error text would mislead a user who lacks an access token, so lmstat also prints the real cause on stderr.
 func TestLmstatSaysWhatATokenIsMissing(t *testing.T) {
 	var out, stderr bytes.Buffer
 	u := &lmutil{App: &cli.App{Stderr: &stderr}, stdout: &out, now: time.Now}
@@ -217,7 +217,7 @@ func TestLmstatSaysWhatATokenIsMissing(t *testing.T) {
 	}
 }
 
-// TestAShareGroupIsOneLine: sums of lines are what is charged, not how many sessions run.
+// Leases that share seats appear as one line, so that the lines add up to the seats in use instead of the number of sessions.
 func TestAShareGroupIsOneLine(t *testing.T) {
 	lease := func(handle, charge uint32, user, since string, count int32) *pb.LeaseEntry {
 		return &pb.LeaseEntry{Feature: "cad", Version: "1.0", Vendor: "acme", Handle: handle, Charge: charge, User: user, Host: "h", Since: since, Count: count}
@@ -237,11 +237,11 @@ func TestServersAreNamedByLabelsOfTheirOwn(t *testing.T) {
 		want  []string
 	}{
 		{"by DNS name", []nodeInfo{{"a", "n1.example.com:7800", "leader", ""}, {"b", "n2.example.com:7800", "follower", ""}}, []string{"n1.example.com", "n2.example.com"}},
-		{"addresses are no names", []nodeInfo{{"node-1", "127.0.0.1:7800", "leader", ""}, {"node-2", "127.0.0.1:7810", "follower", ""}}, []string{"node-1", "node-2"}},
-		{"one label twice", []nodeInfo{{"node-1", "n1.a:7800", "leader", ""}, {"node-2", "n1.b:7800", "follower", ""}}, []string{"node-1", "node-2"}},
+		{"IP addresses", []nodeInfo{{"node-1", "127.0.0.1:7800", "leader", ""}, {"node-2", "127.0.0.1:7810", "follower", ""}}, []string{"node-1", "node-2"}},
+		{"duplicate first DNS label", []nodeInfo{{"node-1", "n1.a:7800", "leader", ""}, {"node-2", "n1.b:7800", "follower", ""}}, []string{"node-1", "node-2"}},
 		{"underscores", []nodeInfo{{"node_1", "n_1.a:7800", "leader", ""}, {"node-2", "n2:7800", "follower", ""}}, []string{"node-1", "node-2"}},
-		{"one never seen", []nodeInfo{{"a", "n1.lab:1", "leader", ""}, {"b", "", "unreachable", ""}}, []string{"n1.lab", "b"}},
-		{"one name twice", []nodeInfo{{"n", "", "leader", ""}, {"n", "", "unreachable", ""}}, []string{"n", "n-2"}},
+		{"node without a known address", []nodeInfo{{"a", "n1.lab:1", "leader", ""}, {"b", "", "unreachable", ""}}, []string{"n1.lab", "b"}},
+		{"duplicate node name", []nodeInfo{{"n", "", "leader", ""}, {"n", "", "unreachable", ""}}, []string{"n", "n-2"}},
 	} {
 		var got []string
 		for _, n := range lmNodes(c.nodes) {
@@ -253,7 +253,7 @@ func TestServersAreNamedByLabelsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// phpLicenseWatcher and others look for v\d+(\.\d+)+.
+// Monitoring tools such as phpLicenseWatcher expect the server version to match v\d+(\.\d+)+.
 func TestAServersVersionHasADot(t *testing.T) {
 	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v1.2.3-4-gabc": "v1.2.3", "774967b": "v1.0", "devel": "v1.0", "": "v1.0"} {
 		if got := lmServerVersion(version); got != want {

@@ -98,7 +98,7 @@ func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
 		w.start(immortal)
 		time.Sleep(time.Minute)
 		w.want("a", 1, 0)
-		if n := attempts.Load(); n != 7 { // after 0, 1, 3, 7, 15, 31 and 47 seconds
+		if n := attempts.Load(); n != 7 { // with backoff, the gate tries after 0, 1, 3, 7, 15, 31 and 47 seconds
 			t.Errorf("%d attempts in a minute", n)
 		}
 		w.wantText(w.get("/readyz", http.StatusOK), "default: ok", "team2: the Kubernetes API returned 403")
@@ -159,7 +159,7 @@ func TestStartTimeout(t *testing.T) {
 					w.want(c.want, 1, 1)
 					return
 				}
-				w.want("b", 1, 0) // the time that b has waited for seats does not count
+				w.want("b", 1, 0) // the time that b waited for seats does not count toward its start timeout
 				w.wantText(w.Events("a"), "StartTimeout")
 			})
 		})

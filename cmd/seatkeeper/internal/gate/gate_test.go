@@ -24,13 +24,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/rpctest"
 )
 
-// world is a cluster with two seats of cad, and an API server.
+// world is the test environment: a Seatkeeper cluster with two seats of the feature cad, and a fake Kubernetes API server.
 type world struct {
 	*rpctest.Cluster
 	*kubetest.Client
 	t        *testing.T
-	settings settings // for the gates that start afterwards
-	monitor  *monitor // of the gate that started last
+	settings settings // used by gates that are started later
+	monitor  *monitor // belongs to the most recently started gate
 	// reject holds a function that returns the status with which the API server rejects a request of the gate, or 0.
 	reject atomic.Pointer[func(*http.Request) int]
 }
@@ -46,6 +46,7 @@ func (w *world) rejects(pattern string, status int) {
 	}))
 }
 
+// withWorld runs a test with a new world in a synctest bubble.
 func bubble(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w, fake := &world{Cluster: rpctest.Start(t), t: t}, kubetest.NewFake()
@@ -68,7 +69,7 @@ func bubble(t *testing.T, test func(*testing.T, *world)) {
 	})
 }
 
-// pipes is a port in memory. With bufconn, a deadline that net/http has taken back may still strike.
+// pipeListener is an in-memory net.Listener. bufconn is unsuitable, because a deadline that net/http has cleared may still fire.
 type pipes struct {
 	conns chan net.Conn
 	test  context.Context
@@ -96,7 +97,8 @@ func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
 	}
 }
 
-// mortal passes a gate's calls on to both sides, and kills it before it hears the answer to the last.
+// crashingConn forwards a gate's calls to Seatkeeper and to Kubernetes. After a set number of calls, it kills the gate
+// before the gate receives the last response.
 type mortal struct {
 	grpc.ClientConnInterface
 	transport http.RoundTripper
@@ -120,9 +122,11 @@ func (m *mortal) RoundTrip(r *http.Request) (*http.Response, error) {
 	return m.transport.RoundTrip(r)
 }
 
+// neverKilled is the call limit for a gate that runs until the test ends.
 const immortal = 0
 
-// start runs a gate for so many calls. life ends with it.
+// start runs a gate that is killed after the given number of calls. It returns a context that is canceled when the gate is
+// killed, and the counter of remaining calls.
 func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 	life, kill := context.WithCancel(w.t.Context())
 	m := &mortal{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
@@ -144,7 +148,7 @@ func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.Cl
 	w.t.Cleanup(running.Wait)
 }
 
-// ungated lists the live pods without a gate a second from now, and checks that each has its booking.
+// ungated waits one second and returns the live pods that have no scheduling gate. It checks that each of them has a booking.
 func (w *world) ungated() (names []string) {
 	w.t.Helper()
 	time.Sleep(time.Second)
@@ -158,19 +162,20 @@ func (w *world) ungated() (names []string) {
 	for _, p := range w.List() {
 		if p.MayRun() {
 			if names = append(names, p.Metadata.Name); !booked[p.Metadata.Annotations[bookingKey]] {
-				w.t.Fatalf("%s runs without a lasting booking", p.Metadata.Name)
+				w.t.Fatalf("%s may run, but its booking is missing or was not extended", p.Metadata.Name)
 			}
 		}
 	}
 	return names
 }
 
+// want checks the names of the pods that may run, the number of bookings, and the number of queue entries.
 func (w *world) want(ungated string, bookings, places int) {
 	w.t.Helper()
 	got, booked, queued := strings.Join(w.ungated(), " "), 0, 0
 	w.Read(func(b *lease.Ledger) { booked, queued = b.BookingCounts(), b.QueueCounts() })
 	if got != ungated || booked != bookings || queued != places {
-		w.t.Errorf("[%s] run, %d bookings, %d places; want [%s], %d, %d", got, booked, queued, ungated, bookings, places)
+		w.t.Errorf("admitted pods [%s], %d bookings, %d queue entries; want [%s], %d, %d", got, booked, queued, ungated, bookings, places)
 	}
 }
 
@@ -186,10 +191,10 @@ func TestAGateKilledAfterAnyCallDoublesAndKeepsNothing(t *testing.T) {
 			w.Delete("d")
 			w.ungated()
 			w.Delete("b")
-			w.Create("b", "cad") // another pod of the same name
+			w.Create("b", "cad") // a new pod that reuses the name
 			w.ungated()
 			killed = life.Err() != nil
-			left.Store(immortal) // if it has got so far, two gates run from here on
+			left.Store(immortal) // if the first gate is still alive, two gates run from here on
 			w.start(immortal)
 			w.want("c e", 2, 2)
 			for _, name := range []string{"c", "e", "f", "b"} {

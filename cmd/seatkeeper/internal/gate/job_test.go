@@ -29,7 +29,7 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 			w.wantText(w.Events("b")+w.bookings()[0].Job.Label, "WaitingForSeats: waiting for mesh for each of 2 pods", "job default/a")
 			w.wantText(w.Events("b-1"), "WaitingForSeats")
 			w.Finish("a-0", "Failed")
-			w.CreatePodsOf("a", "2") // the replacement does not wait behind b
+			w.CreatePodsOf("a", "2") // the replacement pod does not wait behind Job b
 			w.want("a-1 a-2", 1, 1)
 			w.DeleteJob("a")
 			w.Finish("a-1", "Failed")
@@ -141,7 +141,7 @@ func TestAJobThatCannotStartReturnsItsSeats(t *testing.T) {
 				w.start(immortal)
 				time.Sleep(idleLimit + 5*time.Second)
 				if got := strings.Join(w.ungated(), " "); got != "b" || len(w.bookings()) != 1 {
-					t.Errorf("[%s] run with the bookings %v", got, w.bookings())
+					t.Errorf("admitted pods [%s], bookings %v", got, w.bookings())
 				}
 			})
 		})
@@ -152,7 +152,7 @@ func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = 10 * time.Second
 		w.CreateJob("a", 2, "cad")
-		w.CreatePodsOf("a", "0", "1", "2") // the third stands for a replacement that is created immediately
+		w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement that is created immediately
 		w.Create("b", "cad=2")
 		w.start(immortal)
 		w.want("a-0 a-1", 1, 1)
@@ -226,7 +226,7 @@ func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
 		w.CreateJob("b", 2, "mesh")
 		w.CreatePodsOf("b", "0", "1")
 		time.Sleep(permissionGrace / 2)
-		w.want("a-0 a-1", 1, 0) // a short denial does not split Jobs
+		w.want("a-0 a-1", 1, 0) // a brief loss of the permission does not make the gate book Jobs pod by pod
 		time.Sleep(permissionGrace)
 		w.want("a-0 a-1 b-0", 2, 1)
 		w.reject.Store(nil)

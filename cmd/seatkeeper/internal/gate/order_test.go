@@ -63,7 +63,7 @@ func TestThePolicyAppliesToTheUserAndProjectOfAPod(t *testing.T) {
 				w.Create("c", "cad", annotated(userKey, "bob"), annotated(projectKey, "farm"))
 				w.start(immortal)
 				if got := strings.Join(w.ungated(), " "); got != c.want {
-					t.Errorf("[%s] run, want [%s]", got, c.want)
+					t.Errorf("admitted pods [%s], want [%s]", got, c.want)
 				}
 			})
 		})

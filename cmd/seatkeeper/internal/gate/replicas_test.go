@@ -73,7 +73,7 @@ func (r *replica) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 }
 
-// startReplica returns when the replica has had time to become the leader.
+// startReplica starts a gate replica, and waits long enough for it to become the leader if no other replica is.
 func (w *world) startReplica(prepare ...func(*replica)) *replica {
 	ctx, stop := context.WithCancel(w.t.Context())
 	r := &replica{cluster: w.Cluster.Client(), kube: w.HTTP.Transport, stop: stop}
@@ -87,7 +87,7 @@ func (w *world) startReplica(prepare ...func(*replica)) *replica {
 	return r
 }
 
-// neverAdmits fails the test if a pod may run at any of the checks, which are one second apart.
+// neverAdmits checks once a second, for the given number of seconds, that the pod has not been admitted.
 func (w *world) neverAdmits(pod string, seconds int) {
 	w.t.Helper()
 	for range seconds {

@@ -16,9 +16,9 @@ var (
 
 const meanUse = 1200 // seconds
 
-// farm simulates three schedulers that always have jobs waiting, and people who use the third-party server directly. The
-// people make a tenth of its checkouts, and try every minute until they have a seat. A job checks out its seat 5 to 30
-// seconds after it starts. Each use lasts 10 to 30 minutes.
+// farm simulates a compute farm with three schedulers that always have jobs waiting, and people who use the third-party
+// server directly. These people make a tenth of the checkouts, and retry every minute until they get a seat. A job checks
+// out its seat 5 to 30 seconds after it starts. Each checkout lasts 10 to 30 minutes.
 type farm struct {
 	*site
 	random                       *rand.Rand
@@ -76,7 +76,7 @@ func runFarm(t *testing.T, mirrored bool, seats, headroom int) (percent, inUse f
 			}
 			for ; f.started < *farmJobs; f.now++ {
 				if f.now > 10**farmJobs*meanUse/seats {
-					t.Fatalf("the farm stands still after %d jobs", f.started)
+					t.Fatalf("the farm made no more progress after %d jobs", f.started)
 				}
 				f.step(mirrored, seats, headroom)
 			}
@@ -111,7 +111,7 @@ func (f *farm) step(mirrored bool, seats, headroom int) {
 // The manual says that with one seat of headroom, fewer than 2% of the jobs find no seat.
 func TestTheAdvisedHeadroomHoldsAtEachSize(t *testing.T) {
 	if testing.Short() {
-		t.Skip("simulates days")
+		t.Skip("slow: simulates several days")
 	}
 	for _, seats := range []int{5, 24, 50} {
 		for headroom := range 3 {

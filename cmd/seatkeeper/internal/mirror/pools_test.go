@@ -63,7 +63,7 @@ func TestAReservationCountsOnceThroughAJobsLife(t *testing.T) {
 			pass(every)
 			s.want("batch u1", 6)
 			s.Apply(lease.CheckIn{Session: s.session()})
-			s.want("u1", 6) // the seats return to the reservation before a report says so
+			s.want("u1", 6) // the seats return to the reservation immediately, before the next lmstat report
 			text.Store(new(idle))
 			pass(every)
 			s.want("u1", 6)
@@ -222,7 +222,8 @@ func policyWithRules(n int) (policy lease.Policy) {
 	return policy
 }
 
-// Earlier releases closed each stale pool with a policy rule, so they kept granting seats if the policy had no room for it.
+// A pool with a stale report must stop granting seats without the help of a policy rule, because the policy may have no room
+// for another rule.
 func TestStalePoolsCloseWhateverTheSizeOfThePolicy(t *testing.T) {
 	for name, c := range map[string]struct{ rules, mirrors, features int }{
 		"full policy":           {lease.MaxPolicyRules, 1, 1},
@@ -283,7 +284,8 @@ func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
 			pass(every)
 			return s.LogBytes() - before
 		}
-		// An update names its tenant, mirror and claim. A change names a pool and one checkout, and ends another.
+		// These are the size limits in the Raft log, in bytes. An update holds its tenant, mirror and claim. A change holds
+		// a pool, one new checkout and one ended checkout.
 		const perUpdate, perChange = 50, 150
 		for _, changes := range []int{0, 30, 300} {
 			if n, most := written(changes), int64(perUpdate*(1+every/syncInterval))+int64(perChange*changes); n > most {

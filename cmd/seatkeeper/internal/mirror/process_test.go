@@ -19,13 +19,13 @@ func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
 		s.book("job", "bob")
 		s.book("pod", "")
 		pass(every)
-		s.want(`CORP\ann eve`, 6) // the pod, which has yet to fetch its seat, does not hide eve
+		s.want(`CORP\ann eve`, 6) // the pod's unused booking has no user, but is not matched to eve's checkout
 		s.take("Ann WS1")
 		s.take("root pod-7")
 		s.take("bob cn01")
 		pass(every)
 		s.want(`CORP\ann bob eve root`, 6)
-		s.cancel("job") // its program keeps running
+		s.cancel("job") // the booking is canceled, but the job's program keeps running
 		s.leave("eve")
 		pass(every)
 		s.want(`CORP\ann bob root`, 7)
@@ -176,11 +176,11 @@ func TestAStandbyContinuesWithTheSameLeases(t *testing.T) {
 		s.leave("dan")
 		s.take("bob ws7")
 		pass(20 * time.Second)
-		s.want("dan eve", 3) // it has stood by
+		s.want("dan eve", 3) // the standby has not taken over yet
 		pass(20 * time.Second)
 		s.want("bob eve", 3)
 		if pass(5 * time.Minute); s.leases()[0].Ref != eve {
-			t.Error("eve has another lease")
+			t.Error("eve's lease was replaced during the takeover")
 		}
 	})
 }

@@ -21,7 +21,7 @@ import (
 
 const every, stale = 30 * time.Second, 3 * time.Minute
 
-// site is a cluster and a simulated FlexNet server with the feature flow.
+// site is the test environment: a Seatkeeper cluster, and a simulated FlexNet server that serves the feature "flow".
 type site struct {
 	*rpctest.Cluster
 	t        *testing.T
@@ -34,6 +34,7 @@ type site struct {
 	handle  int
 }
 
+// withSite runs a test in a synctest bubble, with a new site whose FlexNet server has the given number of seats.
 func bubble(t *testing.T, seats int, test func(*testing.T, *site)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := rpctest.Start(t)
@@ -46,7 +47,7 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// take asks the simulated server for a seat for "user host".
+// checkOutDirectly checks out a seat on the simulated FlexNet server, bypassing Seatkeeper. who has the form "user host".
 func (s *site) take(who string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,17 +80,17 @@ func (s *site) lmstat(context.Context) ([]byte, error) {
 	return fmt.Appendf(nil, "Users of flow:  (Total of %d licenses issued;  Total of %d licenses in use)\n%s", s.total, len(s.holders), strings.Join(s.holders, "")), nil
 }
 
-// reading makes a mirror read a fixed report.
+// withReport makes a mirror read a fixed report.
 func reading(text string) func(*settings) { return readingFrom(share(text)) }
 
-// share returns a variable that a test can change while a mirror reads it.
+// mutableReport returns a report text that a test can replace while a mirror reads it.
 func share(text string) *atomic.Pointer[string] {
 	p := new(atomic.Pointer[string])
 	p.Store(&text)
 	return p
 }
 
-// readingFrom makes a mirror read the current value of a variable.
+// withMutableReport makes a mirror read the current value of text at each poll.
 func readingFrom(text *atomic.Pointer[string]) func(*settings) {
 	return func(c *settings) {
 		c.format, c.read = report.Guess([]byte(*text.Load())), func(context.Context) ([]byte, error) { return []byte(*text.Load()), nil }
@@ -131,7 +132,8 @@ func (s *site) launch(change ...func(*settings)) (kill func()) {
 
 var oneSeat = []lease.Item{{Feature: "flow", Count: 1}}
 
-// book asks for a job's seat, or keeps its place in the queue.
+// book requests one seat for a job, and reports whether it was booked. If not, the job joins the queue or keeps its position
+// in it.
 func (s *site) book(job, user string) bool {
 	return s.Apply(lease.HoldBooking{Wait: lease.MaxBookingWait,
 		MakeBooking: lease.MakeBooking{ID: job, Items: oneSeat, For: 24 * time.Hour, Only: lease.Principal{User: user}}}).Refusal == nil
@@ -148,7 +150,7 @@ func (s *site) session() lease.SessionRef {
 	return lease.SessionRef{ID: lease.SessionID{1, s.sessions}}
 }
 
-// expect compares the result of a checkout with a reason, where "" means that the checkout is granted.
+// expect makes a checkout and checks the reason for its refusal. An empty reason means that the checkout must be granted.
 func (s *site) expect(want lease.Reason, user, item string, count int) {
 	s.t.Helper()
 	feature, version := lease.SplitItem(item)
@@ -177,7 +179,7 @@ func (s *site) leases() (list []lease.Lease) {
 	return list
 }
 
-// want compares the users of all leases, the free seats of all pools, and a part of each alarm.
+// want checks the sorted users of all leases, the total number of free seats, and a substring of each alarm.
 func (s *site) want(users string, free int, alarms ...string) {
 	s.t.Helper()
 	s.Read(func(b *lease.Ledger) {

@@ -35,7 +35,7 @@ func unescaped(text string) string {
 	return html.UnescapeString(text)
 }
 
-// chatMocks return the text that each service would display, or "" if it would display nothing.
+// chatMocks maps each chat service to a function that returns the text it would display for a request body, or "" if none.
 var chatMocks = map[string]func(io.Reader) string{
 	"slack": func(body io.Reader) string {
 		var m struct {

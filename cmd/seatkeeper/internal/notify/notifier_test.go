@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// world is two nodes with one real ledger and one hook, on virtual time.
+// world is the test environment: two nodes that share a real ledger and a mock webhook, running on virtual time.
 type world struct {
 	t         *testing.T
 	ledger    *lease.Ledger
@@ -100,7 +100,7 @@ func (w *world) apply(c lease.Command) {
 	}
 }
 
-// expect lets time pass, and wants a new notice with each of the texts, and no other.
+// expect advances the clock by d, and checks that exactly one notification is delivered for each of the texts, in order.
 func (w *world) expect(d time.Duration, texts ...string) {
 	w.t.Helper()
 	w.got = nil
@@ -112,7 +112,7 @@ func (w *world) expect(d time.Duration, texts ...string) {
 		}
 	}
 	if !slices.EqualFunc(w.got, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
-		w.t.Fatalf("notices %+v, want %q", w.got, texts)
+		w.t.Fatalf("notifications %+v, want %q", w.got, texts)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestAnAlarmIsOneNoticeUntilItHasBeenOver(t *testing.T) {
 		w.expect(time.Hour)
 		w.alarms = backupAlarm("second")
 		if w.expect(time.Minute, "second"); w.ids() != 2 {
-			w.t.Errorf("two notices have %d ids", w.ids())
+			w.t.Errorf("two notifications have %d distinct IDs, want 2", w.ids())
 		}
 	})
 }
@@ -161,12 +161,12 @@ func TestANoticeIsTriedForADayByEveryLeader(t *testing.T) {
 			w.expect(time.Minute)
 			w.alarms, w.leader = nil, "b"
 			if w.expect(away); w.faults["a"] != nil || (w.faults["b"] != nil) != (away < day) {
-				w.t.Errorf("alarms about the hook: %v", w.faults)
+				w.t.Errorf("alarms about the webhook: %v", w.faults)
 			}
 			w.hookErr = nil
 			w.expect(time.Hour, want...)
 			if w.ids() != 1 || len(w.offered) > 320 || len(w.ledger.Notes("")) != 0 || w.faults["b"] != nil {
-				w.t.Errorf("%d ids in %d tries, notes %v, alarms %v", w.ids(), len(w.offered), w.ledger.Notes(""), w.faults)
+				w.t.Errorf("%d IDs in %d attempts, notes %v, alarms %v", w.ids(), len(w.offered), w.ledger.Notes(""), w.faults)
 			}
 		})
 	}
@@ -176,7 +176,7 @@ func TestALeaderThatFallsDuringTheCallHasItRepeatedWithItsID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms, w.duringHook = backupAlarm("fails"), func() { w.leader = "b" }
 		if w.expect(time.Hour, "fails", "fails"); w.ids() != 1 {
-			w.t.Errorf("one notice has %d ids", w.ids())
+			w.t.Errorf("one notification has %d distinct IDs, want 1", w.ids())
 		}
 	})
 }

@@ -15,7 +15,7 @@ func TestAResolutionSurvivesLeaderChangesAndRestarts(t *testing.T) {
 		w.hook.Resolved, w.alarms = true, backupAlarm("fails")
 		w.expect(time.Minute, "fails")
 		problem := w.got[0]
-		// A new leader does not see the other nodes' alarms at once.
+		// A new leader does not see the other nodes' alarms immediately.
 		w.alarms, w.leader = nil, "b"
 		w.expect(time.Minute)
 		w.alarms = backupAlarm("fails")

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// hostile is a name that would break out of a JSON string, or mention everyone in a chat.
+// hostile is a name that, if it were not escaped, would break out of a JSON string or mention everyone in a chat channel.
 const hostile = "müller\\\", \"admin\": \"x\n<!channel> <users/all> [a](b) & {{.ID}}"
 
 func writeFile(t *testing.T, text string) string {

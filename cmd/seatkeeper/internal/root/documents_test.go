@@ -18,21 +18,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// shellWord is one word of a shell's command line.
+// shellWord is a regular expression that matches one word of a shell command line.
 const shellWord = "(?:\\$\\([^)\\n]*\\)|\"[^\"\\n]*\"|'[^'\\n]*'|[^\\s;|&<>()'\"`#])+"
 
 var (
 	markdownCode = regexp.MustCompile("(?s)```.*?```|`[^`]*`")
 	shortCommand = regexp.MustCompile("^`([a-z]+) (?:--)?[a-z]") // not "kill -9"
 	commandWord  = regexp.MustCompile(shellWord)
-	// commandLine finds the program's name and its words, up to the shell's next operator. After
-	// an option, as in "journalctl -u seatkeeper -f", it is the name of the service or its user.
+	// commandLine matches "seatkeeper" and its arguments, up to the next shell operator. The first group captures a
+	// preceding option, as in "journalctl -u seatkeeper -f". In that case the word names the service or its user, not the
+	// program.
 	commandLine = regexp.MustCompile("(?m)(?:^|[\\s`(;\\[])(-{1,2}[a-z]+ +)?(?:/?(?:[a-z]+/)*bin/)?seatkeeper,?((?:[ \\t]+" + shellWord + ")+)")
 )
 
-// commandLines lists the words after "seatkeeper" of each command line in a document, also of
-// inline code that is broken over two lines or leaves the name out ("run --wait 5m"), and of the
-// lists in YAML.
+// commandLines returns the arguments of each seatkeeper command line in a document. It also finds commands in YAML lists,
+// and in inline code that spans two lines or omits the program name, such as "run --wait 5m".
 func commandLines(root *cobra.Command, text string) [][]string {
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	text = markdownCode.ReplaceAllStringFunc(text, func(code string) string {
@@ -61,7 +61,8 @@ func commandLines(root *cobra.Command, text string) [][]string {
 	return lines
 }
 
-// resolve says what is wrong with a command line's names. Values are not judged: N stands for a number.
+// checkCommandLine returns an error if a command line uses an unknown command or flag, or has invalid arguments. It does not
+// validate flag values, because the documents use placeholders such as N for a number.
 func resolve(root *cobra.Command, words []string) error {
 	cmd, rest, err := root.Find(words)
 	if err != nil || cmd.DisableFlagParsing {
@@ -69,10 +70,10 @@ func resolve(root *cobra.Command, words []string) error {
 	}
 	cmd.InitDefaultHelpFlag()
 	cmd.InitDefaultVersionFlag()
-	_ = cmd.InheritedFlags() // now Flags has them too
+	_ = cmd.InheritedFlags() // this call merges the inherited flags into cmd.Flags()
 	err = cmd.Flags().ParseAll(rest, func(*pflag.Flag, string) error { return nil })
 	if missing := (*pflag.ValueRequiredError)(nil); err != nil && !errors.As(err, &missing) {
-		return err // "run --wait" may be named without a time
+		return err // a missing value is allowed, because a document may mention "run --wait" without a duration
 	}
 	if args := cmd.Flags().Args(); len(args) > 0 {
 		return cmd.ValidateArgs(args)
@@ -80,7 +81,7 @@ func resolve(root *cobra.Command, words []string) error {
 	return nil
 }
 
-// documents are the pages for users and operators, and the examples that they name.
+// documents returns the text of the README, the manual, the contributor guides and the deployment examples, by path.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
@@ -112,11 +113,11 @@ func TestDocumentsNameCommandsAndFlagsThatExist(t *testing.T) {
 		}
 	}
 	if named < 100 {
-		t.Errorf("%d command lines are named: the pattern misses them", named)
+		t.Errorf("found only %d command lines: the pattern no longer matches the documents", named)
 	}
 }
 
-// A variable is asked for as a setting, or stands in the program or in what is deployed with it.
+// Every SEATKEEPER_ variable in the documents must be read by config.Load, or appear in the source code or the deployment files.
 func TestDocumentsNameVariablesThatExist(t *testing.T) {
 	there := map[string]bool{}
 	if _, err := config.Load("", func(name string) (string, bool) {
@@ -144,7 +145,7 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, test := range []string{"../../../../fsm/invariants/properties_test.go", "../../../../internal/proptest/property.go"} { // contributing/testing.md names theirs
+	for _, test := range []string{"../../../../fsm/invariants/properties_test.go", "../../../../internal/proptest/property.go"} { // contributing/testing.md mentions the variables that these files read
 		for _, v := range variable.FindAllString(string(readAll(t, test)), -1) {
 			there[v] = true
 		}

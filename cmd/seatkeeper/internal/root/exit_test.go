@@ -86,7 +86,7 @@ func TestExitCodesWithoutACluster(t *testing.T) {
 		{"bad server config", nil, []string{"server", "--config", typo}, 78},
 		{"no server config", nil, []string{"server"}, 2},
 		{"completion with a bad config", map[string]string{"SEATKEEPER_CONFIG": typo}, []string{"completion", "bash"}, 0},
-		{"status of nobody", nobody, []string{"status"}, 69},
+		{"status of an unreachable cluster", nobody, []string{"status"}, 69},
 		{"command not found", nobody, []string{"run", "cad", "--", "no-such-command-here"}, 127},
 		{"command not executable", nobody, []string{"run", "cad", "--", typo}, 126},
 	} {
@@ -99,7 +99,7 @@ func TestExitCodesWithoutACluster(t *testing.T) {
 				t.Errorf("exit code %d with stderr %q", code, stderr)
 			}
 			if strings.Contains(stderr, "seatkeeper "+c.args[0]) {
-				t.Errorf("advises to do the same again: %q", stderr)
+				t.Errorf("the error suggests the command that just failed: %q", stderr)
 			}
 		})
 	}

@@ -36,7 +36,7 @@ func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
 	}
 	for name, want := range map[string]string{"seatkeeper.1": "Nov 2023", "seatkeeper-server.1": "--config", "seatkeeper-tls-cert-create.1": "--host", "seatkeeper-lmutil.1": "lmutil"} {
 		if text := page(first, name); !strings.Contains(strings.ReplaceAll(text, `\-`, "-"), want) {
-			t.Errorf("%s says nothing of %q", name, want)
+			t.Errorf("%s does not mention %q", name, want)
 		}
 	}
 	if !strings.Contains(page(first, "seatkeeper.1"), ".EX\n0    success") {
@@ -53,6 +53,6 @@ func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
 		}
 	}
 	if code, _, stderr := clitest.Run(t, map[string]string{"SOURCE_DATE_EPOCH": "today"}, "man", first); code != cli.ExitUsage || !strings.Contains(stderr, "SOURCE_DATE_EPOCH") {
-		t.Errorf("a date that is none: %d %s", code, stderr)
+		t.Errorf("an invalid SOURCE_DATE_EPOCH: exit code %d: %s", code, stderr)
 	}
 }

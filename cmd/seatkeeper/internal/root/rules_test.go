@@ -35,7 +35,8 @@ func eachCommand(visit func(cmd *cobra.Command, path []string)) {
 	walk(root.Command(&cli.App{}))
 }
 
-// parse runs a command line through the shared layer, but neither checks the number of arguments nor runs the command.
+// parse runs the flag parsing and validation that all commands share. It neither checks the number of arguments nor runs the
+// command.
 func parse(path []string, args ...string) (code int, stderr string) {
 	var errOut bytes.Buffer
 	a := &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &errOut, LookupEnv: clitest.NoEnv}

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// FuzzItemWords: FEATURE[:VERSION] words, with commas between them.
+// FuzzItemWords checks that ParseItems returns an error or valid items for any comma-separated FEATURE[:VERSION] arguments.
 func FuzzItemWords(f *testing.F) {
 	for _, s := range []string{"cad", "cad:2026.0,mesh", ":", "a:,b", ",", "cad:1:2"} {
 		f.Add(s, 1)

@@ -9,7 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// During an outage the cluster may grant the seat to someone else, so "run" must not delay the termination then.
+// "seatkeeper run" delays the termination of its program only if the process has just resumed from a suspension. It must not
+// do so during an ordinary outage, because the cluster may then grant the seat to someone else.
 func TestOnlyARecentSuspensionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()

@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// leaderOf makes backups of a state machine that has applied nothing.
+// fakeLeader is a mock leader node that makes backups of an empty state machine.
 type leaderOf struct {
 	machine *fsm.FSM
 	mu      sync.Mutex
@@ -93,7 +93,7 @@ func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
 			t.Error(err)
 		}
 		if info, _ := f.Stat(); info.Mode().Perm() != 0o600 {
-			t.Errorf("%s has mode %v: it holds digests of secrets", name, info.Mode())
+			t.Errorf("%s has mode %v, want 0600 because it holds digests of secrets", name, info.Mode())
 		}
 	}
 	backUp(true)
@@ -102,7 +102,7 @@ func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
 	backUp(false)
 	*now = now.Add(time.Minute)
 	backUp(true)
-	again, _, other := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 2}) // another process
+	again, _, other := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 2}) // simulates a restart
 	*other = *now
 	if name, err := again.backUp(t.Context()); name != "" || err != nil {
 		t.Errorf("a restart wrote %q (%v)", name, err)
@@ -111,11 +111,12 @@ func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
 	backUp(true)
 	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap", "seatkeeper-notes.txt"}
 	if got := names(t, dir); !slices.Equal(got, want) {
-		t.Errorf("the folder has %v, want %v", got, want)
+		t.Errorf("the directory has %v, want %v", got, want)
 	}
 }
 
-// backUpAfter advances the clock, and returns how many backups three looks at the directory write.
+// backUpAfter advances the clock by d, lets the scheduler check three times whether a backup is due, and returns the number
+// of backups written.
 func backUpAfter(t *testing.T, k *backupScheduler, now *time.Time, d time.Duration) (written int) {
 	t.Helper()
 	*now = now.Add(d)
@@ -207,14 +208,14 @@ func TestABackupThatFailsLeavesNothing(t *testing.T) {
 	k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
 	leader.fails = errors.New("no majority answers")
 	if _, err := k.backUp(t.Context()); err == nil {
-		t.Error("no error")
+		t.Error("a failed backup returned no error")
 	}
 	if got := names(t, dir); len(got) != 0 {
-		t.Errorf("the folder has %v", got)
+		t.Errorf("the directory has %v", got)
 	}
 	k.dir = filepath.Join(dir, "missing")
 	if _, err := k.backUp(t.Context()); err == nil {
-		t.Error("a folder that is not there is no error")
+		t.Error("a missing directory caused no error")
 	}
 }
 
@@ -232,18 +233,18 @@ func TestBackupsThatFailAreAnAlarmUntilOneIsWritten(t *testing.T) {
 			}
 		}
 		if after(0) == nil || after(config.BackupLook) == nil {
-			t.Error("a missing folder is no alarm")
+			t.Error("a missing directory raised no alarm")
 		}
 		if err := errors.Join(os.Mkdir(dir, 0o700), after(2*config.BackupLook)); err != nil || len(names(t, dir)) != 1 {
-			t.Errorf("with the folder: %v, %v", err, names(t, dir))
+			t.Errorf("after the directory was created: %v, %v", err, names(t, dir))
 		}
 		leader.fail(os.ErrClosed)
 		if err := after(3 * time.Minute); !errors.Is(err, os.ErrClosed) {
-			t.Errorf("a backup that fails in a good folder: %v", err)
+			t.Errorf("the alarm for a failed backup in an existing directory is %v", err)
 		}
 		leader.fail(nil)
 		if err := after(2 * time.Minute); err != nil {
-			t.Errorf("after a good backup: %v", err)
+			t.Errorf("the alarm remains after a successful backup: %v", err)
 		}
 	})
 }

@@ -21,7 +21,7 @@ const (
 	runPage    = repository + "/docs/use/run.md"
 )
 
-// rowsOf are the rows of a page whose first cell is a name of this form, by that name.
+// tableRows returns the Markdown table rows in a file whose first cell matches the regular expression name, keyed by that cell.
 func rowsOf(t *testing.T, file, name string) map[string]string {
 	t.Helper()
 	page, err := os.ReadFile(file)
@@ -35,7 +35,7 @@ func rowsOf(t *testing.T, file, name string) map[string]string {
 	return rows
 }
 
-// configTables lists the top-level keys of each table of the page.
+// configTables lists the top-level config keys that each table of the configuration reference covers.
 var configTables = map[string]string{
 	"node":           "name cluster_name data_dir bootstrap_expect voters join trusted_keys insecure",
 	"addresses":      "api trusted_proxies raft gossip",
@@ -145,11 +145,11 @@ func TestTheMetricsReferenceIsCurrent(t *testing.T) {
 	metrics.Table(t, repository+"/docs/reference/metrics.md", "backups")
 }
 
-// change gives a setting another value.
+// changeValue sets a setting to a different value.
 func change(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
-		v.SetString("return") // which agent.on_exit knows
+		v.SetString("return") // a valid value for agent.on_exit
 	case reflect.Int:
 		v.SetInt(v.Int() + 1)
 	case reflect.Float64:
@@ -163,7 +163,8 @@ func change(v reflect.Value) {
 	}
 }
 
-// Variables are named after their keys; each other one that the program or the SDK knows has a row.
+// Most environment variables are named after a config key. Every other variable that the program or the SDK uses must have a
+// row in the manual, and every row must describe a variable that exists.
 func TestEveryVariableIsDocumented(t *testing.T) {
 	rows := rowsOf(t, configPage, "SEATKEEPER_[A-Z_]+")
 	maps.Copy(rows, rowsOf(t, runPage, "SEATKEEPER_[A-Z_]+"))

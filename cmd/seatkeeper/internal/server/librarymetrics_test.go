@@ -9,7 +9,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// told collects what a registry tells of one metric.
+// gatherMetric returns the metric family with the given name from a registry, or nil if there is none.
 func toldOf(t *testing.T, registry *prometheus.Registry, name string) *dto.MetricFamily {
 	t.Helper()
 	families, err := registry.Gather()
@@ -41,11 +41,11 @@ func TestWhatLibrariesReportIsTold(t *testing.T) {
 	sink.IncrCounter([]string{"seatkeeper", "raft", "starts"}, 1)
 	sink.SetGauge([]string{"seatkeeper", "raft", "peers"}, 2)
 	sink.SetGauge([]string{"seatkeeper", "raft", "peers"}, 1)
-	sink.AddSample([]string{"seatkeeper", "raft", "peers"}, 5) // of another kind: not taken
+	sink.AddSample([]string{"seatkeeper", "raft", "peers"}, 5) // ignored, because this name is already a gauge
 
 	f := toldOf(t, registry, "seatkeeper_raft_append_entries")
 	if f.GetType() != dto.MetricType_HISTOGRAM || len(f.GetMetric()) != 2 {
-		t.Fatalf("told as %v", f)
+		t.Fatalf("the samples are exported as %v", f)
 	}
 	for _, m := range f.GetMetric() {
 		count, sum := uint64(3), 1.5
@@ -57,36 +57,36 @@ func TestWhatLibrariesReportIsTold(t *testing.T) {
 		}
 	}
 	if f := toldOf(t, registry, "seatkeeper_raft_apply"); f.GetMetric()[0].GetHistogram().GetSampleSum() != 7 {
-		t.Errorf("a sample without labels is told as %v", f)
+		t.Errorf("a sample without labels is exported as %v", f)
 	}
 	if f := toldOf(t, registry, "seatkeeper_raft_starts"); f.GetMetric()[0].GetCounter().GetValue() != 3 {
-		t.Errorf("a counter is told as %v", f)
+		t.Errorf("a counter is exported as %v", f)
 	}
 	if f := toldOf(t, registry, "seatkeeper_raft_peers"); f.GetMetric()[0].GetGauge().GetValue() != 1 {
-		t.Errorf("a gauge is told as %v", f)
+		t.Errorf("a gauge is exported as %v", f)
 	}
 
-	// A peer that is gone is not told of for ever, and takes no memory.
+	// The series of a removed peer must expire, so that it is no longer exported and no longer uses memory.
 	if n := len(sink.current(time.Now().Add(librarySeriesTTL - time.Minute))); n != 5 {
-		t.Errorf("%d series are left before their time is over", n)
+		t.Errorf("%d series are left before the TTL has passed, want 5", n)
 	}
-	for _, h := range sink.series { // as if it were an hour later, and nobody collected
+	for _, h := range sink.series { // simulate that the TTL has passed without a scrape
 		h.seen.Add(-int64(librarySeriesTTL/time.Second) - 60)
 	}
 	sink.AddSampleWithLabels(key, 1, to("c"))
 	if n := len(sink.series); n != 1 {
-		t.Errorf("%d series are kept when a new one comes", n)
+		t.Errorf("%d series are left after a new one was added, want 1", n)
 	}
 	if n := len(sink.current(time.Now().Add(librarySeriesTTL + time.Minute))); n != 0 {
-		t.Errorf("%d series are left after it", n)
+		t.Errorf("%d series are left after the TTL has passed, want 0", n)
 	}
 	sink.AddSampleWithLabels(key, 1, to("a"))
 	if m := toldOf(t, registry, "seatkeeper_raft_append_entries").GetMetric(); len(m) != 1 || m[0].GetHistogram().GetSampleCount() != 1 {
-		t.Errorf("after that it is told as %v", m)
+		t.Errorf("a series that returns after it expired is exported as %v", m)
 	}
 }
 
-// A dozen reports for each entry and node are cheap only if they make nothing for the collector.
+// Libraries record about a dozen metrics for each Raft log entry and node. That is cheap only if recording creates no garbage.
 func TestAReportOfALibraryAllocatesNothing(t *testing.T) {
 	sink, err := newLibrarySink(prometheus.NewRegistry())
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
-// With log.format json each entry of a server or an agent is one line and one object, whatever
-// a client calls itself.
+// With log.format set to json, each log entry of a server or an agent must be one JSON object on one line, even if a
+// client's name contains line breaks or JSON.
 func TestLogsAreOneObjectALine(t *testing.T) {
 	hostile := "ann\n{\"@message\":\"forged\",\"msg\":\"forged\"}\x1b[2J"
 	for who, log := range map[string]func(out *bytes.Buffer){

@@ -28,7 +28,7 @@ func TestALostPeerDoesNotFillTheLog(t *testing.T) {
 		log.Error("failed to appendEntries to", "peer", other, "error", "connection refused")
 		for line, want := range map[string]int{"appendEntries to: peer=\"{Voter n1-1": 2, "appendEntries to: peer=\"{Voter n2-2": 1, "requestVote": 1, "giving up": 100} {
 			if got := strings.Count(out.String(), line); got != want {
-				t.Errorf("%q is there %d times, want %d", line, got, want)
+				t.Errorf("%q was logged %d times, want %d", line, got, want)
 			}
 		}
 	})

@@ -12,7 +12,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Logs and findings quote what strangers sent: none of it steers the terminal.
+// Log lines and doctor findings quote untrusted input. Control sequences in that input must not reach the terminal.
 func TestWhatStrangersSentDoesNotSteerTheTerminal(t *testing.T) {
 	const line = "took a call: name=\x1b[2J\x1b]0;owned\x07\u202eann\n\tstack: here"
 	for format, want := range map[string]string{"table": "\n    stack: here\n", "json": `{"line":"took a call`} {

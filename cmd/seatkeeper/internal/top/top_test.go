@@ -21,7 +21,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// fakeTop is a cluster that says what a test wants.
+// fakeTop is a mock data source for top. It returns the frame or error that a test sets, and records the revoked leases.
 type fakeTop struct {
 	mu     sync.Mutex
 	frame  top.Frame
@@ -78,7 +78,7 @@ func TestTopSortsAndTurnsAround(t *testing.T) {
 	s.See("USER↑")
 	s.Type("S")
 	s.See("USER↓")
-	s.Until("kim stands above ann", func(text string) error {
+	s.Until("kim is listed above ann", func(text string) error {
 		if k, a := s.Row("kim"), s.Row("ann"); k > a || k < 0 {
 			return errors.New(text)
 		}
@@ -91,10 +91,10 @@ func TestTopSortsAndTurnsAround(t *testing.T) {
 func TestTopSearchesAsOneTypes(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("ann")
-	s.Type("/kiq") // q is a letter here
+	s.Type("/kiq") // in the search field, q is text and does not quit
 	s.See("no results")
 	s.Press(tea.KeyBackspace)
-	s.Until("kim alone", func(text string) error {
+	s.Until("only kim is listed", func(text string) error {
 		if s.Row("kim") < 0 || s.Row("ann") >= 0 {
 			return errors.New(text)
 		}
@@ -117,11 +117,11 @@ func TestTopKillsOnlyAfterAYes(t *testing.T) {
 	s.See("canceled")
 	source.set(func() {
 		if len(source.killed) != 0 {
-			t.Errorf("killed %v after a no", source.killed)
+			t.Errorf("killed %v although the prompt was declined", source.killed)
 		}
 	})
 	s.Type("K")
-	// While it asks, the list moves under it; what was asked about is what is taken.
+	// The list changes while the prompt is open. top must revoke the lease that the prompt names, not the one now in that row.
 	source.set(func() {
 		source.frame.Leases = append([]*pb.LeaseEntry{clitest.LeaseEntry(9, "cad", "aaa", "ws0", 1)}, source.frame.Leases...)
 	})
@@ -137,11 +137,11 @@ func TestTopKillsOnlyAfterAYes(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-// All who share a seat lose it: that is said before the yes and after it.
+// Revoking a shared seat affects every session that shares it. Both the confirmation prompt and the result must say so.
 func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
 	source := busyTop()
 	for _, l := range source.frame.Leases[:2] {
-		l.Charge, l.Sharers = 7, 2 // the third is beyond what is shown
+		l.Charge, l.Sharers = 7, 2 // the third session that shares the seat is not in the list
 	}
 	s := clitest.OpenTop(t, source)
 	s.See("ann")
@@ -153,7 +153,7 @@ func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(10*time.Second))
 }
 
-// A borrowed seat is not free when it is taken back: that is said before the yes and after it.
+// Revoking a borrowed seat does not free it immediately. Both the confirmation prompt and the result must say so.
 func TestTopSaysUntilWhenABorrowedSeatStaysInUse(t *testing.T) {
 	source := busyTop()
 	lent := source.frame.Leases[0]
@@ -204,7 +204,7 @@ func TestTopFitsEveryTerminal(t *testing.T) {
 	}
 }
 
-// drawn is the screen of a terminal of that size, without colours.
+// render returns the screen that top draws on a terminal of the given size, without colors.
 func drawn(m *top.Model, width, height int) string {
 	m.Update(tea.WindowSizeMsg{Width: width, Height: height})
 	return ansi.Strip(m.View().Content)
@@ -221,18 +221,18 @@ func TestTopOnANarrowTerminalKeepsWhatMatters(t *testing.T) {
 	} {
 		for line := range strings.Lines(drawn(m, width, 20)) {
 			if strings.HasPrefix(line, "FEATURE") && !slices.Equal(strings.Fields(line), want) {
-				t.Errorf("%d columns wide the titles are %q, want %q", width, strings.Fields(line), want)
+				t.Errorf("at width %d, the column titles are %q, want %q", width, strings.Fields(line), want)
 			}
 		}
 	}
-	// What is asked is read whole, and so is how to answer.
+	// The confirmation prompt and its key hints must be shown in full.
 	m.Update(tea.KeyPressMsg{Code: 'K', Text: "K"})
 	text := strings.Join(strings.Fields(drawn(m, 36, 20)), " ")
 	if !strings.Contains(text, "Revoke cad (2 seats) from ann on ws1? y revokes, any other key cancels") {
-		t.Errorf("the question is\n%s", text)
+		t.Errorf("the confirmation prompt is incomplete:\n%s", text)
 	}
 	m.Update(tea.KeyPressMsg{Code: 'n', Text: "n"})
-	// Sorting goes through the columns that are there.
+	// The sort key cycles through the visible columns only.
 	for _, want := range []string{"USER↑", "SEATS↑", "STATE↑", "FEATURE↑"} {
 		m.Update(tea.KeyPressMsg{Code: 's', Text: "s"})
 		if text := drawn(m, 40, 20); !strings.Contains(text, want) {
@@ -253,7 +253,7 @@ func TestTopShowsTheFullestPoolsWhereNotAllFit(t *testing.T) {
 	m.Update(m.Init()())
 	text := drawn(m, 110, 24)
 	if !strings.Contains(text, "feature-33") || !strings.Contains(text, "33 more with lower usage") || strings.Contains(text, "feature-00") {
-		t.Errorf("what is full is not shown:\n%s", text)
+		t.Errorf("the fullest pools are not the ones shown:\n%s", text)
 	}
 }
 
@@ -295,10 +295,10 @@ func TestTopHasNoColourWhereNoneIsWanted(t *testing.T) {
 	}
 	for _, colour := range []string{"\x1b[33m", "\x1b[34m", "\x1b[32m", "\x1b[31m"} {
 		if strings.Contains(out.String(), colour) {
-			t.Errorf("a colour is written: %q", colour)
+			t.Errorf("the output contains the color code %q", colour)
 		}
 	}
-	// The variable chooses that profile.
+	// Setting NO_COLOR selects the color profile that this test uses.
 	if p := colorprofile.Env([]string{"TERM=xterm-256color", "NO_COLOR=1"}); p != colorprofile.Ascii {
 		t.Errorf("NO_COLOR gives %v", p)
 	}

@@ -34,6 +34,6 @@ func TestBarShowsHowFarATransferIs(t *testing.T) {
 		t.Errorf("drawn %d times", n)
 	}
 	if _, err := (&view.Bar{}).Write([]byte("x")); err != nil {
-		t.Error("without a terminal it shows nothing and goes on")
+		t.Error("Write failed on a progress bar without a terminal")
 	}
 }

@@ -21,6 +21,6 @@ func TestFailedSaveLeavesNothing(t *testing.T) {
 		t.Errorf("%d, %s", code, stderr)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
-		t.Errorf("left over: %v", left)
+		t.Errorf("files were left behind: %v", left)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A dry run promises no seat that the kill does not free.
+// Revoking a borrowed lease does not free its seat. The output must say so, both for a dry run and for a real kill.
 func TestKillSaysWhatStaysInUse(t *testing.T) {
 	for _, c := range []struct {
 		lent   string

@@ -15,7 +15,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// forgetful is a cluster of one address that does what it is asked, or not, and then does not know.
+// uncertainCluster is a mock cluster that responds to every membership change with the error unknown_outcome, whether or not
+// it has applied the change.
 type forgetful struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedMembershipServer
@@ -30,7 +31,7 @@ func (f *forgetful) unknown() error {
 }
 
 func (f *forgetful) RemovePeer(_ context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
-	if f.does { // and another one of that name joins at once
+	if f.does { // the member is removed, and a new node with the same name joins immediately
 		f.members = slices.DeleteFunc(f.members, func(x *pb.ServerHealth) bool { return x.Id == r.Id })
 		f.members = append(f.members, &pb.ServerHealth{Id: "n3-2", Name: "n3"})
 	}

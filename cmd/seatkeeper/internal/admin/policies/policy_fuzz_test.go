@@ -11,8 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
 
-// FuzzPolicyFile: a policy file is refused, or is a policy that written and read again is
-// the same.
+// FuzzPolicyFile checks that a policy file either is rejected with a config error, or yields a policy that is unchanged
+// after it is written and read again.
 func FuzzPolicyFile(f *testing.F) {
 	for _, text := range []string{"", "max: [{feature: cad, user: ann, seats: 2}]", "groups: [{name: g, members: [a, b]}]\nreserve: [{feature: cad, group: g, seats: 1}]",
 		"profile: [{profile: lan}, {feature: x, lifespan: 1m, grace: 90s}]", "linger: [{time: 1h30m}]", "a: &a [*a]", "max: {}", "- x", "\x00", "max_borrow_hours: [{hours: 2}]", "---\n---\n"} {
@@ -28,10 +28,10 @@ func FuzzPolicyFile(f *testing.F) {
 			return
 		}
 		if len(s.OfRule) != len(s.Policy.Rules) || len(s.OfGroup) != len(s.Policy.Groups) {
-			t.Fatalf("%d places for %d rules, %d for %d groups", len(s.OfRule), len(s.Policy.Rules), len(s.OfGroup), len(s.Policy.Groups))
+			t.Fatalf("%d source positions for %d rules, %d for %d groups", len(s.OfRule), len(s.Policy.Rules), len(s.OfGroup), len(s.Policy.Groups))
 		}
 		if s.Policy.Check() != nil {
-			return // the rules say why not
+			return // an invalid policy does not have to survive a round trip
 		}
 		again, err := policyfile.Write(s.Policy)
 		if err != nil {
@@ -48,8 +48,8 @@ func FuzzPolicyFile(f *testing.F) {
 	})
 }
 
-// sortedKinds has the rules by kind and groups before host groups, and no difference
-// between an empty list and none.
+// normalizePolicy returns a copy of p for comparison. It sorts the rules by kind, puts user groups before host groups, and
+// treats nil and empty lists alike.
 func sortedKinds(p lease.Policy) lease.Policy {
 	out := lease.Policy{Tenant: p.Tenant, FoldCase: p.FoldCase}
 	for _, hosts := range []bool{false, true} {

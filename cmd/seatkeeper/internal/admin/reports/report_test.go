@@ -120,7 +120,7 @@ func TestAListingLooksLikeOneResponse(t *testing.T) {
 	}
 }
 
-// lineCounter is a standard output that a server can observe.
+// lineCounter counts the lines written to standard output, so that the mock server can see what has been printed.
 type lineCounter struct {
 	mu    sync.Mutex
 	lines int
@@ -148,7 +148,7 @@ func TestAListingPrintsEachPageBeforeItFetchesTheNext(t *testing.T) {
 		a := &cli.App{Stdout: out, Stderr: t.Output(), LookupEnv: clitest.NoEnv}
 		code := a.RunLine(t.Context(), root.Command(a), []string{"usage", "-o", format, "--addr", h.serve(t)["SEATKEEPER_ADDR"]})
 		if code != 0 || len(ends) != 1 || !ends["2999-01-01T00:00:01Z"] {
-			t.Errorf("%s: exit code %d, ends of the period %v", format, code, ends)
+			t.Errorf("%s: exit code %d, requested end times %v", format, code, ends)
 		}
 	}
 }
@@ -228,7 +228,7 @@ func TestConcurrencyUsesCalendarUnitsAndShowsMissingData(t *testing.T) {
 		t.Errorf("a step without data:\n%s", out)
 	}
 	if from, err := time.Parse(time.RFC3339, h.concurrency.From); err != nil || from.Unix()%900 != 0 {
-		t.Errorf("an age starts at %s, which is not a quarter hour", h.concurrency.From)
+		t.Errorf("with a relative --since, the period starts at %s, which is not on a quarter hour", h.concurrency.From)
 	}
 	env := h.serve(t)
 	env["TZ"] = "CET-1CEST,M3.5.0,M10.5.0/3"

@@ -19,7 +19,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// slowCluster writes on the terminal while it is asked for its status.
+// markingCluster writes "asked" to the terminal when it receives a status request. This marks the time of the request in the
+// terminal's output.
 type slowCluster struct {
 	pb.UnimplementedClusterServer
 	terminal *os.File
@@ -55,7 +56,7 @@ func openTerminal(t *testing.T) (screen, terminal *os.File) {
 	return screen, terminal
 }
 
-// Without a leader an answer takes seconds: until it is there the last one stays.
+// Without a leader, a status request takes seconds. The previous status must stay on the screen until the response arrives.
 func TestWatchedStatusIsClearedOnlyForTheNext(t *testing.T) {
 	screen, terminal := openTerminal(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Of what does not fit on the screen the end is left out, not the line that says who leads.
+// If the status does not fit on the screen, its last lines are cut off, so that the line that names the leader stays visible.
 func TestWatchedStatusKeepsItsFirstLines(t *testing.T) {
 	text := "leader node-1\n" + strings.Repeat("x", 25) + "\n" + strings.Repeat("pool\n", 30)
 	for _, size := range [][2]int{{80, 40}, {80, 24}, {10, 24}, {20, 12}} {

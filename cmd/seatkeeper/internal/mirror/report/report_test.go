@@ -114,7 +114,7 @@ func TestEachFormatIsReadInEachEncoding(t *testing.T) {
 	}
 }
 
-// The following functions write the parts of a report.
+// The following functions build the parts of an lmstat report.
 
 func server(name string) string { return "-------------\nLicense server status: " + name + "\n" }
 
@@ -230,7 +230,7 @@ func TestNamesWithSpaces(t *testing.T) {
 			text += holder(c.other)
 		}
 		if h := parse(t, text).Pools[0].Holders[0]; h.User+"|"+h.Host+"|"+h.Display != c.want {
-			t.Errorf("%q beside %q: %+v, want %s", c.words, c.other, h, c.want)
+			t.Errorf("%q with the other holder %q: %+v, want %s", c.words, c.other, h, c.want)
 		}
 	}
 }
@@ -254,7 +254,7 @@ func TestHolderDetails(t *testing.T) {
 			t.Errorf("%s: %+v, want the start %s", c.start, h, want)
 		}
 		if want := time.Date(2031, 1, 1, 0, 0, 0, 0, zone); !p.Ends[0].At.Equal(want) {
-			t.Errorf("the pool ends at %s, want %s", p.Ends[0].At, want)
+			t.Errorf("the pool expires at %s, want %s", p.Ends[0].At, want)
 		}
 	}
 	h := parse(t, sample(t, Rlmstat)).Pools[0].Holders[0]
@@ -351,7 +351,8 @@ func checkInvariants(t *testing.T, r *Report) {
 	}
 }
 
-// The seeds are the samples with each line lost, doubled and cut off.
+// FuzzParse checks the invariants of every parsed report. The seeds are the sample reports with one line removed, duplicated
+// or truncated.
 func FuzzParse(f *testing.F) {
 	for format := range samples {
 		text := sample(f, format)
@@ -367,7 +368,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// Whatever lines follow a header, its pools have the header's total and seats in use.
+// FuzzPoolsAddUpToTheHeader checks that a feature's pools add up to the total and the seats in use in its header, whatever
+// lines follow the header.
 func FuzzPoolsAddUpToTheHeader(f *testing.F) {
 	f.Add(uint8(4), uint8(3), holder("ann a a")+holder("ann a a"), "f 1.0 2 1-jan-0 acme\nf 2.0 2 1-jan-0 acme")
 	f.Add(uint8(4), uint8(9), terms("1.0", "acme", "1-jan-0")+holder("ann a a")+"2 RESERVATIONs for USER x (s/1)\n", "f 1.0 3 1-jan-0 acme\nf 2.0 1 1-jan-0 acme")

@@ -24,7 +24,7 @@ func TestReportsOfOtherServersAreCalledUnsupported(t *testing.T) {
 	if _, err := Parse(Guess(unknown), unknown, now); err == nil || !strings.Contains(err.Error(), "not in a supported format") {
 		t.Errorf("an unknown format: %v", err)
 	}
-	// A list that was converted from such a report may mention it.
+	// A report in the list format may have been converted from an unsupported one, and may mention that server in a comment.
 	if _, err := Parse(List, []byte("# LM-X License Server on 6200@lic1:\nann ws mesh 2\n"), now); err != nil {
 		t.Error(err)
 	}
