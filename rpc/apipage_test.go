@@ -20,16 +20,17 @@ func readText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// comparePage compares the table rows of a page, by their first cell, with what the code says.
+// comparePage checks the table rows of a manual page against want, which maps each row's first cell to the expected text.
+// The regular expression row selects the rows and captures the cells.
 func comparePage(t *testing.T, page, row string, want map[string]string) {
 	t.Helper()
 	listed := map[string]bool{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `"+row).FindAllStringSubmatch(readText(t, "../"+page), -1) {
 		name, got := m[1], strings.Join(m[2:], " ")
 		if is, ok := want[name]; !ok {
-			t.Errorf("%s lists %s, which is gone", page, name)
+			t.Errorf("%s lists %s, which does not exist in the code", page, name)
 		} else if got != is {
-			t.Errorf("%s has %q for %s, the code %q", page, got, name, is)
+			t.Errorf("%s has %q for %s, but the code has %q", page, got, name, is)
 		}
 		if listed[name] {
 			t.Errorf("%s lists %s twice", page, name)
@@ -43,7 +44,7 @@ func comparePage(t *testing.T, page, row string, want map[string]string) {
 	}
 }
 
-// onPage formats a rule as the Roles column does.
+// formatRoles formats a rule like the Roles column of docs/reference/api.md.
 func onPage(r auth.Rule) string {
 	text := ""
 	for _, role := range r.Roles {

@@ -24,11 +24,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// office is a leader and a follower. The users ann and zoltan each have a lease, a queue entry, an ended lease and a
-// denial. A mirrored server has another user, zelda, in its queue.
+// testOffice is a leader and a follower with sample data. The users ann and zoltan each have a lease, a queue entry, a
+// released lease and a denial. A mirrored server has another user, zelda, in its queue.
 type office struct {
 	leader, follower *api
-	// ann is a client's access token for that user, and shared is one for any user.
+	// These are access tokens. ann is a client token that is scoped to the user ann, and shared is a client token for any
+	// user.
 	admin, ann, shared string
 }
 
@@ -289,6 +290,8 @@ func TestAListedNetworkWaitsForASeatWithoutAToken(t *testing.T) {
 	wantRefusal(t, o.leader.post(t, "/v1/checkout", `{"feature":"solver","user":"bob","wait_ms":20}`), 409, lease.NoSeats)
 }
 
+// A session that was opened before authentication was enabled needs no access token. It must still be able to renew if its
+// address is in a client network that is assigned to another tenant.
 func TestAnExemptSessionSurvivesInTheNetworkOfAnotherTenant(t *testing.T) {
 	node := newFakeNode(t)
 	networks, _ := auth.ParseNetworks([]string{"127.0.0.1=lab"})

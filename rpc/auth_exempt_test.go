@@ -53,7 +53,7 @@ func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
 	first, err := pb.NewAccessClient(leader.dial(t)).AclBootstrap(ctx, &pb.AclBootstrapRequest{})
 	want("enabling authentication", codes.OK)(first, err)
 	admin := withToken(ctx, first.Secret)
-	behind := newFakeNode(t) // it has the access tokens, but not the sessions
+	behind := newFakeNode(t) // this follower has the access tokens, but not the sessions
 	behind.id = "n2-00000002"
 	behind.leading = false
 	behind.epoch, _ = leader.node.Leader()

@@ -23,14 +23,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// outcome is what a call came to on one way: gRPC or a JSON route.
+// routeResult is the result of a call over one route, which is either gRPC or a JSON route.
 type outcome struct {
 	way       string
 	forbidden bool
 	text      string
 }
 
-// callEveryWay makes a call over gRPC and over each JSON route of its method.
+// callAllRoutes makes a call over gRPC and over each JSON route of its method.
 func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.MethodDescriptor, token string, fields map[string]any) []outcome {
 	t.Helper()
 	body, _ := json.Marshal(fields)
@@ -62,8 +62,8 @@ func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.M
 	return all
 }
 
-// Every method of the protos, on each of its routes, with a token of each role that is held to
-// tenant lab, with all that could have leaked from the default tenant.
+// The test calls every API method on each of its routes, with tokens of several roles that are scoped to the tenant lab. The
+// requests include every identifier and secret that could have leaked from the default tenant.
 func TestNoRouteLeadsToAnotherTenant(t *testing.T) {
 	a := lendingAPI(t)
 	id, secret, held := a.checkout(t, "cad", "hidden-user")
@@ -83,7 +83,7 @@ func TestNoRouteLeadsToAnotherTenant(t *testing.T) {
 			rule := auth.Rules[fullName(m)]
 			for _, c := range []struct {
 				fields  map[string]any
-				foreign bool // names what is the other's, where else the call just finds nothing
+				foreign bool // the request names the other tenant or its secrets and must be refused; other requests just find nothing
 			}{
 				{map[string]any{}, false},
 				{map[string]any{"feature": "cad"}, false},

@@ -24,7 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// ownMethods are all methods of the API.
+// allAPIMethods returns the descriptors of all API methods.
 func ownMethods() (list []protoreflect.MethodDescriptor) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("seatkeeper.v1", func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
@@ -55,8 +55,8 @@ func TestEveryMethodHasARowAndRoles(t *testing.T) {
 			t.Errorf("%s has no row in auth/roles.go: add one with the roles that may call it", name)
 			continue
 		}
-		// A token of one tenant is held to it by the request's tenant. A request without
-		// one must be about the whole cluster, or show the secret of a session.
+		// A tenant-scoped token is checked against the request's tenant field. A request without that field must therefore
+		// apply to the whole cluster, or present a session's secret.
 		in := m.Input().Fields()
 		bySecret := in.ByName("session_secret") != nil || in.ByName("session_secrets") != nil
 		if in.ByName("tenant") == nil && !r.Wide && !r.Open && !bySecret && !tenantless[name] {
@@ -81,22 +81,23 @@ func TestEveryMethodHasARowAndRoles(t *testing.T) {
 	}
 }
 
-// tenantless methods give away nothing of a tenant, or find it by themselves.
+// tenantless lists the methods that need no tenant field, because they reveal no tenant data or determine the tenant
+// themselves.
 var tenantless = map[string]bool{
-	pb.SignIn_SignOut_FullMethodName:              true, // about the caller's own token
-	pb.Seats_Pipeline_FullMethodName:              true, // each call in it is judged by itself
-	pb.Cluster_StatusLeader_FullMethodName:        true, // addresses of nodes
-	pb.Cluster_StatusPeers_FullMethodName:         true, // the same
-	pb.Membership_ConnectionTarget_FullMethodName: true, // the same, and fingerprints of CAs
-	pb.Cluster_LicenseApply_FullMethodName:        true, // the tenant is in the file, and checked
-	pb.Cluster_LicenseCheck_FullMethodName:        true, // the tenant is in the file, and checked
-	pb.Borrowing_BorrowKeys_FullMethodName:        true, // public keys
-	pb.Borrowing_RenewBorrow_FullMethodName:       true, // shows a signed token
-	pb.Borrowing_ReturnBorrow_FullMethodName:      true, // the same
-	pb.Access_WhoAmI_FullMethodName:               true, // the caller itself
+	pb.SignIn_SignOut_FullMethodName:              true, // affects only the caller's own token
+	pb.Seats_Pipeline_FullMethodName:              true, // each call on the stream is authorized separately
+	pb.Cluster_StatusLeader_FullMethodName:        true, // returns only node addresses
+	pb.Cluster_StatusPeers_FullMethodName:         true, // returns only node addresses
+	pb.Membership_ConnectionTarget_FullMethodName: true, // returns only node addresses and CA fingerprints
+	pb.Cluster_LicenseApply_FullMethodName:        true, // checks the tenant in the license file
+	pb.Cluster_LicenseCheck_FullMethodName:        true, // checks the tenant in the license file
+	pb.Borrowing_BorrowKeys_FullMethodName:        true, // returns only public keys
+	pb.Borrowing_RenewBorrow_FullMethodName:       true, // presents a signed borrow token
+	pb.Borrowing_ReturnBorrow_FullMethodName:      true, // presents a signed borrow token
+	pb.Access_WhoAmI_FullMethodName:               true, // describes only the caller
 }
 
-// give makes a token straight in the node's table and returns its text.
+// createToken adds an access token directly to the node's table and returns the token's text.
 func (n *fakeNode) give(t *testing.T, x access.Token) string {
 	t.Helper()
 	n.mu.Lock()
@@ -195,8 +196,8 @@ func TestStreamsAreJudgedToo(t *testing.T) {
 		}
 	}
 
-	// A call in a pipeline is judged when it is made: by user, and by a token that was
-	// revoked since.
+	// Each call on a pipeline is authorized when it is made. The check covers the call's user, and notices if the token was
+	// revoked after the stream was opened.
 	stream, err := pb.NewSeatsClient(conn).Pipeline(withToken(t.Context(), client))
 	if err != nil {
 		t.Fatal(err)
@@ -232,7 +233,7 @@ func TestTokensOverJSON(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	if r := a.call(t, "GET", "/v1/leases", ""); r.status != http.StatusOK {
-		t.Fatalf("an open cluster asks for a token: %s", r.text)
+		t.Fatalf("a cluster without authentication requires a token: %s", r.text)
 	}
 	boot := a.call(t, "POST", "/v1/acl/bootstrap", "{}")
 	admin := "Bearer " + boot.str(t, "secret")
@@ -279,12 +280,12 @@ func TestTokensOverJSON(t *testing.T) {
 			t.Errorf("%s %s: 401 without WWW-Authenticate", c.method, c.path)
 		}
 	}
-	// In time it is over.
+	// The token expires after 60 seconds.
 	node.set(func() { node.ledger.Advance(lease.Time(node.index), fakeDay+61_000) })
 	if r := a.call(t, "GET", "/v1/status", "", "Authorization", client); r.status != 401 || !strings.Contains(r.text, "has expired") {
-		t.Errorf("after its end: %d %s", r.status, r.text)
+		t.Errorf("after the token expired: %d %s", r.status, r.text)
 	}
-	// The checkouts were in the name of the token's user.
+	// All checkouts were made for the token's user.
 	for _, cmd := range node.proposed {
 		if c, ok := cmd.(lease.Checkout); ok && c.Principal.User != "ann" {
 			t.Errorf("a checkout for %q", c.Principal.User)
@@ -314,7 +315,7 @@ func TestATokenOfOneTenantStaysThere(t *testing.T) {
 			t.Errorf("%s %s: %d %s, want %d", c.method, c.path, r.status, r.text, c.want)
 		}
 	}
-	// Nothing said means its own tenant, and not that of everybody.
+	// A request that names no tenant uses the token's tenant instead of the default tenant.
 	r := a.call(t, "POST", "/v1/checkout", `{"feature":"cad"}`, "Authorization", boss)
 	if r.status != http.StatusNotFound {
 		t.Errorf("a seat of the default tenant: %d %s", r.status, r.text)
@@ -347,8 +348,8 @@ func TestAFollowerLeavesATokenItDoesNotKnowToTheLeader(t *testing.T) {
 	}
 }
 
-// The first token of a cluster is used a moment after it was made, at a node that has not heard
-// of any yet.
+// A client may use the cluster's first token immediately after it was created, on a follower that has not replicated any
+// token yet.
 func TestAFollowerLeavesTheFirstTokenToTheLeader(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
@@ -358,11 +359,11 @@ func TestAFollowerLeavesTheFirstTokenToTheLeader(t *testing.T) {
 		t.Errorf("%d %s", r.status, r.text)
 	}
 	if r := a.call(t, "GET", "/v1/status", ""); r.status != http.StatusUnauthorized {
-		t.Errorf("without one: %d %s", r.status, r.text)
+		t.Errorf("without a token: %d %s", r.status, r.text)
 	}
 }
 
-// A node that is new, or back without its majority, cannot say that no token was made.
+// A node that is new, or that has restarted without a quorum, cannot know whether the cluster has any tokens.
 func TestANodeWithoutALeaderDoesNotSayThatNoTokenWasMade(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
@@ -386,10 +387,10 @@ func TestCertificateHoldsAClientToItsUser(t *testing.T) {
 	if _, err := ann.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad"}); err != nil {
 		t.Errorf("for herself: %v", err)
 	}
-	// Another node passes on what it has judged.
+	// A node's certificate is not restricted to a user, because a node forwards only calls that it has already authorized.
 	peer := pb.NewSeatsClient(a.dialTLS(t, p.client(p.sign("n2", true))))
 	if _, err := peer.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob"}); err != nil {
-		t.Errorf("passed on by a node: %v", err)
+		t.Errorf("forwarded by a node: %v", err)
 	}
 	node.give(t, access.Token{Role: access.Admin})
 	bobs := node.give(t, access.Token{Role: access.Client, User: "bob"})
@@ -398,7 +399,7 @@ func TestCertificateHoldsAClientToItsUser(t *testing.T) {
 	}
 }
 
-// A follower that has not heard of a token asks the leader, where it is asked to forward.
+// If the caller asks for forwarding, a follower passes a token that it does not know to the leader.
 func TestTokenUnknownToAFollowerIsJudgedByTheLeader(t *testing.T) {
 	leader, follower := startPair(t)
 	known := leader.node.give(t, access.Token{Role: access.Admin})
@@ -410,11 +411,11 @@ func TestTokenUnknownToAFollowerIsJudgedByTheLeader(t *testing.T) {
 		headers    []string
 		want       int
 	}{
-		{"one of the leader's", known, []string{"X-Seatkeeper-Forward", "1"}, http.StatusOK},
-		{"one of nobody", access.Text([8]byte{77}, [32]byte{77}), []string{"X-Seatkeeper-Forward", "1"}, http.StatusUnauthorized},
+		{"a token that the leader knows", known, []string{"X-Seatkeeper-Forward", "1"}, http.StatusOK},
+		{"a token that no node knows", access.Text([8]byte{77}, [32]byte{77}), []string{"X-Seatkeeper-Forward", "1"}, http.StatusUnauthorized},
 		{"garbage", "letmein", []string{"X-Seatkeeper-Forward", "1"}, http.StatusUnauthorized},
-		{"garbage, not to be forwarded", "letmein", []string{"X-Seatkeeper-Forward", "0"}, http.StatusUnauthorized},
-		{"one of the leader's, not to be forwarded", known, []string{"X-Seatkeeper-Forward", "0"}, http.StatusTemporaryRedirect},
+		{"garbage, without forwarding", "letmein", []string{"X-Seatkeeper-Forward", "0"}, http.StatusUnauthorized},
+		{"a token that the leader knows, without forwarding", known, []string{"X-Seatkeeper-Forward", "0"}, http.StatusTemporaryRedirect},
 	} {
 		got := follower.call(t, http.MethodGet, "/v1/leases", "", append([]string{"Authorization", "Bearer " + c.text}, c.headers...)...)
 		if got.status != c.want {

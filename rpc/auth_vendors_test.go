@@ -34,7 +34,7 @@ type twoVendors struct {
 	live             map[string]answer // the response to a checkout that is still held, by vendor
 }
 
-// as makes a call on the leader that must succeed.
+// mustCall makes a call on the leader with the given access token. The test fails unless the call succeeds.
 func (v *twoVendors) as(token, method, path, body string) answer {
 	v.t.Helper()
 	got := v.leader.call(v.t, method, path, body, "Authorization", "Bearer "+token)
@@ -139,8 +139,8 @@ func dialForwarding(t *testing.T, a *api) *grpc.ClientConn {
 	return conn
 }
 
-// boundMayCall lists the methods that a bound token may call. The value is true if the method shows zeta's data to an
-// unbound token, which proves that the test would notice a leak.
+// boundMayCall lists the methods that a token bound to one vendor may call. The value is true if the method shows zeta's
+// data to an unbound token, which proves that the test would notice a leak.
 var boundMayCall = map[string]bool{
 	"Status": true, "Verify": true, "LicenseCheck": true, "LicenseList": true, "Usage": true, "Denials": true, "UsageSums": true, "Concurrency": true,
 	"Heatmap": false, "LicenseApply": false, "LicenseRemove": false, // the subtests check their figures and effects

@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// BenchmarkIntercept is what every call costs beside its work.
+// BenchmarkIntercept measures the overhead that the interceptor adds to every call.
 func BenchmarkIntercept(b *testing.B) {
 	s, err := New(Config{Node: newFakeNode(b)})
 	if err != nil {
@@ -35,7 +35,7 @@ func BenchmarkIntercept(b *testing.B) {
 	}
 }
 
-// BenchmarkRefusal is what a call costs that finds no room.
+// BenchmarkRefusal measures the cost of a call that is refused as overloaded.
 func BenchmarkRefusal(b *testing.B) {
 	s, err := New(Config{Node: &fakeNode{}, Limits: admission.Limits{InFlight: 1, ClientInFlight: 1}})
 	if err != nil {
@@ -51,8 +51,8 @@ func BenchmarkRefusal(b *testing.B) {
 	}
 }
 
-// BenchmarkPipeline is what a checkout and a check-in cost over a stream that five clients
-// share, without a cluster beneath: both sides of the wire, and the ledger once.
+// BenchmarkPipeline measures a checkout and its check-in by five clients that share one stream, and the same with unary
+// calls. The result includes the client, the server and one ledger, but no replication.
 func BenchmarkPipeline(b *testing.B) {
 	for name, streamed := range map[string]bool{"streamed": true, "unary": false} {
 		b.Run(name, func(b *testing.B) { benchCycles(b, streamed) })
@@ -69,7 +69,7 @@ func benchCycles(b *testing.B, streamed bool) {
 		defer p.Close()
 		seats = p
 	}
-	const clients = 5 // of the pool of ten
+	const clients = 5 // the pool has ten seats
 	b.ReportAllocs()
 	var left atomic.Int64
 	left.Store(int64(b.N))
@@ -97,7 +97,7 @@ func benchCycles(b *testing.B, streamed bool) {
 	all.Wait()
 }
 
-// BenchmarkSession is the same by sessions of the SDK.
+// BenchmarkSession measures a checkout and its check-in through SDK sessions, without replication.
 func BenchmarkSession(b *testing.B) {
 	a := startAPI(b, newFakeNode(b), nil)
 	c, err := sdk.New(sdk.Config{Addresses: []string{a.addr}})
@@ -105,7 +105,7 @@ func BenchmarkSession(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer c.Close(context.Background())
-	const sessions = 5 // of the pool of ten
+	const sessions = 5 // the pool has ten seats
 	b.ReportAllocs()
 	var left atomic.Int64
 	left.Store(int64(b.N))
@@ -133,8 +133,7 @@ func BenchmarkSession(b *testing.B) {
 	all.Wait()
 }
 
-// BenchmarkRenew is what a unary heartbeat costs, both sides of the wire, without a cluster
-// beneath.
+// BenchmarkRenew measures a unary heartbeat. The result includes the client and the server, but no replication.
 func BenchmarkRenew(b *testing.B) {
 	node := newFakeNode(b)
 	a := startAPI(b, node, nil)

@@ -34,7 +34,7 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 	}{{"cancelled", "cancelled", http.StatusNotFound}, {"next", "killed?take_back=true", http.StatusOK}} {
 		answered := make(chan int)
 		go func() { answered <- a.post(t, "/v1/bookings/hold", holdMesh(c.waits, `,"wait_ms":60000`)).status }()
-		eventually(t, "it waits without a ticket", func() bool { return waiting(a) && a.admission.InFlight() == 0 })
+		eventually(t, "the booking waits without a concurrency slot", func() bool { return waiting(a) && a.admission.InFlight() == 0 })
 		a.call(t, http.MethodDelete, "/v1/bookings/"+c.cancel, "")
 		if got := <-answered; got != c.want {
 			t.Errorf("%s: status %d, want %d", c.waits, got, c.want)
@@ -78,6 +78,7 @@ func testProgramsOfAJob(t *testing.T, version uint32) {
 	wantRefusal(t, call(scheduler, http.MethodPost, "/v1/bookings/free", `{"item":{"feature":"cad"},"jobs":[{"ip":"node-1"}]}`), http.StatusBadRequest, lease.Invalid)
 }
 
+// A booking for the user ann is checked against the user that the program reports, even if the booking's job belongs to ann.
 func TestOnlyTheReportedUserSatisfiesTheRestrictionOfABooking(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","user":"ann","job":{"user":"ann"}}`)

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
-// lendingAPI serves two seats of van that may be borrowed for a day.
+// startBorrowAPI starts an API with two seats of the feature "van", which can be borrowed for up to a day.
 func lendingAPI(t *testing.T) *api {
 	t.Helper()
 	node := newFakeNode(t)
@@ -58,7 +58,7 @@ func TestBorrowedSeatComesWithATokenThatTheKeysVerify(t *testing.T) {
 	}
 	set, text := a.jwks(t)
 	if got.str(t, "jwks")+"\n" != text {
-		t.Error("the answer brings other keys than are published")
+		t.Error("the keys in the response differ from the published keys")
 	}
 	c, err := offline.Read(got.str(t, "token"), set)
 	if err != nil {
@@ -70,7 +70,7 @@ func TestBorrowedSeatComesWithATokenThatTheKeysVerify(t *testing.T) {
 	if c != want || fmt.Sprint(c.LeaseID) != got.str(t, "lease", "id") || fmt.Sprint(c.FencingToken) != got.str(t, "lease", "fencing_token") {
 		t.Errorf("claims %+v\nwant   %+v", c, want)
 	}
-	var keys jose.JSONWebKeySet // and as others read it
+	var keys jose.JSONWebKeySet // a third-party JOSE library must accept the token too
 	if err := json.Unmarshal([]byte(text), &keys); err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +171,6 @@ func TestRotatedKeySignsAndTheOldOneStaysPublished(t *testing.T) {
 	}
 }
 
-// The private half of a key leaves the node in no answer.
 func TestNoAnswerShowsThePrivateHalf(t *testing.T) {
 	a := lendingAPI(t)
 	a.post(t, "/v1/borrow", anHour)

@@ -111,7 +111,7 @@ func TestRealClusterAnswersOnEveryNode(t *testing.T) {
 	if got := <-waited; got.status != 200 {
 		t.Error("waited:", got.status, got.text)
 	}
-	eventually(t, "all nodes have one hash at one index", func() bool {
+	eventually(t, "all nodes have the same state hash at the same index", func() bool {
 		got := callWith(t, follow, http.MethodGet, "http://"+addresses[1]+"/v1/status", "")
 		hashes := map[string]bool{}
 		for i := range 3 {

@@ -30,7 +30,7 @@ func bufferedLog(level hclog.Level) (hclog.InterceptLogger, *logbuffer.Buffer, *
 	return log, logs, &out
 }
 
-// lineNext is the next line of a stream.
+// nextLogLine returns the next line of a Monitor stream.
 func lineNext(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse]) string {
 	t.Helper()
 	m, err := s.Recv()
@@ -65,12 +65,12 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 		}
 	}
 	if strings.Contains(out.String(), "deeper") {
-		t.Error("a reader changes what the log file has")
+		t.Error("a reader's level changed what is written to the log file")
 	}
 	if kept, _, _ := logs.Recent(hclog.Trace, logbuffer.Lines, false); strings.Contains(strings.Join(kept, ""), "deeper") {
-		t.Error("a reader changes what is kept for others")
+		t.Error("a reader's level changed what is buffered for other readers")
 	}
-	// Each reader has the level that it asked for, whatever others want.
+	// Each reader gets the level that it requested, regardless of the other readers.
 	calm, err := pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Level: "warn", Recent: 1, Follow: true})
 	if err != nil {
 		t.Fatal(err)
@@ -81,23 +81,24 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 	log.Debug("for the other")
 	log.Warn("for both")
 	if got := lineNext(t, calm); !strings.Contains(got, "for both") {
-		t.Errorf("who asked for warnings gets %q", got)
+		t.Errorf("the reader that requested warnings got %q", got)
 	}
 	if stream, err = pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Level: "loud"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err = stream.Recv(); err == nil || !strings.Contains(err.Error(), "use trace") {
-		t.Errorf("a level that is none: %v", err)
+		t.Errorf("an invalid level: %v", err)
 	}
 }
 
-// A log quotes what strangers sent: neither that nor a line that is cut ends a reader.
+// A log line can quote invalid UTF-8 from an untrusted client, or be truncated in the middle of a character. Neither may
+// break a reader's stream.
 func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
 	log, logs, _ := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	log.Info("noise \xff\xfe here")
 	log.Info(strings.Repeat("ü", logbuffer.LogLineBytes))
-	log.Info("x" + strings.Repeat("ü", logbuffer.LogLineBytes)) // cut within a letter in one of the two
+	log.Info("x" + strings.Repeat("ü", logbuffer.LogLineBytes)) // one of these two lines is truncated mid-character
 	log.Info("after")
 	stream, err := pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Recent: 10})
 	if err != nil {
@@ -113,7 +114,7 @@ func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
 func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	log, logs, _ := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
-	// Small windows, so that the connection takes little of what is not read.
+	// Small flow-control windows keep the connection from buffering many unread lines.
 	cc, err := grpc.NewClient("passthrough:///"+a.addr, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
 	if err != nil {
@@ -124,7 +125,7 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the reader to be there", func() bool { return logs.Watchers() == 1 })
+	eventually(t, "the reader is registered", func() bool { return logs.Watchers() == 1 })
 	start, lines := time.Now(), 20*logbuffer.Backlog
 	for i := range lines {
 		log.Info("line", "n", i, "pad", strings.Repeat("x", 1000))
@@ -149,14 +150,14 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(m.GetLine(), fmt.Sprintf("n=%d ", got)) {
-			t.Fatalf("line %d is %.80q: there is a hole", got, m.GetLine())
+			t.Fatalf("line %d is %.80q, so a line is missing", got, m.GetLine())
 		}
 		got++
 	}
 	if said == 0 || got+int(said) != lines {
-		t.Errorf("%d lines came and %d were said to be dropped, of %d", got, said, lines)
+		t.Errorf("%d lines arrived and %d were reported as dropped, of %d", got, said, lines)
 	}
-	eventually(t, "the reader to be gone", func() bool { return logs.Watchers() == 0 })
+	eventually(t, "the reader is unregistered", func() bool { return logs.Watchers() == 0 })
 }
 
 func TestCollectSendsProfilesAndRefusesTheRest(t *testing.T) {

@@ -17,7 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// The numbers scripts rely on. A changed line here is a changed API.
+// goldenErrorCodes lists the HTTP status, gRPC code and FlexNet error number of each reason. Scripts rely on them, so
+// changing a line changes the API.
 const goldenFaces = `
 booking_unknown 404 NOT_FOUND 0
 borrow_none_left 409 RESOURCE_EXHAUSTED -67
@@ -98,7 +99,7 @@ func TestOutcomesStayApart(t *testing.T) {
 	}{
 		{"not the leader", &cluster.NotLeaderError{}, leader, codes.Unavailable, apierror.NotLeader, false, "10.0.0.2:7800"},
 		{"a dead leader", &cluster.NotLeaderError{}, none, codes.Unavailable, apierror.NotLeader, true, ""},
-		{"itself", &cluster.NotLeaderError{}, self, codes.Unavailable, apierror.NotLeader, true, ""},
+		{"the last known leader is this node", &cluster.NotLeaderError{}, self, codes.Unavailable, apierror.NotLeader, true, ""},
 		{"not applied", fmt.Errorf("x: %w", cluster.ErrNotApplied), leader, codes.Unavailable, apierror.NotLeader, true, ""},
 		{"stopping", cluster.ErrStopped, leader, codes.Unavailable, apierror.NotLeader, true, ""},
 		{"overloaded", cluster.ErrOverloaded, leader, codes.ResourceExhausted, lease.Overloaded, true, ""},

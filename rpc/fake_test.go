@@ -25,7 +25,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// fakeNode is a node with a real ledger and no cluster under it.
+// fakeNode is a mock node that has a real ledger but no Raft cluster.
 type fakeNode struct {
 	id string
 
@@ -36,10 +36,10 @@ type fakeNode struct {
 	epoch    fsm.Epoch
 	known    bool
 	peers    []cluster.Peer
-	fail     error         // what Propose and Read return instead of working
+	fail     error         // if set, Propose and Read return this error
 	hold     chan struct{} // checkouts wait until it is closed
-	holdAll  bool          // all other commands wait there too
-	held     int           // checkouts that wait there
+	holdAll  bool          // makes all other commands wait for hold too
+	held     int           // the number of commands that have waited for hold
 	refused  func()        // called once, after the next refusal
 	events   []lease.Event
 	more     chan struct{} // closed when events are added
@@ -48,12 +48,12 @@ type fakeNode struct {
 	removed  string // argument of RemovePeer
 	health   cluster.Autopilot
 	proposed []lease.Command
-	together []int // how many commands came with each ProposeAsync
+	together []int // the number of commands in each call of ProposeAsync
 
-	holdMany chan struct{} // what comes by ProposeAsync waits until it is closed
-	heldMany int           // calls of ProposeAsync
-	failEach error         // what becomes of each of its commands
-	most     int           // how many commands it takes at once; 0: any number
+	holdMany chan struct{} // commands from ProposeAsync wait until it is closed
+	heldMany int           // the number of calls of ProposeAsync
+	failEach error         // if set, each command from ProposeAsync fails with this error
+	most     int           // the most commands that one call of ProposeAsync accepts; 0 means no limit
 
 	staleReads int
 	tokens     *access.Table
@@ -164,7 +164,7 @@ func (n *fakeNode) ProposeAsync(cmds []lease.Command, answered func(int, []clust
 	return func(cause error) { tell(fmt.Errorf("%w (%w)", cluster.ErrUnknown, cause)) }, nil
 }
 
-// applyAccess does what the state machine does with tokens.
+// applyAccess applies access token commands as the real state machine does.
 func (n *fakeNode) applyAccess(cmd lease.Command) (reply lease.Reply, ok bool) {
 	switch c := cmd.(type) {
 	case fsm.CreateToken:
@@ -325,7 +325,7 @@ func (n *fakeNode) commands() int {
 	return len(n.proposed)
 }
 
-// api is a server on a real port.
+// api is an API server that listens on a real loopback port.
 type api struct {
 	*Server
 	node *fakeNode
@@ -386,7 +386,7 @@ func (a *api) dial(t testing.TB) *grpc.ClientConn {
 	return c
 }
 
-// answer is one HTTP answer, read whole.
+// httpResponse is an HTTP response whose body has been read completely.
 type answer struct {
 	status int
 	header http.Header
@@ -404,6 +404,7 @@ func (r answer) str(t *testing.T, path ...any) string {
 	return s
 }
 
+// dig returns the value at a path of object keys and array indexes in decoded JSON, or nil if there is none.
 func dig(v any, path ...any) any {
 	for _, p := range path {
 		switch p := p.(type) {
@@ -421,7 +422,7 @@ func dig(v any, path ...any) any {
 	return v
 }
 
-// noRedirect is curl without -L; it shares no connection between tests.
+// noRedirect returns a client that does not follow redirects, like curl without -L. Each client has its own connections.
 func noRedirect(t *testing.T) *http.Client {
 	transport := &http.Transport{Proxy: nil}
 	t.Cleanup(transport.CloseIdleConnections)
@@ -473,7 +474,7 @@ func callWith(t *testing.T, c *http.Client, method, url, body string, header ...
 	return got
 }
 
-// checkout takes seats for a new session, which must work.
+// checkout checks out a seat in a new session. The test fails if the checkout is refused.
 func (a *api) checkout(t *testing.T, feature, user string) (id, secret string, got answer) {
 	t.Helper()
 	got = a.post(t, "/v1/checkout", fmt.Sprintf(`{"feature":%q,"user":%q,"host":"ws1"}`, feature, user))
@@ -501,7 +502,7 @@ func wantRefusal(t *testing.T, got answer, status int, reason lease.Reason, word
 		}
 	}
 	if fields != 5 && reason != lease.InQueue {
-		t.Errorf("the error has other fields than the five: %s", got.text)
+		t.Errorf("the error has fields other than the five standard ones: %s", got.text)
 	}
 	for _, w := range words {
 		if !strings.Contains(got.str(t, "message"), w) {
@@ -510,17 +511,16 @@ func wantRefusal(t *testing.T, got answer, status int, reason lease.Reason, word
 	}
 }
 
-// patience bounds every wait of these tests. It only ends a hang: how quick a busy machine is
-// proves nothing.
+// testTimeout limits every wait in these tests. It is long because it only has to detect a hang, even on a busy machine.
 const patience = 2 * time.Minute
 
-// eventually waits for a condition; there is no event to wait for.
+// eventually polls a condition until it is true. Use it when there is no event to wait for.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(patience)
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 		<-time.After(2 * time.Millisecond)
 	}

@@ -76,7 +76,7 @@ func TestAForwardedCallLeavesAFrozenLeaderWhenAnotherIsElected(t *testing.T) {
 	}
 }
 
-// onlyReaches returns an SDK client that can connect to no address except that of one node.
+// clientBehindFirewall returns an SDK client that can connect to only the given node.
 func onlyReaches(t *testing.T, a *api) *sdk.Client {
 	t.Helper()
 	c, err := sdk.New(sdk.Config{Addresses: []string{"balancer.example.com"}, Dial: func(ctx context.Context, address string) (net.Conn, error) {

@@ -64,7 +64,7 @@ func TestMinimalCurlCheckoutHasTheListedNames(t *testing.T) {
 	}
 }
 
-// A script that keeps the session of the newest answer, whichever that is, keeps its seat.
+// A script can always take the session ID and secret from the latest response, whatever kind it is, and keep its seat.
 func TestEveryAnswerAboutASessionIsEnoughToGoOnWithIt(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "eve") // the only seat
@@ -144,7 +144,7 @@ func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
 		{"negative item", "/v1/checkout", `{"items":[{"feature":"cad","count":-3}]}`, 400, lease.Invalid, []string{"-3"}},
 		{"more than licensed", "/v1/checkout", `{"feature":"cad","count":11}`, 422, lease.TooManyRequested, nil},
 		{"beyond int32", "/v1/checkout", `{"feature":"cad","count":99999999999}`, 400, lease.Invalid, []string{"count"}},
-		{"a field by its name", "/v1/checkout", `{"feature":"cad","wait_ms":-1}`, 400, lease.Invalid, []string{"wait_ms"}},
+		{"negative wait_ms", "/v1/checkout", `{"feature":"cad","wait_ms":-1}`, 400, lease.Invalid, []string{"wait_ms"}},
 		{"no feature", "/v1/checkout", `{"user":"ann"}`, 400, lease.Invalid, []string{"feature"}},
 		{"both forms", "/v1/checkout", `{"feature":"cad","items":[{"feature":"cad"}]}`, 400, lease.Invalid, []string{"not both"}},
 		{"long name", "/v1/checkout", `{"feature":"cad","user":"` + long + `"}`, 400, lease.Invalid, []string{"user"}},
@@ -159,8 +159,8 @@ func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
 		{"lease id zero", "/v1/checkin", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s","lease_ids":[0]}`, 400, lease.Invalid, []string{"lease ID"}},
 		{"kill everybody", "/v1/kill", `{}`, 400, lease.Invalid, []string{"no leases selected"}},
 		{"verify nothing", "/v1/verify", `{}`, 400, lease.Invalid, []string{"lease_id"}},
-		{"unsigned licence", "/v1/licenses", `{"file":"` + base64.StdEncoding.EncodeToString([]byte("free seats")) + `"}`, 403, lease.Forbidden, nil},
-		{"no licence", "/v1/licenses", `{}`, 400, lease.Invalid, []string{"file"}},
+		{"unsigned license", "/v1/licenses", `{"file":"` + base64.StdEncoding.EncodeToString([]byte("free seats")) + `"}`, 403, lease.Forbidden, nil},
+		{"no license", "/v1/licenses", `{}`, 400, lease.Invalid, []string{"file"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
 			}
 		})
 	}
-	a.checkout(t, "cad", "ann") // and the node goes on
+	a.checkout(t, "cad", "ann") // the node still serves requests
 }
 
 func TestUnknownPathsMethodsAndParameters(t *testing.T) {
@@ -208,6 +208,7 @@ func TestWrongMethodIsToldTheRightOnes(t *testing.T) {
 	}
 }
 
+// A doubled slash results when a client appends a path to a base URL that ends in a slash.
 func TestAnAddressMayEndInASlash(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	if got := a.get(t, "//v1/status"); got.status != http.StatusOK || got.str(t, "leader") == "" {
@@ -312,25 +313,25 @@ func TestKillShowsThenTakesBack(t *testing.T) {
 		t.Fatalf("dry run: %d shown, %d left, want 2 and 3", n, count())
 	}
 	if n := killed(fmt.Sprintf(`{"handles":[%v],"user":"bob"}`, handle)); n != 0 || count() != 3 {
-		t.Fatalf("selectors that contradict each other took %d back", n)
+		t.Fatalf("contradictory selectors revoked %d leases", n)
 	}
 	if n := killed(`{"user":"ann","tenant":"other"}`); n != 0 {
-		t.Fatalf("another tenant's kill took %d back", n)
+		t.Fatalf("a kill in another tenant revoked %d leases", n)
 	}
 	if n := killed(fmt.Sprintf(`{"handles":[%v]}`, handle)); n != 1 || count() != 2 {
-		t.Fatalf("by handle: %d taken back, %d left, want 1 and 2", n, count())
+		t.Fatalf("by handle: %d revoked, %d left, want 1 and 2", n, count())
 	}
 	got = a.post(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 	if got.status != 200 || got.str(t, "lost", 0, "reason") != "removed_by_admin" {
-		t.Error("the holder does not learn of it:", got.status, got.text)
+		t.Error("the holder is not told that its lease was revoked:", got.status, got.text)
 	}
 	kill := a.node.proposed[len(a.node.proposed)-2].(lease.Kill)
 	if kill.By != "anonymous@127.0.0.1" {
-		t.Errorf("asked by %q", kill.By)
+		t.Errorf("the kill is attributed to %q", kill.By)
 	}
 }
 
-// A handle means a seat, which is free only when all who share it have lost it.
+// A handle identifies a seat. A shared seat becomes free only when all of its leases are revoked.
 func TestKillByHandleFreesASharedSeat(t *testing.T) {
 	n := newFakeNode(t)
 	shared := lease.License{ID: "lic-3", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{{
@@ -351,12 +352,12 @@ func TestKillByHandleFreesASharedSeat(t *testing.T) {
 	}{
 		{"a dry run", fmt.Sprintf(`{"handles":[%v],"dry_run":true}`, name(1, "handle")), 4, 4},
 		{"one lease by its id", fmt.Sprintf(`{"lease_ids":[%q]}`, name(1, "id")), 1, 3},
-		{"another's name", fmt.Sprintf(`{"handles":[%v],"user":"bob"}`, name(1, "handle")), 0, 3},
+		{"a handle with another user's name", fmt.Sprintf(`{"handles":[%v],"user":"bob"}`, name(1, "handle")), 0, 3},
 		{"a lease by id and handle", fmt.Sprintf(`{"lease_ids":[%q],"handles":[%v]}`, name(0, "id"), name(0, "handle")), 3, 0},
 	} {
 		got := a.post(t, "/v1/kill", c.body)
 		if killed, _ := got.body["killed"].([]any); got.status != 200 || len(killed) != c.taken || len(leases()) != c.left {
-			t.Errorf("%s: %d taken back, %d left, want %d and %d: %s", c.what, len(killed), len(leases()), c.taken, c.left, got.text)
+			t.Errorf("%s: %d revoked, %d left, want %d and %d: %s", c.what, len(killed), len(leases()), c.taken, c.left, got.text)
 		}
 	}
 	if bob := a.get(t, "/v1/leases?user=bob").body["leases"].([]any); len(bob) != 1 {
@@ -364,7 +365,7 @@ func TestKillByHandleFreesASharedSeat(t *testing.T) {
 	}
 }
 
-// Whoever waits holds nothing that could be taken back, and nobody else's seat is meant.
+// A queue entry holds no seat that could be revoked, and its handle must not select another client's seat.
 func TestAHandleOfAPlaceInTheQueueTakesNothingBack(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
@@ -425,8 +426,7 @@ func TestLicenseFromFileToSeats(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"render"}`), 404, lease.NoFeature)
 }
 
-// A renewal may be installed when it comes, not only on the day on which it begins; but not in the
-// place of the license in use.
+// A renewed license can be installed before its start date, but it cannot replace the license that is in use until then.
 func TestALicenseIsInstalledAheadOfItsTime(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
@@ -452,7 +452,7 @@ func TestALicenseIsInstalledAheadOfItsTime(t *testing.T) {
 	wantRefusal(t, apply("now", later), 403, lease.NotStarted, "a different ID")
 	a.checkout(t, "render", "ann")
 	if got := apply("next", later+dayMs); got.status != 200 {
-		t.Error("one that is not in use is not replaced:", got.status, got.text)
+		t.Error("a license that has not started cannot be replaced:", got.status, got.text)
 	}
 }
 
@@ -482,10 +482,10 @@ func TestUsageIsAnsweredFromOwnState(t *testing.T) {
 	}
 	node.set(func() { node.known = false })
 	if got = a.get(t, "/v1/usage"); got.body["truncated"] != true {
-		t.Error("a node that knows no leader has all:", got.text)
+		t.Error("a node without a leader claims that its history is complete:", got.text)
 	}
 	node.set(func() { node.peers = nil })
 	for _, path := range []string{"/v1/usage", "/v1/usage/sums", "/v1/denials", "/v1/usage/concurrency?from=2026-01-01T00:00:00Z"} {
-		wantRefusal(t, a.get(t, path), 503, apierror.NotLeader) // it waits to join, and its files say nothing
+		wantRefusal(t, a.get(t, path), 503, apierror.NotLeader) // the node has not joined a cluster yet, so its history is meaningless
 	}
 }

@@ -23,7 +23,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// requestsTo reads how many calls a node counted for a method.
+// requestsTo returns how many calls of a method the node's metrics have counted.
 func requestsTo(t *testing.T, a *api, method string) (n int) {
 	t.Helper()
 	families, err := a.cfg.Gatherer.Gather()
@@ -58,7 +58,7 @@ func dialTCP(t *testing.T, a *api) net.Conn {
 	return c
 }
 
-// closed says whether the other end closes the connection within its deadline.
+// closedByPeer reports whether the other side closes the connection before the connection's deadline.
 func closed(c net.Conn) bool {
 	_, err := io.Copy(io.Discard, c)
 	ne, ok := err.(net.Error)
@@ -116,7 +116,7 @@ func openConns(a *api) int {
 	return l.Connections()
 }
 
-// Who holds connections and asks nothing keeps nobody out; who was served keeps its connection.
+// Connections that send no request must not lock out new clients. A client that has been served keeps its connection.
 func TestConnectionsAreCapped(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 20 })
 	served := a.dial(t)
@@ -124,17 +124,17 @@ func TestConnectionsAreCapped(t *testing.T) {
 		t.Fatal(err)
 	}
 	oldest := dialTCP(t, a)
-	eventually(t, "the oldest is held", func() bool { return openConns(a) == 2 })
+	eventually(t, "the oldest unused connection is accepted", func() bool { return openConns(a) == 2 })
 	for range 18 {
 		dialTCP(t, a)
 	}
-	eventually(t, "all 20 are held", func() bool { return openConns(a) == 20 })
+	eventually(t, "all 20 connections are open", func() bool { return openConns(a) == 20 })
 	a.checkout(t, "cad", "bob")
 	if !closed(oldest) {
-		t.Error("the oldest connection without a call was not closed for one more")
+		t.Error("the oldest unused connection was not closed to make room for a new one")
 	}
 	if _, err := pb.NewSeatsClient(served).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann"}); err != nil || openConns(a) > 20 {
-		t.Errorf("the connection of who was served: %v; %d are open", err, openConns(a))
+		t.Errorf("the connection that was already in use: %v; %d are open", err, openConns(a))
 	}
 }
 
@@ -142,7 +142,7 @@ func TestIdleGRPCConnectionIsNotSniffedForLong(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	c := dialTCP(t, a)
 	_, _ = io.WriteString(c, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
-	// The server's SETTINGS come without a request having been sent.
+	// The server sends its SETTINGS frame even though the client has sent no request.
 	head := make([]byte, 9)
 	if _, err := io.ReadFull(bufio.NewReader(c), head); err != nil || head[3] != 4 {
 		t.Errorf("first frame % x, %v: want SETTINGS", head, err)
@@ -190,7 +190,7 @@ func TestOverloadRefusesCheckoutsAndKeepsHeartbeats(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	eventually(t, "nothing is kept of idle tenants", func() bool {
+	eventually(t, "no request is in flight", func() bool {
 		return a.admission.InFlight() == 0
 	})
 }
@@ -213,11 +213,11 @@ func TestRequestsAreBoundedInTime(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad"}`), 503, apierror.UnknownOutcome)
 }
 
-// A bug in answering one request is told as such, and the node goes on.
+// A panic in a handler is reported as an unknown outcome, and the node keeps serving requests.
 func TestBugInOneRequestDoesNotEndTheNode(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.Logger = hclog.NewNullLogger() })
-	bug := func() { panic("a bug") } // called once, on the way out of a refusal
+	bug := func() { panic("a bug") } // called once, right after the next refusal
 	a.checkout(t, "mesh", "ann")
 	node.set(func() { node.refused = bug })
 	got := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob"}`)

@@ -35,7 +35,7 @@ func TestAutopilotStateHasConsulsWords(t *testing.T) {
 		t.Errorf("the leader is %v", x)
 	}
 	if x := state.Servers[1]; x.LastContactMs != -1 || x.Status != "left" || x.Healthy {
-		t.Errorf("who never answered is %v", x)
+		t.Errorf("the server that never responded is %v", x)
 	}
 }
 
@@ -49,14 +49,14 @@ func TestMembershipRefusalsAreOneLineAndFinal(t *testing.T) {
 		"/v1/operator/replace-peer": `{"old":"n2"}`,
 	} {
 		if got := s.post(t, path, body); got.status != 400 || !strings.Contains(got.text, "missing") {
-			t.Errorf("%s answers %d %s", path, got.status, got.text)
+			t.Errorf("%s returned %d %s", path, got.status, got.text)
 		}
 	}
 	if got := s.post(t, "/v1/operator/add-peer", `{"id":"n4","address":"h:1"}`); got.status != 200 || !strings.Contains(got.text, "n4@h:1") {
-		t.Errorf("add-peer answers %d %s", got.status, got.text)
+		t.Errorf("add-peer returned %d %s", got.status, got.text)
 	}
 	if got := s.post(t, "/v1/operator/replace-peer", `{"old":"n2","new":"n4","begun":true}`); got.status != 200 || !strings.Contains(got.text, `"done":true`) {
-		t.Errorf("replace-peer answers %d %s", got.status, got.text)
+		t.Errorf("replace-peer returned %d %s", got.status, got.text)
 	}
 	n.set(func() { n.fail = errors.New("n2 is alive") })
 	if got := s.post(t, "/v1/operator/replace-peer", `{"old":"n2","new":"n4"}`); got.status != 400 || !strings.Contains(got.text, "n2 is alive") {
@@ -64,15 +64,15 @@ func TestMembershipRefusalsAreOneLineAndFinal(t *testing.T) {
 	}
 	n.set(func() { n.fail = context.DeadlineExceeded })
 	if got := s.post(t, "/v1/operator/replace-peer", `{"old":"n2","new":"n4"}`); got.status != 503 {
-		t.Errorf("no answer in time is %d %s", got.status, got.text)
+		t.Errorf("a timeout returned %d %s", got.status, got.text)
 	}
 	n.set(func() { n.leading = false })
 	if got := s.get(t, "/v1/operator/autopilot/state"); got.status == 200 {
-		t.Errorf("a follower answers %s", got.text)
+		t.Errorf("a follower returned %s", got.text)
 	}
 }
 
-// Only what the node says no to is final.
+// Only a definite refusal by the node is final. An unknown outcome, or a change that was not applied, is reported as such.
 func TestWhatBecameOfAChangeOfMembersIsToldAsItIs(t *testing.T) {
 	n := newFakeNode(t)
 	s := startAPI(t, n, nil)

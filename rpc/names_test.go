@@ -48,7 +48,7 @@ func TestQueuedResponseHasTheTicketThatLeavesTheQueue(t *testing.T) {
 	}
 }
 
-// Released clients may send such parameters, for example to defeat a cache.
+// Released clients may send query parameters to these routes, for example to bypass a cache.
 func TestRoutesWithoutParametersStillIgnoreThem(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	if got := a.get(t, "/v1/status/leader?stale"); got.status != http.StatusOK {

@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// tapped keeps what went over a connection.
+// recordingConn records all bytes that are read from and written to a connection.
 type tapped struct {
 	net.Conn
 	mu      sync.Mutex
@@ -40,7 +40,7 @@ func (c *tapped) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// frames counts what is in the HTTP/2 frames that are there.
+// countFrames counts the DATA frames and the pings in a stream of HTTP/2 frames. It ignores ping acknowledgments.
 func frames(all []byte) (messages, pings int) {
 	const head, data, ping, ack = 9, 0, 6, 1
 	for len(all) >= head {
@@ -56,8 +56,8 @@ func frames(all []byte) (messages, pings int) {
 	return messages, pings
 }
 
-// A server has one heartbeat now and then from each of thousands of clients: a ping beside it
-// or beside its answer costs about as much again.
+// A server gets occasional heartbeats from each of thousands of clients. A ping with each heartbeat or its response would
+// roughly double the cost.
 func TestAHeartbeatComesAndGoesWithoutPings(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	var tap *tapped
@@ -92,12 +92,12 @@ func TestAHeartbeatComesAndGoesWithoutPings(t *testing.T) {
 		_, pingsOut := frames(tap.out.Bytes()[len("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"):])
 		tap.mu.Unlock()
 		if messages <= heartbeats || pings > 0 || i == 1 && pingsOut > 0 {
-			t.Errorf("client %d: %d answers and %d pings of the server, %d pings of the client", i, messages, pings, pingsOut)
+			t.Errorf("client %d: the server sent %d responses and %d pings, and the client sent %d pings", i, messages, pings, pingsOut)
 		}
 	}
 }
 
-// memorySocket is an in-memory listener that reports being closed as a real one does.
+// memorySocket is an in-memory listener that returns net.ErrClosed after Close, as a real listener does.
 type memorySocket struct{ *bufconn.Listener }
 
 func (s memorySocket) Accept() (net.Conn, error) {

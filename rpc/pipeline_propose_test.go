@@ -12,7 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// A stream gets no more at once than unary calls do, and its heartbeats pass by.
+// Checkouts on a pipeline have the same concurrency limit as unary calls. Heartbeats and check-ins on the pipeline bypass
+// it.
 func TestPipelinedCheckoutsKeepToTheLimitsOfTheirTenant(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 3, 20*time.Millisecond })
@@ -34,26 +35,26 @@ func TestPipelinedCheckoutsKeepToTheLimitsOfTheirTenant(t *testing.T) {
 	p.send(renewal(4, id, secret), returns(5, &pb.CheckinRequest{SessionId: id, SessionSecret: secret}))
 	for n, r := range p.answers(2) {
 		if r.GetProblem() != nil {
-			t.Errorf("answer %d beside a full tenant: %v", n, r)
+			t.Errorf("response %d while the tenant is at its limit: %v", n, r)
 		}
 	}
 	p.send(asks(6, &pb.CheckoutRequest{Feature: "cad", Tenant: "other"}))
-	eventually(t, "another tenant's is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.held == 4 })
+	eventually(t, "another tenant's checkout is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.held == 4 })
 	close(hold)
 	for n, r := range p.answers(4) {
 		if n == 6 {
 			wantProblem(t, r, lease.NoFeature)
 		} else if r.GetCheckout() == nil {
-			t.Errorf("answer %d: %v", n, r)
+			t.Errorf("response %d: %v", n, r)
 		}
 	}
 	a.empty(t)
 }
 
-// empty waits until nothing of admission is in use.
+// waitUntilIdle waits until no request holds a concurrency slot or counts toward the limit on streamed renewals.
 func (a *api) empty(t *testing.T) {
 	t.Helper()
-	eventually(t, "all places are free again", func() bool {
+	eventually(t, "all slots are free again", func() bool {
 		if a.admission.InFlight() > 0 || !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {
 			return false
 		}
@@ -62,8 +63,7 @@ func (a *api) empty(t *testing.T) {
 	})
 }
 
-// A checkout in the line goes on as soon as there is room, and the others of its stream
-// do not wait for it.
+// A checkout in the admission queue continues as soon as a slot is free. The other calls on its stream do not wait for it.
 func TestPipelinedCheckoutsWaitInLine(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, patience })
@@ -71,15 +71,15 @@ func TestPipelinedCheckoutsWaitInLine(t *testing.T) {
 	node.set(func() { node.hold = hold })
 	p := a.pipe(t)
 	p.send(asksAs(1, "ann"), asksAs(2, "bob"), asksAs(3, "eve"))
-	eventually(t, "two are in the line", func() bool { return a.inLine() == 2 })
-	p.send(asksAs(4, "max")) // the line is full: it holds two for each place
+	eventually(t, "two checkouts are queued", func() bool { return a.inLine() == 2 })
+	p.send(asksAs(4, "max")) // the queue is full, because it holds two requests per slot
 	if r := p.answer(); r.Number != 4 {
 		t.Errorf("%v", r)
 	}
 	close(hold)
 	for n, r := range p.answers(3) {
 		if r.GetCheckout() == nil {
-			t.Errorf("answer %d: %v", n, r)
+			t.Errorf("response %d: %v", n, r)
 		}
 	}
 	a.empty(t)
@@ -89,8 +89,8 @@ func (a *api) inLine() int {
 	return int(a.admission.Traffic(lease.DefaultTenant).Waiting)
 }
 
-// Who was refused and comes back at once is held until its time is over; the rest of the
-// stream is not.
+// If a refused client retries immediately, its checkout is delayed until its Retry-After time. The other calls on the stream
+// are not delayed.
 func TestPipelinedCheckoutOfARefusedClientIsHeld(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, time.Millisecond })
@@ -116,7 +116,7 @@ func TestPipelinedCheckoutOfARefusedClientIsHeld(t *testing.T) {
 	a.empty(t)
 }
 
-// Whatever a stream has on its way when it is cut off, its places come free.
+// A canceled stream frees everything that its calls hold, whether they are in flight, queued or delayed as early retries.
 func TestPipelineThatIsCutGivesItsPlacesBack(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 2, patience })
@@ -124,19 +124,19 @@ func TestPipelineThatIsCutGivesItsPlacesBack(t *testing.T) {
 	node.set(func() { node.holdMany = make(chan struct{}) })
 	p := a.pipe(t)
 	p.send(renewal(1, id, secret), asksAs(2, "ann"), asksAs(3, "bob"), asksAs(4, "eve"), asksAs(5, "max"))
-	eventually(t, "some are on their way, some in the line", func() bool { return a.inLine() == 2 })
+	eventually(t, "two checkouts are queued", func() bool { return a.inLine() == 2 })
 	rude := a.admission.NewTicket(lease.DefaultTenant, wire.Asking, admission.ClientOf(asksAs(6, "rude").GetCheckout(), ""))
 	if rude.CheckConnection(math.MaxInt64) == nil {
 		t.Fatal("the client was not refused")
 	}
 	p.send(asksAs(6, "rude"))
-	eventually(t, "one more is held", func() bool { return a.admission.InFlight() == 5 })
+	eventually(t, "an early retry is delayed", func() bool { return a.admission.InFlight() == 5 })
 	p.cancel()
 	a.empty(t)
-	eventually(t, "the connection counts none", func() bool { return a.pipelines.Load() == 0 })
+	eventually(t, "the pipeline is no longer counted", func() bool { return a.pipelines.Load() == 0 })
 }
 
-// A full proposer refuses what asks, not what keeps.
+// If the node cannot accept all commands of a message, it refuses the checkouts and accepts the heartbeats.
 func TestPipelineKeepsBeforeItAsks(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -156,26 +156,26 @@ func TestPipelineKeepsBeforeItAsks(t *testing.T) {
 		if n%2 == 1 {
 			wantProblem(t, r, lease.Overloaded)
 		} else if r.GetRenewed() == nil {
-			t.Errorf("answer %d: %v", n, r)
+			t.Errorf("response %d: %v", n, r)
 		}
 	}
 	a.empty(t)
 }
 
-// Renewals of all streams have a bound: a stream waits for its turn, and when it is cut off
-// meanwhile, what it has beside them comes free.
+// All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is
+// canceled while it waits, the slots of its checkouts are freed.
 func TestPipelineWaitsForItsTurnAmongTheStreams(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	if !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {
-		t.Fatal("not all turns are free")
+		t.Fatal("the renewal limit is already partly in use")
 	}
 	waits, cut := a.pipe(t), a.pipe(t)
 	waits.send(renewal(1, id, secret))
 	cut.send(renewal(1, id, secret), asksAs(2, "bob"))
-	eventually(t, "one checkout has a place", func() bool { return a.admission.InFlight() == 1 })
+	eventually(t, "one checkout has a slot", func() bool { return a.admission.InFlight() == 1 })
 	cut.cancel()
-	eventually(t, "it has none", func() bool { return a.admission.InFlight() == 0 })
+	eventually(t, "the slot is released", func() bool { return a.admission.InFlight() == 0 })
 	a.streamedRenewals.Release(maxStreamedRenewals)
 	if r := waits.answer(); r.GetRenewed() == nil {
 		t.Error(r)

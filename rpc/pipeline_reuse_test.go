@@ -11,9 +11,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A stream reads its calls into memory that earlier calls had, and so are its answers made. A
-// stream for each call has none: what is proposed and answered must be the same. The calls
-// say much and little in turn, and what was proposed is looked at when all is over.
+// A stream reuses the memory of earlier calls for its requests and responses. The test sends the same calls on one stream
+// and on a new stream for each call, and expects the same commands and responses. The calls alternate between many and few
+// fields. The commands are compared only at the end, so that a later call has the chance to overwrite them.
 func TestNothingOfAnEarlierCallIsLeft(t *testing.T) {
 	session := func(digit string) (id, secret string) { return strings.Repeat(digit, 32), strings.Repeat(digit, 32) }
 	a, aSecret := session("a")
@@ -28,7 +28,7 @@ func TestNothingOfAnEarlierCallIsLeft(t *testing.T) {
 			{Number: 4, Of: &pb.PipelineCall_Renew{Renew: &pb.RenewRequest{SessionId: a, SessionSecret: aSecret, IdleMs: &idle,
 				Held: []*pb.LeaseRef{{Id: 77, FencingToken: 78}, {Id: 79}}}}},
 			renewal(5, b, bSecret),
-			asks(6, &pb.CheckoutRequest{Feature: "mesh", User: "bob", SessionId: b, SessionSecret: bSecret, Seq: 2}), // all are taken
+			asks(6, &pb.CheckoutRequest{Feature: "mesh", User: "bob", SessionId: b, SessionSecret: bSecret, Seq: 2}), // no seat is free
 			batchOf(7, pack(t, [2]string{a, aSecret}, [2]string{b, bSecret}, [2]string{strings.Repeat("c", 32), aSecret})),
 			batchOf(8, pack(t, [2]string{b, bSecret})),
 			asks(9, &pb.CheckoutRequest{Feature: "solver", Count: &two, Project: "q", SessionId: b, SessionSecret: bSecret, Seq: 3}),
@@ -64,13 +64,13 @@ func TestNothingOfAnEarlierCallIsLeft(t *testing.T) {
 	}
 	for i := range wantAnswers {
 		if !proto.Equal(gotAnswers[i], wantAnswers[i]) {
-			t.Errorf("one stream answered\n%v\nand a stream of its own\n%v", gotAnswers[i], wantAnswers[i])
+			t.Errorf("a shared stream returned\n%v\nand a separate stream returned\n%v", gotAnswers[i], wantAnswers[i])
 		}
 	}
 }
 
-// The secret of a new session is told to whoever opened it, and to nobody whose answer is made in
-// the same memory.
+// A new session's secret is sent only to the caller that opened the session. It must not appear in a later response that
+// reuses the same memory.
 func TestASecretIsToldToItsSessionOnly(t *testing.T) {
 	p := startAPI(t, newFakeNode(t), nil).pipe(t)
 	id, secret := strings.Repeat("a", 32), strings.Repeat("b", 32)
@@ -82,12 +82,12 @@ func TestASecretIsToldToItsSessionOnly(t *testing.T) {
 		p.send(asks(10+n, &pb.CheckoutRequest{Feature: "nothing", User: "bob"}), asks(50+n, &pb.CheckoutRequest{Feature: "solver", User: "eve"}))
 		for _, a := range p.answers(2) {
 			if told := a.GetCheckout().GetSession().GetSecret(); n == 0 && a.Number == 50 && told == "" {
-				t.Fatalf("a new session was told no secret: %v", a)
+				t.Fatalf("a new session got no secret: %v", a)
 			}
 		}
 		p.send(renewal(100+n, id, secret))
 		if a := p.answer(); a.GetRenewed() == nil || a.GetRenewed().GetSession().GetSecret() != "" {
-			t.Fatalf("a renewal is answered with %v", a)
+			t.Fatalf("a renewal returned %v", a)
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// pipe is a stream whose answers are read one by one.
+// testPipeline is a Pipeline stream whose responses can be read one at a time.
 type pipe struct {
 	grpc.BidiStreamingClient[pb.PipelineRequest, pb.PipelineResponse]
 	t      *testing.T
@@ -62,7 +62,7 @@ func (p *pipe) recv() (*pb.PipelineAnswer, error) {
 	return a, nil
 }
 
-// answers reads n answers, by number.
+// responses reads n responses and returns them by call number.
 func (p *pipe) answers(n int) map[uint64]*pb.PipelineAnswer {
 	p.t.Helper()
 	m := map[uint64]*pb.PipelineAnswer{}
@@ -72,7 +72,7 @@ func (p *pipe) answers(n int) map[uint64]*pb.PipelineAnswer {
 			p.t.Fatal(err)
 		}
 		if m[a.Number] != nil {
-			p.t.Fatalf("number %d is answered twice", a.Number)
+			p.t.Fatalf("call %d got two responses", a.Number)
 		}
 		m[a.Number] = a
 	}
@@ -99,7 +99,7 @@ func asks(n uint64, r *pb.CheckoutRequest) *pb.PipelineCall {
 	return &pb.PipelineCall{Number: n, Of: &pb.PipelineCall_Checkout{Checkout: r}}
 }
 
-// asksAs is a checkout of cad by a user.
+// checkoutCallAs returns a call that checks out the feature "cad" for a user.
 func asksAs(n uint64, user string) *pb.PipelineCall {
 	return asks(n, &pb.CheckoutRequest{Feature: "cad", User: user, Host: "ws1"})
 }
@@ -115,7 +115,7 @@ func wantProblem(t *testing.T, a *pb.PipelineAnswer, reason lease.Reason) {
 	}
 }
 
-// pack makes a batch of sessions whose secrets have one length.
+// renewBatchRequest builds a batch from pairs of session ID and secret. All secrets must have the same length.
 func pack(t *testing.T, sessions ...[2]string) *pb.RenewBatchRequest {
 	t.Helper()
 	b := &pb.RenewBatchRequest{}
@@ -161,7 +161,7 @@ func TestPipelineAnswersEveryCallByNumberAndGoesOn(t *testing.T) {
 		wantProblem(t, got[n], reason)
 	}
 	if _, err := p.recv(); err != io.EOF {
-		t.Errorf("after the last: %v", err)
+		t.Errorf("after the last response: %v, want EOF", err)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestPipelineRepeatsTheAnswerOfANumberedCheckout(t *testing.T) {
 	}
 }
 
-// What is on its way at once is proposed together, and no more than the window is.
+// Calls that arrive together are proposed together, and at most pipeWindow calls are in flight at once.
 func TestPipelineKeepsToItsWindow(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -212,14 +212,14 @@ func TestPipelineKeepsToItsWindow(t *testing.T) {
 		return sum
 	}
 	eventually(t, "the window is full", func() bool { return inFlight() >= pipeWindow })
-	<-time.After(20 * time.Millisecond) // more would come now
+	<-time.After(20 * time.Millisecond) // gives the server time to exceed the window
 	if n := inFlight(); n != pipeWindow {
-		t.Errorf("%d are on their way, want %d", n, pipeWindow)
+		t.Errorf("%d calls are in flight, want %d", n, pipeWindow)
 	}
 	close(hold)
 	for n, r := range p.answers(n) {
 		if r.GetRenewed() == nil {
-			t.Fatalf("answer %d: %v", n, r)
+			t.Fatalf("response %d: %v", n, r)
 		}
 	}
 	node.mu.Lock()
@@ -244,7 +244,7 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	a.pipelineTimes.tick = 50 * time.Millisecond
-	asked := startAPI(t, node, nil) // it hears of the new leader when it is asked, and not before
+	asked := startAPI(t, node, nil) // this server notices the new leader only when it gets a call
 	asked.pipelineTimes.tick = time.Hour
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	leads := func(err error) {
@@ -261,8 +261,8 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	}
 	hold := make(chan struct{})
 	node.set(func() { node.holdMany = hold })
-	late.send(renewal(2, id, secret)) // in the log when leadership is lost
-	eventually(t, "it is on its way", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.heldMany == 4 })
+	late.send(renewal(2, id, secret)) // this call is in flight when leadership is lost
+	eventually(t, "the renewal is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.heldMany == 4 })
 	node.set(func() {
 		node.leading, node.holdMany, node.failEach = false, nil, nil
 		node.epoch.Node, node.epoch.APIAddress = "n2-00000002", "10.0.0.2:7800"
@@ -271,19 +271,19 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	for n, r := range busy.answers(2) {
 		wantProblem(t, r, apierror.NotLeader)
 		if r.GetNotLeader().GetLeaderAddress() != "10.0.0.2:7800" {
-			t.Errorf("answer %d: %v, want the leader's address", n, r)
+			t.Errorf("response %d: %v, want the leader's address", n, r)
 		}
 	}
 	_, err := busy.recv()
 	leads(err)
-	_, err = idle.recv() // without a request
+	_, err = idle.recv() // an idle stream is closed too
 	leads(err)
-	_, err = late.recv() // no answer came: its outcome is unknown
+	_, err = late.recv() // the call in flight gets no response, so its outcome is unknown
 	leads(err)
 	close(hold)
 	refused := a.pipe(t)
 	if header, _ := refused.Header(); header != nil {
-		t.Errorf("a follower took the stream: %v", header)
+		t.Errorf("a follower accepted the stream: %v", header)
 	}
 	_, err = refused.recv()
 	leads(err)
@@ -296,8 +296,8 @@ func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	p := a.pipe(t)
 	for name, change := range map[string]func(){
-		"the cluster does not know": func() { node.failEach = cluster.ErrUnknown },
-		"no answer comes":           func() { node.holdMany = make(chan struct{}) },
+		"the cluster reports an unknown outcome": func() { node.failEach = cluster.ErrUnknown },
+		"the proposal times out":                 func() { node.holdMany = make(chan struct{}) },
 	} {
 		node.set(change)
 		p.send(renewal(1, id, secret))
@@ -306,7 +306,7 @@ func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 		}
 		node.set(func() { node.failEach, node.holdMany = nil, nil })
 	}
-	eventually(t, "the stream goes on", func() bool { // the time for an answer is short
+	eventually(t, "the stream still serves calls", func() bool { // retries, because the request timeout is short
 		p.send(renewal(2, id, secret))
 		return p.answer().GetRenewed() != nil
 	})
@@ -316,7 +316,7 @@ func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 	full := func(err error) {
 		t.Helper()
 		if p, _ := apierror.Details(status.Convert(err)); p.GetReason() != string(lease.Overloaded) || p.GetRetryAfterMs() == 0 {
-			t.Errorf("one too many: %v", err)
+			t.Errorf("a pipeline beyond the limit returned %v", err)
 		}
 	}
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Pipelines = 1 })
@@ -330,7 +330,7 @@ func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 	if _, err := one.recv(); err != io.EOF {
 		t.Error(err)
 	}
-	eventually(t, "an ended stream makes room", func() bool { return a.pipelines.Load() == 0 })
+	eventually(t, "the closed stream is no longer counted", func() bool { return a.pipelines.Load() == 0 })
 
 	b := startAPI(t, newFakeNode(t), nil)
 	cc := b.dial(t)
@@ -342,11 +342,11 @@ func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 	_, err = b.pipeOver(t, cc).recv()
 	full(err)
 	if header, err := b.pipe(t).Header(); header == nil {
-		t.Errorf("another connection has no stream: %v", err)
+		t.Errorf("another connection cannot open a stream: %v", err)
 	}
 }
 
-// A client that asks and does not read its answers is cut off, and told honestly.
+// If a client sends calls but does not read the responses, the server closes the stream and reports an unknown outcome.
 func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.unread = 5*time.Millisecond, 50*time.Millisecond
@@ -362,13 +362,13 @@ func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 		for n := uint64(0); p.Send(&pb.PipelineRequest{Calls: []*pb.PipelineCall{batchOf(n, nobody)}}) == nil; n++ {
 		}
 	}()
-	eventually(t, "the stream is cut", func() bool { return a.pipelines.Load() == 0 })
+	eventually(t, "the stream is closed", func() bool { return a.pipelines.Load() == 0 })
 	var err error
 	for err == nil {
 		_, err = p.recv()
 	}
 	if problem, _ := apierror.Details(status.Convert(err)); problem.GetReason() != string(apierror.UnknownOutcome) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("the stream closed with %v", err)
 	}
 }
 
@@ -379,7 +379,7 @@ func TestIdlePipelineEndsWithoutError(t *testing.T) {
 	p.send(asksAs(1, "ann"))
 	p.answer()
 	if _, err := p.recv(); err != io.EOF {
-		t.Errorf("it ends with %v, want EOF", err)
+		t.Errorf("the stream closed with %v, want EOF", err)
 	}
 }
 
@@ -391,7 +391,7 @@ func TestPipelineOfAStoppingNodeAnswersWhatIsOnItsWay(t *testing.T) {
 	node.set(func() { node.holdMany = hold })
 	p := a.pipe(t)
 	p.send(renewal(1, id, secret))
-	eventually(t, "it is on its way", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.heldMany == 1 })
+	eventually(t, "the renewal is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.heldMany == 1 })
 	stopped := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -404,7 +404,7 @@ func TestPipelineOfAStoppingNodeAnswersWhatIsOnItsWay(t *testing.T) {
 		t.Error(r)
 	}
 	if _, err := p.recv(); status.Code(err) != codes.Unavailable {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("the stream closed with %v", err)
 	}
 	if err := <-stopped; err != nil && !errors.Is(err, context.Canceled) {
 		t.Error(err)

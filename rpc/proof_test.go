@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The node has no cluster key, as during an upgrade.
+// The node has no cluster key, as is the case during an upgrade.
 func TestEveryWayToASeatAnswersItsNonce(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	seats, stream := pb.NewSeatsClient(a.dial(t)), a.pipe(t)
@@ -23,7 +23,7 @@ func TestEveryWayToASeatAnswersItsNonce(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := strings.Repeat("a", 32)
-	checkout := func(nonce string) *pb.CheckoutRequest { // all but the first are repeats
+	checkout := func(nonce string) *pb.CheckoutRequest { // every checkout after the first is a replay
 		return &pb.CheckoutRequest{Feature: "cad", SessionId: id, SessionSecret: "s", Seq: 1, Nonce: nonce}
 	}
 	renew := func(nonce string) *pb.RenewRequest {
@@ -53,7 +53,7 @@ func TestEveryWayToASeatAnswersItsNonce(t *testing.T) {
 		text := got.GetProof().GetStatement()
 		st, err := verifier.Open(proof.Proof{Statement: text}, nonce)
 		if err != nil || st.Session != id || uint64(st.Leases[0].ID) != got.GetLeases()[0].Id {
-			t.Fatalf("way %d: %+v, %v", i, st, err)
+			t.Fatalf("variant %d: %+v, %v", i, st, err)
 		}
 		public, _ := license.ParseKeyName(st.Key)
 		jws, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{jose.EdDSA})
@@ -61,10 +61,10 @@ func TestEveryWayToASeatAnswersItsNonce(t *testing.T) {
 			_, err = jws.Verify(public)
 		}
 		if err != nil {
-			t.Errorf("way %d, read by a JOSE library: %v", i, err)
+			t.Errorf("variant %d, verified by a JOSE library: %v", i, err)
 		}
 		if got, err := way(""); len(got.GetLeases()) != 1 || got.GetProof() != nil {
-			t.Errorf("way %d without a nonce: %v, %v", i, got, err)
+			t.Errorf("variant %d without a nonce: %v, %v", i, got, err)
 		}
 	}
 	for _, bad := range []*pb.CheckoutRequest{

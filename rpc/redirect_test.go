@@ -128,7 +128,7 @@ func TestForwardHeaderIsAnsweredInPlace(t *testing.T) {
 		t.Fatal(got.status, got.text)
 	}
 	if n := leader.node.commands(); n != 2 {
-		t.Errorf("the leader carried out %d commands, want the licence and the checkout", n)
+		t.Errorf("the leader executed %d commands, want the license and the checkout", n)
 	}
 	got = follower.post(t, "/v1/checkout", `{"feature":"nope"}`, "X-Seatkeeper-Forward", "1")
 	wantRefusal(t, got, 404, lease.NoFeature)
@@ -140,7 +140,7 @@ func TestForwardHeaderIsAnsweredInPlace(t *testing.T) {
 	}
 }
 
-// gRPC's own bound for an answer is 4 MiB.
+// By default, gRPC limits a response to 4 MiB.
 func TestALargeAnswerArrivesFromTheLeaderAndThroughAFollower(t *testing.T) {
 	leader, follower := startPair(t)
 	const files, lines = 13, lease.MaxEntitlements
@@ -172,18 +172,18 @@ func TestALargeAnswerArrivesFromTheLeaderAndThroughAFollower(t *testing.T) {
 			continue
 		}
 		if size := proto.Size(list); size < 4<<20 || len(list.GetLicenses()) != files+1 {
-			t.Errorf("forwarded %v: %d licences in %d bytes", forward, len(list.GetLicenses()), size)
+			t.Errorf("forwarded %v: %d licenses in %d bytes", forward, len(list.GetLicenses()), size)
 		}
 		tap.mu.Lock()
-		if got := tap.in.Len(); got > 1<<20 { // a slow line would take longer than a node has
+		if got := tap.in.Len(); got > 1<<20 { // uncompressed, the response would time out on a slow link
 			t.Errorf("forwarded %v: %d bytes came over the wire", forward, got)
 		}
 		tap.mu.Unlock()
 	}
 }
 
-// Rules about addresses and the audit log are about who called, and not about the node between; but
-// nobody else may say who called.
+// Address rules and the audit log must see the original caller instead of the forwarding node. Only another node may state
+// who the original caller is.
 func TestAForwardedCallIsThatOfItsCaller(t *testing.T) {
 	leader, follower := startPair(t)
 	killedBy := func(kill func() error) string {
@@ -202,13 +202,13 @@ func TestAForwardedCallIsThatOfItsCaller(t *testing.T) {
 	}
 	const direct = "anonymous@127.0.0.1"
 	if by := killedBy(say); by != direct {
-		t.Errorf("a stranger is believed to be %s", by)
+		t.Errorf("a caller that is not a node could pose as %s", by)
 	}
 	leader.node.set(func() {
 		leader.node.peers = append(leader.node.peers, cluster.Peer{ID: follower.node.id, IP: "127.0.0.1"})
 	})
 	if by := killedBy(say); by != "cert:boss" {
-		t.Errorf("another node's caller is %s", by)
+		t.Errorf("a call from another node is attributed to %s", by)
 	}
 	forwarded := func() error {
 		if got := follower.post(t, "/v1/kill", `{"user":"eve"}`, "X-Seatkeeper-Forward", "1"); got.status != 200 {
@@ -217,13 +217,13 @@ func TestAForwardedCallIsThatOfItsCaller(t *testing.T) {
 		return nil
 	}
 	if by := killedBy(forwarded); by != direct {
-		t.Errorf("forwarded it is that of %s", by)
+		t.Errorf("a forwarded call is attributed to %s", by)
 	}
 }
 
 func TestForwardIsOneHopOnly(t *testing.T) {
 	first, second := startPair(t)
-	// Both think the other leads.
+	// Each node believes that the other is the leader.
 	first.node.set(func() {
 		first.node.leading = false
 		first.node.epoch.Node, first.node.epoch.APIAddress = second.node.id, second.addr
@@ -233,13 +233,13 @@ func TestForwardIsOneHopOnly(t *testing.T) {
 		t.Fatal(got.status, got.text)
 	}
 	if n := requestsTo(t, second, "Checkout"); n != 1 {
-		t.Errorf("the call came back: %d calls to the node that was asked once", n)
+		t.Errorf("the call was forwarded back: the node that was called once counted %d calls", n)
 	}
 	ctx := metadata.AppendToOutgoingContext(context.Background(), auth.ForwardKey, "1", auth.HopKey, "1")
 	before := requestsTo(t, first, "Checkout")
 	_, err := pb.NewSeatsClient(second.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"})
 	if status.Code(err) != codes.Unavailable || requestsTo(t, first, "Checkout") != before {
-		t.Error("a call that has made its hop is forwarded:", err)
+		t.Error("a call was forwarded a second time:", err)
 	}
 }
 
@@ -270,7 +270,7 @@ func TestStatusGathersNodesAndBoundsTheWait(t *testing.T) {
 	want := map[string]string{leader.node.id: "leader", follower.node.id: "follower",
 		"n3-00000003": "unreachable", "n4-00000004": "unreachable"}
 	var got answer
-	eventually(t, fmt.Sprint("the nodes are ", want), func() bool { // a busy machine may be late, too
+	eventually(t, fmt.Sprint("the nodes are ", want), func() bool { // on a busy machine, the healthy follower can time out too
 		got = leader.get(t, "/v1/status")
 		roles := map[string]string{}
 		for i := range got.body["nodes"].([]any) {

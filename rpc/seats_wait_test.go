@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// ownLook is when a request that waits looks for itself: at the next heartbeat of its session.
+// waitRetryInterval is how long a waiting request sleeps if nothing wakes it. It equals the session's heartbeat interval.
 var ownLook = lease.DefaultProfile.Lifespan / lease.HeartbeatFraction
 
 func waiting(a *api) bool { return a.waiters.count() > 0 }
@@ -35,9 +35,9 @@ func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 		done <- result{got, err}
 	}()
 	eventually(t, "bob waits", func() bool { return waiting(a) })
-	eventually(t, "a sleeper holds no ticket", func() bool { return a.admission.InFlight() == 0 })
+	eventually(t, "the waiting request holds no concurrency slot", func() bool { return a.admission.InFlight() == 0 })
 
-	// A release of something else does not wake bob.
+	// Releasing a seat of another feature does not wake bob's request.
 	before := a.node.commands()
 	id2, secret2, _ := a.checkout(t, "cad", "eve")
 	a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id2, secret2))
@@ -45,13 +45,13 @@ func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 	freed := time.Now()
 	r := <-done
 	if took := time.Since(freed); took >= ownLook {
-		t.Errorf("bob looked by himself after %s instead of being woken", took)
+		t.Errorf("bob's request was not woken, and retried on its own after %s", took)
 	}
 	if r.err != nil || len(r.got.GetLeases()) != 1 || r.got.GetSession().GetSecret() == "" {
 		t.Fatal(r.got, r.err)
 	}
 	if n := a.node.commands() - before; n != 4 {
-		t.Errorf("%d log entries, want two of eve, one of ann, one of bob", n)
+		t.Errorf("%d log entries, want two for eve, one for ann and one for bob", n)
 	}
 	if n := a.waiters.count(); n != 0 {
 		t.Errorf("%d waiters left", n)
@@ -63,7 +63,7 @@ func TestSeatThatComesFreeDuringTheRefusalIsNotMissed(t *testing.T) {
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	node.set(func() {
-		node.refused = func() { // once, before the caller can start to wait
+		node.refused = func() { // runs once, before the request starts to wait
 			a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 		}
 	})
@@ -88,8 +88,8 @@ func TestWaitEndsWithNoSeats(t *testing.T) {
 	}
 }
 
-// A numbered request that waits is one request however often it is proposed: refused on
-// the way, granted at the end, and refused for good only when its time is over.
+// A waiting request keeps its sequence number however often it is proposed. The refusals while it waits are temporary, so it
+// can still be granted. A refusal becomes final only when the wait times out.
 func TestWaitKeepsItsNumberUntilTheAnswerIsFinal(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -105,7 +105,7 @@ func TestWaitKeepsItsNumberUntilTheAnswerIsFinal(t *testing.T) {
 	const other = `{"feature":"mesh","user":"eve","session_id":"1123456789abcdef0123456789abcdef","session_secret":"s","seq":1,"wait_ms":%d}`
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 50)), http.StatusConflict, lease.NoSeats)
 	a.post(t, "/v1/checkin", `{"session_id":"0123456789abcdef0123456789abcdef","session_secret":"s","close":true}`)
-	// The answer was final: a late copy of the request takes nothing.
+	// The refusal was final, so a late duplicate of the request gets no seat.
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 0)), http.StatusConflict, lease.NoSeats)
 }
 
@@ -121,31 +121,31 @@ func TestWaitersAreBounded(t *testing.T) {
 	defer cancel()
 	client := pb.NewSeatsClient(a.dial(t))
 	go func() { _, _ = client.Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000}) }()
-	eventually(t, "one waits", func() bool { return waiting(a) })
+	eventually(t, "one request waits", func() bool { return waiting(a) })
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"mesh","wait_ms":60000}`), 429, lease.Overloaded)
 	cancel()
-	eventually(t, "a caller who goes away frees the place", func() bool { return !waiting(a) })
+	eventually(t, "the canceled request no longer counts as waiting", func() bool { return !waiting(a) })
 }
 
 func TestATenantLeavesPlacesToWaitForOthers(t *testing.T) {
 	w := newTenantLimit(8)
 	for i := range 7 {
 		if got := w.enter("greedy"); got != (i < 6) {
-			t.Errorf("place %d of one tenant: %v", i+1, got)
+			t.Errorf("request %d of one tenant: admitted is %v", i+1, got)
 		}
 	}
 	for i := range 3 {
 		if got := w.enter("other"); got != (i < 2) {
-			t.Errorf("one of the last places, for another: %v", got)
+			t.Errorf("a request of another tenant for one of the last slots: admitted is %v", got)
 		}
 	}
 	w.leave("greedy")
 	if !w.enter("third") || w.enter("greedy") {
-		t.Error("a place that was left is not there again")
+		t.Error("a released slot is not available exactly once")
 	}
 }
 
-// A call that lasts ends with its token: what is granted meanwhile goes back.
+// If a token is revoked while its request waits, the request fails. A seat that was granted in the meantime is released.
 func TestARevokedTokenWaitsForNothing(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -168,17 +168,16 @@ func TestARevokedTokenWaitsForNothing(t *testing.T) {
 	}
 }
 
-// A session that waits has a place in the queue, whatever became of its last try. Told only that
-// nothing was applied, it would leave the place behind, and the next seat would be offered to
-// nobody.
+// A waiting session has a queue entry, whatever the result of its last attempt. If the client were told only that nothing
+// was applied, it would abandon the entry, and the next free seat would be offered to a client that never collects it.
 func TestShutdownSendsWaitersHome(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		session string
-		places  int // left in the queue
+		places  int // the expected number of remaining queue entries
 	}{
-		{"without a session: nothing is left of the request", "", 0},
-		{"with a session: it is told of its place", strings.Repeat("ab", 16), 1},
+		{"without a session, the queue entry is removed", "", 0},
+		{"with a session, the error names the queue entry", strings.Repeat("ab", 16), 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := startAPI(t, newFakeNode(t), nil)
@@ -193,7 +192,7 @@ func TestShutdownSendsWaitersHome(t *testing.T) {
 				_, err := client.Checkout(context.Background(), r)
 				done <- err
 			}()
-			eventually(t, "one waits", func() bool { return waiting(a) })
+			eventually(t, "one request waits", func() bool { return waiting(a) })
 			ctx, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
 			if err := a.Shutdown(ctx); err != nil {
@@ -205,7 +204,7 @@ func TestShutdownSendsWaitersHome(t *testing.T) {
 			}
 			a.node.ReadStale(func(b *lease.Ledger) {
 				if got := b.QueueCounts(); got != tt.places {
-					t.Errorf("%d places are left in the queue, want %d", got, tt.places)
+					t.Errorf("%d entries are left in the queue, want %d", got, tt.places)
 				}
 			})
 		})
@@ -226,7 +225,7 @@ func TestAQueuedAnswerHasThePositionAndTheSession(t *testing.T) {
 	if list.str(t, "places", 0, "user") != "bob" || list.str(t, "places", 1, "user") != "eve" || list.str(t, "places", 0, "session_id") != first.str(t, "session", "id") {
 		t.Fatal(list.text)
 	}
-	// eve gives up; ann's seat goes to bob, who collects it by the session he was told.
+	// eve leaves the queue. ann's seat goes to bob, who collects it with the session from his first response.
 	if left := a.post(t, "/v1/queue/leave", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, second.str(t, "session", "id"), second.str(t, "session", "secret"))); left.status != 200 {
 		t.Fatal(left.text)
 	}
@@ -247,13 +246,13 @@ func TestACallerWhoGoesAwayWithoutASessionLosesItsPlace(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	client := pb.NewSeatsClient(a.dial(t))
 	go func() { _, _ = client.Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000}) }()
-	eventually(t, "one waits", func() bool { return waiting(a) })
+	eventually(t, "one request waits", func() bool { return waiting(a) })
 	cancel()
-	eventually(t, "its place is free", func() (free bool) {
+	eventually(t, "the queue entry is removed", func() (free bool) {
 		a.node.ReadStale(func(b *lease.Ledger) { free = b.QueueCounts() == 0 })
 		return free
 	})
-	eventually(t, "nobody reads the events", func() bool {
+	eventually(t, "the queue watcher has stopped", func() bool {
 		a.queueWatch.mu.Lock()
 		defer a.queueWatch.mu.Unlock()
 		return a.queueWatch.idle == nil && len(a.queueWatch.waiting) == 0
@@ -288,7 +287,7 @@ func TestBookingsOverHTTP(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/bookings", `{"feature":"cad","for_ms":"60000"}`), http.StatusBadRequest, lease.Invalid)
 }
 
-// Schedulers have thousands of jobs, and name them as they like.
+// Schedulers have thousands of jobs, and job IDs can contain any characters.
 func TestListsOfBookingsAndOfTheQueueHavePages(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, job := range []string{"a/b", "c d", "é"} {
@@ -318,11 +317,11 @@ func TestListsOfBookingsAndOfTheQueueHavePages(t *testing.T) {
 		t.Error("jobs:", got)
 	}
 	if got := fmt.Sprint(pages("/v1/queue", "places", func(x any) any { return dig(x, "user") })); got != "[ann bob eve]" {
-		t.Error("who waits:", got)
+		t.Error("waiting users:", got)
 	}
 	wantRefusal(t, a.get(t, "/v1/queue?page_token=x"), 400, lease.Invalid, "page_token")
 	for _, path := range []string{"a%2Fb", "a/b", "c%20d", "%C3%A9"} {
-		want := map[bool]int{true: 404, false: 200}[path == "a/b"] // it is gone by then
+		want := map[bool]int{true: 404, false: 200}[path == "a/b"] // the previous request has already deleted this booking
 		if got := a.call(t, http.MethodDelete, "/v1/bookings/"+path, ""); got.status != want {
 			t.Errorf("%s: %s", path, got.text)
 		}
@@ -344,7 +343,8 @@ func (w *tenantLimit) count() int {
 	return w.all
 }
 
-// Requests that a cap holds up may fill only half of a waitlist. Later ones wait without a queue entry.
+// Requests that are blocked by a policy's seat limit may fill only half of a wait queue. Further requests wait without a
+// queue entry.
 func TestWaitOutlastsACapWithoutAQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	propose := func(cmd lease.Command) {

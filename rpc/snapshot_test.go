@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Backup and Restore of the fake: a state machine with nothing in it.
+// Backup returns the backup of an empty state machine.
 func (n *fakeNode) Backup(context.Context) (*fsm.Backup, error) {
 	if !n.Leading() {
 		return nil, &cluster.NotLeaderError{Leader: n.epoch}
@@ -45,7 +45,7 @@ func (n *fakeNode) Restore(_ context.Context, backup io.Reader, o cluster.Restor
 	return cluster.Restored{Backup: b.Header, Sum: b.Sum, Index: 7, Fence: time.Minute}, nil
 }
 
-// upload sends a file in pieces of a few bytes.
+// upload sends a file to SnapshotRestore in small chunks.
 func upload(t *testing.T, a *api, file []byte) (*pb.SnapshotRestoreResponse, error) {
 	t.Helper()
 	stream, err := pb.NewOperatorClient(a.dial(t)).SnapshotRestore(t.Context())
@@ -159,7 +159,7 @@ func TestBackupsAreTheLeadersBusiness(t *testing.T) {
 	}
 }
 
-// A reader that takes nothing holds one of few places; the next is told so.
+// A client that does not read its backup keeps one of the few download slots. If all are in use, the next client is refused.
 func TestBackupsAtOnceAreBounded(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for range maxSaves {

@@ -23,15 +23,15 @@ func inventLicense(t *testing.T, n *fakeNode, tenant string) {
 	l := testLicense()
 	l.ID, l.Tenant = "lic-"+tenant, tenant
 	for i := range l.Entitlements {
-		l.Entitlements[i].Serial += tenant // a serial counts once
+		l.Entitlements[i].Serial += tenant // serial numbers must be unique
 	}
 	if r, err := n.Propose(context.Background(), lease.InstallLicense{Licence: l}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply.Refusal)
 	}
 }
 
-// A name gets a room of its own by a license or a token, and is taken for a stranger's
-// otherwise.
+// A tenant gets its own admission bucket if it has a license or an access token. All other tenant names share the bucket for
+// unknown tenants.
 func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t)
@@ -45,13 +45,13 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 		room := func(want, tenant string, who auth.Caller) {
 			t.Helper()
 			if got := s.bucketFor(tenant, who); got != want {
-				t.Errorf("tenant %q has the room %q, want %q", tenant, got, want)
+				t.Errorf("tenant %q has the bucket %q, want %q", tenant, got, want)
 			}
 		}
 		room("default", "default", anybody)
 		room(admission.UnknownTenants, "acme", anybody)
 		inventLicense(t, n, "acme")
-		room(admission.UnknownTenants, "acme", anybody) // looked at a moment ago
+		room(admission.UnknownTenants, "acme", anybody) // the cached list of tenants has not been refreshed yet
 		time.Sleep(refreshEvery)
 		room("acme", "acme", anybody)
 		if _, err := n.Propose(t.Context(), lease.RemoveLicense{Tenant: "acme", ID: "lic-acme"}); err != nil {
@@ -62,7 +62,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 
 		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Client, Tenant: "umbra"}})
 		room(admission.UnknownTenants, "umbra", auth.Caller{Token: &access.Token{Role: access.Client}})
-		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}}) // who brings the first license
+		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}}) // so that the first license can be installed
 		bound := access.Token{ID: "0011223344556677", Digest: [32]byte{1}, Role: access.Client, Tenant: "umbra"}
 		first := access.Token{ID: "0011223344556678", Digest: [32]byte{2}, Role: access.Admin}
 		for _, c := range []lease.Command{fsm.CreateToken{Token: first, First: true}, fsm.CreateToken{Token: bound}} {
@@ -78,7 +78,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 			room(admission.UnknownTenants, fmt.Sprint("x", i), anybody)
 		}
 		if n.staleReads > looks+1 {
-			t.Errorf("10,000 invented names had the ledger looked at %d times", n.staleReads-looks)
+			t.Errorf("10,000 invented names caused %d reads of the ledger", n.staleReads-looks)
 		}
 		families, err := registry.Gather()
 		if err != nil {
@@ -91,7 +91,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 			}
 		}
 		if counted < 10_000 {
-			t.Errorf("%v strangers are counted", counted)
+			t.Errorf("the metric counts %v requests of unknown tenants", counted)
 		}
 	})
 }
@@ -115,7 +115,7 @@ func TestStatusOfATenantIsItsOwn(t *testing.T) {
 		}
 	}
 	if got := a.get(t, "/v1/status?tenant=acme"); dig(got.body, "pools", 0, "tz") != "-08:00" {
-		t.Errorf("on whose clock does the licence end? %s", got.text)
+		t.Errorf("the pool lacks the time zone of the license's expiry date: %s", got.text)
 	}
 }
 
@@ -146,7 +146,7 @@ func TestTenantListSaysWhoHasAndUsesWhat(t *testing.T) {
 		}
 	}
 	if v := dig(got.body, "strangers", "sessions_unleased"); v != 3.0 || dig(got.body, "strangers", "tenants") != 3.0 {
-		t.Errorf("strangers: %s", got.text)
+		t.Errorf("unknown tenants: %s", got.text)
 	}
 	if v := dig(got.body, "limits", "in_flight_strangers"); v != float64(admission.DefaultInFlightStrangers) {
 		t.Errorf("limits: %s", got.text)
@@ -159,6 +159,6 @@ func TestTenantListSaysWhoHasAndUsesWhat(t *testing.T) {
 	}
 	one := a.get(t, "/v1/tenants?tenant=invented-1")
 	if dig(one.body, "tenants", 0, "sessions") != 1.0 || dig(one.body, "tenants", 0, "known") != false || dig(one.body, "strangers") != nil {
-		t.Errorf("one: %s", one.text)
+		t.Errorf("a single tenant: %s", one.text)
 	}
 }

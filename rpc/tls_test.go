@@ -31,7 +31,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// pki is a CA and what it signed.
+// pki is a test certificate authority.
 type pki struct {
 	t     *testing.T
 	cert  *x509.Certificate
@@ -59,7 +59,7 @@ func newPKI(t *testing.T) *pki {
 	return p
 }
 
-// sign makes a node's certificate if node is true, else a client's.
+// sign issues a node certificate if node is true, and a client certificate otherwise.
 func (p *pki) sign(name string, node bool) tls.Certificate {
 	p.t.Helper()
 	template := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
@@ -81,7 +81,7 @@ func (p *pki) sign(name string, node bool) tls.Certificate {
 
 const testPeerName = "node.test"
 
-// serve gives a Config the certificates of a node.
+// serve returns a function that configures a server for TLS with a node certificate.
 func (p *pki) serve(auth tls.ClientAuthType) func(*Config) {
 	node := p.sign("n1", true)
 	return func(c *Config) {
@@ -97,7 +97,7 @@ func (p *pki) client(certs ...tls.Certificate) *tls.Config {
 	return &tls.Config{RootCAs: p.roots, Certificates: certs}
 }
 
-// over is a client that offers HTTP/2 and HTTP/1.1, as curl does.
+// httpsClient returns a client that offers HTTP/2 and HTTP/1.1, as curl does.
 func over(t *testing.T, settings *tls.Config) *http.Client {
 	transport := &http.Transport{TLSClientConfig: settings, ForceAttemptHTTP2: true}
 	t.Cleanup(transport.CloseIdleConnections)
@@ -169,10 +169,10 @@ func TestClientWithoutCertificateOfTheCAIsCutOff(t *testing.T) {
 		settings *tls.Config
 		want     bool
 	}{
-		"with one":       {p.client(p.sign("ann", false)), true},
-		"without":        {p.client(), false},
-		"of another CA":  {p.client(other.sign("ann", false)), false},
-		"a node's works": {p.client(p.sign("n2", true)), true},
+		"client certificate":        {p.client(p.sign("ann", false)), true},
+		"no certificate":            {p.client(), false},
+		"certificate of another CA": {p.client(other.sign("ann", false)), false},
+		"node certificate":          {p.client(p.sign("n2", true)), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			resp, err := over(t, c.settings).Get("https://" + a.addr + "/livez")
@@ -213,7 +213,7 @@ func TestSlowHandshakeHoldsNobodyUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer silent.Close()
-		fmt.Fprint(silent, "\x16\x03\x01") // the beginning of a handshake, and no more
+		fmt.Fprint(silent, "\x16\x03\x01") // only the first bytes of a handshake
 	}
 	resp, err := over(t, p.client()).Get("https://" + a.addr + "/livez")
 	if err != nil {
@@ -287,8 +287,9 @@ func metricValue(t *testing.T, a *api, name string) (sum float64) {
 	return sum
 }
 
-// What ends the answer over TLS must leave the reading side open. (That a client then reads
-// its refusal cannot be shown on one machine: Linux keeps what came before a reset.)
+// Closing the write side of a TLS connection after a response must leave the read side open. The purpose is to let the
+// client read its refusal before a reset. A test on one machine cannot show that, because Linux keeps the data that arrived
+// before a reset.
 func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
 	p := newPKI(t)
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
@@ -311,7 +312,7 @@ func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
 		return err
 	})
 	settings := p.client().Clone()
-	settings.InsecureSkipVerify = true // whose certificate it is, is not what is asked here
+	settings.InsecureSkipVerify = true // this test is not about certificate verification
 	client, err := tls.Dial("tcp", socket.Addr().String(), settings)
 	if err != nil {
 		t.Fatal(err)
@@ -319,7 +320,7 @@ func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
 	_ = client.SetDeadline(time.Now().Add(patience))
 	_, _ = io.WriteString(client, "POST /")
 	if n, err := client.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-		t.Fatalf("after the answer a client reads %d, %v, want its end", n, err)
+		t.Fatalf("after the half-close, the client reads %d, %v, want EOF", n, err)
 	}
 	_, _ = io.WriteString(client, "more")
 	client.Close()

@@ -31,7 +31,7 @@ func TestTracingThatIsOffCostsNothing(t *testing.T) {
 	})
 	tracingOff := testing.AllocsPerRun(200, func() {
 		if s.tracing(pb.Seats_Checkout_FullMethodName) {
-			t.Fatal("it is on")
+			t.Fatal("tracing is enabled")
 		}
 		if err := s.admit(ctx, tk); err != nil {
 			t.Fatal(err)
@@ -39,6 +39,6 @@ func TestTracingThatIsOffCostsNothing(t *testing.T) {
 		tk.Leave()
 	})
 	if tracingOff > plain {
-		t.Errorf("%v allocations a call without a tracer, %v before", tracingOff, plain)
+		t.Errorf("%v allocations per call with tracing disabled, and %v for admission alone", tracingOff, plain)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// A newer program is told which version does not know its call; strangers are not.
+// If a newer client calls a method that the node does not know, the error names the node's version. Unauthenticated callers
+// and calls to other services do not learn the version.
 func TestACallOfANewerProgramIsToldTheVersion(t *testing.T) {
 	n := newFakeNode(t)
 	a := startAPI(t, n, func(c *Config) { c.Version = "v0.1.0" })
@@ -43,7 +44,7 @@ func TestACallOfANewerProgramIsToldTheVersion(t *testing.T) {
 	older("/seatkeeper.v1.Seats/Foretell", "", "Seats/Foretell")
 	older("/seatkeeper.v1.Operator/Foretell", "", "Operator/Foretell")
 	if err := call("/other.v1.Thing/Do", ""); status.Code(err) != codes.Unimplemented || strings.Contains(err.Error(), "v0.1.0") {
-		t.Errorf("a call that is not ours: %v", err)
+		t.Errorf("a call to a service that is not Seatkeeper's: %v", err)
 	}
 
 	secret := [access.SecretBytes]byte{7}
@@ -63,12 +64,12 @@ func TestACallOfANewerProgramIsToldTheVersion(t *testing.T) {
 
 	for _, family := range gather(t, a) {
 		if strings.Contains(family, "Foretell") {
-			t.Errorf("callers choose the labels of metrics: %s", family)
+			t.Errorf("a caller's method name became a metric label: %s", family)
 		}
 	}
 }
 
-// gather is all that the server tells of itself.
+// gatherMetrics returns the text of each of the server's metric families.
 func gather(t *testing.T, a *api) (list []string) {
 	t.Helper()
 	families, err := a.cfg.Gatherer.Gather()

@@ -20,8 +20,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// spoiled returns copies of a message, each with another one of its strings no UTF-8. A field
-// that holds messages is looked into where the message has some.
+// withInvalidUTF8 returns copies of a message, keyed by field name. In each copy, a different string field is invalid UTF-8.
+// For a nonempty list of messages, the fields of the first element are included.
 func spoiled(m proto.Message) map[string]proto.Message {
 	out := make(map[string]proto.Message)
 	var walk func(path string, at protoreflect.Message, whole func() proto.Message, find func(proto.Message) protoreflect.Message)
@@ -49,11 +49,11 @@ func spoiled(m proto.Message) map[string]proto.Message {
 	return out
 }
 
-// Requests that many calls carry are read by generated code, which does not look whether strings
-// are UTF-8. In the ledger one that is not would be in every snapshot and every answer.
+// The most frequent requests use a generated decoder that does not validate UTF-8, so their handlers must do so. An invalid
+// string in the ledger would end up in every snapshot and every response.
 func TestStringsOfHotRequestsAreUTF8(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	// It writes what it is given, and reads answers as every client does.
+	// This client sends strings without validating them, and decodes responses as any other client does.
 	cc, err := grpc.NewClient("passthrough:///"+a.addr, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(func(wire.Fast) bool { return false }))))
 	if err != nil {
@@ -109,7 +109,7 @@ func TestStringsOfHotRequestsAreUTF8(t *testing.T) {
 				return &pb.PipelineCall{Of: &pb.PipelineCall_Batch{Batch: m.(*pb.RenewBatchRequest)}}
 			},
 		},
-		"PipelineRequest": {}, // it carries the others
+		"PipelineRequest": {}, // only a container for the other requests
 	}
 	tried := 0
 	for name, r := range requests {
@@ -145,7 +145,7 @@ func TestStringsOfHotRequestsAreUTF8(t *testing.T) {
 		}
 		_, known := requests[messages.Get(i).Name()]
 		if m, fast := kind.New().Interface().(wire.Fast); !fast || decode.ChecksUTF8(m) != known {
-			t.Errorf("%s: looksAtStrings says %v, and this test knows %v", messages.Get(i).Name(), !known, known)
+			t.Errorf("%s: decode.ChecksUTF8 returns %v, but this test expects %v", messages.Get(i).Name(), !known, known)
 		}
 	}
 }

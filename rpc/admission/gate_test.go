@@ -19,15 +19,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// door is an admission on virtual time.
+// testGate is a Gate that runs on the virtual clock of a synctest bubble.
 type door struct {
 	*Gate
 	t *testing.T
 }
 
-// pass lets virtual time pass.
+// sleep advances the virtual clock.
 func (d door) pass(t time.Duration) { time.Sleep(t) }
 
+// withGate runs a test on a new Gate, and then checks that the gate tracks no more tenants or requests.
 func atDoor(t *testing.T, limits Limits, test func(d door)) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := metrics.NewAPI(prometheus.NewRegistry())
@@ -38,12 +39,12 @@ func atDoor(t *testing.T, limits Limits, test func(d door)) {
 		test(d)
 		synctest.Wait()
 		if len(d.tenants) != 0 || d.all != 0 || d.penalties.held+d.unknownPenalties.held != 0 {
-			t.Errorf("kept afterwards: %d rooms, %d requests, %d held", len(d.tenants), d.all, d.penalties.held)
+			t.Errorf("the gate still tracks %d tenants, %d requests and %d delayed retries", len(d.tenants), d.all, d.penalties.held)
 		}
 	})
 }
 
-// nearby is what a log entry takes where all nodes are.
+// fastCommitTime returns the Raft commit time of a cluster whose nodes are close together.
 func nearby() time.Duration { return time.Millisecond }
 
 var someLimits = Limits{InFlight: 60, InFlightShared: 16, InFlightBesideQuiet: 4, InFlightStrangers: 8, ClientInFlight: 30, MaxInFlight: 4096}
@@ -52,7 +53,7 @@ func (d door) ticket(tenant string, c wire.Class, who string) *Ticket {
 	return &Ticket{gate: d.Gate, Tenant: tenant, Class: c, client: Client{name: who}}
 }
 
-// inside lets n requests of clients of their own in.
+// admit admits n requests one after another, each from a different client. The test fails if one is refused.
 func (d door) inside(tenant string, c wire.Class, n int) (list []*Ticket) {
 	d.t.Helper()
 	for i := range n {
@@ -65,7 +66,7 @@ func (d door) inside(tenant string, c wire.Class, n int) (list []*Ticket) {
 	return list
 }
 
-// together lets n checkouts of a tenant in that come at the same time.
+// admitConcurrently admits n simultaneous checkouts of a tenant, each from a different client.
 func (d door) together(tenant string, n int) (list []*Ticket) {
 	d.t.Helper()
 	var known []<-chan error
@@ -84,11 +85,12 @@ func (d door) together(tenant string, n int) (list []*Ticket) {
 func leaveAll(list []*Ticket) {
 	for _, tk := range list {
 		tk.Leave()
-		tk.Leave() // a second time does nothing
+		tk.Leave() // a second call must have no effect
 	}
 }
 
-// queued sends a request to the line; what becomes of it comes on the channel.
+// enterAsync calls Enter in a goroutine, and returns once that call has finished or is waiting in the queue. The channel
+// receives the result.
 func (d door) queued(tk *Ticket) chan error {
 	done := make(chan error, 1)
 	go func() { done <- tk.Enter(d.t.Context()) }()
@@ -107,7 +109,7 @@ func TestATenantHasSixtyRequestsInFlightAndNoMore(t *testing.T) {
 		late := d.queued(d.ticket("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
-			t.Errorf("the 61st: %v", err)
+			t.Errorf("the 61st request returned %v, want an overloaded refusal", err)
 		}
 		leaveAll(in)
 	})
@@ -115,13 +117,13 @@ func TestATenantHasSixtyRequestsInFlightAndNoMore(t *testing.T) {
 
 func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", wire.Asking, 60) // and they hang
+		in := d.inside("a", wire.Asking, 60) // these checkouts keep their slots until the end of the test
 		for i := range queueFactor * 60 {
 			go func() { _ = d.ticket("a", wire.Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
 		}
 		synctest.Wait()
 		if err := d.ticket("a", wire.Asking, "late").Enter(d.t.Context()); !isOverloaded(err) {
-			t.Errorf("a checkout beside a full line: %v", err)
+			t.Errorf("a checkout that finds the queue full returned %v, want an overloaded refusal", err)
 		}
 		keep := d.inside("a", wire.Keeping, 60)
 		leaveAll(keep)
@@ -149,7 +151,7 @@ func TestWhoGoesFirst(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		in[0].Leave() // one place, taken by all in turn
+		in[0].Leave() // frees one slot, which the queued requests use one after another
 		all.Wait()
 		reads := 0
 		for _, name := range order[:20] {
@@ -164,7 +166,7 @@ func TestWhoGoesFirst(t *testing.T) {
 	})
 }
 
-// One client with many requests gets its turn, and no more than that.
+// A client with many queued requests is not served again until each of the other clients has been served once.
 func TestClientsOfATenantTakeTurns(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", wire.Asking, 60)
@@ -192,7 +194,7 @@ func TestClientsOfATenantTakeTurns(t *testing.T) {
 		all.Wait()
 		for i, who := range order[:6] {
 			if i > 0 && who == "greedy" {
-				t.Errorf("turn %d is the greedy client's again: %v", i, order[:6])
+				t.Errorf("admission %d went to the greedy client again: %v", i, order[:6])
 			}
 		}
 		leaveAll(in)
@@ -220,21 +222,21 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 		if err := d.ticket("a", wire.Asking, "greedy").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a sixth request of one client: %v", err)
 		}
-		one, oneDone := send("modest-0") // the line of six is full
+		one, oneDone := send("modest-0") // this request fills the queue, which holds six
 		two, twoDone := send("modest-1")
 		if err := <-greedy[4]; !isOverloaded(err) {
-			t.Errorf("the newest of the greedy: %v", err)
+			t.Errorf("the greedy client's newest request returned %v, want an overloaded refusal", err)
 		}
 		leaveAll(in)
 		for i, done := range []chan error{greedy[0], oneDone, twoDone} {
 			if err := <-done; err != nil {
-				t.Errorf("turn %d: %v", i, err)
+				t.Errorf("queued request %d was not admitted: %v", i, err)
 			}
 		}
 		time.Sleep(DefaultWait)
 		for _, done := range greedy[1:4] {
 			if err := <-done; !isOverloaded(err) {
-				t.Errorf("the rest of the greedy: %v", err)
+				t.Errorf("a remaining request of the greedy client returned %v, want an overloaded refusal", err)
 			}
 		}
 		leaveAll([]*Ticket{first, one, two})
@@ -244,21 +246,22 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 func TestTenantsThatAreActiveTogetherHaveLessEach(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", wire.Asking, 60)
-		leaveAll(d.together("b", maxQuietRequests+1)) // are let in at once, whatever a does
+		leaveAll(d.together("b", maxQuietRequests+1)) // tenant b is admitted immediately, although tenant a is at its limit
 		leaveAll(in[10:])
 		more := d.inside("a", wire.Asking, someLimits.InFlightShared-10)
 		late := d.queued(d.ticket("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
-			t.Errorf("more than its share: %v", err)
+			t.Errorf("a request beyond InFlightShared returned %v, want an overloaded refusal", err)
 		}
-		time.Sleep(3 * activeFor) // alone again
+		time.Sleep(3 * activeFor) // tenant b no longer counts as active
 		rest := d.inside("a", wire.Asking, 60-someLimits.InFlightShared)
 		leaveAll(append(append(in, more...), rest...))
 	})
 }
 
-// A tenant that asks for little is the one that another's haste makes wait.
+// A quiet tenant has only a few checkouts and reads in flight. A busy tenant would delay it, so the busy tenant is limited
+// to InFlightBesideQuiet slots while the quiet tenant is active.
 func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		has := func(want int, c wire.Class, why string) {
@@ -276,7 +279,7 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 			}
 			synctest.Wait()
 			if got := d.tenants["a"].running[slotGroupOf(c)]; got != want {
-				t.Errorf("%s: a has %d in flight, want %d", why, got, want)
+				t.Errorf("%s: tenant a has %d requests in flight, want %d", why, got, want)
 			}
 			cancel()
 			all.Wait()
@@ -284,34 +287,33 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 		ask := func(tenant string, n int) { leaveAll(d.together(tenant, n)) }
 
 		leaveAll(d.inside("b", wire.Keeping, 1))
-		has(16, wire.Asking, "beside heartbeats alone")
+		has(16, wire.Asking, "next to a tenant that sends only heartbeats")
 		time.Sleep(3 * activeFor)
 		ask("b", 1)
-		has(4, wire.Asking, "beside one that asks for little")
-		has(4, wire.Reading, "beside one that asks for little, reading")
+		has(4, wire.Asking, "checkouts next to a quiet tenant")
+		has(4, wire.Reading, "reads next to a quiet tenant")
 		for took, want := range map[time.Duration]int{2*localCommitTime - 1: 4, 3 * localCommitTime: 12, time.Second: 16} {
 			d.entryTime = func() time.Duration { return took }
-			has(want, wire.Asking, fmt.Sprint("the same, with entries that take ", took))
+			has(want, wire.Asking, fmt.Sprint("next to a quiet tenant, with commits that take ", took))
 		}
 		d.entryTime = nearby
 		ask("b", maxQuietRequests+1)
-		has(16, wire.Asking, "beside one that asks for much")
-		// What it asked for counts for a while.
+		has(16, wire.Asking, "next to a busy tenant")
+		// A tenant still counts as busy for a while after its load has dropped.
 		time.Sleep(activeFor)
 		ask("b", 1)
-		has(16, wire.Asking, "beside one that asked for much a moment ago")
+		has(16, wire.Asking, "next to a tenant that was busy a moment ago")
 		time.Sleep(3 * activeFor)
-		has(60, wire.Asking, "alone again")
+		has(60, wire.Asking, "after the other tenant became inactive")
 		ask("b", 1)
-		has(16, wire.Keeping, "heartbeats and check-ins beside one that asks for little")
+		has(16, wire.Keeping, "heartbeats and check-ins next to a quiet tenant")
 	})
 }
 
-// The same among the clients of one tenant: one that asks for much at once is not to slow its
-// colleagues down.
+// A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
 func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		const work = 2 * time.Millisecond // so quick that no place rests
+		const work = 2 * time.Millisecond // short enough that the gate does not throttle the slots
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
 			in = new(atomic.Int32)
 			for range n {
@@ -335,14 +337,14 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 			t.Helper()
 			for i, err := range asked {
 				if err := <-err; err != nil {
-					t.Errorf("request %d of the greedy one: %v", i, err)
+					t.Errorf("request %d of the greedy client: %v", i, err)
 				}
 			}
 		}
 		const n = 24
 		asked, in := greedy(n)
 		if in.Load() != n {
-			t.Errorf("alone it has %d in flight, want %d", in.Load(), n)
+			t.Errorf("without other clients, the greedy client has %d requests in flight, want %d", in.Load(), n)
 		}
 		served(asked)
 
@@ -352,10 +354,10 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 		for in.Load() > 0 {
 			most := someLimits.InFlightBesideQuiet
 			if time.Since(begun) <= work {
-				most = maxQuietRequests + 1 // by the ninth it is known
+				most = maxQuietRequests + 1 // the gate recognizes a client as busy only at its ninth request
 			}
 			if got := int(in.Load()); got > most {
-				t.Errorf("%d of the greedy one's are in flight beside quiet clients, want %d at most", got, most)
+				t.Errorf("the greedy client has %d requests in flight next to quiet clients, want at most %d", got, most)
 			}
 			quiet := d.ticket("a", wire.Asking, "quiet")
 			begin := time.Now()
@@ -372,44 +374,44 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 			few = append(few, d.ticket("a", wire.Asking, "busy"))
 			begin := time.Now()
 			if err := few[len(few)-1].Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
-				t.Errorf("request %d of a client that asks for few waits for %v: %v", len(few), time.Since(begin), err)
+				t.Errorf("request %d of a lightly loaded client waited for %v: %v", len(few), time.Since(begin), err)
 			}
 		}
 		leaveAll(append(few, colleagues...))
 
 		asked, in = greedy(n)
 		if in.Load() != n {
-			t.Errorf("alone again it has %d in flight, want %d", in.Load(), n)
+			t.Errorf("after the other clients left, the greedy client has %d requests in flight, want %d", in.Load(), n)
 		}
 		served(asked)
 	})
 }
 
-// Clients that come again as soon as they are answered leave a quiet one nothing of the
-// processors, however few of them are inside. So the places of those who were kept waiting, which
-// says that the processors are busy, stay empty for a while, and open again together.
+// Clients that send requests back to back use all of the CPU time, however few slots they have. A slow request indicates
+// that the CPUs are busy. So while a lightly loaded ("quiet") tenant or client is active, the slots of slow requests stay
+// empty for a while, and then reopen together.
 func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
-	const entry = time.Millisecond // as nearby says
+	const entry = time.Millisecond // the value of fastCommitTime
 	for name, c := range map[string]struct {
-		other      string // who asks beside the loud tenant: another tenant, or a colleague
-		asks       int    // how many requests it has at once
+		other      string // the tenant of the competing requests; "loud" is the busy tenant itself
+		asks       int    // the number of competing requests in flight
 		work, rest time.Duration
 		places     int
 		change     func(d door) // may be nil
 	}{
-		"a tenant that is kept waiting":          {"another", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
-		"a tenant that is kept waiting for long": {"another", 1, 30 * entry, maxThrottle, someLimits.InFlightBesideQuiet, nil},
-		"a tenant whose requests are quick":      {"another", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
-		"a tenant beside one that asks for much": {"another", maxQuietRequests + 1, 3 * entry, 0, someLimits.InFlightShared, nil},
-		"a tenant where nodes are far apart": {"another", 1, 20 * entry, 0, 3 * someLimits.InFlightBesideQuiet,
+		"tenant with slow requests":          {"another", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
+		"tenant with very slow requests":     {"another", 1, 30 * entry, maxThrottle, someLimits.InFlightBesideQuiet, nil},
+		"tenant with fast requests":          {"another", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
+		"tenant next to another busy tenant": {"another", maxQuietRequests + 1, 3 * entry, 0, someLimits.InFlightShared, nil},
+		"tenant in a cluster with slow commits": {"another", 1, 20 * entry, 0, 3 * someLimits.InFlightBesideQuiet,
 			func(d door) { d.entryTime = func() time.Duration { return 3 * localCommitTime } }},
-		"a tenant that may have as many places": {"another", 1, 3 * entry, 0, someLimits.InFlightShared, func(d door) {
+		"InFlightBesideQuiet equals InFlightShared": {"another", 1, 3 * entry, 0, someLimits.InFlightShared, func(d door) {
 			limits := someLimits
 			limits.InFlightBesideQuiet = limits.InFlightShared
 			d.SetLimits(limits)
 		}},
-		"a client that is kept waiting":     {"loud", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
-		"a client whose requests are quick": {"loud", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
+		"client with slow requests": {"loud", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
+		"client with fast requests": {"loud", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			atDoor(t, someLimits, func(d door) {
@@ -429,7 +431,7 @@ func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
 						}
 						tk := d.ticket("loud", wire.Asking, who)
 						if tk.Enter(d.t.Context()) != nil {
-							return // nobody waits for ever
+							return // the request was refused, for example after too long in the queue
 						}
 						mu.Lock()
 						came[time.Since(begun)]++
@@ -442,7 +444,7 @@ func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
 				leaveAll(others)
 				waves := slices.Sorted(maps.Keys(came))
 				if len(waves) < 2 || waves[1] != c.work+c.rest || came[waves[1]] > c.places {
-					t.Errorf("let in at %v: want the second ones after %v, %d at most", came, c.work+c.rest, c.places)
+					t.Errorf("requests were admitted at %v; want the second group after %v, with at most %d requests", came, c.work+c.rest, c.places)
 				}
 			})
 		})
@@ -458,14 +460,14 @@ func TestAllTenantsTogetherAreBoundedAndLeaveRoomForHeartbeats(t *testing.T) {
 			in = append(in, d.inside(fmt.Sprint("t", i), wire.Asking, 1)...)
 		}
 		if err := d.ticket("t9", wire.Asking, "x").Enter(d.t.Context()); !isOverloaded(err) {
-			t.Errorf("a fourth asking request fits into three quarters of four: %v", err)
+			t.Errorf("checkouts may use only three of the node's four slots, but the fourth returned %v", err)
 		}
 		in = append(in, d.inside("t9", wire.Keeping, 1)...)
 		leaveAll(in)
 	})
 }
 
-// Ignoring Retry-After brings no more than heeding it.
+// A client gains nothing by ignoring Retry-After.
 func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
 	limits := someLimits
 	limits.InFlight, limits.InFlightShared = 1, 1
@@ -479,37 +481,37 @@ func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
 		leaveAll(in)
 		begin := time.Now()
 		tk := d.ticket("a", wire.Asking, "hasty")
-		other := d.inside("a", wire.Asking, 1) // others are not held
+		other := d.inside("a", wire.Asking, 1) // other clients are not delayed
 		leaveAll(other)
 		if err := tk.Enter(d.t.Context()); err != nil {
 			t.Error(err)
 		}
 		if held := time.Since(begin); held < refusal.RetryAfter {
-			t.Errorf("let in after %v, was asked to wait %v", held, refusal.RetryAfter)
+			t.Errorf("admitted after %v, but Retry-After was %v", held, refusal.RetryAfter)
 		}
 		tk.Leave()
 		begin = time.Now()
 		if err := tk.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
-			t.Errorf("held a second time: %v, %v", time.Since(begin), err)
+			t.Errorf("the next request was delayed too: %v, %v", time.Since(begin), err)
 		}
 		tk.Leave()
 		keep := d.ticket("a", wire.Keeping, "hasty")
 		if err := keep.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
-			t.Errorf("a heartbeat was held: %v, %v", time.Since(begin), err)
+			t.Errorf("a heartbeat was delayed: %v, %v", time.Since(begin), err)
 		}
 		keep.Leave()
 	})
 }
 
-// Requests of one client that were refused together and come back together are tried again one
-// after the other: refused in one moment, they would take the processor from everybody else.
+// If a refused client retries many requests at once, the gate resumes them at different times. Otherwise they would all be
+// refused again at the same moment, which would take CPU time from all other clients.
 func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		held := d.inside("a", wire.Asking, someLimits.InFlight)
 		greedy := func() *Ticket { return d.ticket("a", wire.Asking, "greedy") }
 		var refusal *lease.Refusal
 		if err := greedy().Enter(d.t.Context()); !errors.As(err, &refusal) {
-			t.Fatalf("is let into a full room: %v", err)
+			t.Fatalf("a request beyond the tenant's limit was not refused: %v", err)
 		}
 		leaveAll(held)
 		const n = 400
@@ -522,7 +524,7 @@ func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
 			wg.Go(func() {
 				tk := greedy()
 				if err := tk.Enter(d.t.Context()); err != nil {
-					t.Errorf("refused by an empty room: %v", err)
+					t.Errorf("refused although the tenant has free slots: %v", err)
 				}
 				at := time.Since(begin)
 				tk.Leave()
@@ -537,25 +539,24 @@ func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
 		}
 		wg.Wait()
 		if told := refusal.RetryAfter; first < told-retryTolerance || last > told+holdJitter {
-			t.Errorf("came back after %v to %v, was asked to wait %v", first, last, told)
+			t.Errorf("the retries were admitted after %v to %v, but Retry-After was %v", first, last, told)
 		}
 		for tenth, got := range perTenth {
 			if got > n/4 {
-				t.Errorf("%d of %d came back in the tenth of a second after %v", got, n, tenth*100*time.Millisecond)
+				t.Errorf("%d of %d retries were admitted in the 100 ms after %v", got, n, tenth*100*time.Millisecond)
 			}
 		}
 	})
 }
 
-// Five hundred clients of one tenant ask at once and again and again, some as the SDK
-// does and some without any pause; every one is served, and another tenant is never
-// refused and never waits for a place.
+// Five hundred clients of one tenant send requests continuously. They either honor Retry-After, as the SDK does, or retry
+// without a pause. Every client is served, and another tenant is never refused and never waits for a slot.
 func TestFiveHundredClientsAreAllServedAndAnotherTenantNotesNothing(t *testing.T) {
 	for name, heed := range map[string]bool{"that heed Retry-After": true, "that ignore Retry-After": false} {
 		t.Run(name, func(t *testing.T) {
 			atDoor(t, someLimits, func(d door) {
-				// Long enough that chance evens out: in a minute the last of five hundred
-				// has a fifth of its share in one run of a hundred.
+				// The test runs long enough for randomness to even out. With only one minute, the least served client would
+				// get just a fifth of its share in about one run of a hundred.
 				const clients, work, seconds = 500, 3 * time.Millisecond, 180
 				ctx, cancel := context.WithTimeout(d.t.Context(), seconds*time.Second)
 				defer cancel()
@@ -574,7 +575,7 @@ func TestFiveHundredClientsAreAllServedAndAnotherTenantNotesNothing(t *testing.T
 								served[i]++
 							case errors.As(err, &refusal):
 								if refused[i]++; refused[i] > 1000 {
-									t.Errorf("client %d is refused without end", i)
+									t.Errorf("client %d was refused more than 1000 times", i)
 									return
 								}
 								if heed {
@@ -604,16 +605,16 @@ func TestFiveHundredClientsAreAllServedAndAnotherTenantNotesNothing(t *testing.T
 				share := sum / clients
 				for i := range served {
 					if served[i] <= share/4 {
-						t.Errorf("client %d was served %d times, %d are its share", i, served[i], share)
+						t.Errorf("client %d was served %d times, but its fair share is %d", i, served[i], share)
 					}
 					total += refused[i]
 					most = max(most, refused[i])
 				}
-				// Each is refused at most about once in the shortest Retry-After.
+				// A client is refused at most about once per minimum Retry-After interval.
 				if most > seconds*2+2 {
 					t.Errorf("a client was refused %d times in %d s", most, seconds)
 				}
-				t.Logf("%d refusals in %d s; the last was served %d times", total, seconds, slices.Min(served))
+				t.Logf("%d refusals in %d s; the least served client was served %d times", total, seconds, slices.Min(served))
 			})
 		})
 	}

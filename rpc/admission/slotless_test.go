@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// heartbeats admits as many heartbeats of a tenant as can run immediately.
+// admitHeartbeats admits as many heartbeats of a tenant as can run immediately.
 func (d door) heartbeats(tenant string) (running []*Ticket) {
 	for {
 		tk := d.ticket(tenant, wire.Keeping, "program")
@@ -19,6 +19,7 @@ func (d door) heartbeats(tenant string) (running []*Ticket) {
 	}
 }
 
+// A tenant can run 64 times its limit of heartbeats without a concurrency slot. Further heartbeats need a slot.
 func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 	limits := someLimits
 	limits.InFlightOf = map[string]int{"small": 2}
@@ -36,6 +37,8 @@ func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 	}
 }
 
+// A node can run twice MaxInFlight heartbeats without a concurrency slot. If one tenant uses all of that allowance, the
+// other tenants can still use their own slots.
 func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
 	limits := someLimits
 	limits.MaxInFlight = 200

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// clients are n clients of a tenant that send one request after the other until ctx ends, each of
-// which takes work; it returns how often each was served and refused.
+// runClients runs n clients of a tenant that each send one request after another until ctx is done. Each request takes the
+// duration work. The results say how often each client was served and refused.
 func (d door) clients(ctx context.Context, tenant string, n int, work, pause time.Duration) (served, refused []int) {
 	served, refused = make([]int, n), make([]int, n)
 	var all sync.WaitGroup
@@ -38,7 +38,7 @@ func (d door) clients(ctx context.Context, tenant string, n int, work, pause tim
 	return served, refused
 }
 
-// A tenant may have sixty requests in flight. Whoever else is there, they wait and are served.
+// A tenant may have 60 requests in flight. Other tenants can delay these requests, but cannot cause them to be refused.
 func TestNobodyIsRefusedWithinTheThresholdOfItsTenant(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"four seats a second": 250 * time.Millisecond, "a hundred seats a second": 10 * time.Millisecond} {
 		t.Run("beside a tenant that takes "+name, func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestNobodyIsRefusedWithinTheThresholdOfItsTenant(t *testing.T) {
 	}
 }
 
-// A hundred at once are forty more than a tenant may have.
+// A burst of 100 requests exceeds the tenant's limit of 60. At least 60 of them must be served.
 func TestOnlyWhatIsBeyondTheThresholdIsRefused(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		leaveAll(d.inside("quiet", wire.Asking, 1))
@@ -91,7 +91,7 @@ func TestOnlyWhatIsBeyondTheThresholdIsRefused(t *testing.T) {
 	})
 }
 
-// What one client has in flight is bounded where others of its tenant would miss it.
+// The per-client limit applies only while the whole tenant is at its limit.
 func TestOneClientMayHaveAllThatItsTenantMay(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		var in []*Ticket
@@ -103,14 +103,14 @@ func TestOneClientMayHaveAllThatItsTenantMay(t *testing.T) {
 			in = append(in, tk)
 		}
 		if err := d.ticket("a", wire.Asking, "ci").Enter(d.t.Context()); !isOverloaded(err) {
-			t.Errorf("one more: %v", err)
+			t.Errorf("a request beyond the limit returned %v, want an overloaded refusal", err)
 		}
 		leaveAll(in)
 	})
 }
 
-// More clients than a tenant may have requests are refused now and then, and each is served when it is
-// its turn, also where each request takes long.
+// If a tenant has more clients than slots, some requests are refused. Each client must still be served regularly, even if
+// requests are slow.
 func TestAThousandClientsAreServedInTurn(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		const clients, work = 1000, 200 * time.Millisecond
@@ -130,7 +130,7 @@ func TestAThousandClientsAreServedInTurn(t *testing.T) {
 						continue
 					}
 					if waited := time.Since(begin); waited > 3*turn {
-						t.Errorf("client %d waited for %v, its turn comes every %v", i, waited, turn)
+						t.Errorf("client %d waited for %v, but a round of all clients takes %v", i, waited, turn)
 					}
 					if err == nil {
 						d.pass(work)
@@ -154,25 +154,25 @@ func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
 		d.SetLimits(more)
 		begin := time.Now()
 		if err := <-known; err != nil || time.Since(begin) > 0 {
-			t.Errorf("who waits when its tenant may have more is let in after %v: %v", time.Since(begin), err)
+			t.Errorf("after the limit was raised, the queued request waited for %v: %v", time.Since(begin), err)
 		}
 		leaveAll(append(append(in, next), d.inside("acme", wire.Asking, 39)...))
 		d.pass(2 * activeFor)
 		in = d.inside("other", wire.Asking, someLimits.InFlight)
 		known = d.queued(d.ticket("other", wire.Asking, "next"))
 		if err := <-known; !isOverloaded(err) {
-			t.Errorf("another tenant has more, too: %v", err)
+			t.Errorf("the higher limit also applies to another tenant: %v", err)
 		}
 		leaveAll(in)
 	})
 }
 
-// Nobody says goodbye: a tenant is gone when it has asked for nothing for a moment.
+// Tenants do not sign off. A tenant stops counting as active shortly after its last request has finished.
 func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.together("busy", 30)
 		quiet := d.inside("quiet", wire.Asking, 1)
-		d.pass(time.Second) // however long its request takes, it is there
+		d.pass(time.Second) // a tenant stays active for as long as it has a request in flight
 		late := d.ticket("busy", wire.Asking, "late")
 		known := d.queued(late)
 		if d.tenants["busy"].waiting(0) != 1 {
@@ -183,15 +183,15 @@ func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
 		begin := time.Now()
 		leaveAll(in[:1])
 		if err := <-known; err != nil || time.Since(begin) > 0 {
-			t.Errorf("when it is gone a busy tenant still waits for %v: %v", time.Since(begin), err)
+			t.Errorf("after the quiet tenant went idle, the busy tenant still waited for %v: %v", time.Since(begin), err)
 		}
 		leaveAll(append(in[1:], d.inside("busy", wire.Asking, someLimits.InFlight-30)...))
 		late.Leave()
 	})
 }
 
-// However many names somebody invents, all of them have a few places together; a tenant that
-// is known keeps all of its own, is never refused and never waits.
+// All unknown tenants share a few slots, however many tenant names a caller invents. A known tenant keeps all of its slots,
+// is never refused and never waits.
 func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 	limits := someLimits
 	limits.InFlightStrangers = DefaultInFlightStrangers
@@ -207,7 +207,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 		for i := range 500 {
 			all.Go(func() {
 				for try := 0; ctx.Err() == nil; try++ {
-					tk := d.ticket(UnknownTenants, wire.Asking, fmt.Sprint("s", i, "-", try)) // another name each time
+					tk := d.ticket(UnknownTenants, wire.Asking, fmt.Sprint("s", i, "-", try)) // a new client name for each request
 					if tk.Enter(ctx) != nil {
 						time.Sleep(50 * time.Millisecond)
 						continue
@@ -221,7 +221,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		in := d.inside("known", wire.Asking, limits.InFlight) // all its places: nobody else counts as active
+		in := d.inside("known", wire.Asking, limits.InFlight) // all slots are available, because unknown tenants do not count as active
 		leaveAll(in)
 		for ctx.Err() == nil {
 			tk := d.ticket("known", wire.Asking, "k")
@@ -234,20 +234,20 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 		}
 		all.Wait()
 		if most != limits.InFlightStrangers {
-			t.Errorf("%d strangers at once, want %d", most, limits.InFlightStrangers)
+			t.Errorf("%d requests of unknown tenants ran at once, want %d", most, limits.InFlightStrangers)
 		}
 		if len(d.active.of) > 1 || len(d.refusals) != 1 || d.refusals[UnknownTenants] == 0 {
-			t.Errorf("%d tenants are active, %v were turned away", len(d.active.of), d.refusals)
+			t.Errorf("%d tenants are active, and the refusal counts are %v", len(d.active.of), d.refusals)
 		}
 		if len(d.penalties.of) > 0 || len(d.unknownPenalties.of) > maxPenalties/unknownTenantDivisor {
-			t.Errorf("%d penalties of tenants, %d of strangers", len(d.penalties.of), len(d.unknownPenalties.of))
+			t.Errorf("%d refused clients of known tenants are tracked, and %d of unknown tenants", len(d.penalties.of), len(d.unknownPenalties.of))
 		}
 		d.unknownPenalties.of = nil
 	})
 }
 
-// Sixteen clients that check out and in have fewer than nine checkouts in flight now and then. If that
-// made their tenant quiet, all others would be held to a few places that rest.
+// A tenant with 16 clients that check seats out and in sometimes has fewer than nine checkouts in flight. If the gate then
+// classified the tenant as lightly loaded ("quiet"), it would limit all other tenants to a few throttled slots.
 func TestALullDoesNotMakeABusyTenantQuiet(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		leaveAll(d.together("busy", 2*maxQuietRequests))
@@ -257,10 +257,10 @@ func TestALullDoesNotMakeABusyTenantQuiet(t *testing.T) {
 			}
 		}
 		if asksLittleFor(500 * time.Millisecond); d.active.isQuiet("busy") {
-			t.Error("it is quiet after half a second")
+			t.Error("the tenant counts as quiet after only 0.5 s of low load")
 		}
 		if asksLittleFor(time.Second); !d.active.isQuiet("busy") {
-			t.Error("it is not quiet after a second and a half")
+			t.Error("the tenant does not count as quiet after 1.5 s of low load")
 		}
 	})
 }

@@ -25,8 +25,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// servedAgent is an agent on a socket that everybody may use, with a cluster that nobody
-// answers for.
+// startAgent starts an agent on a Unix socket that all users can access. The agent's cluster is unreachable.
 func servedAgent(t *testing.T, b bounds, set Settings) (*Agent, string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "skagent") // a socket's path must be short
@@ -71,8 +70,8 @@ func servedAgent(t *testing.T, b bounds, set Settings) (*Agent, string) {
 
 var unhurried = bounds{time.Minute, time.Minute, time.Minute}
 
-// dialAs connects as a user: the kernel notes who connects, so the thread that does takes
-// that user's id, and never comes back.
+// dialAs connects as the given user. The kernel records the user ID of the connecting thread, so that thread switches to the
+// user's ID. The thread stays locked, so it is never reused.
 func dialAs(socket string, uid int) (net.Conn, error) {
 	type dialled struct {
 		net.Conn
@@ -94,7 +93,7 @@ func dialAs(socket string, uid int) (net.Conn, error) {
 	return d.Conn, d.error
 }
 
-// askAs asks for the status on a connection of its own.
+// getStatusAs requests /v1/status as the given user on a new connection.
 func askAs(t *testing.T, socket string, uid int) (int, problem) {
 	t.Helper()
 	c := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true,
@@ -111,16 +110,15 @@ func askAs(t *testing.T, socket string, uid int) (int, problem) {
 	return resp.StatusCode, p
 }
 
-// patience bounds every wait of these tests. It only ends a hang: how quick a busy machine is
-// proves nothing.
+// testTimeout limits every wait in these tests. It is long because it only has to detect a hang, even on a busy machine.
 const patience = 2 * time.Minute
 
-// until waits for a condition.
+// eventually polls a condition until it is true. The test fails after testTimeout.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(patience); !ok(); {
 		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 		<-time.After(5 * time.Millisecond)
 	}
@@ -139,18 +137,18 @@ func TestOneConnectionTooManyIsToldSo(t *testing.T) {
 	}
 	until(t, "two connections", func() bool { return a.conns.count() == 2 })
 	if status, p := askAs(t, socket, os.Getuid()); status != http.StatusTooManyRequests || p.Reason != "overloaded" || p.RetryAfterMS == 0 || p.Message == "" {
-		t.Errorf("one too many is answered %d %+v", status, p)
+		t.Errorf("the connection beyond the limit got %d %+v", status, p)
 	}
 	idle[0].Close()
-	until(t, "room", func() bool { return a.conns.count() == 1 })
+	until(t, "one connection is closed", func() bool { return a.conns.count() == 1 })
 	if status, p := askAs(t, socket, os.Getuid()); status != http.StatusOK {
-		t.Errorf("when there is room again: %d %+v", status, p)
+		t.Errorf("after a connection was closed: %d %+v", status, p)
 	}
 }
 
 func TestOneUserLeavesConnectionsAndWaitsToOthers(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root, to be two users")
+		t.Skip("needs root to connect as two different users")
 	}
 	a, socket := servedAgent(t, unhurried, Settings{UserConnections: 2, UserWaiting: 1})
 	const ann, bob = 54321, 54322
@@ -163,11 +161,11 @@ func TestOneUserLeavesConnectionsAndWaitsToOthers(t *testing.T) {
 	}
 	until(t, "two connections", func() bool { return a.conns.count() == 2 })
 	if status, _ := askAs(t, socket, bob); status != http.StatusTooManyRequests {
-		t.Errorf("the third of one user is answered %d", status)
+		t.Errorf("the third connection of one user got status %d", status)
 	}
 	for _, uid := range []int{ann, 0} {
 		if status, p := askAs(t, socket, uid); status != http.StatusOK {
-			t.Errorf("user %d is answered %d %+v", uid, status, p)
+			t.Errorf("user %d got %d %+v", uid, status, p)
 		}
 	}
 	r, err := http.NewRequest("GET", "/", nil)
@@ -178,14 +176,14 @@ func TestOneUserLeavesConnectionsAndWaitsToOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.waiting(r, caller{uid: bob}); err == nil {
-		t.Error("one user waits as often as it likes")
+		t.Error("one user can exceed the limit on waiting requests")
 	}
 	if _, err := a.waiting(r, caller{uid: ann}); err != nil {
 		t.Errorf("another user may not wait: %v", err)
 	}
 }
 
-// Whoever sends nothing, half a request, or does not read its answers is cut.
+// The agent disconnects a caller that sends nothing, sends only part of a request, or does not read its responses.
 func TestSlowCallersAreCut(t *testing.T) {
 	a, socket := servedAgent(t, bounds{100 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}, Settings{})
 	for name, request := range map[string]string{
@@ -202,7 +200,7 @@ func TestSlowCallersAreCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if answer, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) || strings.Contains(string(answer), " 200 ") {
-			t.Errorf("%s: it is not cut: %v %q", name, err, answer)
+			t.Errorf("%s: the caller was not disconnected: %v %q", name, err, answer)
 		}
 		conn.Close()
 	}
@@ -212,13 +210,13 @@ func TestSlowCallersAreCut(t *testing.T) {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(patience))
-	for err == nil { // it asks on and on, and reads nothing
+	for err == nil { // keep sending requests without reading any response
 		_, err = fmt.Fprint(conn, "GET /v1/status HTTP/1.1\r\nHost: agent\r\n\r\n")
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error("a caller that reads no answers is not cut")
+		t.Error("a caller that reads no responses was not disconnected")
 	}
-	until(t, "all of them gone", func() bool { return a.conns.count() == 0 && a.calls.count() == 0 })
+	until(t, "all connections and calls are gone", func() bool { return a.conns.count() == 0 && a.calls.count() == 0 })
 }
 
 func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
@@ -231,34 +229,34 @@ func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
 	}
 	h.resetTimer()
 	if !armed() {
-		t.Fatal("its time does not run")
+		t.Fatal("the TTL timer is not running")
 	}
 	first, second := h.pause(), h.pause()
 	if armed() {
-		t.Error("its time runs while two calls wait")
+		t.Error("the TTL timer runs while two calls wait")
 	}
 	first()
-	h.resetTimer() // by a renewal
+	h.resetTimer() // as a renewal does
 	if armed() {
-		t.Error("its time runs while a call waits")
+		t.Error("the TTL timer runs while a call waits")
 	}
 	if second(); !armed() {
-		t.Error("its time does not run when nobody waits any more")
+		t.Error("the TTL timer did not restart after the last call finished")
 	}
 }
 
-// A connection may be back before the agent that starts again begins to wait for it.
+// After the agent restarts, a caller may reconnect before the agent starts the timer that waits for that caller.
 func TestAConnectionThatIsBackEarlyIsNotWaitedFor(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
 	h.attach()
 	if h.resetTimer(); h.timer != nil {
-		t.Error("the seats of an open connection would be given back")
+		t.Error("the seats of an open connection would be released")
 	}
 }
 
-// An agent that is about to stop leaves its seats to its next run: they are not lost, and no caller
-// may hear that they are.
+// An agent that is stopping suspends its sessions, so that it can resume them after a restart. Their seats are not lost, so
+// callers must get a retryable error instead of a loss report. The same applies to a session that is still being released.
 func TestNothingIsSaidOfSeatsThatAreLeavingOrLeftToTheNextRun(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	me := caller{uid: os.Getuid(), user: "me"}
@@ -272,14 +270,14 @@ func TestNothingIsSaidOfSeatsThatAreLeavingOrLeftToTheNextRun(t *testing.T) {
 	}
 	a.end(h, whyReturned)
 	if _, _, err := a.claim(me, byTTL, &checkoutRequest{SessionID: h.id}); !unreachable(err) {
-		t.Errorf("a session that is being given back is claimed again: %v", err)
+		t.Errorf("claiming a session that is being released returned %v", err)
 	}
 	if _, _, err := a.claim(caller{uid: 54322}, byTTL, &checkoutRequest{SessionID: h.id}); unreachable(err) || err == nil {
-		t.Errorf("another user learns of it: %v", err)
+		t.Errorf("another user can tell that the session is being released: %v", err)
 	}
 	a.drop(h)
 	if h, _, err = a.claim(me, byTTL, &checkoutRequest{SessionID: h.id}); err != nil {
-		t.Fatalf("a session that was given back cannot be made again: %v", err)
+		t.Fatalf("the ID of a released session cannot be reused: %v", err)
 	}
 	if err := a.begin(h); err != nil {
 		t.Fatal(err)
@@ -287,20 +285,20 @@ func TestNothingIsSaidOfSeatsThatAreLeavingOrLeftToTheNextRun(t *testing.T) {
 	before := h.view().Session.State
 	h.suspend()
 	if after := h.view(); before != "ready" || after.Session.State != "resuming" || len(after.Lost) != 0 {
-		t.Errorf("left to the next run a session is %+v, and was %s before", after, before)
+		t.Errorf("the suspended session is %+v, and its previous state was %s", after, before)
 	}
 	if shown, err := h.checkedView(); !unreachable(err) {
-		t.Errorf("whoever asks for a session that was left to the next run is told %+v, %v", shown, err)
+		t.Errorf("a request for a suspended session returned %+v, %v", shown, err)
 	}
 	a.mu.Lock()
 	a.stopping = true
 	a.mu.Unlock()
 	if _, err := a.find(me, h.id, 0); !unreachable(err) {
-		t.Errorf("while it stops: %v", err)
+		t.Errorf("while the agent stops: %v", err)
 	}
 }
 
-// A disk is full for a while: the seats of living programs are kept all the same.
+// If the disk is temporarily full, running programs must still keep their seats.
 func TestASessionThatCannotBeRememberedIsResumedLater(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	rec := sampleRecord()
@@ -317,7 +315,7 @@ func TestASessionThatCannotBeRememberedIsResumedLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a try", func() bool {
+	until(t, "the first attempt to resume", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return h.rec.Session.Incarnation != rec.Session.Incarnation
@@ -325,7 +323,7 @@ func TestASessionThatCannotBeRememberedIsResumedLater(t *testing.T) {
 	if err := os.Rename(away, a.store.dir); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "another one, which is remembered", func() bool {
+	until(t, "a later attempt is saved", func() bool {
 		now, err := readRecord(a.store.path(rec.ID))
 		return err == nil && now.Session.Incarnation != rec.Session.Incarnation
 	})
@@ -333,7 +331,7 @@ func TestASessionThatCannotBeRememberedIsResumedLater(t *testing.T) {
 	cancel()
 	var r *refusal
 	if err := h.waitReady(over); !errors.As(err, &r) || r.reason != client.Unreachable || r.retryMS == 0 {
-		t.Errorf("meanwhile a call is answered %v", err)
+		t.Errorf("a call during the resume returned %v", err)
 	}
 }
 
@@ -353,15 +351,15 @@ func TestAProcessHasOneUsersSeatsAndKeepsThemAsAnother(t *testing.T) {
 		t.Errorf("bob gets the seats of ann: %v", err)
 	}
 	if again, made, err := a.claim(scheduler, byProcess, &checkoutRequest{PID: me.PID, User: "ann"}); again != h || made {
-		t.Errorf("ann does not get hers again: %v", err)
+		t.Errorf("ann does not get her existing session: %v", err)
 	}
 
-	daemon := caller{uid: 54322, user: "daemon", process: me, inner: me.PID} // it was root when it began
+	daemon := caller{uid: 54322, user: "daemon", process: me, inner: me.PID} // the process has dropped root privileges
 	if found, err := a.find(daemon, "", me.PID); found != h {
-		t.Errorf("who runs as another user now does not find its session: %v", err)
+		t.Errorf("the process does not find its session after changing its user ID: %v", err)
 	}
 	if again, made, err := a.claim(daemon, byProcess, &checkoutRequest{PID: me.PID}); again != h || made {
-		t.Errorf("it does not get its seats again: %v", err)
+		t.Errorf("the process does not get its existing session: %v", err)
 	}
 	other := caller{uid: 54322, user: "daemon", process: elsewhere, inner: 1}
 	if _, err := a.find(other, h.id, 0); err == nil {

@@ -17,7 +17,7 @@ import (
 )
 
 func TestTheEndOfAProcessIsNoticed(t *testing.T) {
-	for name, wait := range map[string]func(process, context.Context) error{"by the kernel": process.ended, "by looking": process.poll} {
+	for name, wait := range map[string]func(process, context.Context) error{"kernel notification": process.ended, "polling": process.poll} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.Command("sleep", "600")
@@ -32,27 +32,28 @@ func TestTheEndOfAProcessIsNoticed(t *testing.T) {
 			short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
 			if err := wait(p, short); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("a living process has ended: %v", err)
+				t.Errorf("waiting for a running process returned %v, want a timeout", err)
 			}
 			told := make(chan error, 1)
 			go func() { told <- wait(p, t.Context()) }()
-			// It stays a zombie until the deferred Wait: that has ended, too.
+			// The process stays a zombie until the deferred Wait. A zombie must count as exited.
 			if err := cmd.Process.Kill(); err != nil {
 				t.Fatal(err)
 			}
 			select {
 			case err := <-told:
 				if err != nil || p.alive() {
-					t.Errorf("after its end: %v, alive %v", err, p.alive())
+					t.Errorf("after the exit: %v, alive %v", err, p.alive())
 				}
 			case <-time.After(patience):
-				t.Fatal("nobody noticed")
+				t.Fatal("the exit was not detected")
 			}
 		})
 	}
 }
 
-// init makes this test binary a process whose main thread ends while another works on.
+// If TEST_END_MAIN_THREAD is set, init turns this test binary into a process whose main thread exits while another thread
+// keeps running.
 func init() {
 	if os.Getenv("TEST_END_MAIN_THREAD") == "" {
 		return
@@ -76,12 +77,12 @@ func TestAProcessGoesOnWithoutItsMainThread(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = in.Close(); _ = cmd.Wait() }()
-	until(t, "the end of the main thread", func() bool {
+	until(t, "the main thread has exited", func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", cmd.Process.Pid))
 		return err == nil && strings.Contains(string(stat), ") Z ")
 	})
 	if _, _, err := identify(cmd.Process.Pid); err != nil {
-		t.Errorf("its other threads work, and it is said that %v", err)
+		t.Errorf("other threads are still running, but identify returned %v", err)
 	}
 }
 
@@ -92,10 +93,10 @@ func TestAPidThatIsUsedAgainIsAnotherProcess(t *testing.T) {
 	}
 	earlier := process{PID: p.PID, Start: p.Start + "0"}
 	if !p.alive() || earlier.alive() {
-		t.Errorf("alive: %v, and one with the pid and another start: %v", p.alive(), earlier.alive())
+		t.Errorf("alive is %v for this process, and %v for the same PID with another start time", p.alive(), earlier.alive())
 	}
 	if err := earlier.ended(t.Context()); err != nil {
-		t.Errorf("waiting for one that is no more: %v", err)
+		t.Errorf("waiting for a process that no longer exists: %v", err)
 	}
 }
 
@@ -111,6 +112,6 @@ func TestGateHoldsLimitsInAllAndByUser(t *testing.T) {
 	}
 	g.leave(1)
 	if !g.enter(2, 3, 2) || g.count() != 3 || g.enter(1, 3, 2) {
-		t.Errorf("after one left: %d inside", g.count())
+		t.Errorf("after one call left, the count is %d", g.count())
 	}
 }

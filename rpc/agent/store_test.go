@@ -31,7 +31,7 @@ func TestARecordIsPrivateAndSurvives(t *testing.T) {
 		t.Errorf("the record has mode %v (%v), want 0600", info.Mode(), err)
 	}
 	if _, err := openStore(dir); err == nil || !strings.Contains(err.Error(), "another agent") {
-		t.Errorf("a second agent gets the folder: %v", err)
+		t.Errorf("a second agent could open the same directory: %v", err)
 	}
 	st.close()
 	if st, err = openStore(dir); err != nil {
@@ -48,7 +48,7 @@ func TestARecordIsPrivateAndSurvives(t *testing.T) {
 	}
 }
 
-// Whatever is in the folder, an agent starts, and throws nothing away.
+// The agent starts whatever its state directory contains. It renames damaged records instead of deleting them.
 func TestADamagedRecordIsSetAside(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	st, err := openStore(dir)

@@ -69,7 +69,7 @@ func TestTheManualIsServedUnderTheDashboardsPolicy(t *testing.T) {
 	}
 }
 
-// assets calls each with every embedded file.
+// forEachAsset calls the function each for every embedded file.
 func assets(t *testing.T, each func(name, text string)) {
 	t.Helper()
 	n := 0
@@ -87,7 +87,8 @@ func assets(t *testing.T, each func(name, text string)) {
 	}
 }
 
-// markup turns a string into elements or code; style in markup is refused by the policy.
+// markup matches constructs that turn a string into elements or code. It also matches inline styles, which the content
+// security policy blocks.
 var markup = regexp.MustCompile(`(?i)innerHTML|outerHTML|insertAdjacentHTML|document\.write|DOMParser|createContextualFragment|setHTML|\beval\(|new Function|srcdoc|javascript:|\son[a-z]+="|\sstyle="|<style|<script>`)
 
 func TestNoFileTurnsTextIntoMarkup(t *testing.T) {
@@ -102,14 +103,14 @@ func TestNothingForeignIsLoaded(t *testing.T) {
 	foreign := regexp.MustCompile(`(?i)(https?:)?//[a-z0-9-]+\.[a-z]`)
 	assets(t, func(name, text string) {
 		for _, found := range foreign.FindAllString(text, -1) {
-			if found != "http://www.w" { // the name of SVG, which is not loaded
+			if found != "http://www.w" { // the SVG namespace, which is never loaded
 				t.Errorf("%s names %s", name, found)
 			}
 		}
 	})
 }
 
-// Every text colour must be readable on every ground it stands on: WCAG 2 asks for 4.5:1.
+// WCAG 2 requires a contrast of at least 4.5:1 between each text color and every background that it appears on.
 func TestColoursAreReadableInBothModes(t *testing.T) {
 	data, err := embedded.ReadFile("assets/style.css")
 	if err != nil {
@@ -136,7 +137,7 @@ func TestColoursAreReadableInBothModes(t *testing.T) {
 	}
 }
 
-// luminance is WCAG's relative luminance of a colour.
+// luminance returns the relative luminance of a color, as WCAG defines it.
 func luminance(t *testing.T, hex string) float64 {
 	t.Helper()
 	if len(hex) == 3 {
@@ -163,15 +164,15 @@ func TestChangesAreTakenFromOurOwnPageOnly(t *testing.T) {
 		refused      bool
 	}{
 		{"curl", "POST", nil, false},
-		{"our page", "POST", map[string]string{"Sec-Fetch-Site": "same-origin", "Origin": "http://node:7800", Header: "1"}, false},
-		{"our page in an old browser", "POST", map[string]string{"Origin": "http://node:7800", Header: "1"}, false},
-		{"a form on our origin", "POST", map[string]string{"Sec-Fetch-Site": "same-origin"}, true},
-		{"a foreign form", "POST", map[string]string{"Sec-Fetch-Site": "cross-site", "Origin": "https://evil.example"}, true},
-		{"a sibling's script", "POST", map[string]string{"Sec-Fetch-Site": "same-site", Header: "1"}, true},
-		{"a foreign origin, old browser", "POST", map[string]string{"Origin": "https://evil.example", Header: "1"}, true},
+		{"the dashboard", "POST", map[string]string{"Sec-Fetch-Site": "same-origin", "Origin": "http://node:7800", Header: "1"}, false},
+		{"the dashboard in an old browser", "POST", map[string]string{"Origin": "http://node:7800", Header: "1"}, false},
+		{"a same-origin form", "POST", map[string]string{"Sec-Fetch-Site": "same-origin"}, true},
+		{"a cross-site form", "POST", map[string]string{"Sec-Fetch-Site": "cross-site", "Origin": "https://evil.example"}, true},
+		{"a same-site script from another origin", "POST", map[string]string{"Sec-Fetch-Site": "same-site", Header: "1"}, true},
+		{"another origin in an old browser", "POST", map[string]string{"Origin": "https://evil.example", Header: "1"}, true},
 		{"a sandboxed frame", "POST", map[string]string{"Origin": "null", Header: "1"}, true},
-		{"a foreign DELETE", "DELETE", map[string]string{"Sec-Fetch-Site": "cross-site", Header: "1"}, true},
-		{"a link from elsewhere", "GET", map[string]string{"Sec-Fetch-Site": "cross-site"}, false},
+		{"a cross-site DELETE", "DELETE", map[string]string{"Sec-Fetch-Site": "cross-site", Header: "1"}, true},
+		{"a cross-site link", "GET", map[string]string{"Sec-Fetch-Site": "cross-site"}, false},
 	} {
 		r := httptest.NewRequest(c.method, "http://node:7800/v1/kill", nil)
 		for k, v := range c.headers {

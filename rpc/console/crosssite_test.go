@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// A foreign page whose name leads to 127.0.0.1 is of one origin with the node.
+// In a DNS rebinding attack, another site's domain name resolves to 127.0.0.1, so the browser treats that site and the node
+// as the same origin.
 func TestAPageOfAnotherNameIsNotTheNodesOwn(t *testing.T) {
 	loopback, other := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
 	for _, c := range []struct {

@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// fakeAPI answers as a node does.
+// fakeAPI is a mock of a node's JSON API.
 type fakeAPI struct {
 	mu     sync.Mutex
 	index  int    // raft_index of the status
-	leader bool   // else status is 503 unless stale
-	token  string // required, if not empty
-	looks  int    // consistent reads of status
+	leader bool   // if false, only stale reads of the status succeed, and others get 503
+	token  string // the required access token, if not empty
+	looks  int    // successful reads of the status
 	asked  []*http.Request
 }
 
@@ -61,7 +61,7 @@ func (f *fakeAPI) lookCount() int {
 	return f.looks
 }
 
-// pipe is a ResponseWriter whose body somebody reads while it is written.
+// streamRecorder is a ResponseWriter whose body the test can read while the handler is still writing.
 type pipe struct {
 	header http.Header
 	code   int
@@ -98,7 +98,7 @@ func watch(t *testing.T, c *Console, headers ...string) (*pipe, context.CancelFu
 	return p, leave
 }
 
-// next waits for the next frame; ok is false at the stream's end.
+// next waits for the next frame. ok is false if the stream has closed.
 func (p *pipe) next(t *testing.T) (f frame, ok bool) {
 	t.Helper()
 	for chunk := range p.chunks {
@@ -114,7 +114,7 @@ func (p *pipe) next(t *testing.T) (f frame, ok bool) {
 	return f, false
 }
 
-// drain takes all that was sent and counts the frames in it.
+// drain discards everything that has been sent so far, and returns the number of frames in it.
 func (p *pipe) drain() (frames int) {
 	for synctest.Wait(); len(p.chunks) > 0; {
 		if strings.HasPrefix(<-p.chunks, "event: frame") {
@@ -158,7 +158,7 @@ func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 		time.Sleep(keepaliveInterval)
 		synctest.Wait()
 		if n := len(p.chunks); n == 0 {
-			t.Error("a stream without changes says nothing: proxies would close it")
+			t.Error("an idle stream sends no keepalive, so proxies would close it")
 		}
 	})
 }
@@ -195,14 +195,14 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 			leaves = append(leaves, leave)
 		}
 		if p, leave := watch(t, c); !strings.HasPrefix(<-p.chunks, "event: full\ndata: {") {
-			t.Error("one viewer too many is not sent away with a frame")
+			t.Error("the viewer beyond the limit did not get the event full")
 		} else {
 			leave()
 		}
 		before := api.lookCount()
 		time.Sleep(10*pollInterval + pollInterval/2)
 		if n := api.lookCount() - before; n > 10 {
-			t.Errorf("%d looks in ten seconds for %d viewers, want one a second", n, maxViewers)
+			t.Errorf("%d polls in ten seconds for %d viewers, want one a second", n, maxViewers)
 		}
 		for _, leave := range leaves {
 			leave()
@@ -211,7 +211,7 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 		before = api.lookCount()
 		time.Sleep(10 * pollInterval)
 		if n := api.lookCount() - before; n != 0 {
-			t.Errorf("%d looks although nobody watches", n)
+			t.Errorf("%d polls although there are no viewers", n)
 		}
 		if p, leave := watch(t, c); !strings.HasPrefix(<-p.chunks, "event: frame") {
 			t.Errorf("after all left: %d", p.code)
@@ -230,7 +230,7 @@ func TestAViewerSeesWithItsOwnTokenOnly(t *testing.T) {
 		defer synctest.Wait()
 		defer leave()
 		if _, ok := good.next(t); !ok {
-			t.Fatal("the right token sees nothing")
+			t.Fatal("a viewer with a valid token gets no frame")
 		}
 		for _, headers := range [][]string{nil, {"Authorization", "Bearer wrong"}} {
 			bad, leave := watch(t, c, headers...)
@@ -238,18 +238,18 @@ func TestAViewerSeesWithItsOwnTokenOnly(t *testing.T) {
 				t.Errorf("%v: %d, want 401", headers, bad.code)
 			}
 			if body := <-bad.chunks; !strings.Contains(body, "unauthenticated") {
-				t.Errorf("%v: answered %q", headers, body)
+				t.Errorf("%v: the body is %q", headers, body)
 			}
 			leave()
 		}
-		// Revoked while it watches: the stream ends.
+		// The stream closes if the viewer's token is revoked.
 		api.set(func() { api.token = "another" })
 		for end := time.Now().Add(time.Minute); ; {
 			if _, ok := good.next(t); !ok {
 				break
 			}
-			if time.Now().After(end) { // time in here is not real
-				t.Error("a minute after its token was revoked a viewer still sees")
+			if time.Now().After(end) { // virtual time
+				t.Error("a viewer still gets frames a minute after its token was revoked")
 				leave()
 				break
 			}
@@ -257,7 +257,7 @@ func TestAViewerSeesWithItsOwnTokenOnly(t *testing.T) {
 		api.set(func() {
 			for _, r := range api.asked {
 				if r.Header.Get("X-Seatkeeper-Forward") != "1" {
-					t.Errorf("%s is not asked to be forwarded", r.URL)
+					t.Errorf("the request for %s does not ask for forwarding", r.URL)
 				}
 			}
 		})

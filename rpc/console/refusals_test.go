@@ -15,12 +15,12 @@ func TestOnlyThePageIsToldOfARefusalByAHeader(t *testing.T) {
 		told               string
 	}{
 		{"curl", "GET", "", 503, 503, ""},
-		{"the page", "GET", "1", 503, 200, "503"},
-		{"the page without a token", "GET", "1", 401, 200, "401"},
-		{"the page, and all is well", "GET", "1", 200, 200, ""},
-		{"the page, and nothing is new", "GET", "1", 304, 304, ""},
-		{"a change by the page", "POST", "1", 503, 200, "503"},
-		{"a change by curl", "POST", "", 403, 403, ""},
+		{"the dashboard", "GET", "1", 503, 200, "503"},
+		{"the dashboard without a token", "GET", "1", 401, 200, "401"},
+		{"the dashboard, success", "GET", "1", 200, 200, ""},
+		{"the dashboard, not modified", "GET", "1", 304, 304, ""},
+		{"a write by the dashboard", "POST", "1", 503, 200, "503"},
+		{"a write by curl", "POST", "", 403, 403, ""},
 	} {
 		api := Refusals(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(c.code)
@@ -36,7 +36,7 @@ func TestOnlyThePageIsToldOfARefusalByAHeader(t *testing.T) {
 			t.Errorf("%s: %d, %q, %q, want %d and %q", c.name, w.Code, w.Header().Get(StatusHeader), w.Body, c.want, c.told)
 		}
 		if c.told != "" && w.Header().Get("Cache-Control") != "no-store" {
-			t.Errorf("%s: the refusal may be kept", c.name)
+			t.Errorf("%s: the error response may be cached", c.name)
 		}
 	}
 }

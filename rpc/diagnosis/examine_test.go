@@ -10,7 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// A node tells an operator which tokens end soon, or have just ended, and nothing that opens a door.
+// Examine reports the access tokens that expire soon or have just expired. It must not reveal their secrets, users or
+// descriptions.
 func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 	now := time.Date(2030, 6, 1, 0, 0, 0, 0, time.UTC)
 	var table *access.Table
@@ -27,7 +28,7 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 	for _, left := range []time.Duration{0, 400 * day, 31 * day, 29 * day, 2 * day, -day, -8 * day} {
 		x := access.Token{Role: access.Client, Description: "the build farm's", User: "ann", Expires: in(left)}
 		if left == 0 {
-			x = access.Token{Role: access.Admin} // for ever
+			x = access.Token{Role: access.Admin} // never expires
 		}
 		give(x)
 	}
@@ -35,19 +36,19 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 	for _, x := range expiringTokens(table, lease.DateOf(now)) {
 		got = append(got, x.Role+" "+x.Expires)
 		if text := x.String(); len(x.Id) != 2*access.IDBytes || strings.Contains(text, "farm") || strings.Contains(text, "ann") {
-			t.Errorf("it tells %s", text)
+			t.Errorf("the report reveals too much: %s", text)
 		}
 	}
 	if want := []string{"client 2030-05-31T00:00:00Z", "client 2030-06-03T00:00:00Z", "client 2030-06-30T00:00:00Z"}; !slices.Equal(got, want) {
-		t.Errorf("tokens that end: %v, want %v", got, want)
+		t.Errorf("the expiring tokens are %v, want %v", got, want)
 	}
 	for range 2 * maxExpiringTokens {
 		give(access.Token{Role: access.Viewer, Expires: in(day)})
 	}
 	if n := len(expiringTokens(table, lease.DateOf(now))); n != maxExpiringTokens {
-		t.Errorf("%d are told of, want at most %d", n, maxExpiringTokens)
+		t.Errorf("%d tokens are listed, want at most %d", n, maxExpiringTokens)
 	}
 	if expiringTokens(nil, 0) != nil {
-		t.Error("a cluster without tokens has some that end")
+		t.Error("a cluster without tokens has expiring tokens")
 	}
 }

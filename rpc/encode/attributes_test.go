@@ -17,8 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// attributes has for each field of lease.Entitlement a change that gives it another valid value.
-// It is nil for what no file can say, because the ledger derives it from a suite.
+// attributes maps each field of lease.Entitlement to a function that sets it to another valid value. The function is nil if
+// a license file cannot set the field, because the ledger derives it from a suite.
 var attributes = map[string]func(e *lease.Entitlement){
 	"Feature":               func(e *lease.Entitlement) { e.Feature = "other" },
 	"Version":               func(e *lease.Entitlement) { e.Version = "2" },
@@ -74,8 +74,8 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 	return names
 }
 
-// Each failure names a place that a new field of lease.Entitlement has to reach. The test is here
-// because the API message is the last of them.
+// Each failure names a piece of code that must handle a new field of lease.Entitlement. The test is in this package because
+// encoding the API message is the last of those steps.
 func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
 	shown := []*pb.License{License(licenseWith(plain), nil, someDay)}
@@ -93,26 +93,26 @@ func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
 			change(&e)
 			l := licenseWith(e)
 			if read, err := license.Parse(license.Format(l)); err != nil || !reflect.DeepEqual(read.Entitlements, l.Entitlements) {
-				t.Errorf("a file loses it (%v): see Format and Parse in lease/license", err)
+				t.Errorf("the license file format loses the field (%v): see Format and Parse in lease/license", err)
 			}
 			if got := ledgerWith(t, e).Licenses("")[0].Entitlements; !reflect.DeepEqual(got, l.Entitlements) {
-				t.Error("the log loses it: see fsm/entitlement.go; a licence that has it must be a new kind of command")
+				t.Error("the Raft log loses the field: see fsm/entitlement.go; a license that has the field needs a new kind of command")
 			}
 			message := License(l, nil, someDay)
 			if slices.ContainsFunc(shown, func(m *pb.License) bool { return proto.Equal(m, message) }) {
-				t.Error("the API does not show it: see License in rpc/encode")
+				t.Error("the API does not show the field: see License in rpc/encode")
 			}
 			shown = append(shown, message)
 
 			if !strings.HasPrefix(name, "Terms.") && !strings.HasPrefix(name, "Profile.") && !strings.HasPrefix(name, "Share.") {
-				return // it is no part of a pool's key
+				return // the field is not part of a pool's key
 			}
 			other := plain
 			other.Serial = "2"
 			if !maps.Equal(chargedBy(t, "cad", e, other), chargedBy(t, "cad", other, e)) {
-				t.Error("which pool serves depends on which came first, so replicas would differ: see compareTerms and PoolKey.compare in lease")
+				t.Error("the chosen pool depends on the order of the entries, so replicas would diverge: see compareTerms and PoolKey.compare in lease")
 			}
-			if e.Draw.Of != "" || e.Uncounted { // a suite costs no tokens, and its components are always uncounted
+			if e.Draw.Of != "" || e.Uncounted { // a suite costs no license tokens, and its components are always uncounted
 				return
 			}
 			e.Package = lease.Package{Suite: true, Components: someParts}
@@ -130,7 +130,7 @@ func licenseWith(lines ...lease.Entitlement) lease.License {
 	return lease.License{ID: "L", Vendor: "acme", Tenant: lease.DefaultTenant, Issued: someDay, Entitlements: lines}
 }
 
-// ledgerWith installs a license through the log.
+// ledgerWith returns a ledger in which a license was installed through an encoded Raft log entry.
 func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger) {
 	t.Helper()
 	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: licenseWith(lines...)}})
@@ -145,7 +145,7 @@ func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger)
 	return ledger
 }
 
-// chargedBy returns what one checkout charges to each pool.
+// seatsUsedByCheckout returns how many seats one checkout uses in each pool.
 func chargedBy(t *testing.T, feature string, lines ...lease.Entitlement) map[lease.PoolKey]uint32 {
 	t.Helper()
 	b, charged := ledgerWith(t, lines...), map[lease.PoolKey]uint32{}

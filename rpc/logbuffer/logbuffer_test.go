@@ -15,10 +15,10 @@ func TestReadersOfTheLogAreBoundedAndSoIsWhatIsKept(t *testing.T) {
 		}
 	}
 	if _, _, full := logs.Recent(hclog.Info, 0, true); !full {
-		t.Error("one too many is let in")
+		t.Error("a reader beyond the limit was accepted")
 	}
 	if _, _, full := logs.Recent(hclog.Info, 10, false); full {
-		t.Error("the past can be read by any number")
+		t.Error("the limit also applies to a reader that only requests past lines")
 	}
 	for i := range 3 * logBytes / LogLineBytes {
 		logs.Accept("test", hclog.Info, strings.Repeat("y", 2*LogLineBytes), "n", i)

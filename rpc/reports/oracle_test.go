@@ -75,7 +75,7 @@ func newEmptySite(t *testing.T) *site {
 	return (&site{Site: simulated.NewSite("c1", sunday), t: t}).node(history.Retention{})
 }
 
-// node adds a node to the site, which records the entries from now on.
+// addNode adds a node to the site. The new node records only the log entries from now on.
 func (s *site) node(keep history.Retention) *site {
 	n := &site{Site: s.Site, t: s.t, store: s.Open(history.Config{Dir: s.t.TempDir(), Retention: keep})}
 	s.t.Cleanup(n.store.Close)
@@ -104,13 +104,13 @@ func (s *site) maintain() {
 
 func stamp(t time.Time) string { return t.Format(time.RFC3339Nano) }
 
-// observed is a period in which the ledger's own counts of the seats in use did not change.
+// observed is a period during which the ledger's counts of seats in use did not change.
 type observed struct {
 	from, to time.Time
 	inUse    map[string]int
 }
 
-// workRandomly runs random requests, policy changes and outages for some days, and returns what the ledger counted.
+// runRandomWorkload runs random requests, policy changes and outages for some days, and returns what the ledger counted.
 func (s *site) workRandomly(random *rand.Rand, steps int, each func()) (truth []observed) {
 	var held []lease.Checkout
 	features := []string{"cad", "sim", "cfd", "draw", "paint"}
@@ -150,7 +150,7 @@ func (s *site) workRandomly(random *rand.Rand, steps int, each func()) (truth []
 	return truth
 }
 
-// expected returns the seat seconds and the peak of each feature in a period.
+// expectedUsage returns the seat-seconds and the peak of each feature in a period, according to the ledger's counts.
 func expected(truth []observed, from, to time.Time) (seconds map[string]float64, peaks map[string]int) {
 	seconds, peaks = map[string]float64{}, map[string]int{}
 	for _, o := range truth {
@@ -373,8 +373,8 @@ func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 	}
 }
 
-// A lease that ends in a gap has no record, so the time before the gap is incomplete too. The verdict on a denial before
-// the gap must not outlast the gap.
+// A lease that is released during a gap in a node's history has no record there, so the time before the gap is incomplete
+// too. Once the gap is filled, the node must reevaluate whether a denial before the gap was later served.
 func TestAGapAffectsTheHoursBeforeIt(t *testing.T) {
 	full, dir := newEmptySite(t), t.TempDir()
 	start := func() *site {

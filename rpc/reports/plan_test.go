@@ -18,9 +18,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-var planRecords = flag.Int("records", 3000, "how many requests TestPlanOfARealHistory records")
+var planRecords = flag.Int("records", 3000, "how many requests TestPlanReproducesTheRecordedHistory records")
 
-// The time that it logs is that of the whole call, from the files to the answer.
+// With the licensed number of seats, the plan must reproduce the recorded refusals and waits. The logged duration covers the
+// whole call, from reading the history files to the response.
 func TestPlanOfARealHistory(t *testing.T) {
 	const seed, licensed = 1, 10
 	s, rnd := newSite(t, licensed), rand.New(rand.NewPCG(seed, 0))
@@ -67,7 +68,7 @@ func TestPlanOfARealHistory(t *testing.T) {
 
 func TestAFeatureThatTokensPayForCanBePlanned(t *testing.T) {
 	s := newMixedSite(t)
-	for i := range 7 { // the tokens pay for five seats
+	for i := range 7 { // the license tokens pay for five seats
 		s.Pass(time.Minute)
 		s.hold("cfd", fmt.Sprint("u", i), "")
 	}
@@ -93,7 +94,7 @@ func TestANodeMakesOnePlanAtATimeAndNotForEver(t *testing.T) {
 		if _, err := p.poll(cam, endless); err == nil {
 			t.Fatal("two plans run at once")
 		}
-		time.Sleep(planIdleTimeout) // nobody asks for the first again
+		time.Sleep(planIdleTimeout) // the first plan is abandoned, because nobody polls it
 		began := time.Now()
 		var err error
 		for err == nil {
@@ -112,7 +113,7 @@ func (s *site) plan(r *pb.PlanRequest) (answer *pb.PlanResponse) {
 	return answer
 }
 
-// submit asks for a seat from a new session.
+// submit requests a seat of the feature "sim" in a new session.
 func (s *site) submit(user, instance string) {
 	var session lease.SessionRef
 	binary.BigEndian.PutUint64(session.ID[:], rand.Uint64())

@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The logs of these tests cover February 2026, which is before the cluster starts.
+// The imported debug logs in these tests cover February 2026, which is before the cluster starts.
 var (
 	february = lease.DateOf(time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))
 	march    = february + 28*history.Day
@@ -26,7 +26,7 @@ func inFebruary(r *pb.RenewalRequest) *pb.RenewalRequest {
 	return r
 }
 
-// debugLog collects the records of one server.
+// debugLog collects the records of one third-party license server's debug log.
 type debugLog struct {
 	history.Source
 	records []lease.Event
@@ -39,7 +39,7 @@ func (l *debugLog) add(e lease.Event, feature, user string) {
 	l.records = append(l.records, e)
 }
 
-// use adds a checkout. The number of records makes its start unique.
+// use adds a checkout. Its start is offset by the number of records so far, which makes the start time unique.
 func (l *debugLog) use(feature, user string, from, length lease.Date) {
 	l.add(lease.Event{Kind: lease.Ended, Release: lease.ReleasedNormal, StartDate: from + lease.Date(len(l.records)%900), Date: from + length}, feature, user)
 }
@@ -48,7 +48,7 @@ func (l *debugLog) deny(feature, user string, at lease.Date) {
 	l.add(lease.Event{Kind: lease.Denied, Reason: lease.NoSeats, Date: at}, feature, user)
 }
 
-// everyDay lets some users hold a seat for four hours on each day of February.
+// everyDay makes the given number of users each hold a seat for four hours on every day of February.
 func (l *debugLog) everyDay(feature string, users int, from lease.Date) {
 	for day := february; day < march; day += history.Day {
 		for i := range users {
@@ -82,7 +82,7 @@ func (s *site) unmirrored(vendor, server string) *debugLog {
 
 func (s *site) importFebruary(l *debugLog) { s.importRecords(l.Source, l.records, february, march) }
 
-// eachSource runs checks on the records, and again on the stored summaries.
+// eachSource runs check twice: first on the individual records, and then on the stored summaries.
 func (s *site) eachSource(check func()) {
 	check()
 	s.maintain()
@@ -566,7 +566,7 @@ func roundedCosts(s *site) (list []string) {
 	return list
 }
 
-// A summary of an earlier release has no pools, and a higher measure of lacking records.
+// A summary from an earlier release has no per-pool data, and a higher value in Lacking, which measures its missing records.
 func TestSummariesOfAnEarlierReleaseStillGiveARecommendation(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 3)

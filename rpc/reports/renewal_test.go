@@ -50,7 +50,7 @@ func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 	s.hold("sim", "u0", "")
 	s.Pass(19*time.Hour + 30*time.Minute)
 	var leave []func()
-	for i := range 5 { // sim has four seats, and the tokens pay for five
+	for i := range 5 { // sim has four seats, and the license tokens pay for five seats of cfd
 		leave = append(leave, s.hold("sim", fmt.Sprint("u", i+1), ""), s.hold("cfd", fmt.Sprint("u", i), ""))
 	}
 	s.hold("cfd", "u9", "")
@@ -95,7 +95,7 @@ func TestRenewalKeepsVendorsApartAndFollowsAnUpgrade(t *testing.T) {
 	s.want("2 4 2 1 3", len(answer.Pools), rows["acme/hpc/2.0"].Seats, rows["acme/hpc/2.0"].Peak, rows["acme/hpc/2.0"].GetHoursAtCapacity(), rows["zenith/hpc/1.0"].Peak)
 }
 
-// erlangB returns the fewest seats that refuse at most 1% of the requests of a load.
+// erlangB returns the fewest seats with which the Erlang B formula predicts at most 1% refusals for the given load.
 func erlangB(load float64) (seats int32) {
 	for refused := 1.0; refused > 0.01; {
 		seats++
@@ -185,7 +185,7 @@ func TestPagesListEveryRecordOnceInBothDirections(t *testing.T) {
 		for i := range 7 {
 			refs = append(refs, s.Apply(s.Checkout("cad", 1, lease.Principal{User: fmt.Sprint(day, i)})).Leases[0].Ref)
 		}
-		s.ApplyAfter(20*time.Hour, lease.Kill{Refs: refs}) // one log entry ends all of them
+		s.ApplyAfter(20*time.Hour, lease.Kill{Refs: refs}) // one log entry revokes all of them
 	}
 	for _, oldestFirst := range []bool{false, true} {
 		seen := map[string]int{}
@@ -228,7 +228,7 @@ func TestRecommendationsCountRequestsOfSeveralSeats(t *testing.T) {
 	for i := range 200 {
 		release := s.hold("sim", "ann", "")
 		var jobs []lease.Checkout
-		for range 3 { // two jobs of 40 tokens run, and the third is served a minute later
+		for range 3 { // two jobs of 40 license tokens run, and the third is served a minute later
 			jobs = append(jobs, s.Checkout("cfd", 2, lease.Principal{User: fmt.Sprint("u", i, "-", len(jobs))}))
 			s.Apply(jobs[len(jobs)-1])
 		}

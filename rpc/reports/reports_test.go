@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// site is a node with a real ledger and a real history, and a clock that the test moves.
+// site is a node with a real ledger and a real history store, and a clock that the test controls.
 type site struct {
 	*simulated.Site
 	t     *testing.T
@@ -24,10 +24,10 @@ type site struct {
 	store *history.Store
 }
 
-// sunday is the day on which Europe's clocks go forward.
+// sunday is the day on which daylight saving time begins in Europe.
 var sunday = time.Date(2026, 3, 29, 0, 0, 0, 0, time.UTC)
 
-// newSite licenses versions 1, 2, … of cad with so many seats.
+// newSite returns a site that licenses versions 1, 2, … of the feature "cad" with the given numbers of seats.
 func newSite(t *testing.T, seats ...int) *site {
 	s := &site{Site: simulated.NewSite("c1", sunday), t: t}
 	s.store = s.Open(history.Config{Dir: t.TempDir()})
@@ -92,7 +92,7 @@ func TestLeasesAreSortedOverAllPages(t *testing.T) {
 	for r := (&pb.LeasesRequest{Sort: "user"}); ; {
 		users, page := s.leases(r, 250)
 		all = append(all, users...)
-		leave[users[0]]() // must not move the next page
+		leave[users[0]]() // a check-in must not shift the next page
 		if r.PageToken = page.Next; page.Next == "" {
 			break
 		}
@@ -121,8 +121,8 @@ func TestSearchFindsAllWordsWithoutAccents(t *testing.T) {
 	s.want("7 5 5", page.Totals.Leases, page.Totals.Seats, page.Totals.Users)
 }
 
-// busySite has two hours: ann shares the old seat with herself, bob has the new one for the first,
-// kim gets it after a denial, eve never does.
+// busySite returns a site with two hours of history. Two sessions of ann share the seat of version 1. The seat of version 2
+// is held by bob for the first hour, and then by kim, who was denied once. All requests of eve are denied.
 func busySite(t *testing.T) *site {
 	s := newSite(t, 1, 1)
 	s.ask("ann", "1", 0)
@@ -158,7 +158,7 @@ func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
 		s.want(want, a.Denials[0].User, a.Totals.Denials, a.Totals.TrueDenials, a.Totals.Users, a.Totals.ByUser[0].Key)
 	}
 	if a, err := s.api.Denials(t.Context(), &pb.DenialsRequest{Reason: string(lease.StaleReport)}); err != nil || len(a.Denials) > 0 {
-		t.Errorf("a reason that only records have: %v, %v", a, err)
+		t.Errorf("filtering by a reason that occurs only in history records: %v, %v", a, err)
 	}
 }
 

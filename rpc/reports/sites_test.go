@@ -20,7 +20,7 @@ import (
 // number of seats, in a simulation that shares no code with the product.
 
 var (
-	siteCount = flag.Int("sites", 12, "how many sites TestRecommendationsContainTheTrueNeed generates")
+	siteCount = flag.Int("sites", 12, "how many sites TestRecommendedRangeContainsTheSimulatedNeed generates")
 	firstSite = flag.Uint64("site-seed", 1, "the seed of the first generated site")
 )
 
@@ -34,22 +34,24 @@ const (
 type task struct {
 	user, host, job string
 	due, length     lease.Date
-	// A refused task asks again after each pause until its patience ends, or waits in the queue.
+	// A refused task retries after each pause until it has waited for the duration patience. If queues is set, the task
+	// waits in the queue instead.
 	pause, patience lease.Date
 	queues          bool
 	sessions        int // further sessions that share the seat
 	batch           bool
 }
 
-// happening is a refusal, the start of a wait, a grant or a release.
+// simEvent is an event of the simulation: a refusal, the start of a wait, a grant or a release.
 type happening struct {
 	at   lease.Date
 	kind lease.EventKind
 	task *task
 }
 
-// serve runs tasks on some seats. It returns what happened, and the higher of the shares of all tasks and of the people's
-// tasks that were refused at first.
+// simulateTasks runs tasks on a pool with the given number of seats. It returns the events and the share of tasks that were
+// refused at their first attempt. That share is computed for all tasks and for interactive tasks alone, and the higher value
+// is returned.
 func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
 	type timer struct {
 		at   lease.Date
@@ -102,7 +104,7 @@ func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
 		}
 		now = end
 	}
-	var asked, refused [2]float64 // of all tasks, and of the people's
+	var asked, refused [2]float64 // index 0 counts all tasks, and index 1 only interactive ones
 	for i := range tasks {
 		t := &tasks[i]
 		runUntil(t.due)
@@ -120,6 +122,7 @@ func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
 	return events, max(refused[0]/asked[0], refused[1]/max(asked[1], 1))
 }
 
+// trueNeed returns the fewest seats with which less than 1% of the tasks are refused at their first attempt.
 func trueNeed(tasks []task) int {
 	enough := func(seats int) bool {
 		_, refused := serve(tasks, seats)
@@ -137,9 +140,9 @@ func trueNeed(tasks []task) int {
 // demandKind describes the users of a generated pool.
 type demandKind struct {
 	name string
-	// adjust turns a task of a person who gives up into one of this kind.
+	// adjust modifies a default task, whose user gives up after one refusal, into a task of this kind.
 	adjust func(*task, *rand.Rand)
-	// jobs is true if one account submits all tasks.
+	// jobs is true if one account submits all tasks. logged is true if the usage comes from an imported debug log.
 	jobs, logged bool
 	// unambiguous is true if the records show which attempts belong together.
 	unambiguous bool
@@ -247,7 +250,7 @@ func (s *site) importRecords(source history.Source, records []lease.Event, from,
 	}
 }
 
-// checkOut repeats what happened with the real ledger, which makes the same decisions.
+// replayOnLedger replays the simulated events on the real ledger, which must make the same decisions.
 func (s *site) checkOut(feature string, events []happening) {
 	checkouts := map[*task]lease.Checkout{}
 	waiting := map[*task]bool{}

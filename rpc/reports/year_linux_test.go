@@ -92,7 +92,7 @@ func recordYear(b *testing.B, config history.Config, end time.Time) {
 	}
 }
 
-// postpone moves all dates of a chunk.
+// postpone shifts all dates of a chunk forward by the given number of milliseconds.
 func postpone(c *history.Chunk, millis int64) {
 	move := func(dates ...*int64) {
 		for _, date := range dates {

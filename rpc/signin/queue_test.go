@@ -42,7 +42,7 @@ func TestSimultaneousSignInsWaitInABoundedQueue(t *testing.T) {
 			r.provider = newProvider(r.provider.Config)
 			r.provider.client = &http.Client{Transport: slowTokenEndpoint(c.delay)}
 			r.provider.discovered.Store((&oidc.ProviderConfig{TokenURL: "http://localhost/token"}).NewProvider(t.Context()))
-			for range 2 { // the first round must free all places
+			for range 2 { // the second round checks that the first freed all slots
 				served := make(chan struct{}, c.signIns)
 				var all sync.WaitGroup
 				for range c.signIns {

@@ -32,7 +32,7 @@ var rules = Rules{NameClaim: "name", RolesClaim: "realm.roles", Admins: []string
 
 func roles(names ...any) map[string]any { return map[string]any{"roles": names} }
 
-// tokenNode is a leader that keeps only tokens.
+// tokenNode is a mock leader that stores only access tokens.
 type tokenNode struct {
 	table *access.Table
 	now   lease.Date
@@ -57,8 +57,8 @@ func (n *tokenNode) Propose(_ context.Context, cmd lease.Command) (a cluster.App
 	return a, nil
 }
 
-// rig has a provider that returns the code as the ID token, so that a test can make wrong ones. The
-// story in cmd/seatkeeper has a real provider.
+// testSSO is a sign-in service with a mock identity provider. The provider returns the authorization code as the ID token,
+// so that a test can create invalid tokens. The end-to-end test in cmd/seatkeeper uses a real provider.
 type rig struct {
 	*Service
 	t    *testing.T
@@ -94,7 +94,7 @@ func newRig(t *testing.T) *rig {
 	return &rig{New(cfg, node, func(context.Context) auth.Caller { return auth.Caller{Token: &first} }, hclog.NewNullLogger()), t, node, key}
 }
 
-// signIn goes through the flow as ann, with some claims changed or, if nil, left out.
+// signIn runs the sign-in flow as ann. The entries of changed override the default claims, and a nil value removes a claim.
 func (r *rig) signIn(changed claims) (*access.Token, error) {
 	const page = "http://localhost/ui/"
 	start := must(r.SignInStart(r.t.Context(), &pb.SignInStartRequest{RedirectUri: page}))
@@ -118,7 +118,7 @@ func TestClaimsGiveNameRoleAndTenant(t *testing.T) {
 	for want, changed := range map[string]claims{
 		"ann viewer lab":           nil,
 		"ann admin ":               {"realm": roles("staff", 5, "it")},
-		"kim viewer lab":           {"name": "kim", "realm": nil}, // from the user info
+		"kim viewer lab":           {"name": "kim", "realm": nil}, // the roles come from the userinfo endpoint
 		"a@example.com viewer lab": {"name": "line\nbreak", "email": "a@example.com", "email_verified": true},
 		"7 viewer lab":             {"name": nil, "email": "boss@example.com"},
 	} {
@@ -136,7 +136,7 @@ func TestWhatTheProviderDoesNotVouchForGetsNoToken(t *testing.T) {
 		{rules.TenantClaim: nil}, {rules.TenantClaim: ""}, {rules.TenantClaim: []string{"lab", "acme"}},
 	} {
 		if _, err := r.signIn(changed); err == nil {
-			t.Errorf("let in with %v", changed)
+			t.Errorf("the sign-in succeeded with %v", changed)
 		}
 	}
 	r.key = must(rsa.GenerateKey(rand.Reader, 2048))
@@ -147,7 +147,7 @@ func TestWhatTheProviderDoesNotVouchForGetsNoToken(t *testing.T) {
 
 func TestSignInsDoNotPileUp(t *testing.T) {
 	r := newRig(t)
-	must(r.SignOut(t.Context(), nil)) // the admin's token is of no sign-in, and stays
+	must(r.SignOut(t.Context(), nil)) // has no effect, because the admin's token does not come from a sign-in
 	oldest := must(r.signIn(nil))
 	for range maxPerPerson {
 		must(r.signIn(nil))

@@ -68,7 +68,7 @@ func TestEveryPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
 			case !strings.HasPrefix(link.Path, root):
 				t.Errorf("%s links to %s, which is outside the manual", name, m[1])
 			case !strings.Contains(fetch(link.Path), ` id="`+link.Fragment+`"`) && link.Fragment != "":
-				t.Errorf("%s links to %s, which is no heading", name, m[1])
+				t.Errorf("%s links to %s, but there is no such heading", name, m[1])
 			}
 		}
 	}

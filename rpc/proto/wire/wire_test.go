@@ -12,7 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// Small enough for a buffer of its own, and large enough for gRPC's pool; hot and not.
+// messages returns sample messages. Some are small enough to get their own buffer, and others are large enough to use gRPC's
+// buffer pool. Some have a generated fast codec, and others do not.
 func messages() []proto.Message {
 	until, over := "2026-01-02T03:04:05Z", true
 	answer := &pb.CheckoutResponse{Session: &pb.Session{Id: "s", Secret: "x", Incarnation: 1 << 60, HeartbeatMs: 40000}, RaftIndex: 7, Term: 1, Replayed: true}
@@ -32,7 +33,7 @@ func TestCodecWritesAndReadsAsTheLibraryDoes(t *testing.T) {
 	ours, library := wire.NewCodec(nil), encoding.GetCodecV2("proto")
 	none := wire.NewCodec(func(wire.Fast) bool { return false })
 	if ours.Name() != library.Name() {
-		t.Errorf("the codec is called %q: a node would not know it", ours.Name())
+		t.Errorf("the codec is named %q, so a node would not recognize it", ours.Name())
 	}
 	for _, m := range messages() {
 		t.Run(fmt.Sprintf("%T", m), func(t *testing.T) {
@@ -48,7 +49,7 @@ func TestCodecWritesAndReadsAsTheLibraryDoes(t *testing.T) {
 			if len(data) != len(want) || wire.Size(m) != len(want) {
 				t.Fatalf("%d bytes, size says %d, the library writes %d", len(data), wire.Size(m), len(want))
 			}
-			for name, c := range map[string]encoding.CodecV2{"generated": ours, "the library, by ours": none, "the library": library} {
+			for name, c := range map[string]encoding.CodecV2{"the generated decoder": ours, "our codec's fallback": none, "the library": library} {
 				back := m.ProtoReflect().New().Interface()
 				for _, written := range [][]byte{data, want} {
 					proto.Reset(back)
@@ -57,7 +58,7 @@ func TestCodecWritesAndReadsAsTheLibraryDoes(t *testing.T) {
 					}
 				}
 				if err := c.Unmarshal(mem.BufferSlice{mem.SliceBuffer(append(want[:len(want):len(want)], 0xff))}, back); err == nil {
-					t.Errorf("half a field was read by %s", name)
+					t.Errorf("a truncated field was accepted by %s", name)
 				}
 			}
 			got.Free()
