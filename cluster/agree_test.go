@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// corrupt has one node apply an entry that the others do not have, as a flipped bit would.
+// corrupt makes one node's state diverge, as a flipped bit would, by applying an entry that the other nodes do not have.
 func corrupt(t *testing.T, n *Node) {
 	t.Helper()
 	st := n.FSM().Status()
@@ -24,7 +24,7 @@ func corrupt(t *testing.T, n *Node) {
 	n.FSM().Apply(&raft.Log{Index: st.AppliedIndex, Term: st.Epoch.Term, Data: data})
 }
 
-// abreast reports whether nodes have applied the same entries.
+// sameAppliedIndex returns a condition that is true when all the nodes have applied the same entries.
 func abreast(nodes []*Node) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
@@ -39,21 +39,21 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 		leader := leaderOf(t, nodes...)
 		propose(t, leader)
-		eventually(t, "all have applied it", abreast(nodes))
+		eventually(t, "all nodes have applied the entry", abreast(nodes))
 		wrong := others(nodes, leader)[0]
 		corrupt(t, wrong)
 		if err := leader.TransferLeadership(t.Context(), wrong.ID()); err != nil {
-			t.Log("it is not made the leader:", err)
+			t.Log("the transfer to the diverged node failed:", err)
 		}
-		eventually(t, "it ends", func() bool {
+		eventually(t, "the diverged node exits", func() bool {
 			if wrong.Leading() {
-				t.Fatal("it leads")
+				t.Fatal("the diverged node became the leader")
 			}
 			return ended.saying("this node's replicated state has diverged")
 		})
 		for _, n := range others(nodes, wrong) {
 			if !anyContains(n.Alarms(), wrong.ID(), "differs") {
-				t.Errorf("alarms %q of %s do not name it", n.Alarms(), n.ID())
+				t.Errorf("alarms %q of %s do not name the diverged node", n.Alarms(), n.ID())
 			}
 		}
 		crash(t, wrong)
@@ -62,33 +62,33 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 	})
 }
 
-// Two of three nodes that differ: a seat that one of them does not know of could be issued again. The
-// third one decides.
+// The two running nodes of three have different states. Neither may serve, because it could grant a seat again that only the
+// other one knows to be in use. The third node breaks the tie when it comes back.
 func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		ended := &gaveUp{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 		leader := leaderOf(t, nodes...)
 		propose(t, leader)
-		eventually(t, "all have applied it", abreast(nodes))
+		eventually(t, "all nodes have applied the entry", abreast(nodes))
 		wrong, away := others(nodes, leader)[0], others(nodes, leader)[1]
 		crash(t, away)
 		leader = leaderOf(t, leader, wrong)
 		corrupt(t, wrong)
-		eventually(t, "both say why they do not serve", func() bool {
+		eventually(t, "both nodes stop serving and raise an alarm", func() bool {
 			return !leader.Leading() && !wrong.Leading() && anyContains(leader.Alarms(), "no quorum agrees") && anyContains(wrong.Alarms(), "no quorum agrees")
 		})
 		if ended.saying("") {
-			t.Error("a node ended although nobody knows who is right")
+			t.Error("a node exited although no quorum had decided which state is correct")
 		}
 		cfg := away.cfg
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), []string{gossipAddr(leader)}
 		back := start(t, cfg)
-		eventually(t, "the wrong one ends", func() bool { return ended.saying("this node's replicated state has diverged") })
+		eventually(t, "the diverged node exits", func() bool { return ended.saying("this node's replicated state has diverged") })
 		crash(t, wrong)
 		next := leaderOf(t, leader, back)
 		propose(t, next)
-		eventually(t, "the alarm ends", func() bool { return !anyContains(next.Alarms(), "no quorum agrees") })
+		eventually(t, "the alarm clears", func() bool { return !anyContains(next.Alarms(), "no quorum agrees") })
 	})
 }
 
@@ -101,22 +101,22 @@ func TestWhoseLedgerIsRight(t *testing.T) {
 	old, silent := report{}, report{err: raft.ErrTransportShutdown}
 	for _, c := range []struct {
 		name                                     string
-		reports                                  []report // by voters; this node is one more
+		reports                                  []report // from the other voters; this node is an additional voter
 		quorumAgrees, quorumDisagrees, undecided bool
 	}{
-		{name: "alone", quorumAgrees: true},
+		{name: "single node", quorumAgrees: true},
 		{name: "all agree", reports: []report{same, same}, quorumAgrees: true},
-		{name: "one is away", reports: []report{same, silent}, quorumAgrees: true},
-		{name: "all are away", reports: []report{silent, silent}},
-		{name: "another one differs", reports: []report{same, other}, quorumAgrees: true},
-		{name: "this one differs", reports: []report{other, other}, quorumDisagrees: true},
-		{name: "each has its own", reports: []report{other, third}, undecided: true},
-		{name: "one differs and one is away", reports: []report{other, silent}, undecided: true},
+		{name: "one voter is down", reports: []report{same, silent}, quorumAgrees: true},
+		{name: "all other voters are down", reports: []report{silent, silent}},
+		{name: "another node differs", reports: []report{same, other}, quorumAgrees: true},
+		{name: "this node differs", reports: []report{other, other}, quorumDisagrees: true},
+		{name: "all nodes differ", reports: []report{other, third}, undecided: true},
+		{name: "one differs and one is down", reports: []report{other, silent}, undecided: true},
 		{name: "two against two", reports: []report{same, other, other}, undecided: true},
-		{name: "two against two, and one is away", reports: []report{same, other, other, silent}, undecided: true},
-		{name: "three of five", reports: []report{same, other, other, other}, quorumDisagrees: true},
-		{name: "older builds do not say", reports: []report{old, old}, quorumAgrees: true},
-		{name: "an older build lets an upgrade go on", reports: []report{other, old}, quorumAgrees: true},
+		{name: "two against two, and one is down", reports: []report{same, other, other, silent}, undecided: true},
+		{name: "three of five differ from this node", reports: []report{same, other, other, other}, quorumDisagrees: true},
+		{name: "older builds report no hash", reports: []report{old, old}, quorumAgrees: true},
+		{name: "an older build counts as agreeing", reports: []report{other, old}, quorumAgrees: true},
 		{name: "too long ago to compare", reports: []report{says(5, 2), says(5, 2)}},
 		{name: "too far ahead to compare", reports: []report{says(95, 2), says(95, 2)}},
 	} {
@@ -127,13 +127,13 @@ func TestWhoseLedgerIsRight(t *testing.T) {
 				servers, reports = append(servers, raft.Server{ID: raft.ServerID(h.ID)}), append(reports, h)
 			}
 			if v := compareLedgers(servers, "self", own, reports); v.quorumAgrees() != c.quorumAgrees || v.quorumDisagrees() != c.quorumDisagrees || v.undecided() != c.undecided {
-				t.Errorf("upheld %t, refuted %t, unsettled %t: %+v", v.quorumAgrees(), v.quorumDisagrees(), v.undecided(), v)
+				t.Errorf("quorumAgrees %t, quorumDisagrees %t, undecided %t: %+v", v.quorumAgrees(), v.quorumDisagrees(), v.undecided(), v)
 			}
 		})
 	}
 	learner := report{Answer: transport.Answer{ID: "learner", Index: 50, Hash: other.Hash}}
 	v := compareLedgers([]raft.Server{{ID: "self"}, {ID: "learner", Suffrage: raft.Nonvoter}}, "self", own, []report{learner})
 	if !v.quorumAgrees() || !slices.Equal(v.differ, []string{"learner"}) {
-		t.Errorf("a member without a vote is named and decides nothing: %+v", v)
+		t.Errorf("want the diverged non-voter to be listed without affecting the result: %+v", v)
 	}
 }

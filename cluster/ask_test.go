@@ -15,7 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// The first release asks with three words and answers with four fields.
+// The first release sends a status query with three arguments and responds with four fields. A node must respond to such a
+// query, and must accept such a response.
 func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
 	t.Parallel()
 	n := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
@@ -23,7 +24,7 @@ func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
 	own := n.FSM().Status().ClusterID
 	for id, want := range map[string]transport.Answer{
 		n.ID():        {ID: n.ID(), ClusterID: own, LogVersion: n.Understands(), Build: "test"},
-		"n1-00000000": {ID: n.ID(), ClusterID: own}, // who was there before
+		"n1-00000000": {ID: n.ID(), ClusterID: own}, // the ID of an earlier node at this address
 	} {
 		conn := dialFor(t, n.raftAddress)
 		fmt.Fprintf(conn, "seatkeeper-version 1 %s %s 1\n", id, own)
@@ -32,7 +33,7 @@ func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.Wall, got.History, got.Position = 0, 0, nil; fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%s is asked for: %+v, want %+v", id, got, want)
+			t.Errorf("query for %s: got %+v, want %+v", id, got, want)
 		}
 	}
 
@@ -57,7 +58,7 @@ func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
 	}()
 	h := n.askServer(t.Context(), raft.Server{ID: "n2-00000000", Address: raft.ServerAddress(l.Addr().String())}, 7)
 	if h.err != nil || h.LogVersion != 1 || h.Build != "v1" || n.Spent() != nil {
-		t.Errorf("it says %+v", h)
+		t.Errorf("unexpected result of querying a node of the first release: %+v", h)
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// office is a cluster on virtual time with clients of feature cad.
+// cadCluster is a testCluster with helpers for clients of the feature "cad".
 type office struct {
 	*bench
 	t *testing.T
@@ -44,7 +44,7 @@ func (o *office) license() {
 
 func (o *office) leader() (leader *Node) {
 	o.t.Helper()
-	eventually(o.t, "somebody leads", func() bool {
+	eventually(o.t, "a node is the leader", func() bool {
 		at := slices.IndexFunc(o.nodes, (*Node).Leading)
 		if at >= 0 {
 			leader = o.nodes[at]
@@ -102,7 +102,7 @@ func (o *office) backup() []byte {
 	return file.Bytes()
 }
 
-// sameEverywhere waits until all nodes have the same state.
+// waitForSameState waits until all nodes have the same state.
 func (o *office) sameEverywhere() {
 	o.t.Helper()
 	eventually(o.t, "all nodes have the same state", func() bool {
@@ -118,7 +118,7 @@ func (o *office) sameEverywhere() {
 		if i == 0 {
 			first = state
 		} else if !bytes.Equal(first.Bytes(), state.Bytes()) {
-			o.t.Errorf("%s has another state than %s", n.Name(), o.nodes[0].Name())
+			o.t.Errorf("the state of %s differs from that of %s", n.Name(), o.nodes[0].Name())
 		}
 	}
 }
@@ -159,11 +159,11 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 			ended[lease.ID(u.Id)]++
 		}
 		if len(usage) != 2 || ended[bob.ID] != 1 || ended[ann.ID] != 0 {
-			t.Errorf("usage records of what was given back and of what was taken away, once each: %+v", usage)
+			t.Errorf("want one usage record for the released lease and one for the revoked lease: %+v", usage)
 		}
-		// What was given back has another holder since, and does not come back.
+		// A lease that was released after the backup is not restored, because its seat has had a new holder since.
 		if held := o.must(lease.Renew{Session: person(4)}).Reply.Leases; len(held) > 0 {
-			t.Errorf("a lease that was given back is held again: %v", held)
+			t.Errorf("a released lease is held again: %v", held)
 		}
 		for time.Since(began) < r.Fence-3*time.Second {
 			reply := o.do(wantsCAD(3)).Reply
@@ -185,8 +185,8 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 	})
 }
 
-// Whoever held a seat at the time of the backup has heartbeat since, and was promised a
-// whole term each time.
+// A client that held a seat at the time of the backup has sent heartbeats since, and each heartbeat promised it a full TTL. The
+// restore must not reset the lease to the earlier deadline in the backup.
 func TestRestoreCutsNobodyShort(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -222,9 +222,9 @@ func TestBadBackupChangesNothing(t *testing.T) {
 		flipped := bytes.Clone(file)
 		flipped[len(flipped)/2] ^= 1
 		for name, bad := range map[string][]byte{
-			"empty": nil, "foreign": []byte("#!/bin/sh\necho this is something else altogether\n"), "cut in its header": file[:20],
-			"cut": file[:len(file)/2], "without its end": file[:len(file)-1], "with a tail": append(bytes.Clone(file), 0),
-			"flipped": flipped, "of another cluster": other.backup(),
+			"empty": nil, "not a backup": []byte("#!/bin/sh\necho this is something else altogether\n"), "truncated header": file[:20],
+			"truncated": file[:len(file)/2], "last byte missing": file[:len(file)-1], "extra byte": append(bytes.Clone(file), 0),
+			"flipped bit": flipped, "from another cluster": other.backup(),
 		} {
 			before := o.must(lease.Tick{})
 			_, err := o.leader().Restore(t.Context(), bytes.NewReader(bad), RestoreOptions{})
@@ -243,7 +243,7 @@ func TestBadBackupChangesNothing(t *testing.T) {
 	})
 }
 
-// zeros is a backup without end.
+// zeros is an endless stream of zero bytes, which serves as an oversized backup.
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
@@ -260,8 +260,8 @@ func TestTooBigBackupIsRefusedWithTheLimit(t *testing.T) {
 	})
 }
 
-// A new cluster takes over what an older one left: its time goes on from the later of the
-// two, and moves as real time does.
+// A new cluster restores the backup of an older one. Its cluster time continues from the later of the two clusters' times, and
+// then advances at the rate of real time.
 func TestNewClusterGoesOnWhereTheBackupEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -271,7 +271,7 @@ func TestNewClusterGoesOnWhereTheBackupEnds(t *testing.T) {
 		ann := old.must(wantsCAD(1)).Reply.Leases[0]
 		file := old.backup()
 		was := old.nodes[0].FSM().Status()
-		lost := old.must(wantsCAD(3)).Reply.Leases[0] // nobody will know of it
+		lost := old.must(wantsCAD(3)).Reply.Leases[0] // granted after the backup, so the new cluster never learns of it
 		old.stop(t)
 
 		o := newOffice(t, 3)
@@ -287,10 +287,10 @@ func TestNewClusterGoesOnWhereTheBackupEnds(t *testing.T) {
 		}
 		a := o.must(lease.Renew{Session: person(1)})
 		if a.Now < was.Now || len(a.Reply.Leases) != 1 || a.Reply.Leases[0].ID != ann.ID {
-			t.Errorf("at %v: holds %v; the backup is of %v", a.Now, a.Reply.Leases, was.Now)
+			t.Errorf("at %v the session holds %v; the backup was taken at %v", a.Now, a.Reply.Leases, was.Now)
 		}
 		if id := o.leader().FSM().Status().ClusterID; id != was.ClusterID {
-			t.Errorf("the cluster is called %s, want %s", id, was.ClusterID)
+			t.Errorf("the cluster ID is %s, want %s", id, was.ClusterID)
 		}
 		time.Sleep(20 * time.Second)
 		if passed := o.must(lease.Tick{}).Now.Sub(a.Now); passed < 15*time.Second || passed > 20*time.Second {
@@ -310,7 +310,7 @@ func TestNewClusterGoesOnWhereTheBackupEnds(t *testing.T) {
 	})
 }
 
-// stuck is a backup of which half comes at once and the rest when it is let go.
+// pausedReader blocks its first Read until the resume channel is closed. It closes began when that Read starts.
 type stuck struct {
 	io.Reader
 	began, rest chan struct{}
@@ -357,7 +357,7 @@ func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
 			o.must(lease.InstallLicense{Licence: aLargeLicense(i)})
 		}
 		hold := func(entry []byte) {
-			if bytes.Contains(entry, []byte("ann")) { // the last entry names who asked
+			if bytes.Contains(entry, []byte("ann")) { // only the final entry of the restore contains the requester's name
 				time.Sleep(restoreTimeout + time.Second)
 			}
 		}
@@ -395,19 +395,19 @@ func TestRestoreNeedsTheLeaderAndAMajority(t *testing.T) {
 		}()
 		_, err := leader.Restore(t.Context(), cutOff, RestoreOptions{})
 		if err == nil || errors.Is(err, ErrUnknown) {
-			t.Errorf("without a majority: %v", err)
+			t.Errorf("restore without a quorum: %v", err)
 		}
 		next := leaderOf(t, others(o.nodes, leader)...)
 		a, err := next.Propose(t.Context(), lease.Renew{Session: person(2)})
 		if err != nil || a.Reply.Refusal != nil {
-			t.Errorf("the later session: %v, %v", err, a.Reply.Refusal)
+			t.Errorf("renewing the session that was opened after the backup: %v, %v", err, a.Reply.Refusal)
 		}
 		o.stop(t)
 	})
 }
 
-// A new cluster restores the backup of a lost one and takes its id. Whoever comes back from
-// the lost one is told so, and let in never.
+// A new cluster restores the backup of a lost cluster and takes its cluster ID. A node of the lost cluster that comes back is
+// told that it was replaced, and is never admitted.
 func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		lost := start(t, testConfig(t, "old", filepath.Join(t.TempDir(), "old"), 1))
@@ -420,27 +420,28 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 		leaderOf(t, taker)
 		own := taker.FSM().Status().ClusterID
 		if _, err := taker.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{}); !errors.Is(err, ErrBadBackup) {
-			t.Fatalf("without a word for it: %v", err)
+			t.Fatalf("restore without TakeClusterID: %v", err)
 		}
 		if _, err := taker.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{TakeClusterID: true}); err != nil {
 			t.Fatal(err)
 		}
 		st := taker.FSM().Status()
 		if st.ClusterID != lost.FSM().Status().ClusterID || st.ClusterID == own || st.Recoveries != 1 || st.Lineage == "" {
-			t.Fatalf("it took over as %+v", st)
+			t.Fatalf("status after the takeover: %+v", st)
 		}
 
-		eventually(t, "the new one tells others", func() bool {
+		eventually(t, "the new node publishes its recovery count through gossip", func() bool {
 			return slices.ContainsFunc(taker.gossip.Members(), func(m Member) bool { return m.ID == taker.ID() && m.Recoveries == 1 })
 		})
 
-		// With the new one among its join addresses the old node does not start.
+		// The old node refuses to start if the new node is among its join addresses.
 		joining := again(lost, gossipAddr(taker))
 		joining.BootstrapExpect = 0
 		_, err := Start(joining)
 		checkLine(t, err, "replaced from a backup")
 		checkLine(t, err, "restart with an empty one")
-		// Without, and never told, it is the lost cluster until it hears of the new one.
+		// Without that join address and without the file that invalidates its directory, the old node serves as the lost
+		// cluster until it learns of the new one.
 		must(t, os.Remove(filepath.Join(lost.cfg.DataDir, "spent")))
 		fatal := make(chan string, 1)
 		cfg := again(lost)
@@ -451,23 +452,24 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		if reason := <-fatal; !strings.Contains(reason, "replaced from a backup") {
-			t.Errorf("it ends with %q", reason)
+			t.Errorf("the old node exited with the reason %q", reason)
 		}
-		eventually(t, "the new cluster keeps it out and says so", func() bool {
+		eventually(t, "the new cluster rejects the old node and reports why", func() bool {
 			h, err := taker.Autopilot()
 			return err == nil && len(h.Servers) == 1 && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "recovery or restore")
 		})
 
-		// A restore of its own backup is no other lineage: nodes that are away come back.
+		// Restoring the cluster's own backup does not change its lineage (the ID of its latest recovery), so that members that
+		// are down can come back.
 		if _, err := taker.Restore(t.Context(), bytes.NewReader(backupFile(t, taker)), RestoreOptions{TakeClusterID: true}); err != nil {
 			t.Fatal(err)
 		}
 		if now := taker.FSM().Status(); now.Recoveries != 1 || now.Lineage != st.Lineage {
-			t.Errorf("after a restore of its own past: %+v", now)
+			t.Errorf("after restoring its own backup: %+v", now)
 		}
-		// Before it votes or serves it must know whether a cluster of its own lineage was recovered
-		// without it.
-		eventually(t, "the state of another lineage is written down", func() bool {
+		// The new lineage must be on disk. Before a restarted node votes or serves, it needs its lineage to check whether its
+		// cluster was recovered without it.
+		eventually(t, "a snapshot with the new lineage is written", func() bool {
 			list, err := filepath.Glob(filepath.Join(taker.cfg.DataDir, "snapshots", "*", "state.bin"))
 			return err == nil && len(list) > 0
 		})
@@ -477,7 +479,7 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		if found, err := s.Origin(); err != nil || found.ClusterID != st.ClusterID || found.Recoveries != 1 || found.Lineage != st.Lineage {
-			t.Errorf("its data say %+v, %v", found, err)
+			t.Errorf("the origin in the data directory is %+v, %v", found, err)
 		}
 		must(t, s.Close())
 		taken := start(t, again(taker))

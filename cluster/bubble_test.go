@@ -19,10 +19,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// These tests run whole nodes on virtual time. synctest.Test fails if a goroutine is
-// left when the test returns.
+// These tests run complete nodes on virtual time. synctest.Test fails if a goroutine is still running when the test returns.
 
-// slowLog is a log store whose disk can be hung and freed.
+// hangableLog is an in-memory log store whose writes can be blocked and released, to simulate a hung disk.
 type slowLog struct {
 	*raft.InmemStore
 	mu   sync.Mutex
@@ -54,14 +53,14 @@ func (s *slowLog) hang() (free func()) {
 	}
 }
 
-// bench is a cluster on virtual time whose first configuration is given.
+// testCluster is a cluster that runs on virtual time. It is bootstrapped with a fixed Raft configuration, without gossip.
 type bench struct {
 	nodes []*Node
 	disks []*slowLog
 	snaps []*sizedSnapshots
 	nets  []*raft.InmemTransport
 	fatal chan string
-	hold  atomic.Pointer[func(entry []byte)] // called before raft has an entry
+	hold  atomic.Pointer[func(entry []byte)] // called with each entry before it is passed to Raft
 }
 
 func newBench(t *testing.T, size, nonVoters int) *bench {
@@ -93,7 +92,7 @@ func newBenchWith(t *testing.T, size, nonVoters int, set func(*Config)) *bench {
 	return b
 }
 
-// add starts one of the first members on an empty disk.
+// add starts one of the initial members on an empty disk.
 func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raft.Configuration, set func(*Config)) {
 	t.Helper()
 	name, _, _ := storage.SplitID(string(s.ID))
@@ -144,11 +143,11 @@ func (b *bench) stop(t *testing.T) {
 			t.Errorf("%s: %v", n.Name(), err)
 		}
 	}
-	// Raft leaves a leadership transfer to a dead node to its transport's time-out.
+	// A leadership transfer to a dead node ends only when Raft's transport times out, so wait for that timeout.
 	time.Sleep(10 * time.Second)
 }
 
-// cut separates node i from all but those listed.
+// partition disconnects node i from all other nodes, except those listed in but.
 func (b *bench) cut(i int, but ...int) {
 	for j, other := range b.nets {
 		keep := j == i
@@ -204,7 +203,7 @@ func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
 			}
 			return *a.Reply
 		}
-		const sessions = 2*expireBatch + 1 // more than one round
+		const sessions = 2*expireBatch + 1 // more than one batch of expirations
 		profile := lease.Profiles["ci"]
 		do(lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: sessions, Serial: "1", Profile: profile}}}})
@@ -223,7 +222,7 @@ func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
 		}
 		time.Sleep(time.Second + life/lease.MarginParts + 2*DefaultTick)
 		if got := live(); got != 0 {
-			t.Errorf("%d leases left after lifespan, grace and a tick", got)
+			t.Errorf("%d leases are left after the TTL, the grace period and a tick", got)
 		}
 		b.stop(t)
 	})
@@ -250,7 +249,7 @@ func TestThreeNodesFailOverInABubble(t *testing.T) {
 		if moved > passed || moved < passed-2*time.Second {
 			t.Errorf("cluster time moved by %v while %v passed", moved, passed)
 		}
-		eventually(t, "the old leader has noticed", func() bool { return !leader.Leading() })
+		eventually(t, "the old leader steps down", func() bool { return !leader.Leading() })
 		var nl *NotLeaderError
 		if _, err := leader.Propose(t.Context(), lease.Tick{}); !errors.As(err, &nl) {
 			t.Errorf("propose on the deposed leader: %v", err)
@@ -268,13 +267,13 @@ func TestShutdownHandsLeadershipOverWithoutAnElectionTimeout(t *testing.T) {
 		if _, err := leader.Propose(t.Context(), lease.Tick{}); !errors.Is(err, ErrStopped) {
 			t.Errorf("propose on a stopped node: %v", err)
 		}
-		time.Sleep(DefaultRaftTimeout / 2) // too soon for anybody to miss a leader
+		time.Sleep(DefaultRaftTimeout / 2) // too short for a follower's election timeout to fire
 		led := false
 		for _, n := range others(b.nodes, leader) {
 			led = led || n.Leading()
 		}
 		if !led {
-			t.Error("nobody leads right after the leader's orderly stop")
+			t.Error("there is no leader right after the leader's graceful shutdown")
 		}
 		b.stop(t)
 	})
@@ -288,10 +287,10 @@ func TestLeaderWithOnlyANonVoterServesNoRead(t *testing.T) {
 		if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err != nil {
 			t.Fatal(err)
 		}
-		b.cut(b.index(leader), 3) // raft's VerifyLeader takes the non-voter's word
+		b.cut(b.index(leader), 3) // Raft's VerifyLeader counts the non-voter's response
 		for leader.Leading() {
 			if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err == nil {
-				t.Fatal("read served without a majority of voters")
+				t.Fatal("a read was served without a quorum of voters")
 			}
 		}
 		b.stop(t)
@@ -311,14 +310,13 @@ func TestTimeThatCouldNotBeCommittedIsForgotten(t *testing.T) {
 		time.Sleep(time.Second)
 		after := propose(t, n)
 		if passed := after.Now.Sub(before.Now); passed > MaxStep+2*time.Second {
-			t.Errorf("an outage of 8s cost %v", passed)
+			t.Errorf("an outage of 8s advanced cluster time by %v", passed)
 		}
 		b.stop(t)
 	})
 }
 
-// A leader whose disk hangs keeps its leadership in raft, commits nothing, and keeps all others
-// from leading.
+// A leader whose disk hangs remains the Raft leader. It commits nothing, and it prevents the other nodes from taking over.
 func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -334,7 +332,7 @@ func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
 		began := time.Now()
 		reason := <-b.fatal
 		if waited := time.Since(began); waited > DefaultWatchdog+time.Second {
-			t.Errorf("noticed after %v only: %s", waited, reason)
+			t.Errorf("the hung disk was detected only after %v: %s", waited, reason)
 		}
 		free()
 		b.stop(t)
@@ -358,7 +356,7 @@ func TestCrashInTheMiddleOfWorkLeavesNoGoroutine(t *testing.T) {
 					go func() { _, err := leader.Read(context.Background(), func(*lease.Ledger) {}); answers <- err }()
 				}
 				time.Sleep(20 * time.Microsecond)
-				free() // a simulated disk must be free before its node is stopped
+				free() // a simulated disk must be released before its node is stopped
 				crash(t, leader)
 				for range cap(answers) {
 					<-answers
@@ -406,17 +404,17 @@ func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
 		p.committed.Add(1)
 		refuse(transferStuck / 2)
 		if len(fatal) > 0 {
-			t.Fatalf("an asked or short transfer: %s", <-fatal)
+			t.Fatalf("the watchdog fired during a requested or short transfer: %s", <-fatal)
 		}
 		refuse(2 * transferStuck)
 		if len(fatal) == 0 {
-			t.Error("a transfer without end was not noticed")
+			t.Error("the watchdog did not detect an endless transfer")
 		}
 	})
 }
 
-// A leader's disk takes its time: its followers have the entry meanwhile, and nobody is
-// answered or applies it before the leader's disk has it, too.
+// The leader's disk hangs while the followers store the entry. No node applies the entry, and the caller gets no response,
+// until the entry is on the leader's disk too.
 func TestNothingIsKnownOfAnEntryBeforeTheLeadersDiskHasIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -440,7 +438,7 @@ func TestNothingIsKnownOfAnEntryBeforeTheLeadersDiskHasIt(t *testing.T) {
 			}
 		}
 		if len(answered) > 0 {
-			t.Error("answered before the leader's disk had the entry")
+			t.Error("the caller got a response before the entry was on the leader's disk")
 		}
 		free()
 		a := <-answered

@@ -26,13 +26,13 @@ func TestTheClockInTheMiddleCounts(t *testing.T) {
 		agreed bool
 		wrong  string
 	}{
-		{"alone", said(0), 0, true, ""},
-		{"all alike", said(0, time.Second, -time.Second), 0, true, ""},
-		{"the leader is off", said(0, -years, -years+time.Second), -years + time.Second, true, "node a: its clock differs from the other nodes' by 87599h59m59s"},
-		{"another is off", said(0, years, time.Second), time.Second, true, "node b: its clock differs"},
-		{"of two the one behind", said(0, years, silent), 0, false, "clocks disagree"},
-		{"no majority answers", said(0, silent, silent), 0, false, ""},
-		{"nobody agrees", said(0, years, -years), 0, false, "clocks disagree"},
+		{"single node", said(0), 0, true, ""},
+		{"all agree", said(0, time.Second, -time.Second), 0, true, ""},
+		{"the leader's clock is wrong", said(0, -years, -years+time.Second), -years + time.Second, true, "node a: its clock differs from the other nodes' by 87599h59m59s"},
+		{"a follower's clock is wrong", said(0, years, time.Second), time.Second, true, "node b: its clock differs"},
+		{"the earlier of two clocks is used", said(0, years, silent), 0, false, "clocks disagree"},
+		{"no quorum responds", said(0, silent, silent), 0, false, ""},
+		{"all disagree", said(0, years, -years), 0, false, "clocks disagree"},
 	} {
 		got := compareClocks(c.said)
 		if got.middle != c.middle || got.agreed != c.agreed || !strings.Contains(strings.Join(got.wrong, "; "), c.wrong) || (c.wrong == "") != (len(got.wrong) == 0) {
@@ -41,10 +41,11 @@ func TestTheClockInTheMiddleCounts(t *testing.T) {
 	}
 }
 
-// silent stands for a node that does not answer.
+// noResponse is the clock offset that marks a node that does not respond.
 const silent = time.Duration(1<<63 - 1)
 
-// One clock that is ten years ahead ends no license, and a small jump on which all clocks agree is accepted at once.
+// A single clock that is ten years ahead does not make licenses expire. A small jump on which all clocks agree is accepted
+// immediately.
 func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -62,7 +63,7 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		date := func() (ahead time.Duration, held bool) {
 			leader = leaderOf(t, nodes...)
-			<-time.After(DefaultTick / 10) // on virtual time; an entry for each poll would be thousands of syncs
+			<-time.After(DefaultTick / 10) // virtual time; proposing an entry at every poll would cost thousands of syncs
 			_, _ = leader.Propose(t.Context(), lease.Tick{})
 			leader.fsm.Read(func(b *lease.Ledger) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
 			return ahead, held
@@ -77,7 +78,7 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 		}
 
 		wrong(leader).Store(int64(10 * 365 * 24 * time.Hour))
-		eventually(t, "the leader's clock is put right by the others' and named", func() bool {
+		eventually(t, "the other clocks outvote the leader's, and an alarm names the leader", func() bool {
 			ahead, held := date()
 			return !held && ahead < time.Minute && anyContains(leader.Alarms(), leader.ID(), "its clock differs from the other nodes' by")
 		})
@@ -85,11 +86,11 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 		for i := range off {
 			off[i].Store(int64(9 * time.Hour))
 		}
-		eventually(t, "the date on which all agree is taken over", func() bool {
+		eventually(t, "the cluster adopts the date on which all clocks agree", func() bool {
 			ahead, held := date()
 			return !held && ahead > 9*time.Hour-time.Minute
 		})
-		eventually(t, "no alarm to be left", func() bool { return !anyContains(leaderOf(t, nodes...).Alarms(), "clock") })
+		eventually(t, "the clock alarm clears", func() bool { return !anyContains(leaderOf(t, nodes...).Alarms(), "clock") })
 	})
 }
 
@@ -102,12 +103,12 @@ func TestAJumpIsContradictedByTheNodesThatSawIt(t *testing.T) {
 		voters []ahead
 		want   bool
 	}{
-		"all were off":                       {[]ahead{restarted, restarted, restarted}, false},
+		"all were down":                      {[]ahead{restarted, restarted, restarted}, false},
 		"all saw the jump":                   {[]ahead{jumped, jumped, jumped}, true},
 		"two have restarted since":           {[]ahead{restarted, restarted, jumped}, true},
 		"one ran through the outage":         {[]ahead{restarted, restarted, steady}, false},
 		"one was paused during the outage":   {[]ahead{steady, steady, jumped}, false},
-		"one has a right clock":              {[]ahead{restarted, restarted, {known: true, witness: true, by: -years}}, true},
+		"one has a correct clock":            {[]ahead{restarted, restarted, {known: true, witness: true, by: -years}}, true},
 		"one has jumped beyond the others":   {[]ahead{restarted, restarted, {known: true, witness: true, by: years, stepped: years}}, false},
 		"the jump is smaller than the limit": {[]ahead{{known: true, witness: true, stepped: 9 * time.Hour}}, false},
 	} {
@@ -155,7 +156,8 @@ func (c *clockedCluster) restartAll(clockError time.Duration) {
 	}
 }
 
-// waitFor waits until the calendar has the given error, and the leader raises the given alarm about it or none.
+// waitFor waits until the cluster's date is off by calendarError and the leader's calendar alarm contains the given text. If
+// alarm is empty, there must be no calendar alarm.
 func (c *clockedCluster) waitFor(what string, calendarError time.Duration, alarm string) {
 	c.t.Helper()
 	eventually(c.t, what, func() (ok bool) {
@@ -200,9 +202,9 @@ func TestWrongClocksOnAllNodesAreSurvivable(t *testing.T) {
 			c.confirm()
 			c.waitFor("the new date", years, "")
 		},
-		"a jump during a restart is set back": func(c *clockedCluster) {
+		"a jump during a restart is corrected": func(c *clockedCluster) {
 			c.restartAll(years)
-			c.waitFor("the jump to be taken for an outage", years, "")
+			c.waitFor("the jump to be mistaken for an outage", years, "")
 			c.error.Store(0)
 			c.waitFor("the alarm", years, "is ahead of the nodes' clocks")
 			c.confirm()

@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// lockedBuffer keeps what several nodes log.
+// lockedBuffer collects log output and is safe for concurrent use.
 type lockedBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -36,7 +36,7 @@ func (b *lockedBuffer) String() string {
 	return b.text.String()
 }
 
-// tried finds what became of one port of one node.
+// findProbe returns the probe result for one port of one node, or nil if there is none.
 func tried(list []transport.Reached, id, port string) *transport.Reached {
 	i := slices.IndexFunc(list, func(r transport.Reached) bool { return r.ID == id && r.Port == port })
 	if i < 0 {
@@ -51,7 +51,7 @@ func TestNodeReachesTheOthersOnEveryPort(t *testing.T) {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: &logs})
 	})
 	a := nodes[0]
-	eventually(t, "every port of both others to answer", func() bool {
+	eventually(t, "every port of both peers responds", func() bool {
 		list := a.Reach(t.Context())
 		for _, n := range nodes[1:] {
 			for _, port := range []string{transport.PortRaft, transport.PortGossipTCP, transport.PortGossipUDP} {
@@ -62,23 +62,23 @@ func TestNodeReachesTheOthersOnEveryPort(t *testing.T) {
 		}
 		return len(list) == 6
 	})
-	for _, n := range nodes[1:] { // it has done with what came before
+	for _, n := range nodes[1:] { // a completed join shows that the peer has handled the earlier probes
 		if err := a.gossip.Join(gossipAddr(n)); err != nil {
 			t.Error(err)
 		}
 	}
 	if text := logs.String(); strings.Contains(text, "memberlist") {
-		t.Errorf("to be tried is an error to the others: %s", text)
+		t.Errorf("the probes made the peers log errors: %s", text)
 	}
-	// One that is gone is found on each of its ports that is tried, and the other is not.
+	// After one peer crashes, the probe of its Raft port fails, and the probe of the other peer still succeeds.
 	gone := nodes[1]
 	crash(t, gone)
 	list := a.Reach(t.Context())
 	if r := tried(list, gone.ID(), transport.PortRaft); r == nil || r.Err == nil || !strings.Contains(r.Err.Error(), "refused") {
-		t.Errorf("the Raft port of the node that is gone: %+v", r)
+		t.Errorf("the Raft port of the crashed node: %+v", r)
 	}
 	if r := tried(list, nodes[2].ID(), transport.PortRaft); r == nil || r.Err != nil {
-		t.Errorf("the Raft port of the other one: %+v", r)
+		t.Errorf("the Raft port of the running node: %+v", r)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestDiskIsTriedAndAHungOneCostsNobodyTheirTime(t *testing.T) {
 		t.Errorf("a disk that hangs: %+v", d)
 	}
 	close(hang)
-	eventually(t, "the disk to be well again", func() bool { return a.TryDisk(t.Context()).Err == nil })
+	eventually(t, "the disk probe succeeds again", func() bool { return a.TryDisk(t.Context()).Err == nil })
 }
 
 func TestLooksAtTheDiskAtOneTimeShareTheirAnswer(t *testing.T) {
@@ -129,7 +129,7 @@ func TestLooksAtTheDiskAtOneTimeShareTheirAnswer(t *testing.T) {
 			})
 		}
 		if looks.Wait(); tries != 1 {
-			t.Errorf("the disk was tried %d times", tries)
+			t.Errorf("the disk was probed %d times", tries)
 		}
 	})
 }

@@ -13,8 +13,8 @@ func TestClockStamps(t *testing.T) {
 	const anchor = 77 * time.Hour
 	type step struct {
 		at     time.Duration // since the anchor
-		commit bool          // the stamp is committed at once
-		want   time.Duration // stamp, since base
+		commit bool          // whether the timestamp is committed immediately
+		want   time.Duration // the expected timestamp, relative to base
 	}
 	for _, tc := range []struct {
 		name  string
@@ -22,12 +22,12 @@ func TestClockStamps(t *testing.T) {
 		lost  time.Duration
 	}{
 		{"starts at the base", []step{{0, true, 0}}, 0},
-		{"runs slow by one in 500", []step{{time.Second, true, 998 * time.Millisecond}, {2 * time.Second, true, 1996 * time.Millisecond}}, 0},
-		{"rounds against itself", []step{{1, true, 0}, {501, true, 499}}, 0},
+		{"runs slow by one part in 500", []step{{time.Second, true, 998 * time.Millisecond}, {2 * time.Second, true, 1996 * time.Millisecond}}, 0},
+		{"rounds down", []step{{1, true, 0}, {501, true, 499}}, 0},
 		{"is not moved by a clock that goes back", []step{{time.Second, true, 998 * time.Millisecond}, {500 * time.Millisecond, true, 998 * time.Millisecond}, {-time.Hour, true, 998 * time.Millisecond}}, 0},
 		{"is held at MaxStep past the last commit", []step{{time.Minute, false, MaxStep}, {2 * time.Minute, false, MaxStep}}, 120*time.Second - 240*time.Millisecond - MaxStep},
 		{"never catches up", []step{
-			{10 * time.Second, true, MaxStep},               // 6.98 s are forgotten
+			{10 * time.Second, true, MaxStep},               // 6.98 s are dropped
 			{11 * time.Second, true, MaxStep + 998_000_000}, // one more second, not eight
 			{12 * time.Second, true, MaxStep + 1_996_000_000},
 		}, 6980 * time.Millisecond},
@@ -50,8 +50,8 @@ func TestClockStamps(t *testing.T) {
 	}
 }
 
-// Two entries hang through one outage: the second was stamped in it, and may not make
-// it cost twice.
+// Two entries are stuck in the same outage, and the second got its timestamp during the outage. Committing both must not
+// advance cluster time by MaxStep twice.
 func TestOneOutageCostsOneMaxStep(t *testing.T) {
 	c := newClock(0, 0)
 	first, second := c.stamp(time.Second), c.stamp(4*time.Second)
@@ -63,14 +63,14 @@ func TestOneOutageCostsOneMaxStep(t *testing.T) {
 	}
 }
 
-// Whatever the leader's clock and its commits do: time never goes back, never runs
-// faster than real time between any two stamps (C2), costs at most MaxStep for a gap
-// (C3), and what is lost stays lost (C4).
+// These invariants hold for any readings of the leader's clock and any pattern of commits. Cluster time never goes backward,
+// and never runs faster than real time between two timestamps. It advances by at most MaxStep past the last commit, and time
+// that was dropped is never made up.
 func TestClockKeepsItsPromisesOnRandomRuns(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		c := newClock(lease.Time(rnd.Int64N(1e15)), time.Duration(rnd.Int64N(1e15)))
-		rate := 1 + (rnd.Float64()-0.5)*0.003 // a crystal within the margin
+		rate := 1 + (rnd.Float64()-0.5)*0.003 // a clock whose drift is within the allowed margin
 		var real time.Duration
 		mono := c.anchor
 		type seen struct {
@@ -99,7 +99,7 @@ func TestClockKeepsItsPromisesOnRandomRuns(t *testing.T) {
 					t.Fatalf("seed %d: time moved by %v while %v passed", seed, s.Sub(p.t), real-p.real)
 				}
 			}
-			if rnd.IntN(3) > 0 { // stamps that were not accepted bind nobody
+			if rnd.IntN(3) > 0 { // only committed timestamps constrain later ones
 				c.commit(s, mono)
 				lastCommit = s
 				all = append(all, seen{real, s})

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// A script founds a cluster in place of a lost one and restores the backup at once.
+// A script may bootstrap a cluster to replace a lost one, and restore the backup immediately.
 func TestANewClusterServesAtItsLogVersionFromTheStart(t *testing.T) {
 	t.Parallel()
 	lost := start(t, testConfig(t, "lost", t.TempDir(), 1))
@@ -24,10 +24,10 @@ func TestANewClusterServesAtItsLogVersionFromTheStart(t *testing.T) {
 
 	fresh := leaderOf(t, start(t, testConfig(t, "fresh", t.TempDir(), 1)))
 	if at := fresh.FSM().LogVersion(); at != fsm.LatestVersion {
-		t.Errorf("it serves by the rules of log version %d, want %d", at, fsm.LatestVersion)
+		t.Errorf("the new cluster serves at log version %d, want %d", at, fsm.LatestVersion)
 	}
 	if fresh.FSM().NeedsClusterKey() {
-		t.Error("it serves without a cluster key")
+		t.Error("the new cluster serves without a cluster key")
 	}
 	if _, err := fresh.Restore(t.Context(), &file, RestoreOptions{TakeClusterID: true}); err != nil {
 		t.Error(err)

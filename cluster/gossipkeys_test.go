@@ -37,6 +37,6 @@ func TestARotatedGossipKeyLastsUntilTheConfigChanges(t *testing.T) {
 		must(t, n.SetGossipKeys([][]byte{edited}))
 		uses("an edit", edited)
 		must(t, n.SetGossipKeys(cfg.GossipKeys))
-		uses("taking the edit back", configured)
+		uses("reverting the edit", configured)
 	})
 }

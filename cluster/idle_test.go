@@ -32,7 +32,7 @@ func (c countedConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// count connects a node's Raft port to w and counts its outgoing connections.
+// count connects a node's Raft port to the network w and counts the node's outgoing connections and their bytes.
 func (r *raftTraffic) count(w *wires, cfg *Config) {
 	cfg.listenRaft = func(addr string, c transport.RaftConfig) (*transport.Raft, error) {
 		p := w.port(addr)

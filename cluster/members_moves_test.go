@@ -28,7 +28,7 @@ func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
 					nodes = append(nodes, start(t, cfg))
 				}
 				for _, n := range nodes {
-					eventually(t, "the configuration has its new address", func() bool { return nodes[0].servers()[n.ID()] == serverOf(n.self()) })
+					eventually(t, "the Raft configuration has the node's new address", func() bool { return nodes[0].servers()[n.ID()] == serverOf(n.self()) })
 				}
 				if after := commitTick(t, nodes...); after.Index <= before.Index {
 					t.Errorf("the log went from %d to %d", before.Index, after.Index)
@@ -42,7 +42,7 @@ func TestAFalseAddressInGossipIsNotFollowed(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		outsider := start(t, testConfig(t, "outsider", t.TempDir(), 1))
-		time.Sleep(3 * memberInterval) // all have published what they are
+		time.Sleep(3 * memberInterval) // wait until all nodes have published their metadata
 		leader := leaderOf(t, nodes...)
 		subject, before := others(nodes, leader)[0], leader.located()
 		for _, address := range []string{"127.0.9.9:7801", outsider.raftAddress} {
@@ -51,7 +51,7 @@ func TestAFalseAddressInGossipIsNotFollowed(t *testing.T) {
 			must(t, subject.gossip.Publish(claim))
 			time.Sleep(5 * memberInterval)
 			if !slices.ContainsFunc(leader.gossiped(), func(m Member) bool { return m.RaftAddress == address }) {
-				t.Fatal("the claim has not arrived")
+				t.Fatal("the false address has not reached the leader")
 			}
 			for _, now := range [][]raft.Server{leader.located(), leader.configuration().Servers} {
 				if !slices.Equal(now, before) {
@@ -62,20 +62,21 @@ func TestAFalseAddressInGossipIsNotFollowed(t *testing.T) {
 	})
 }
 
-// The first node of a grown cluster has no join address, and the others may name nodes that are gone.
+// A restarted member may have no usable join address. The first node of a cluster that grew from one node has none, and the
+// join addresses of the other nodes may belong to nodes that no longer exist.
 func TestGossipFindsAMemberSoonAfterItIsBack(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		time.Sleep(2 * memberInterval)
 		away := nodes[2]
 		crash(t, away)
-		time.Sleep(2 * time.Minute) // memberlist forgets it
+		time.Sleep(2 * time.Minute) // long enough for memberlist to forget the node
 		cfg := away.cfg
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), nil
 		start(t, cfg)
 		time.Sleep(3 * time.Second)
 		if !nodes[0].aliveInGossip(away.ID()) {
-			t.Errorf("it is back, and still counts as failed: %+v", nodes[0].Peers())
+			t.Errorf("the restarted node still counts as failed: %+v", nodes[0].Peers())
 		}
 	})
 }

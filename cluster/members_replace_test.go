@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// replaced takes a replacement from step to step until it is done, and checks that a
-// majority of voters answers after each. It asks whoever of the living leads.
+// runReplacement calls ReplacePeer on the current leader among the living nodes until the replacement is done. After each step,
+// it checks that a quorum of voters responds.
 func replaced(t *testing.T, living []*Node, old, next string) (steps []string) {
 	t.Helper()
 	begun := false
@@ -20,7 +20,7 @@ func replaced(t *testing.T, living []*Node, old, next string) (steps []string) {
 			t.Fatal(err)
 		}
 		if e := leader.membership.electorate(); leader.Leading() && e.live() < majority(len(e)) {
-			t.Errorf("after %q %d of %d voters answer", r.Step, e.live(), len(e))
+			t.Errorf("after step %q, only %d of %d voters respond", r.Step, e.live(), len(e))
 		}
 		begun, old, next = true, r.Old, r.New
 		if n := len(steps); n == 0 || steps[n-1] != r.Step {
@@ -77,9 +77,9 @@ func TestADeadNodeIsReplacedByANewOne(t *testing.T) {
 			}
 		}
 		if gets < 0 || goes < gets {
-			t.Errorf("the new one votes before the old one goes: %q", steps)
+			t.Errorf("want the new node to be promoted before the old one is removed: %q", steps)
 		}
-		eventually(t, "once more is done at once, and it follows", func() bool {
+		eventually(t, "a repeated call reports done, and the new node has caught up", func() bool {
 			leader := leaderOf(t, living...)
 			r, err := leader.ReplacePeer(t.Context(), lost.ID(), fresh.ID(), true)
 			return err == nil && r.Done && fresh.FSM().Status().AppliedIndex == leader.FSM().Status().AppliedIndex
@@ -99,7 +99,7 @@ func TestANodeRebuiltAtItsAddressReplacesItsOldSelf(t *testing.T) {
 		cfg := lost.cfg
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
 		again := start(t, cfg)
-		eventually(t, "health says what it waits for", func() bool {
+		eventually(t, "the health report says why the node is waiting", func() bool {
 			leader = leaderOf(t, others(nodes, lost)...)
 			h, err := leader.Autopilot()
 			return err == nil && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "replace-peer "+lost.ID()+" "+again.ID())
@@ -107,7 +107,7 @@ func TestANodeRebuiltAtItsAddressReplacesItsOldSelf(t *testing.T) {
 		_, err := leader.AddPeer(t.Context(), again.ID(), "")
 		checkLine(t, err, "cannot join because member "+lost.ID()+" has the same address")
 
-		replaced(t, others(nodes, lost), lost.Name(), lost.Name()) // one name for both
+		replaced(t, others(nodes, lost), lost.Name(), lost.Name()) // the old and the new node have the same name
 		leader = leaderOf(t, others(nodes, lost)...)
 		if !votes(leader, again.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
 			t.Errorf("members afterwards: %+v", leader.Peers())
@@ -120,7 +120,7 @@ func TestAServerThatGossipCannotSeeIsAddedByIDAndAddress(t *testing.T) {
 	leader := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
 	leaderOf(t, leader)
 	cfg := testConfig(t, "n2", filepath.Join(t.TempDir(), "n2"), 0)
-	cfg.ClusterName = "elsewhere" // gossip's label: they never meet
+	cfg.ClusterName = "elsewhere" // the name is the gossip label, so the nodes never discover each other
 	quiet := start(t, cfg)
 	for ref, address := range map[string]string{"n2": quiet.raftAddress, quiet.ID(): "nonsense"} {
 		if _, err := leader.AddPeer(t.Context(), ref, address); err == nil {
@@ -132,9 +132,9 @@ func TestAServerThatGossipCannotSeeIsAddedByIDAndAddress(t *testing.T) {
 		t.Fatalf("added %q, %v", id, err)
 	}
 	a := propose(t, leader)
-	eventually(t, "it follows", func() bool { return quiet.FSM().Status().AppliedIndex >= a.Index })
+	eventually(t, "the added node applies the entry", func() bool { return quiet.FSM().Status().AppliedIndex >= a.Index })
 	if votes(leader, quiet.ID()) {
-		t.Error("it votes where no voter is missing")
+		t.Error("the added node became a voter although no voter was missing")
 	}
 }
 
@@ -152,7 +152,7 @@ func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
 			t.Errorf("health %+v", before)
 		}
 		if _, err := others(nodes, leader)[0].Autopilot(); err == nil {
-			t.Error("a follower tells")
+			t.Error("Autopilot succeeded on a follower")
 		}
 		lost, gone, term := others(nodes, leader)[0], time.Now(), leader.raft.CurrentTerm()
 		crash(t, lost)
@@ -166,22 +166,22 @@ func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
 			return ServerHealth{}
 		}
 		var after Autopilot
-		eventually(t, "the loss shows", func() bool {
-			leader = leaderOf(t, others(nodes, lost)...) // a busy machine may elect another
+		eventually(t, "the health report shows the failed node", func() bool {
+			leader = leaderOf(t, others(nodes, lost)...) // a busy machine may cause an election
 			after, _ = leader.Autopilot()
 			return len(after.Servers) == 3 && find(after, lost.ID()).Peer.Health == "failed" && !after.Healthy
 		})
 		dead, well := find(after, lost.ID()), find(after, leader.ID())
 		if dead.Healthy || !dead.Voter || dead.Contact && dead.LastContact < contactLimit || dead.StableSince.Before(gone) || after.FailureTolerance != 0 {
-			t.Errorf("the dead one %+v, tolerance %d", dead, after.FailureTolerance)
+			t.Errorf("the dead node: %+v, failure tolerance %d", dead, after.FailureTolerance)
 		}
 		if !well.Healthy || well.LastIndex == 0 || after.Leader == before.Leader && leader.raft.CurrentTerm() == term && !well.StableSince.Equal(find(before, leader.ID()).StableSince) {
 			t.Errorf("the leader %+v", well)
 		}
 		from := leader.FSM().Status().Now
-		eventually(t, "three looks at the members", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
+		eventually(t, "three membership checks have passed", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
 		if len(leader.Peers()) != 3 || voters(leader) != 3 {
-			t.Errorf("the dead one was removed: %+v", leader.Peers())
+			t.Errorf("the dead node was removed: %+v", leader.Peers())
 		}
 	})
 }
@@ -192,7 +192,7 @@ func TestAGoodbyeShowsAsLeft(t *testing.T) {
 	leader := leaderOf(t, nodes...)
 	gone := others(nodes, leader)[0]
 	stop(t, gone)
-	eventually(t, "it shows as left", func() bool {
+	eventually(t, "the stopped node is reported as left", func() bool {
 		for _, p := range leader.Peers() {
 			if p.ID == gone.ID() {
 				return p.Health == "left"
@@ -212,26 +212,26 @@ func TestNoStepLeavesVotersWithoutAMajority(t *testing.T) {
 	}
 	for _, c := range []struct {
 		e             electorate
-		without, with bool // whether taking "a" out, and another voter, is allowed
+		without, with bool // whether removing voter "a" is allowed, and whether adding a voter is allowed
 	}{
 		{voting(false, true, true), true, true},
 		{voting(false, false, true), false, false},
 		{voting(true, true, true), true, true},
 		{voting(true, true), true, true},
-		{voting(true, false), false, true}, // only the dead one would be left
+		{voting(true, false), false, true}, // only the dead voter would remain
 		{voting(false, true), true, true},
 		{voting(false, false, true, true, true), true, true},
 		{voting(false, false, false, true, true), false, false},
 		{voting(true, true, true, false, false), false, true},
 	} {
 		if err := c.e.checkRemoval("a"); (err == nil) != c.without {
-			t.Errorf("%v without a: %v", c.e, err)
+			t.Errorf("%v, removing a: %v", c.e, err)
 		}
 		if err := c.e.checkNewVoter("x"); (err == nil) != c.with {
-			t.Errorf("%v with another: %v", c.e, err)
+			t.Errorf("%v, adding a voter: %v", c.e, err)
 		}
 	}
 	if err := voting(false, false, true).checkRemoval("x"); err != nil {
-		t.Errorf("who has no vote may always go: %v", err)
+		t.Errorf("removing a non-voter must always be allowed: %v", err)
 	}
 }

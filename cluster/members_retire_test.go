@@ -24,7 +24,7 @@ func retire(t *testing.T, leader *Node, ref string) {
 	must(t, err)
 }
 
-// staysOut checks that a running node gets no log entries, and that it says why.
+// wantLockedOut checks that the running node out is not a member, receives no log entries, and raises the retired alarm.
 func staysOut(t *testing.T, out *Node, members ...*Node) {
 	t.Helper()
 	time.Sleep(5 * time.Second)
@@ -71,7 +71,7 @@ func TestARetiredNodeStaysOutUntilItIsAdmitted(t *testing.T) {
 		}
 		out = start(t, again(out))
 		time.Sleep(10 * time.Second)
-		wantOnlyRetiredAlarm(t, out) // without a member to ask
+		wantOnlyRetiredAlarm(t, out) // the node remembers its retirement even though no member is running
 		members := []*Node{start(t, again(leader, gossipAddr(out))), start(t, again(other, gossipAddr(out)))}
 		staysOut(t, out, members...)
 		rejoins(t, out, leaderOf(t, members...), out.ID())
@@ -125,7 +125,7 @@ func TestAnInterruptedRetirementIsFinished(t *testing.T) {
 func TestARefusedRetirementChangesNothing(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
-		crash(t, followers[0]) // so recently that its last response is still fresh
+		crash(t, followers[0]) // the crash is so recent that the node's last response still looks fresh
 		for _, c := range []struct{ node, want string }{
 			{followers[1].Name(), "a quorum needs 2"},
 			{leader.Name(), "a quorum needs 2"},

@@ -24,11 +24,11 @@ func TestFoundersAreChosenAlikeEverywhere(t *testing.T) {
 	}{
 		{"too few", []Member{m("a", 3), m("b", 3)}, ""},
 		{"just enough", []Member{m("c", 3), m("a", 3), m("b", 3)}, "abc"},
-		{"the lowest of more", []Member{m("d", 3), m("c", 3), m("a", 3), m("b", 3)}, "abc"},
-		{"others expect something else", []Member{m("a", 3), m("b", 5), m("c", 3)}, ""},
-		{"who only joins does not found", []Member{m("a", 3), m("b", 0), m("c", 3), m("d", 3)}, "acd"},
-		{"a cluster is there already", []Member{m("a", 3), m("b", 3), m("c", 3), founded}, ""},
-		{"two of one name", []Member{m("a", 3), m("b", 3), m("c", 3), namesake}, ""},
+		{"the lowest IDs win if there are too many", []Member{m("d", 3), m("c", 3), m("a", 3), m("b", 3)}, "abc"},
+		{"different bootstrap_expect values", []Member{m("a", 3), m("b", 5), m("c", 3)}, ""},
+		{"a node that only joins is not chosen", []Member{m("a", 3), m("b", 0), m("c", 3), m("d", 3)}, "acd"},
+		{"a cluster already exists", []Member{m("a", 3), m("b", 3), m("c", 3), founded}, ""},
+		{"duplicate node names", []Member{m("a", 3), m("b", 3), m("c", 3), namesake}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var got strings.Builder
@@ -55,12 +55,13 @@ func TestTwoNodesOfOneNameFoundNothingAndBothSaySo(t *testing.T) {
 			join = []string{gossipAddr(nodes[0])}
 		}
 		for i, n := range nodes {
-			eventually(t, "both nodes to say so", func() bool { return strings.Contains(logs[i].String(), "two nodes are named twin") })
+			eventually(t, "both nodes log the duplicate name", func() bool { return strings.Contains(logs[i].String(), "two nodes are named twin") })
 			if members := n.configuration().Servers; len(members) > 0 {
-				t.Errorf("founded with its namesake: %v", members)
+				t.Errorf("the node bootstrapped a cluster despite the duplicate name: %v", members)
 			}
 		}
-		// Once one of them has another name they found it: nothing stands in the data directory yet.
+		// After one node is renamed, the cluster bootstraps. The rename is allowed because the node is not a member of any
+		// cluster yet.
 		stop(t, nodes[1])
 		cfg := nodes[1].cfg
 		cfg.Name = "other"
@@ -85,7 +86,7 @@ func TestTheLongestNamesTravelByGossip(t *testing.T) {
 			c.Name, c.APIAddress, c.RaftAddr = name(maxNameLen), host+":65535", host+":7801"
 		})
 		for _, n := range nodes {
-			eventually(t, "its metadata as a member arrive", func() bool {
+			eventually(t, "the member's metadata arrives", func() bool {
 				return slices.ContainsFunc(nodes[0].gossiped(), func(m Member) bool { return m.APIAddress == n.cfg.APIAddress && m.ClusterID != "" })
 			})
 		}
@@ -95,7 +96,7 @@ func TestTheLongestNamesTravelByGossip(t *testing.T) {
 		cfg.APIAddress = "x" + cfg.APIAddress
 		checkLine(t, cfg.ValidateStart(), "longer than 261 bytes")
 		if err := nodes[0].gossip.Publish(Member{RaftAddress: name(1000)}); err == nil {
-			t.Error("metadata that would panic in memberlist was taken")
+			t.Error("Publish accepted metadata that would make memberlist panic")
 		}
 	})
 }
@@ -106,7 +107,7 @@ func TestAClusterGrowsWithoutARestartAndSaysWhyANodeHasNoVote(t *testing.T) {
 		var nodes []*Node
 		for i, step := range []struct{ expect, voters int }{{3, 2}, {3, 3}, {5, 4}, {5, 5}, {5, 5}} {
 			n := start(t, testConfig(t, fmt.Sprint("n", i+2), t.TempDir(), step.expect, gossipAddr(first)))
-			eventually(t, "it joins, and votes if a voter is missing", func() bool { return first.isMember(n.ID()) && voters(first) == step.voters })
+			eventually(t, "the node joins, and is promoted if a voter is missing", func() bool { return first.isMember(n.ID()) && voters(first) == step.voters })
 			nodes = append(nodes, n)
 		}
 		spare := nodes[4]
@@ -137,7 +138,7 @@ func TestNodesOfAnotherClusterNameOrKeyStayOut(t *testing.T) {
 			set(&cfg)
 			away := start(t, cfg)
 			if away.gossip.Join(cfg.Join...) == nil {
-				t.Error("it joined")
+				t.Error("the node joined")
 			}
 			if p := home.Peers(); len(p) != 1 {
 				t.Errorf("peers %+v", p)

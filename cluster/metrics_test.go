@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// The rule on changes of leader needs a counter that is there before the first and is never
-// begun anew: go-metrics forgets one a while after its last change.
+// The alert rule for leader changes needs a counter that exists before the first change and is never reset. A go-metrics
+// counter is unsuitable, because it is dropped some time after its last update.
 func TestLeadershipsAreCountedFromTheStart(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	m, err := newMetrics(registry)
@@ -29,7 +29,7 @@ func TestLeadershipsAreCountedFromTheStart(t *testing.T) {
 			}
 		}
 		if got != float64(want) {
-			t.Errorf("after %d leaderships %v are told", want, got)
+			t.Errorf("after %d leaderships, the counter is %v", want, got)
 		}
 		m.established(fsm.Epoch{Index: uint64(want) + 1})
 		m.revoked()

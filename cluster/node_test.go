@@ -17,11 +17,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// patience bounds every wait of these tests. It only ends a hang: how quick a busy machine is
-// proves nothing.
+// waitTimeout limits every wait in these tests. It is long because it only has to end a hung test, and a busy machine must not
+// cause a failure.
 const patience = 2 * time.Minute
 
-// eventually waits for a condition.
+// eventually polls cond until it is true, and fails the test after waitTimeout.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	deadline := time.After(patience)
@@ -31,7 +31,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 		select {
 		case <-poll.C:
 		case <-deadline:
-			t.Fatalf("never so: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func testConfig(t testing.TB, name, dir string, expect int, join ...string) Conf
 		Name: name, ClusterName: "test", DataDir: dir,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", APIAddress: name + ":7800",
 		BootstrapExpect: expect, Join: join, Version: "test", Logger: testLogger(name),
-		Fatal: func(reason string) { t.Errorf("%s gave up: %s", name, reason) },
+		Fatal: func(reason string) { t.Errorf("%s exited with a fatal error: %s", name, reason) },
 	}
 	if w, ok := wiresOf.Load(t); ok {
 		w.(*wires).plugIn(&cfg)
@@ -75,7 +75,7 @@ func stop(t testing.TB, n *Node) {
 	}
 }
 
-// crash stops without a word to anybody.
+// crash stops a node abruptly, without notifying the other nodes.
 func crash(t testing.TB, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -89,7 +89,7 @@ func gossipAddr(n *Node) string { return n.gossip.Address() }
 
 var tick = lease.Tick{}
 
-// startThree forms a cluster by gossip.
+// startThree starts three nodes that bootstrap a cluster through gossip, and waits for a leader.
 func startThree(t testing.TB) []*Node { return startThreeWith(t, func(*Config) {}) }
 
 func startThreeWith(t testing.TB, set func(c *Config)) []*Node {
@@ -110,7 +110,7 @@ func startThreeWith(t testing.TB, set func(c *Config)) []*Node {
 
 func leaderOf(t testing.TB, nodes ...*Node) (leader *Node) {
 	t.Helper()
-	eventually(t, "a leader serves and all know it", func() bool {
+	eventually(t, "a leader is serving and all nodes know it", func() bool {
 		leader = nil
 		for _, n := range nodes {
 			if n.Leading() {
@@ -148,8 +148,8 @@ func propose(t testing.TB, n *Node) Applied {
 	return a
 }
 
-// commitTick commits one entry through whichever of the nodes leads. On a busy machine, a leader can lose its leadership
-// at any moment, so the entry is proposed again after an election.
+// commitTick commits one entry through whichever of the nodes is the leader. On a busy machine, a leader can lose its
+// leadership at any moment, so the entry is proposed again after an election.
 func commitTick(t testing.TB, nodes ...*Node) (applied Applied) {
 	t.Helper()
 	eventually(t, "the nodes commit an entry", func() bool {
@@ -180,7 +180,7 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 		t.Fatalf("%d voters, want 3", v)
 	}
 	a := commitTick(t, nodes...)
-	eventually(t, "all nodes are at one state", func() bool {
+	eventually(t, "all nodes have the same state", func() bool {
 		first := nodes[0].FSM().Status()
 		for _, n := range nodes {
 			s := n.FSM().Status()
@@ -194,11 +194,11 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 		t.Fatalf("read: index %d after %d, error %v", status.AppliedIndex, a.Index, err)
 	}
 	if leader.EntryTime() <= 0 {
-		t.Error("the leader does not know what an entry takes")
+		t.Error("the leader reports no commit latency")
 	}
 	for _, f := range others(nodes, leader) {
 		if d := f.EntryTime(); d != 0 {
-			t.Errorf("follower %s says that an entry takes %v", f.Name(), d)
+			t.Errorf("follower %s reports a commit latency of %v", f.Name(), d)
 		}
 		_, err := f.Propose(t.Context(), lease.Tick{})
 		var nl *NotLeaderError
@@ -216,10 +216,10 @@ func TestFourthNodeStaysNonVoterWhileThreeVotersExist(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		fourth := start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
-		eventually(t, "the fourth node is a member that follows", func() bool {
+		eventually(t, "the fourth node is a member and applies entries", func() bool {
 			return len(leader.Peers()) == 4 && fourth.FSM().Status().AppliedIndex > 0
 		})
-		from := leader.FSM().Status().Now // several looks at the members later …
+		from := leader.FSM().Status().Now // wait until the leader has checked the membership several times
 		eventually(t, "three ticks pass", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
 		if v := voters(leader); v != 3 {
 			t.Fatalf("%d voters, want 3", v)
@@ -233,12 +233,12 @@ func TestNonVoterIsPromotedWhereAVoterIsMissing(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		lost := others(nodes, leader)[0]
 		crash(t, lost)
-		// The operator takes the dead voter out; its place goes to a new node.
+		// The operator removes the dead voter, so a new node can become a voter instead.
 		if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, patience).Error(); err != nil {
 			t.Fatal(err)
 		}
 		start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
-		eventually(t, "the new node votes", func() bool {
+		eventually(t, "the new node is a voter", func() bool {
 			for _, p := range leader.Peers() {
 				if p.Name == "n4" && p.Voter {
 					return true
@@ -249,8 +249,8 @@ func TestNonVoterIsPromotedWhereAVoterIsMissing(t *testing.T) {
 	})
 }
 
-// Raft's messages do not say whom they are for. A voter whose data directory was emptied, at its
-// old address, would acknowledge entries under the id that it lost.
+// Raft's messages do not name their recipient. Without an extra check, a voter that restarts at its old address with an emptied
+// data directory would acknowledge entries under its old server ID.
 func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
@@ -265,15 +265,15 @@ func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
 		again := start(t, cfg)
 		if again.ID() == old {
-			t.Fatalf("%s has its old id without what it promised under it", old)
+			t.Fatalf("%s kept its ID although it lost its log and votes", old)
 		}
-		from := leader.FSM().Status().Now // several looks at the members later …
+		from := leader.FSM().Status().Now // wait until the leader has checked the membership several times
 		eventually(t, "three ticks pass", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
 		if st := again.FSM().Status(); st.AppliedIndex > 0 || voters(leader) != 3 || len(leader.Peers()) != 3 {
-			t.Fatalf("it works in place of its old self: applied %d, members %+v", st.AppliedIndex, leader.Peers())
+			t.Fatalf("the wiped node acts as the old member: applied %d, members %+v", st.AppliedIndex, leader.Peers())
 		}
 		if last, err := again.raftLog.LastIndex(); last > 0 || err != nil {
-			t.Errorf("it took entries that were meant for its old self, up to %d, error %v", last, err)
+			t.Errorf("the wiped node stored entries that were meant for its old ID, up to %d, error %v", last, err)
 		}
 		if a := strings.Join(leader.Alarms(), "\n"); !strings.Contains(a, "remove-peer "+old) {
 			t.Errorf("alarms %q do not say what to do", a)
@@ -282,8 +282,8 @@ func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 		for id, want := range map[string]string{again.ID(): "no member has", leader.ID(): "transfer leadership first", alive.ID(): "it is still running; stop it first"} {
 			checkLine(t, leader.RemovePeer(t.Context(), id), want)
 		}
-		eventually(t, "gossip finds the old one dead, and it can be removed", func() bool { return leader.RemovePeer(t.Context(), old) == nil })
-		eventually(t, "it votes once the operator has removed its old self", func() bool {
+		eventually(t, "gossip reports the old member as dead, and it can be removed", func() bool { return leader.RemovePeer(t.Context(), old) == nil })
+		eventually(t, "the wiped node becomes a voter after its old ID is removed", func() bool {
 			for _, p := range leader.Peers() {
 				if p.ID == again.ID() {
 					return p.Voter
@@ -292,7 +292,7 @@ func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 			return false
 		})
 		a := propose(t, leader)
-		eventually(t, "it follows", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
+		eventually(t, "the wiped node applies the entry", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
 		eventually(t, "no alarm is left", func() bool { return len(leader.Alarms()) == 0 })
 	})
 }
@@ -328,7 +328,7 @@ func TestTransferLeadershipToANamedVoter(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		target := others(nodes, leader)[1]
 		if err := leader.TransferLeadership(t.Context(), "nobody"); err == nil {
-			t.Error("transferred to nobody")
+			t.Error("a transfer to an unknown node succeeded")
 		}
 		if err := leader.TransferLeadership(t.Context(), target.Name()); err != nil {
 			t.Fatal(err)
@@ -389,7 +389,7 @@ func TestNodeMovesToAnotherAddressAndIsFollowed(t *testing.T) {
 			return false
 		})
 		a := propose(t, leader)
-		eventually(t, "it follows", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
+		eventually(t, "the moved node applies the entry", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
 	})
 }
 
@@ -428,7 +428,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// checkLine wants one line that names the trouble.
+// wantOneLineError checks that err is a single line that contains want.
 func checkLine(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {

@@ -10,29 +10,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader that loses its office does not know whether the next one commits the change.
+// A leader that loses its leadership cannot know whether the next leader will commit the change.
 func TestNobodyClaimsThatAChangeOfMembersWasNotMadeWhereNobodyKnows(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
 		do   func(ctx context.Context, b *bench, leader *Node, rest []*Node) error
 	}{
-		{"a removal whose leader is deposed", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
+		{"the leader is deposed during a removal", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
 			b.cut(b.index(leader))
 			return leader.RemovePeer(ctx, rest[0].ID())
 		}},
-		{"a removal that takes too long", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
+		{"a removal times out", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 			defer cancel()
 			b.cut(b.index(leader))
 			return leader.RemovePeer(ctx, rest[0].ID())
 		}},
-		{"a new member whose leader is deposed", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
+		{"the leader is deposed while adding a member", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
 			b.cut(b.index(leader))
 			_, err := leader.AddPeer(ctx, "n9-00000009", "127.0.0.1:7801")
 			return err
 		}},
-		{"leadership for a node that is away", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
+		{"leadership transfer to an unreachable node", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
 			b.cut(b.index(rest[0]))
 			return leader.TransferLeadership(ctx, rest[0].ID())
 		}},
@@ -41,7 +41,7 @@ func TestNobodyClaimsThatAChangeOfMembersWasNotMadeWhereNobodyKnows(t *testing.T
 			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, 3, 0)
 				leader := leaderOf(t, b.nodes...)
-				time.Sleep(time.Second) // all follow
+				time.Sleep(time.Second) // wait until all followers have caught up
 				if err := c.do(t.Context(), b, leader, others(b.nodes, leader)); !errors.Is(err, ErrUnknown) {
 					t.Errorf("%v, want an unknown outcome", err)
 				} else {
@@ -65,7 +65,7 @@ func TestALoneNodeKeepsLeadership(t *testing.T) {
 	})
 }
 
-// answered is a future that has ended.
+// completedFuture is a Raft future that has already completed with the given error.
 type answered struct{ error }
 
 func (a answered) Error() error { return a.error }
@@ -85,12 +85,12 @@ func TestWhatRaftSaysOfAChangeIsOneOfTheOutcomes(t *testing.T) {
 			errors.New("leadership transfer timeout"): ErrUnknown,
 		} {
 			if err := n.awaitChange(t.Context(), answered{said}); !errors.Is(err, want) {
-				t.Errorf("%v is %v, want %v", said, err, want)
+				t.Errorf("%v is mapped to %v, want %v", said, err, want)
 			}
 		}
 		var elsewhere *NotLeaderError
 		if err := n.awaitChange(t.Context(), answered{raft.ErrNotLeader}); !errors.As(err, &elsewhere) {
-			t.Errorf("%v where another leads", err)
+			t.Errorf("got %v, want a NotLeaderError", err)
 		}
 		b.stop(t)
 	})

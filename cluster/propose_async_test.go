@@ -21,7 +21,7 @@ func ticks(n int) []lease.Command {
 	return out
 }
 
-// submitMany waits for the answers to a party, or gives up when ctx ends.
+// submitMany enqueues cmds as one submission and waits for all their outcomes. It abandons the submission when ctx is done.
 func (p *proposer) submitMany(ctx context.Context, cmds []lease.Command) ([]Proposed, error) {
 	answers, left := make([]Proposed, len(cmds)), len(cmds)
 	told := make(chan int, len(cmds))
@@ -59,11 +59,11 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 		if n := len(r.sent()); n != 2 || r.sent()[0].commands != fsm.MaxBatch {
 			t.Fatalf("%d entries, want two full ones", n)
 		}
-		r.sent()[1].fail(raft.ErrLeadershipLost) // each entry has an outcome of its own
+		r.sent()[1].fail(raft.ErrLeadershipLost) // each entry has its own outcome
 		synctest.Wait()
 		select {
 		case <-done:
-			t.Fatal("answered before the first entry was")
+			t.Fatal("submitMany returned before the first entry had an outcome")
 		default:
 		}
 		r.sent()[0].succeed(9)
@@ -81,13 +81,13 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 func TestManyCommandsAreQueuedAllOrNone(t *testing.T) {
 	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		if _, err := p.submitMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
-			t.Errorf("three into a queue of two: %v", err)
+			t.Errorf("three commands for a queue of two: %v", err)
 		}
 		if n := p.queue.live; n != 0 {
 			t.Errorf("%d of them are queued", n)
 		}
 		if answers, err := p.submitMany(t.Context(), nil); err != nil || len(answers) != 0 {
-			t.Errorf("none: %v, %v", answers, err)
+			t.Errorf("an empty submission: %v, %v", answers, err)
 		}
 	})
 }
@@ -104,7 +104,7 @@ func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
 		synctest.Wait()
 		r.sent()[0].out, r.sent()[0].err = nil, raft.ErrEnqueueTimeout
 		close(r.sent()[0].done)
-		synctest.Wait() // the third entry has its slot now
+		synctest.Wait() // the failed entry has freed a slot, so the third entry is now in flight
 		if n := len(r.sent()); n != 3 {
 			t.Fatalf("%d entries, want 3", n)
 		}
@@ -128,13 +128,13 @@ func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
 		giveUp()
 		for i, a := range <-waiting {
 			if !errors.Is(a.Err, ErrNotApplied) {
-				t.Errorf("never taken, answer %d: %v", i, a.Err)
+				t.Errorf("command %d was never proposed, but got %v", i, a.Err)
 			}
 		}
 	})
 }
 
-// What is refused at once is answered at once, and the others go on.
+// The checkout is refused immediately because the disk is full. The other commands of the same submission are still applied.
 func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		full := &fullError{"full"}
@@ -160,7 +160,7 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 		if len(got) != 3 || got[0].Err != nil || got[2].Applied.Index != 5 {
 			t.Errorf("%v", got)
 		}
-		p.giveUp(w, context.Canceled) // has nothing more to say
+		p.giveUp(w, context.Canceled) // must not deliver any more outcomes
 		if err := p.enqueue(&submission{answered: told}, ticks(4001)...); !errors.Is(err, ErrOverloaded) || len(got) != 3 {
 			t.Errorf("a full queue: %v, %v", err, got)
 		}

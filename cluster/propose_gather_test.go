@@ -13,8 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// beats proposes a renewal at each of the times given as pauses after the one before, and
-// returns how long each was under way once all are answered.
+// sendHeartbeats proposes one heartbeat after each pause. When all have completed, it returns the latency of each.
 func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 	took := make([]time.Duration, len(pauses))
 	var all sync.WaitGroup
@@ -32,7 +31,7 @@ func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 	return took
 }
 
-// expectMany makes the proposer believe that the given number of calls were recently pending at once, and that it has
+// assumeConcurrency makes the proposer believe that the given number of calls were recently pending at once, and that it has
 // just written an entry with heartbeats.
 func expectMany(p *proposer, concurrency int) {
 	p.queue.mu.Lock()
@@ -87,7 +86,7 @@ func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
 			var fleet sync.WaitGroup
 			defer fleet.Wait()
 			fleet.Go(func() { beats(t, p, every(time.Millisecond, 2000)...) })
-			for range 8 { // the pause moves each command to another phase of the tick
+			for range 8 { // the pause puts each command at a different point in the heartbeat batching interval
 				time.Sleep(heartbeatTick + 63*time.Millisecond)
 				began := time.Now()
 				if _, err := p.submit(t.Context(), cmd); err != nil || time.Since(began) != r.takes {
@@ -127,8 +126,8 @@ func TestManyHeartbeatsDoNotWaitForTheTick(t *testing.T) {
 	})
 }
 
-// Clients that wait for each answer before they send again do not wait for each other when
-// all are there, whatever their number, and from regroupThreshold on they share entries.
+// Each client waits for a response before it sends its next command. Batching must not slow such clients down, regardless of
+// their number. With regroupThreshold clients or more, they must share entries.
 func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 	t.Parallel()
 	for name, cmd := range map[string]lease.Command{"check-ins": lease.CheckIn{}, "checkouts": lease.Checkout{}} {
@@ -150,19 +149,20 @@ func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 					})
 				}
 				all.Wait()
-				// With two entries on their way a client waits for its own and for half of another.
+				// With two entries in flight, a client waits for its own entry and for half of another.
 				if rounds := float64(done.Load()) / float64(clients); rounds < float64(span/r.takes)/2 {
 					t.Errorf("%d clients: %.0f %s each in %v", clients, rounds, name, span)
 				}
 				if a := int(done.Load()) / len(r.sent()); clients >= regroupThreshold && a < clients/2 {
-					t.Errorf("%d clients: %d %s an entry", clients, a, name)
+					t.Errorf("%d clients: %d %s per entry", clients, a, name)
 				}
 			})
 		}
 	}
 }
 
-// Whoever was answered last is waited for, but not for long: it may have gone.
+// Under high concurrency, the proposer waits for the callers that just got a response to send their next commands. The wait is
+// limited to maxRegroupDelay, because those callers may not come back.
 func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
@@ -178,7 +178,7 @@ func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
 		}
 		asked(64)
 		all.Wait()
-		expectMany(p, 64) // some of them may have come late
+		expectMany(p, 64) // some of the 64 calls may have started too late to count as concurrent
 		before := len(r.sent())
 		asked(20)
 		time.Sleep(maxRegroupDelay / 4)
@@ -188,31 +188,32 @@ func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
 		asked(1)
 		all.Wait()
 		if took := time.Since(again); took != maxRegroupDelay+r.takes {
-			t.Errorf("one that came back alone was answered after %v", took)
+			t.Errorf("a single returning caller got its response after %v", took)
 		}
 		time.Sleep(2*concurrencyWindow + time.Millisecond)
 		alone := time.Now()
 		asked(1)
 		all.Wait()
 		if took := time.Since(alone); took != r.takes {
-			t.Errorf("one that came when the crowd had gone was answered after %v", took)
+			t.Errorf("a caller that arrived after the burst got its response after %v", took)
 		}
 		var sizes []int
 		for _, e := range r.sent()[before:] {
 			sizes = append(sizes, e.commands)
 		}
 		if !slices.Equal(sizes, []int{40, 1, 1}) {
-			t.Errorf("entries of %d commands, want those who came back in one", sizes)
+			t.Errorf("entries of %d commands, want the returning callers in one entry", sizes)
 		}
 	})
 }
 
-// Who came while the entry before was on its way waits for those whom it answered, too.
+// Commands that arrive while an entry is in flight also wait for that entry's callers to send their next commands, so that both
+// groups share the next entry.
 func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 5 * time.Millisecond
 		var all sync.WaitGroup
-		for range regroupThreshold { // each comes twice
+		for range regroupThreshold { // each client sends two commands
 			all.Go(func() {
 				for range 2 {
 					p.submit(t.Context(), lease.Checkout{})
@@ -228,12 +229,12 @@ func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
 		}
 		all.Wait()
 		if first := r.sent()[before].commands; first < regroupThreshold*3/2*7/8 {
-			t.Errorf("an entry of %d commands: want nearly all in it", first)
+			t.Errorf("the entry has %d commands, want nearly all of them", first)
 		}
 	})
 }
 
-// A checkout that joins renewals goes when it is to go, not when they were.
+// A checkout that joins a batch of waiting heartbeats is proposed at its own deadline, not at their later one.
 func TestACheckoutInACrowdWaitsNoLongerThanCheckoutsDo(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
@@ -252,12 +253,12 @@ func TestACheckoutInACrowdWaitsNoLongerThanCheckoutsDo(t *testing.T) {
 	})
 }
 
-// An entry that hangs does not keep others from being handed over.
+// A hung entry does not prevent the next entry from being passed to Raft.
 func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		r.answerAfter(0) // not at all
+		r.answerAfter(0) // entries never complete
 		go p.submitMany(ctx, ticks(regroupThreshold))
 		synctest.Wait()
 		before := len(r.sent())
@@ -265,20 +266,20 @@ func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 		time.Sleep(maxEntryWait - time.Microsecond)
 		synctest.Wait()
 		if n := len(r.sent()); n != before {
-			t.Errorf("%d entries behind one that was on its way", n-before)
+			t.Errorf("%d entries were proposed while the batch should still wait for the entry in flight", n-before)
 		}
 		time.Sleep(time.Microsecond)
 		synctest.Wait()
 		if sent := r.sent(); len(sent) != before+1 || sent[before].commands != 10*regroupThreshold {
-			t.Errorf("%d entries behind one that hangs, want one of all", len(sent)-before)
+			t.Errorf("%d entries were proposed after the hung one, want one with all commands", len(sent)-before)
 		}
 	})
 }
 
-// So many bytes are worth an entry, however many others may come.
+// A large command justifies an entry of its own, even if many more commands are expected.
 func TestLargeCommandsWaitForNoOthers(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.answerAfter(0) // not at all
+		r.answerAfter(0) // entries never complete
 		expectMany(p, 1000)
 		large := lease.RenewMany{Sessions: make([]lease.Heartbeat, 2000)}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -286,16 +287,16 @@ func TestLargeCommandsWaitForNoOthers(t *testing.T) {
 		go p.submit(ctx, large)
 		synctest.Wait()
 		if n := len(r.sent()); n != 1 {
-			t.Errorf("%d entries of a large command", n)
+			t.Errorf("%d entries for a large command, want 1", n)
 		}
 	})
 }
 
-// However long the entry before takes.
+// Heartbeats are proposed after heartbeatTick, no matter how long the previous entry takes.
 func TestHeartbeatsWaitNoLongerThanTheyMayBehindAnEntry(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 2 * time.Millisecond
-		r.answerAfter(0) // not at all
+		r.answerAfter(0) // entries never complete
 		before := len(r.sent())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -310,7 +311,7 @@ func TestHeartbeatsWaitNoLongerThanTheyMayBehindAnEntry(t *testing.T) {
 		}
 		time.Sleep(heartbeatTick)
 		if sent := r.sent(); len(sent) != before+2 || sent[before+1].commands != 5 {
-			t.Errorf("%d entries, want that of the ticks and that of the renewals", len(sent)-before)
+			t.Errorf("%d entries, want one for the ticks and one for the heartbeats", len(sent)-before)
 		}
 	})
 }
@@ -323,22 +324,22 @@ func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), heartbeatTick/2)
 		defer cancel()
 		if _, err := p.submit(ctx, lease.Renew{}); !errors.Is(err, ErrNotApplied) {
-			t.Errorf("given up: %v", err)
+			t.Errorf("the canceled heartbeat: %v", err)
 		}
 		time.Sleep(2 * heartbeatTick)
 		if n := len(r.sent()); n != before {
-			t.Errorf("%d entries of nothing", n-before)
+			t.Errorf("%d entries were proposed although no command was waiting", n-before)
 		}
 		expectMany(p, 1000)
 		began := time.Now()
 		if _, err := p.submit(t.Context(), lease.Renew{}); err != nil || time.Since(began) != heartbeatTick+r.takes {
-			t.Errorf("the next one: %v after %v", err, time.Since(began))
+			t.Errorf("the next heartbeat: %v after %v", err, time.Since(began))
 		}
 	})
 }
 
-// A rush is remembered for a tenth of a second and more; who comes one by one after it must
-// not wait each time for a crowd that is gone.
+// The proposer remembers a burst of concurrent calls for at least 100 ms. Sequential calls after the burst must not each wait
+// for concurrent callers that are gone.
 func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
@@ -349,7 +350,7 @@ func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); i > 0 && took > r.takes {
-				t.Fatalf("call %d after the rush took %v, want %v", i+1, took, r.takes)
+				t.Fatalf("call %d after the burst took %v, want %v", i+1, took, r.takes)
 			}
 		}
 	})
@@ -367,11 +368,11 @@ func TestTheQuickestEntryOfTheLastSecondsCounts(t *testing.T) {
 	}{
 		{0, 50, 50},
 		{time.Second, 3, 3},
-		{2 * time.Second, 70, 3},                     // a busy moment
-		{minLatencyWindow + time.Second, 60, 3},      // the last span's still counts
-		{2*minLatencyWindow + 2*time.Second, 61, 60}, // no more: the network is longer now
+		{2 * time.Second, 70, 3},                     // a slow entry does not raise the minimum
+		{minLatencyWindow + time.Second, 60, 3},      // the minimum of the previous window still counts
+		{2*minLatencyWindow + 2*time.Second, 61, 60}, // that minimum has expired, so the higher network latency shows
 		{2*minLatencyWindow + 3*time.Second, 40, 40},
-		{9 * minLatencyWindow, 80, 80}, // nothing for long: all is forgotten
+		{9 * minLatencyWindow, 80, 80}, // after a long idle period, all earlier samples have expired
 	} {
 		q.note(begin.Add(x.at), x.took)
 		if q.get() != x.want {

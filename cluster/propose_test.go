@@ -17,16 +17,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// fakeRaft holds entries until the test answers them.
+// fakeRaft keeps proposed entries pending until the test completes them or their latency has passed.
 type fakeRaft struct {
-	takes   time.Duration // to answer an entry by itself; 0: the test does
+	takes   time.Duration // how long until an entry succeeds automatically; if 0, the test completes it
 	mu      sync.Mutex
 	entries []*fakeFuture
 }
 
 type fakeFuture struct {
 	commands int
-	at       time.Time // handed over
+	at       time.Time // when the entry was passed to Raft
 	stamp    lease.Time
 	done     chan struct{}
 	err      error
@@ -74,7 +74,7 @@ func (r *fakeRaft) sent() []*fakeFuture {
 	return append([]*fakeFuture(nil), r.entries...)
 }
 
-// proposing runs a proposer in a bubble; stop ends its epoch.
+// withProposer runs test with a proposer on virtual time. Calling stop ends the proposer's epoch (its period of leadership).
 func proposing(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, r *fakeRaft, stop func())) {
 	synctest.Test(t, func(t *testing.T) {
 		m, _ := newMetrics(nil)
@@ -109,7 +109,7 @@ type answer struct {
 	err     error
 }
 
-// ask proposes n ticks at once and returns where their answers will come.
+// proposeTicks proposes n ticks concurrently and returns the channel that receives their results.
 func ask(ctx context.Context, p *proposer, n int) chan answer {
 	answers := make(chan answer, n)
 	for range n {
@@ -148,7 +148,7 @@ func TestProposerGathersWhileEntriesAreInFlight(t *testing.T) {
 		if a := <-second; a.err != nil || a.applied.Index != 11 {
 			t.Errorf("second: %+v", a)
 		}
-		seen := make(map[string]bool) // everybody has the answer of a place of his own
+		seen := make(map[string]bool) // each caller must get the reply for its own position in the entry
 		for range fsm.MaxBatch + 10 {
 			a := <-rest
 			if a.err != nil {
@@ -162,8 +162,8 @@ func TestProposerGathersWhileEntriesAreInFlight(t *testing.T) {
 	})
 }
 
-// A small entry beside a large one costs more than its commands win by it; but nothing waits
-// when nothing is in flight, and as many as are in flight go at once.
+// A small entry that is proposed alongside a large one costs more than it saves its commands, so they wait. Commands do not
+// wait if nothing is in flight, or if there are as many of them as are already in flight.
 func TestFewCommandsWaitForTheManyInFlight(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		sizes := func(want ...int) {
@@ -207,7 +207,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 			synctest.Wait()
 			f := r.sent()[index-1]
 			if f.commands > 2 {
-				t.Errorf("entry of %d commands of a third of an entry each", f.commands)
+				t.Errorf("an entry has %d commands, although each takes a third of the size limit", f.commands)
 			}
 			f.succeed(index)
 			done += f.commands
@@ -217,7 +217,8 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// Heartbeats that name no sessions are as much work as those that do.
+		// Heartbeats in the compact RenewAt form, which omits session IDs, are as much work to apply as those that include the
+		// IDs.
 		p.located = func(cmd lease.Command) lease.Command {
 			return lease.RenewAt{Sessions: make([]lease.SessionAt, len(cmd.(lease.RenewMany).Sessions))}
 		}
@@ -249,17 +250,17 @@ func TestProposeOutcomes(t *testing.T) {
 		want   error
 	}{
 		{"applied", func(f *fakeFuture) { f.succeed(9) }, nil},
-		{"never led", func(f *fakeFuture) { f.fail(raft.ErrNotLeader) }, errEpochOver},
+		{"not the leader", func(f *fakeFuture) { f.fail(raft.ErrNotLeader) }, errEpochOver},
 		{"not enqueued", func(f *fakeFuture) { f.fail(raft.ErrEnqueueTimeout) }, ErrNotApplied},
-		{"leadership on its way", func(f *fakeFuture) { f.fail(raft.ErrLeadershipTransferInProgress) }, ErrNotApplied},
+		{"leadership transfer in progress", func(f *fakeFuture) { f.fail(raft.ErrLeadershipTransferInProgress) }, ErrNotApplied},
 		{"stale epoch", func(f *fakeFuture) { f.out = fsm.Outcome{Stale: true}; close(f.done) }, ErrNotApplied},
 		{"leadership lost", func(f *fakeFuture) { f.fail(raft.ErrLeadershipLost) }, ErrUnknown},
 		{"shut down", func(f *fakeFuture) { f.fail(raft.ErrRaftShutdown) }, ErrUnknown},
 		{"aborted by a restore", func(f *fakeFuture) { f.fail(raft.ErrAbortedByRestore) }, ErrUnknown},
 		{"disk error", func(f *fakeFuture) { f.fail(boom) }, ErrUnknown},
-		{"strange response", func(f *fakeFuture) { f.out = boom; close(f.done) }, ErrUnknown},
-		{"answers missing", func(f *fakeFuture) { f.out = fsm.Outcome{}; close(f.done) }, ErrUnknown},
-		{"no answer in time", func(*fakeFuture) {}, ErrUnknown},
+		{"unexpected response type", func(f *fakeFuture) { f.out = boom; close(f.done) }, ErrUnknown},
+		{"replies missing", func(f *fakeFuture) { f.out = fsm.Outcome{}; close(f.done) }, ErrUnknown},
+		{"timeout", func(*fakeFuture) {}, ErrUnknown},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
@@ -278,7 +279,7 @@ func TestProposeOutcomes(t *testing.T) {
 func TestCommandGivenUpBeforeItWasEncodedIsTakenOut(t *testing.T) {
 	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ask(t.Context(), p, 1)
-		ask(t.Context(), p, 1) // both slots are taken now
+		ask(t.Context(), p, 1) // the maximum number of entries is now in flight
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := ask(ctx, p, 2)
 		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.Is(err, ErrOverloaded) {
@@ -287,16 +288,16 @@ func TestCommandGivenUpBeforeItWasEncodedIsTakenOut(t *testing.T) {
 		cancel()
 		for range 2 {
 			if a := <-waiting; !errors.Is(a.err, ErrNotApplied) || !errors.Is(a.err, context.Canceled) {
-				t.Errorf("given up in the queue: %v", a.err)
+				t.Errorf("canceled in the queue: %v", a.err)
 			}
 		}
-		late := ask(t.Context(), p, 1) // there is room again
+		late := ask(t.Context(), p, 1) // the queue has space again
 		for _, f := range r.sent() {
 			f.succeed(1)
 		}
 		synctest.Wait()
 		if entries := r.sent(); len(entries) != 3 || entries[2].commands != 1 {
-			t.Errorf("%d entries: what was given up must not be among them", len(entries))
+			t.Errorf("%d entries: the canceled commands must not be in any of them", len(entries))
 		}
 		r.sent()[2].succeed(2)
 		if a := <-late; a.err != nil {
@@ -317,15 +318,15 @@ func TestEndOfEpochAnswersTheQueueAndLeavesEntriesOpen(t *testing.T) {
 			}
 		}
 		if a := <-ask(t.Context(), p, 1); !errors.Is(a.err, errEpochOver) {
-			t.Errorf("too late: %v", a.err)
+			t.Errorf("submitted after the epoch ended: %v", a.err)
 		}
-		r.sent()[0].succeed(5) // a known outcome is told even now
+		r.sent()[0].succeed(5) // a known outcome is still delivered after the epoch has ended
 		r.sent()[1].fail(raft.ErrLeadershipLost)
 		if a := <-inFlight; a.err != nil {
-			t.Errorf("committed all the same: %v", a.err)
+			t.Errorf("the committed entry: %v", a.err)
 		}
 		if a := <-second; !errors.Is(a.err, ErrUnknown) {
-			t.Errorf("lost: %v", a.err)
+			t.Errorf("the entry in flight when leadership was lost: %v", a.err)
 		}
 	})
 }
@@ -353,7 +354,7 @@ func TestEntriesAreStampedWhenTheyAreEncoded(t *testing.T) {
 		ask(t.Context(), p, 1)
 		ask(t.Context(), p, 1)
 		queued := ask(t.Context(), p, 1)
-		time.Sleep(2 * time.Second) // in the bubble: the queue waits for a slot
+		time.Sleep(2 * time.Second) // virtual time; the third command stays queued while two entries are in flight
 		for _, f := range r.sent() {
 			f.succeed(1)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fakeChecker answers leader checks when the test says so.
+// fakeChecker keeps leadership checks pending until the test completes them.
 type fakeChecker struct {
 	mu     sync.Mutex
 	term   uint64
@@ -38,7 +38,8 @@ func (c *fakeChecker) begun() int {
 	return len(c.checks)
 }
 
-// verifying runs a verifier in a bubble. confirmed says what the voters' answers prove.
+// withVerifier runs test with a verifier on virtual time. confirmed reports whether a quorum of voters has responded since the
+// given mark.
 func verifying(t *testing.T, confirmed func(mark uint64) bool, test func(t *testing.T, v *verifier, c *fakeChecker)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -108,8 +109,8 @@ func TestReadOutcomes(t *testing.T) {
 	}{
 		{"still leader", nil, 4, nil},
 		{"deposed", raft.ErrNotLeader, 4, errEpochOver},
-		{"lost meanwhile", raft.ErrLeadershipLost, 4, errEpochOver},
-		{"leader again, of a later term", nil, 5, errEpochOver},
+		{"leadership lost during the check", raft.ErrLeadershipLost, 4, errEpochOver},
+		{"leader again in a later term", nil, 5, errEpochOver},
 		{"shut down", raft.ErrRaftShutdown, 4, ErrUnknown},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -139,10 +140,10 @@ func TestCheckIsRepeatedUntilVotersHaveAnsweredIt(t *testing.T) {
 	answered := false
 	verifying(t, func(uint64) bool { return answered }, func(t *testing.T, v *verifier, c *fakeChecker) {
 		errs := verifyAll(t.Context(), v, 1)
-		c.checks[0] <- nil // raft is content with the answer of a non-voter
+		c.checks[0] <- nil // Raft's check succeeds even if only a non-voter responded
 		synctest.Wait()
 		if len(errs) != 0 {
-			t.Fatal("answered without a majority of voters")
+			t.Fatal("the read succeeded without a quorum of voters")
 		}
 		answered = true
 		time.Sleep(verifyRetry)

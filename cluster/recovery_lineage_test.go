@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// recoverNode is the data directory of a stopped node made that of a recovered cluster.
+// recoverNode runs a recovery on the data directory of a stopped node, and returns the recovery plan.
 func recoverNode(t *testing.T, o RecoverOptions) RecoveryPlan {
 	t.Helper()
 	r, err := OpenRecovery(o)
@@ -25,18 +25,18 @@ func recoverNode(t *testing.T, o RecoverOptions) RecoveryPlan {
 	return r.Plan
 }
 
-// Two old nodes that come back first hear of each other only: together they are a majority of
-// what they know. Each way in which the recovered cluster can meet them later ends them for good.
+// Two old nodes come back and at first reach only each other. They are a quorum of the old configuration, so they elect a
+// leader. However they later come into contact with the recovered cluster, they must exit and refuse to restart.
 func TestOldNodesThatFormTheLostClusterEndWhenEitherSideReachesTheOther(t *testing.T) {
 	t.Parallel()
 	for name, meet := range map[string]struct {
-		moved  bool // the recovered node is not where they look for it
-		silent bool // it does not know where they are
-		gossip bool // it finds them by its join addresses
+		moved  bool // the recovered node has a new Raft address
+		silent bool // the recovered node does not know the old nodes' addresses
+		gossip bool // the recovered node has an old node among its join addresses
 	}{
-		"they ask at its Raft address":            {silent: true},
-		"it asks at theirs, from another machine": {moved: true},
-		"gossip is all they have":                 {moved: true, silent: true, gossip: true},
+		"the old nodes query the recovered node":             {silent: true},
+		"the recovered node queries them from a new address": {moved: true},
+		"the nodes meet only through gossip":                 {moved: true, silent: true, gossip: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -48,7 +48,7 @@ func TestOldNodesThatFormTheLostClusterEndWhenEitherSideReachesTheOther(t *testi
 			plan := recoverNode(t, o)
 			cfg := again(nodes[0])
 			cfg.RaftAddr = o.RaftAddress
-			recovered := start(t, cfg) // it has served when the others come back
+			recovered := start(t, cfg) // the recovered node serves once before the old nodes come back
 			leaderOf(t, recovered)
 			crash(t, recovered)
 			fatal := make(chan string, 2)
@@ -69,7 +69,7 @@ func TestOldNodesThatFormTheLostClusterEndWhenEitherSideReachesTheOther(t *testi
 			recovered = start(t, cfg)
 			for range old {
 				if reason := <-fatal; !strings.Contains(reason, "recovered without this node") || !strings.Contains(reason, "restart with an empty one") {
-					t.Errorf("it ends with %q", reason)
+					t.Errorf("an old node exited with the reason %q", reason)
 				}
 			}
 			leaderOf(t, recovered)
@@ -80,14 +80,15 @@ func TestOldNodesThatFormTheLostClusterEndWhenEitherSideReachesTheOther(t *testi
 				crash(t, n)
 				var spent *storage.SpentError
 				if _, err := Start(again(n)); !errors.As(err, &spent) {
-					t.Errorf("it starts again: %v", err)
+					t.Errorf("restarting an old node returned %v, want a SpentError", err)
 				}
 			}
 		})
 	}
 }
 
-// Nothing in their config leads to the recovered cluster, but what they know of their members does.
+// The old nodes' join addresses do not include the recovered node. They find it through the member addresses that they have
+// stored.
 func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
@@ -103,21 +104,21 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// gossip still takes the one that did not start for a member at that address for a while
+	// For a while, gossip still lists the node that refused to start as a member at this address.
 	empty := start(t, again(nodes[1], gossipAddr(recovered)))
-	eventually(t, "emptied, it joins and votes", func() bool { return votes(recovered, empty.ID()) })
+	eventually(t, "the wiped node joins and becomes a voter", func() bool { return votes(recovered, empty.ID()) })
 	if a, b := recovered.FSM().Status().Lineage, empty.FSM().Status().Lineage; a == "" || a != b {
 		t.Errorf("lineages %q and %q", a, b)
 	}
 }
 
-// A cluster restores the backup of another one by mistake, and then its own, which counts as two
-// takeovers. A member that was away meanwhile is of that cluster before each of them, and left
-// behind by none.
+// A cluster restores another cluster's backup by mistake, and then its own. Each restore changes the cluster ID and counts as a
+// recovery. A member that was down in the meantime has the cluster's ID and a lower recovery count, but it is still a member,
+// so it must catch up instead of exiting.
 func TestAMemberThatMissedATakeoverAndTheWayBackFollows(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
-		cfg.Understands = 1 // its backup can be restored while a member is away
+		cfg.Understands = 1 // a backup at log version 1 can be restored while a member is down
 		other := start(t, cfg)
 		leaderOf(t, other)
 		nodes := startThreeWith(t, func(c *Config) { c.Understands = 1 })
@@ -131,9 +132,9 @@ func TestAMemberThatMissedATakeoverAndTheWayBackFollows(t *testing.T) {
 		}
 		a := propose(t, leader)
 		back := start(t, again(away, gossipAddr(leader)))
-		eventually(t, "it follows", func() bool { return back.FSM().Status().AppliedIndex >= a.Index })
+		eventually(t, "the restarted member catches up", func() bool { return back.FSM().Status().AppliedIndex >= a.Index })
 		if got := back.FSM().Status(); got.Recoveries != 2 {
-			t.Errorf("it stands at %+v", got)
+			t.Errorf("the member's status is %+v, want 2 recoveries", got)
 		}
 	})
 }
@@ -147,23 +148,23 @@ func TestASpentDirectoryIsNeverServedAgain(t *testing.T) {
 	n := start(t, cfg)
 	leaderOf(t, n)
 	if n.Spent() != nil {
-		t.Errorf("it serves, and says %v", n.Spent())
+		t.Errorf("a serving node reports that it is invalidated: %v", n.Spent())
 	}
 	n.invalidateAndExit("the first\nreason")
 	checkLine(t, errors.New(<-ended), "the first reason; data directory "+dir+" can no longer be used: move it away")
 	if s := n.Spent(); s == nil || s.Why != "the first reason" {
-		t.Errorf("it ended for good and says %v", s)
+		t.Errorf("the invalidated node reports %v, want the first reason", s)
 	}
 	crash(t, n)
 	must(t, storage.MarkSpent(dir, "another reason"))
 
 	var spent *storage.SpentError
 	if _, err := Start(cfg); !errors.As(err, &spent) || spent.Why != "the first reason" || spent.Dir != dir {
-		t.Errorf("it starts again: %v", err)
+		t.Errorf("Start returned %v, want a SpentError with the first reason", err)
 	}
 	checkLine(t, storage.CheckSpent(dir), "the first reason; data directory "+dir+" can no longer be used: move it away")
 	if _, err := OpenRecovery(recoveryOf(n)); !errors.As(err, &spent) {
-		t.Errorf("its data are recovered: %v", err)
+		t.Errorf("OpenRecovery returned %v, want a SpentError", err)
 	}
 	must(t, os.RemoveAll(dir))
 	leaderOf(t, start(t, cfg))

@@ -13,7 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// endsUnserved starts a recovered node for the first time, which must end for good.
+// wantInvalidatedAtStart checks that a recovered node refuses its first start for the given reason, and that the refusal is
+// permanent.
 func endsUnserved(t *testing.T, recovered Config, why string) {
 	t.Helper()
 	for range 2 {
@@ -21,17 +22,17 @@ func endsUnserved(t *testing.T, recovered Config, why string) {
 		n, err := Start(recovered)
 		if err == nil {
 			crash(t, n)
-			t.Fatal("it serves")
+			t.Fatal("the recovered node started")
 		}
 		checkLine(t, err, why)
 		if !errors.As(err, &spent) {
-			t.Errorf("its supervisor starts it again after %v", err)
+			t.Errorf("got %v, want a SpentError so that a supervisor does not restart the node", err)
 		}
 	}
 }
 
-// Who tries a recovery has a copy of the data of a node that runs, and one that is away makes no
-// difference.
+// An operator tries a recovery on a copy of a running node's data directory. The recovery is refused whether or not the cluster
+// has a quorum, and the cluster is unaffected.
 func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
@@ -48,8 +49,8 @@ func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
 	commitTick(t, first, second)
 }
 
-// The others were away during the recovery and are a healthy cluster by now, which the recovered
-// node would end.
+// The other nodes were down during the recovery, but have since formed a healthy cluster again. If the recovered node started
+// to serve, it would shut that cluster down.
 func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
@@ -70,10 +71,10 @@ func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
 		t.Fatal(kept, err)
 	}
 	o.DataDir = kept[0]
-	recoverNode(t, o) // its data of before are as good as they were
+	recoverNode(t, o) // the files that were kept from before the recovery are still usable
 }
 
-// Both were recovered while neither served, so the command could not know.
+// Both nodes were recovered while neither was running, so the second recovery could not detect the first.
 func TestOfTwoRecoveredNodesOnlyTheFirstServes(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
@@ -87,7 +88,7 @@ func TestOfTwoRecoveredNodesOnlyTheFirstServes(t *testing.T) {
 	propose(t, first)
 }
 
-// New nodes wait at the old addresses for a cluster to join. They are nobody's majority.
+// Nodes with empty data directories wait at the old addresses for a cluster to join. They do not count toward the old quorum.
 func TestEmptiedNodesDoNotKeepOneFromRecovery(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
@@ -100,14 +101,14 @@ func TestEmptiedNodesDoNotKeepOneFromRecovery(t *testing.T) {
 	recovered := start(t, again(nodes[0], gossipAddr(empty[0]), gossipAddr(empty[1])))
 	leaderOf(t, recovered)
 	for _, n := range empty {
-		eventually(t, "it joins and votes", func() bool { return votes(recovered, n.ID()) })
+		eventually(t, "the wiped node joins and becomes a voter", func() bool { return votes(recovered, n.ID()) })
 	}
 	if _, err := os.Stat(filepath.Join(nodes[0].cfg.DataDir, "lost-voters")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("it serves, and would yield to old nodes at its next start: %v", err)
+		t.Errorf("the serving node kept lost-voters, so it would yield to old nodes at its next start: %v", err)
 	}
 }
 
-// Nodes of the first release answer to their own id only, and say no cluster.
+// Nodes of the first release respond only to queries for their own server ID, and do not report a cluster ID.
 func TestVotersOfTheFirstReleaseCountAsThere(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)

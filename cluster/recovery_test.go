@@ -7,13 +7,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// lostMajority is a cluster of three whose nodes have all stopped.
+// crashedCluster starts a cluster of three nodes, commits an entry, and then crashes all the nodes.
 func lostMajority(t *testing.T) (stopped []*Node) {
 	t.Helper()
 	stopped = startThree(t)
 	a := commitTick(t, stopped...)
 	for _, n := range stopped {
-		eventually(t, "all have it", func() bool { return n.FSM().Status().AppliedIndex >= a.Index })
+		eventually(t, "the node has applied the entry", func() bool { return n.FSM().Status().AppliedIndex >= a.Index })
 	}
 	for _, n := range stopped {
 		crash(t, n)
@@ -25,7 +25,7 @@ func recoveryOf(n *Node) RecoverOptions {
 	return RecoverOptions{DataDir: n.cfg.DataDir, Name: n.Name(), RaftAddress: n.raftAddress}
 }
 
-// again is the config of a stopped node, at its addresses.
+// restartConfig returns the config that restarts a stopped node at its previous addresses.
 func again(n *Node, join ...string) Config {
 	cfg := n.cfg
 	cfg.RaftAddr, cfg.GossipAddr, cfg.Join = n.raftAddress, gossipAddr(n), join
@@ -44,7 +44,7 @@ func TestRecoveryNeedsAStoppedMemberAndALostMajority(t *testing.T) {
 	crash(t, nodes[1])
 	r, err := OpenRecovery(recoveryOf(nodes[0]))
 	if err != nil {
-		t.Fatalf("one of three is left, besides it: %v", err)
+		t.Fatalf("recovery was refused although only one of three nodes is running: %v", err)
 	}
 	r.Close()
 
@@ -74,7 +74,7 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 	last := propose(t, n)
 	crash(t, n)
 	o := recoveryOf(n)
-	o.Fence = 1 // never less than the longest term
+	o.Fence = 1 // too short; the fence is never shorter than the longest TTL plus grace period
 	r, err := OpenRecovery(o)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 	leaderOf(t, n)
 	after := propose(t, n)
 	if after.Index <= last.Index+recoveryIndexJump || after.Now < last.Now {
-		t.Errorf("place %d after %d, time %v after %v", after.Index, last.Index, after.Now, last.Now)
+		t.Errorf("index %d after %d, time %v after %v", after.Index, last.Index, after.Now, last.Now)
 	}
 	got, err := n.Propose(t.Context(), wantsCAD(2))
 	if err != nil || got.Reply.Refusal == nil || got.Reply.Refusal.Reason != lease.Overloaded || got.Reply.Refusal.Final {
@@ -98,14 +98,14 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 	}
 	got, err = n.Propose(t.Context(), lease.Renew{Session: person(1)})
 	if err != nil || len(got.Reply.Leases) != 1 || got.Reply.Leases[0].Token != before.Reply.Leases[0].Token {
-		t.Errorf("a session that is known: %+v, %v", got.Reply, err)
+		t.Errorf("renewing an existing session: %+v, %v", got.Reply, err)
 	}
 	if left := got.Reply.Leases[0].Deadline.Sub(got.Now); left < lease.Profiles["wan"].Lifespan {
-		t.Errorf("it has %v left, want a whole lifespan", left)
+		t.Errorf("the lease has %v left, want a full TTL", left)
 	}
 	var floor lease.Token
 	n.ReadStale(func(b *lease.Ledger) { floor = b.Floor })
 	if floor <= before.Reply.Leases[0].Token+recoveryIndexJump/2 {
-		t.Errorf("tokens go on from %d, after %d", floor, before.Reply.Leases[0].Token)
+		t.Errorf("fencing tokens continue from %d, after %d", floor, before.Reply.Leases[0].Token)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// linesOf reads an applied log: entry lines by index, and the others in order.
+// parseAuditLines parses an audit log. It returns the lines for log entries by index, and the other lines in order.
 func linesOf(t *testing.T, text []byte) (entries map[uint64]string, rest []string) {
 	t.Helper()
 	entries = map[uint64]string{}
@@ -63,7 +63,7 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 	}
 	checkLine(t, storage.ReplayLog(cfg.DataDir, storage.Replay{}, &bytes.Buffer{}), "is in use by another seatkeeper process")
 	stop(t, n)
-	n = start(t, cfg) // applies it all again
+	n = start(t, cfg) // the restarted node applies all entries again
 	leaderOf(t, n)
 	last := propose(t, n).Index
 	stop(t, n)
@@ -72,11 +72,11 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 	must(t, err)
 	want, rest := linesOf(t, text)
 	if len(rest) != 2 || !strings.Contains(rest[0], `"run"`) {
-		t.Errorf("beside entries: %q", rest)
+		t.Errorf("want two run headers besides the entries, got %q", rest)
 	}
 	have, rest := replay(t, cfg.DataDir, storage.Replay{})
 	if len(rest) != 0 || have[last] == "" {
-		t.Errorf("replay of a whole log: up to %d wanted, beside entries %q", last, rest)
+		t.Errorf("the replay must include entry %d and contain only entries; other lines: %q", last, rest)
 	}
 	for i, line := range have {
 		if line != want[i] {
@@ -89,11 +89,11 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 	all := strings.Join(strings.Fields(string(text)), "")
 	for _, part := range []string{`"kind":"checkout"`, `"reason":"no_seats"`, `"kind":"checkin"`, `"reason":"normal"`, `"lead":{`, `"token":"`, `"deadline_ns":"`} {
 		if !strings.Contains(all, part) {
-			t.Errorf("no %s in the applied log", part)
+			t.Errorf("no %s in the audit log", part)
 		}
 	}
 	if digest := hex.EncodeToString([]byte{0xd1, 0x9e, 1}); strings.Contains(all, digest) {
-		t.Error("a digest is in the applied log")
+		t.Error("a session's secret digest is in the audit log")
 	}
 	if some, _ := replay(t, cfg.DataDir, storage.Replay{From: last - 1, To: last - 1}); len(some) > 1 {
 		t.Errorf("%d entries from %d to %d", len(some), last-1, last-1)
@@ -111,7 +111,7 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 	}
 	must(t, n.raft.Snapshot().Error())
 	upTo := n.FSM().Status().AppliedIndex
-	must(t, n.raftLog.DeleteRange(1, upTo)) // as compaction does, later
+	must(t, n.raftLog.DeleteRange(1, upTo)) // as log compaction would do later
 	after := propose(t, n)
 	hash := n.FSM().Status().StateHash
 	stop(t, n)
@@ -127,7 +127,7 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 		t.Errorf("entries %v", have)
 	}
 	if status := n.FSM().Status(); status.StateHash == hash && !strings.Contains(have[status.AppliedIndex], hex.EncodeToString(hash[:])) {
-		t.Errorf("the last entry has another hash than %x: %s", hash, have[status.AppliedIndex])
+		t.Errorf("the last entry does not have the hash %x: %s", hash, have[status.AppliedIndex])
 	}
 }
 
@@ -137,7 +137,7 @@ func TestReplayStopsWhereNothingShowsThatEntriesWereApplied(t *testing.T) {
 	leaderOf(t, n)
 	last := propose(t, n).Index
 	stop(t, n)
-	// An entry that reached the log and no state machine.
+	// Append an entry to the log that was never applied to the state machine.
 	s, err := storage.Open(cfg.DataDir, "n", testLogger("n"))
 	must(t, err)
 	at, err := s.Log.LastIndex()

@@ -7,17 +7,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A suite and a single feature have one name, and their pools have changed places. A node that
-// was restarted, and so has loaded a snapshot, judges the next request as the others do; when it
-// leads, it gives nobody the seats that somebody has.
+// A suite and a single feature have the same name, and the order in which their pools are stored differs from the order in
+// which they were created. A node that restarts from a snapshot must still evaluate the next checkout as the other nodes do.
+// When it becomes the leader, it must not grant seats that are in use.
 func TestARestartedNodeGivesNoSeatAwayTwice(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leaderOf(t, nodes...)
 		eventually(t, "the log version to rise", atVersion(fsm.LatestVersion, nodes...))
-		do := func(c lease.Command) (r lease.Reply) { // each may be asked again: a busy machine changes its leader
+		do := func(c lease.Command) (r lease.Reply) { // retries, because a busy machine may cause a leader change
 			t.Helper()
-			eventually(t, "an answer", func() bool {
+			eventually(t, "the command is applied", func() bool {
 				a, err := leaderOf(t, nodes...).Propose(t.Context(), c)
 				if err == nil {
 					r = *a.Reply
@@ -70,11 +70,11 @@ func TestARestartedNodeGivesNoSeatAwayTwice(t *testing.T) {
 			if restarted.Leading() {
 				return true
 			}
-			_ = leaderOf(t, nodes...).TransferLeadership(t.Context(), restarted.ID()) // asked again if it was in vain
+			_ = leaderOf(t, nodes...).TransferLeadership(t.Context(), restarted.ID()) // the next poll retries a failed transfer
 			return false
 		})
 		if ann := ask(8, "ann"); (bob.Refusal == nil) == (ann.Refusal == nil) {
-			t.Errorf("there are 2 seats and one is reserved for ann; bob asked for 2: %v, ann, of the restarted node: %v", bob.Refusal, ann.Refusal)
+			t.Errorf("there are 2 seats and one is reserved for ann; bob's refusal for 2 seats: %v; ann's, from the restarted node: %v", bob.Refusal, ann.Refusal)
 		}
 	})
 }

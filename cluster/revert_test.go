@@ -79,7 +79,7 @@ func hasLicense(n *Node) (has bool) {
 
 func TestRevertedNodesWaitForTheNodeThatHasTheCommittedEntries(t *testing.T) {
 	for _, lost := range []bool{false, true} {
-		t.Run(map[bool]string{false: "it comes back", true: "it is lost"}[lost], func(t *testing.T) {
+		t.Run(map[bool]string{false: "the node comes back", true: "the node is lost"}[lost], func(t *testing.T) {
 			onWires(t, func(t *testing.T) {
 				r := revertFollowers(t, true)
 				r.restartSlowly(t)
@@ -158,7 +158,7 @@ func TestANodeWithLostEntriesStaysOutAndKeepsThem(t *testing.T) {
 		"stopped":                     {},
 		"term reused":                 {sameTerm: true},
 		"still running":               {running: true},
-		"in its snapshot":             {snapshot: true},
+		"entries in its snapshot":     {snapshot: true},
 		"fork unknown to its peers":   {noLandmarks: true},
 		"fork unknown, and same term": {noLandmarks: true, sameTerm: true},
 	} {
@@ -207,7 +207,8 @@ func TestANodeWithLostEntriesStaysOutAndKeepsThem(t *testing.T) {
 	}
 }
 
-// hideLandmarks makes nodes respond as a build without landmarks does.
+// hideLandmarks makes nodes omit the landmark from their responses, as an older build does. A landmark identifies a node's log
+// up to an index, and lets peers detect a fork.
 func hideLandmarks(t *testing.T, nodes []*Node) {
 	t.Helper()
 	for _, n := range nodes {

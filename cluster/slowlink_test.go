@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// largeLicense is nearly as large as an entry can be.
+// largeLicense is the size of a license text that nearly fills a log entry.
 const largeLicense = fsm.MaxEntryBytes - 2*entryOverhead
 
 // licenseText returns a text of the given size. Like a real license, it has the signature mark at its end, where the
@@ -35,7 +35,7 @@ func install(t *testing.T, n *Node, l lease.License) {
 	}
 }
 
-// fillLog writes about that many bytes in entries of one size.
+// fillLog appends about the given number of bytes to the log, in entries of the given size.
 func fillLog(t *testing.T, n *Node, bytes, size int) {
 	t.Helper()
 	l := aLargeLicense(0)
@@ -45,24 +45,24 @@ func fillLog(t *testing.T, n *Node, bytes, size int) {
 	}
 }
 
-const mbit = 1_000_000 / 8 // bytes a second
+const mbit = 1_000_000 / 8 // 1 Mbit/s in bytes per second
 
 // quorumLink is the documented bandwidth between the nodes that form a quorum.
 const quorumLink = 25 * mbit
 
-// level waits until a node has applied what the leader had when it was called.
+// waitForCatchUp waits until n has applied all entries that the leader had applied at the time of the call.
 func level(t *testing.T, n, leader *Node) {
 	t.Helper()
 	goal := leader.FSM().Status()
 	for began := time.Now(); n.FSM().Status().AppliedIndex < goal.AppliedIndex; time.Sleep(time.Second) {
 		if time.Since(began) > 2*time.Minute {
-			t.Fatalf("after %v it is at %d of %d", time.Since(began), n.FSM().Status().AppliedIndex, goal.AppliedIndex)
+			t.Fatalf("after %v, the node has applied only %d of %d entries", time.Since(began), n.FSM().Status().AppliedIndex, goal.AppliedIndex)
 		}
 	}
 }
 
-// Raft puts up to 64 entries of any size into one message and sends the same ones again when they
-// do not arrive within its time-out. With large entries over a slow link that would never end.
+// Raft puts up to 64 entries of any size into one message, and resends the same entries if they do not arrive before its
+// timeout. With large entries on a slow link, Raft alone would repeat that forever.
 func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -88,7 +88,7 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 				fillLog(t, leader, 22<<20, c.size)
 				line.set(c.rate, false)
 				level(t, away, leader)
-				// It counts again: with the leader lost, it and the other one go on.
+				// The node counts toward the quorum again: if the leader is lost, it and the other follower can still commit.
 				ports[b.index(leader)].set(0, true)
 				propose(t, leaderOf(t, others(b.nodes, leader)...))
 			})
@@ -103,7 +103,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		began, _ := leader.Leader()
-		time.Sleep(time.Second) // heartbeats have their connections; making one on a full link takes a second turn
+		time.Sleep(time.Second) // let heartbeats open their connections first; dialing on a saturated link would queue a second time
 		for _, p := range ports {
 			p.set(quorumLink, false)
 		}
@@ -118,7 +118,8 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 	})
 }
 
-// Raft sends ahead here, from where the last message ended, and many of them are cut.
+// Raft pipelines its messages here, and starts each one where the previous one ended. The transport truncates many of them to
+// its size limit, which must not make the follower miss entries.
 func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -134,17 +135,18 @@ func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
 		writers.Wait()
 		level(t, slow, leader)
 		var want, got fsm.Status
-		eventually(t, "both have applied the same entries", func() bool { // they are apart after each tick
+		eventually(t, "both have applied the same entries", func() bool { // the follower lags briefly after each tick
 			want, got = leader.FSM().Status(), slow.FSM().Status()
 			return got.AppliedIndex == want.AppliedIndex
 		})
 		if got.StateHash != want.StateHash {
-			t.Errorf("at entry %d its state is %v, the leader's %v", got.AppliedIndex, got.StateHash, want.StateHash)
+			t.Errorf("at entry %d, the follower's state hash is %v and the leader's is %v", got.AppliedIndex, got.StateHash, want.StateHash)
 		}
 	})
 }
 
-// While a state of 8 MiB is sent, others are written and what was logged before them is deleted.
+// While the leader sends a snapshot of 8 MiB, it takes newer snapshots and compacts its log. It must keep the entries that the
+// follower needs after the first snapshot.
 func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -167,14 +169,14 @@ func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
 		work(5 * time.Second)
 		line.set(10*mbit, false)
 		for began := time.Now(); away.FSM().Status().AppliedIndex+100 < leader.FSM().Status().AppliedIndex; work(time.Second) {
-			if time.Since(began) > 30*time.Second { // a state takes seven
-				t.Fatalf("it is at %d of %d", away.FSM().Status().AppliedIndex, leader.FSM().Status().AppliedIndex)
+			if time.Since(began) > 30*time.Second { // one snapshot transfer takes seven seconds
+				t.Fatalf("the follower has applied only %d of %d entries", away.FSM().Status().AppliedIndex, leader.FSM().Status().AppliedIndex)
 			}
 		}
 	})
 }
 
-// Raft waits for all that is under way before it has stopped.
+// Raft's shutdown waits for all transfers in progress, so a stopping node must abort them.
 func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
 	t.Parallel()
 	for _, who := range []string{"who sends it", "who gets it"} {
@@ -193,11 +195,11 @@ func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
 				for range 2 * MaxEntriesInFlight {
 					propose(t, leader)
 				}
-				time.Sleep(5 * time.Second) // there is a snapshot
+				time.Sleep(5 * time.Second) // wait for the leader to take a snapshot
 				line.set(10*mbit, false)
 				time.Sleep(5 * time.Second)
 				if got := away.FSM().Status().AppliedIndex; got > 10 {
-					t.Fatalf("it is at %d already", got)
+					t.Fatalf("the transfer finished too early: the follower has applied entry %d", got)
 				}
 				n := leader
 				if who == "who gets it" {

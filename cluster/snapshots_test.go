@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// sizedSnapshots says of the newest snapshot that it is larger than it is.
+// inflatedSnapshots reports the newest snapshot as extraBytes larger than it is.
 type sizedSnapshots struct {
 	raft.SnapshotStore
 	more atomic.Int64
@@ -41,15 +41,15 @@ func (s *sizedSnapshots) newest(t *testing.T) (index uint64) {
 	return index
 }
 
-// A restart applies again what no snapshot has. How long that takes depends on bytes, too, and not
-// on the number of entries alone.
+// A restart replays all entries that are not in a snapshot. The time for that depends on the size of the entries, not only on
+// their number.
 func TestALogThatHasGrownLargeIsShortenedWhateverItsEntriesAre(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n, snaps := b.nodes[0], b.snaps[0]
 		leaderOf(t, n)
-		// fill proposes about that many bytes and lets the node look at its log.
+		// fill proposes about the given number of bytes, and waits for the node to check the size of its log.
 		fill := func(bytes int64) {
 			for from := n.fsm.Unsaved(); n.fsm.Unsaved()-from < bytes; {
 				propose(t, n)
@@ -58,22 +58,22 @@ func TestALogThatHasGrownLargeIsShortenedWhateverItsEntriesAre(t *testing.T) {
 		}
 		fill(minSnapshotBytes / 2)
 		if at := snaps.newest(t); at != 0 {
-			t.Errorf("half a log makes a snapshot, at %d", at)
+			t.Errorf("half of the threshold triggered a snapshot, at index %d", at)
 		}
-		fill(minSnapshotBytes) // by chance up to half of it more than needed
+		fill(minSnapshotBytes) // the node raises its threshold by a random amount of up to 50%
 		first := snaps.newest(t)
 		if first == 0 {
-			t.Fatalf("%d bytes of log make no snapshot", n.fsm.Unsaved())
+			t.Fatalf("%d bytes of log triggered no snapshot", n.fsm.Unsaved())
 		}
-		// A large state is not written for a little log.
+		// A node does not write another large snapshot to compact a smaller log.
 		snaps.more.Store(3 * minSnapshotBytes)
 		fill(2 * minSnapshotBytes)
 		if at := snaps.newest(t); at != first {
-			t.Errorf("a log smaller than the last snapshot makes another one, at %d", at)
+			t.Errorf("a log smaller than the last snapshot triggered another one, at index %d", at)
 		}
 		fill(4 * minSnapshotBytes)
 		if at := snaps.newest(t); at == first {
-			t.Error("a log larger than the last snapshot makes none")
+			t.Error("a log larger than the last snapshot triggered no snapshot")
 		}
 		b.stop(t)
 	})
@@ -85,11 +85,11 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n := b.nodes[0]
 		leaderOf(t, n)
-		// grow proposes until there is a snapshot more.
+		// grow calls more until the node has taken another snapshot.
 		grow := func(more func()) {
 			for from := b.snaps[0].newest(t); b.snaps[0].newest(t) == from; time.Sleep(2 * snapshotCheckInterval) {
 				if unsaved := n.fsm.Unsaved(); unsaved > 10*minSnapshotBytes {
-					t.Fatalf("%d bytes of log make no snapshot", unsaved)
+					t.Fatalf("%d bytes of log triggered no snapshot", unsaved)
 				}
 				for from := n.fsm.Unsaved(); n.fsm.Unsaved()-from < minSnapshotBytes; {
 					more()
@@ -98,7 +98,7 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 		}
 		grow(func() { propose(t, n) })
 		if got := n.raft.ReloadableConfig().TrailingLogs; got != DefaultTrailingLogs {
-			t.Errorf("behind small entries %d are kept, want %d", got, DefaultTrailingLogs)
+			t.Errorf("with small entries, %d are kept after a snapshot, want %d", got, DefaultTrailingLogs)
 		}
 		features := make([]lease.Entitlement, 400)
 		for i := range features {
@@ -111,12 +111,12 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 			}
 		}
 		grow(large)
-		grow(large) // entries of one size
+		grow(large) // now all entries since the previous snapshot have the same size
 		index, bytes := n.fsm.Status().AppliedIndex, n.fsm.Unsaved()
 		large()
 		size := uint64(n.fsm.Unsaved() - bytes)
 		if n.fsm.Status().AppliedIndex != index+1 || size < maxTrailing/DefaultTrailingLogs {
-			t.Fatalf("an entry of %d bytes does not tell", size)
+			t.Fatalf("an entry of %d bytes is unsuitable for this test", size)
 		}
 		if got := n.raft.ReloadableConfig().TrailingLogs; got*size > maxTrailing*3/2 || got*size < maxTrailing/2 {
 			t.Errorf("%d entries of %d bytes are kept, want about %d bytes", got, size, maxTrailing)
@@ -124,21 +124,21 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 		grow(func() { propose(t, n) })
 		grow(func() { propose(t, n) })
 		if got := n.raft.ReloadableConfig().TrailingLogs; got != DefaultTrailingLogs {
-			t.Errorf("behind small entries again %d are kept, want %d", got, DefaultTrailingLogs)
+			t.Errorf("with small entries again, %d are kept after a snapshot, want %d", got, DefaultTrailingLogs)
 		}
 		b.stop(t)
 	})
 }
 
-// After a restart under load a new leader's first entry stands behind all that it has to apply
-// again. Ended for that, no leader would ever get through a long log.
+// After a restart under load, a new leader must replay its log before it can apply its own first entry. If the watchdog stopped
+// the leader for that delay, no leader would ever finish replaying a long log.
 func TestWatchdogLeavesALeaderAloneThatAppliesWhatOthersWrote(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)
 		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
 		var p progress
-		p.inFlight.Add(1) // its own, behind all the others
+		p.inFlight.Add(1) // the leader's own entry, which waits for the replay
 		go n.runWatchdog(t.Context(), &p, func() bool { return false })
 		lead, err := fsm.EncodeLead(fsm.Lead{Node: "n2", APIAddress: "n2:7800", ClusterID: "c"}, 0)
 		if err != nil {
@@ -149,7 +149,7 @@ func TestWatchdogLeavesALeaderAloneThatAppliesWhatOthersWrote(t *testing.T) {
 			time.Sleep(DefaultTick)
 		}
 		if len(fatal) > 0 {
-			t.Fatalf("a replay was taken for a hung disk: %s", <-fatal)
+			t.Fatalf("a replay was mistaken for a hung disk: %s", <-fatal)
 		}
 		time.Sleep(2 * DefaultWatchdog)
 		if len(fatal) == 0 {

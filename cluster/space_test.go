@@ -18,14 +18,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// fakeDisk is a small one and has a part of its space free, in percent.
+// fakeDisk is a 100 MiB disk whose percentage of free space the test can set.
 type fakeDisk struct{ percent atomic.Int64 }
 
 func (d *fakeDisk) measure(string) (free, total uint64, err error) {
 	return uint64(d.percent.Load()) << 20, 100 << 20, nil
 }
 
-// fakeDisks gives each node its own, half full.
+// fakeDisks returns a config option that gives each node its own half-full fakeDisk, and stores the disks in nodes by node
+// name.
 func fakeDisks(nodes *map[string]*fakeDisk) (set func(*Config)) {
 	*nodes = map[string]*fakeDisk{}
 	return func(c *Config) {
@@ -46,7 +47,8 @@ func checkoutOf(session byte) lease.Checkout {
 		Items:   []lease.Item{{Feature: "cad", Version: "1", Count: 1}}}
 }
 
-// Lending and booking take seats, too, and stop with checkouts. What gives seats back goes on.
+// Borrowing and booking also take seats, so they are refused along with checkouts. Heartbeats, check-ins and expirations
+// continue.
 func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -80,7 +82,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		for _, cmd := range []lease.Command{
 			lease.Borrow{Tenant: ask.Tenant, Session: ask.Session, Principal: ask.Principal, Item: ask.Items[0], For: time.Hour},
 			lease.MakeBooking{Tenant: ask.Tenant, ID: "job-1", Items: ask.Items, For: time.Hour},
-		} { // they take seats as a checkout does
+		} { // like a checkout, these commands take seats
 			if _, err := do(cmd); !errors.Is(err, ErrOverloaded) {
 				t.Errorf("%T on a nearly full disk: %v", cmd, err)
 			}
@@ -90,13 +92,13 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		}
 		must2(lease.Renew{Session: checkoutOf(1).Session})
 		must2(lease.CheckIn{Session: lease.SessionRef{ID: lease.SessionID{1}, Digest: checkoutOf(1).Session.Digest, Incarnation: 1, Seq: 2}})
-		time.Sleep(time.Minute) // the other one is not renewed
+		time.Sleep(time.Minute) // the second session is not renewed, so its lease expires
 		var left int
 		n.ReadStale(func(b *lease.Ledger) { _, left = b.Counts() })
 		if left != 0 {
 			t.Errorf("%d leases not reclaimed", left)
 		}
-		disk.percent.Store(11) // not yet: the alarm must not come and go
+		disk.percent.Store(11) // not enough to clear the alarm, which must not flap
 		time.Sleep(2 * spaceInterval)
 		if _, err := do(checkoutOf(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("checkout at 11 %%: %v", err)
@@ -124,7 +126,7 @@ func TestFollowerWithAFullDiskDoesNotSayThatTheLeaderHasOne(t *testing.T) {
 			t.Errorf("alarms %q", a)
 		}
 		if !leader.Leading() {
-			t.Error("the leader went, whose disk has space")
+			t.Error("the leader stepped down although its disk has space")
 		}
 		b.stop(t)
 	})
@@ -141,17 +143,17 @@ func TestADiskIsNearlyFullByItsShareAndByItsBytes(t *testing.T) {
 		want        fullness
 	}{
 		{"93 GB of a large disk", usual, hasSpace, 93 * gib, 1000 * gib, hasSpace},
-		{"a small share of little", usual, hasSpace, 4*gib - 1, 100 * gib, nearlyFull},
-		{"little, and half of the disk", usual, hasSpace, 48 * mib, 96 * mib, hasSpace},
+		{"under 4 GiB and a small percentage free", usual, hasSpace, 4*gib - 1, 100 * gib, nearlyFull},
+		{"few bytes but half of the disk free", usual, hasSpace, 48 * mib, 96 * mib, hasSpace},
 		{"8 % of a very small disk", usual, hasSpace, 8 * mib, 96 * mib, nearlyFull},
-		{"the last of it", usual, hasSpace, 2 * mib, 96 * mib, full},
-		{"nothing", usual, hasSpace, 0, 96 * mib, full},
-		{"a little more than when it began", usual, nearlyFull, 11 * mib, 100 * mib, nearlyFull},
-		{"a fifth more than when it began", usual, nearlyFull, 12 * mib, 100 * mib, hasSpace},
-		{"a little more than the last of it", usual, full, 29 * mib / 10, 100 * mib, full},
+		{"almost no space free", usual, hasSpace, 2 * mib, 96 * mib, full},
+		{"no space free", usual, hasSpace, 0, 96 * mib, full},
+		{"slightly above the nearly full threshold", usual, nearlyFull, 11 * mib, 100 * mib, nearlyFull},
+		{"a fifth above the nearly full threshold", usual, nearlyFull, 12 * mib, 100 * mib, hasSpace},
+		{"slightly above the full threshold", usual, full, 29 * mib / 10, 100 * mib, full},
 		{"full, and then emptied", usual, full, 50 * mib, 100 * mib, hasSpace},
-		{"the operator goes by the share alone", LowSpace{10, 1 << 30}, hasSpace, 93 * gib, 1000 * gib, nearlyFull},
-		{"the operator goes by the bytes alone", LowSpace{100, 64}, hasSpace, 63 * mib, 100 * mib, nearlyFull},
+		{"configured by percentage only", LowSpace{10, 1 << 30}, hasSpace, 93 * gib, 1000 * gib, nearlyFull},
+		{"configured by bytes only", LowSpace{100, 64}, hasSpace, 63 * mib, 100 * mib, nearlyFull},
 	} {
 		if got := c.low.classify(c.was, c.free, c.total); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
@@ -163,16 +165,16 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 	servers := []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}}
 	for _, c := range []struct{ low, full, gone, want string }{
 		{"", "", "", ""},
-		{"a", "", "", ""}, // another leads soon
+		{"a", "", "", ""}, // another node will soon become the leader
 		{"ab", "", "", ""},
-		{"abc", "", "", "all running voters"}, // d has space and no vote
+		{"abc", "", "", "all running voters"}, // d has space but is not a voter
 		{"abd", "", "c", "all running voters"},
 		{"a", "b", "", ""},
 		{"", "a", "", ""},
 		{"", "ad", "", ""},
 		{"", "ab", "", "too many voters"},
 		{"", "abc", "", "all running voters"},
-		{"", "", "bc", ""}, // that is not for want of space
+		{"", "", "bc", ""}, // the quorum is lost, but not for lack of space
 	} {
 		disks := map[string]fullness{"a": hasSpace, "b": hasSpace, "c": hasSpace, "d": hasSpace}
 		for _, id := range c.low {
@@ -190,14 +192,14 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 	}
 }
 
-// One nearly full disk is no reason to stop checkouts while another node with space could lead.
+// One nearly full disk does not stop checkouts, as long as a node with space can become the leader.
 func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		nodes := startThreeWith(t, fakeDisks(&disks))
 		served := func(cmd lease.Command) {
 			t.Helper()
-			eventually(t, "it is served", func() bool {
+			eventually(t, "the command is applied", func() bool {
 				a, err := leaderOf(t, nodes...).Propose(t.Context(), cmd)
 				if errors.Is(err, ErrOverloaded) || err == nil && a.Reply.Refusal != nil {
 					t.Fatal(err, a.Reply)
@@ -208,25 +210,25 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 		served(licenseOf(5))
 		first := leaderOf(t, nodes...)
 		disks[first.Name()].percent.Store(0)
-		eventually(t, "another leads", func() bool { return leaderOf(t, nodes...) != first })
+		eventually(t, "another node becomes the leader", func() bool { return leaderOf(t, nodes...) != first })
 		served(checkoutOf(1))
 
 		second := leaderOf(t, nodes...)
 		disks[second.Name()].percent.Store(9)
-		eventually(t, "the last one with space leads", func() bool {
+		eventually(t, "the last node with space becomes the leader", func() bool {
 			n := leaderOf(t, nodes...)
 			return n != first && n != second
 		})
 		served(checkoutOf(2))
 
 		third := leaderOf(t, nodes...)
-		eventually(t, "it hears of the others' disks", func() bool {
+		eventually(t, "the leader learns that the other disks lack space", func() bool {
 			known := third.space.disks()
 			return known[first.ID()] != hasSpace && known[second.ID()] != hasSpace
 		})
 		disks[third.Name()].percent.Store(9)
 		var refused error
-		eventually(t, "new checkouts are refused where nobody has space", func() bool {
+		eventually(t, "new checkouts are refused when no node has space", func() bool {
 			_, refused = leaderOf(t, nodes...).Propose(t.Context(), checkoutOf(3))
 			return errors.Is(refused, ErrOverloaded)
 		})
@@ -234,7 +236,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 		served(lease.Renew{Session: checkoutOf(1).Session})
 
 		disks[first.Name()].percent.Store(50)
-		eventually(t, "who has space again leads", func() bool { return leaderOf(t, nodes...) == first })
+		eventually(t, "the node that has space again becomes the leader", func() bool { return leaderOf(t, nodes...) == first })
 		served(checkoutOf(3))
 	})
 }
@@ -255,7 +257,8 @@ func TestLeadershipStaysWhereThereIsSpace(t *testing.T) {
 	})
 }
 
-// Disks that fill up together: for a moment each node takes the others' for empty ones.
+// If all disks fill up together, each node briefly believes that the others still have space. The resulting leadership
+// transfers must be rate limited.
 func TestLeadershipDoesNotBounceWhereNobodyKnowsOfTheOthersDisks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -285,7 +288,8 @@ func TestNodeOnAFullDiskDoesNotStartUntilThereIsSpace(t *testing.T) {
 	leaderOf(t, start(t, cfg))
 }
 
-// A journal is made, and bolt takes over what one holds, before anybody looks at the space.
+// At startup, the node creates the journal and moves existing journal entries to bolt before it checks the free space. A write
+// that fails at that stage must also be reported as a full disk.
 func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip(err)
@@ -298,7 +302,7 @@ func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
 	checkLine(t, err, "disk of data directory "+cfg.DataDir+" is full")
 	checkLine(t, err, "free up space, then restart the node")
 	if _, err := os.Lstat(left); err == nil {
-		t.Error("what was written of the journal keeps its room")
+		t.Error("the partially written journal was not removed")
 	}
 	leaderOf(t, start(t, cfg))
 }
@@ -317,7 +321,7 @@ func TestHungDiskDoesNotHoldUpTheEndOfANode(t *testing.T) {
 		}
 		n := start(t, cfg)
 		leaderOf(t, n)
-		eventually(t, "the disk is asked", func() bool { return calls.Load() > 1 })
+		eventually(t, "the disk space check hangs", func() bool { return calls.Load() > 1 })
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		if err := n.Shutdown(ctx); err != nil {

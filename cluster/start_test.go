@@ -17,8 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// Under another name a node would be a new member without a vote. Two of three would stop the
-// cluster.
+// Under another name, a node would join as a new non-voter. Renaming two of three nodes would cost the cluster its quorum.
 func TestARenamedMemberIsToldItsOldName(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		for _, compacted := range []bool{false, true} {
@@ -31,12 +30,12 @@ func TestARenamedMemberIsToldItsOldName(t *testing.T) {
 				}
 			}
 			stop(t, n)
-			if compacted { // then the snapshot alone knows the members
+			if compacted { // after this, only the snapshot lists the members
 				s, err := storage.Open(cfg.DataDir, cfg.Name, testLogger("n"))
 				if err != nil {
 					t.Fatal(err)
 				}
-				if err := s.Log.DeleteRange(1, 1); err != nil { // the configuration
+				if err := s.Log.DeleteRange(1, 1); err != nil { // entry 1 is the Raft configuration
 					t.Fatal(err)
 				}
 				s.Close()
@@ -64,7 +63,7 @@ func TestPortInUseIsSaidInOneLine(t *testing.T) {
 		set(&cfg)
 		_, err := Start(cfg)
 		checkLine(t, err, what+" "+l.Addr().String()+" is in use by another process")
-		// Nothing is left open: the same directory starts on other ports.
+		// The failed start leaves nothing open, so a node can start from the same directory on other ports.
 		stop(t, start(t, testConfig(t, "n", cfg.DataDir, 1)))
 	}
 }
@@ -118,8 +117,8 @@ func breakLog(t *testing.T, n *Node) {
 	must(t, n.raftLog.LogStore.(*storage.Log).Close())
 }
 
-// Raft tries a failed write again for ever, or steps down and is elected again. Once it has ended
-// it answers no task that waits for it, and the node must stop all the same.
+// Raft alone would retry a failed write forever, or step down and be elected again. After Raft has stopped, it never responds
+// to tasks that are waiting for it, and the node must be able to shut down anyway.
 func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
@@ -137,13 +136,13 @@ func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
 				_, _ = leader.Propose(ctx, tick)
 				select {
 				case reason := <-gaveUp:
-					checkLine(t, errors.New(reason), "cannot be written") // and not that its watchdog ended it
+					checkLine(t, errors.New(reason), "cannot be written") // the reason must be the failed write, not the watchdog
 				case <-time.After(patience):
-					t.Fatal("nobody gave up")
+					t.Fatal("no node reported a fatal error")
 				}
 				next := leaderOf(t, others(nodes, victim)...)
 				propose(t, next)
-				// A task of its own may have asked raft something just then: it must stop all the same.
+				// A background task may have called Raft just as Raft stopped. The node must shut down anyway.
 				victim.tasks.Go(func() { victim.raft.BootstrapCluster(raft.Configuration{}) })
 				stopped := make(chan struct{})
 				go func() {
@@ -153,15 +152,15 @@ func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
 				select {
 				case <-stopped:
 				case <-time.After(patience):
-					t.Fatal("it does not stop")
+					t.Fatal("the node did not shut down")
 				}
 				cfg := victim.cfg
 				cfg.RaftAddr, cfg.GossipAddr, cfg.Join = victim.raftAddress, gossipAddr(victim), []string{gossipAddr(next)}
 				again := start(t, cfg)
 				a := commitTick(t, others(nodes, victim)...)
-				eventually(t, "it works again after a restart", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
+				eventually(t, "the node catches up after a restart", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
 				if len(gaveUp) > 0 {
-					t.Errorf("also gave up: %s", <-gaveUp)
+					t.Errorf("another fatal error was reported: %s", <-gaveUp)
 				}
 			})
 		})

@@ -19,7 +19,7 @@ func startWithTieBreakers(t *testing.T, marked int) (nodes []*Node, disks map[st
 	return nodes, disks
 }
 
-// leadershipSettles waits for the transfers that are due, and then checks that no more follow.
+// leadershipSettles waits for pending leadership transfers, checks that no more follow, and returns the leader.
 func leadershipSettles(t *testing.T, nodes []*Node) *Node {
 	t.Helper()
 	time.Sleep(tieBreakerPause + 3*time.Second)

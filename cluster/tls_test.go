@@ -21,7 +21,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// raftCA makes certificates for nodes ("node.test" in them) and for others.
+// raftCA creates a CA. It returns the CA's pool and a function that issues a certificate for a DNS name. Node certificates use
+// the name "node.test".
 func raftCA(t *testing.T) (roots *x509.CertPool, sign func(name string) tls.Certificate) {
 	t.Helper()
 	make := func(template, parent *x509.Certificate, by *ecdsa.PrivateKey) ([]byte, *ecdsa.PrivateKey) {
@@ -54,7 +55,7 @@ func raftCA(t *testing.T) (roots *x509.CertPool, sign func(name string) tls.Cert
 	}
 }
 
-// raftTLS are the settings of a node with this certificate.
+// raftTLS returns the TLS settings of a node that trusts roots and presents cert.
 func raftTLS(roots *x509.CertPool, cert tls.Certificate) func() (dial, accept *tls.Config) {
 	dial := &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots, ServerName: "node.test"}
 	accept := &tls.Config{Certificates: []tls.Certificate{cert}, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
@@ -76,10 +77,10 @@ func TestNodesReplicateOverTLSAndStrangersStayOut(t *testing.T) {
 
 	_, foreign := raftCA(t)
 	for name, settings := range map[string]*tls.Config{
-		"plain text":               nil,
-		"no certificate":           {RootCAs: roots, ServerName: "node.test"},
-		"a certificate of no node": {RootCAs: roots, ServerName: "node.test", Certificates: []tls.Certificate{sign("ann")}},
-		"another CA":               {RootCAs: roots, ServerName: "node.test", Certificates: []tls.Certificate{foreign("node.test")}},
+		"plain text":             nil,
+		"no certificate":         {RootCAs: roots, ServerName: "node.test"},
+		"not a node certificate": {RootCAs: roots, ServerName: "node.test", Certificates: []tls.Certificate{sign("ann")}},
+		"another CA":             {RootCAs: roots, ServerName: "node.test", Certificates: []tls.Certificate{foreign("node.test")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := greetRaft(a, settings, patience); err == nil {
@@ -90,7 +91,7 @@ func TestNodesReplicateOverTLSAndStrangersStayOut(t *testing.T) {
 		})
 	}
 	ours, _ := first.RaftTLS()
-	if err := greetRaft(a, ours, 3*time.Second); !isTimeout(err) { // a greeting may take two
+	if err := greetRaft(a, ours, 3*time.Second); !isTimeout(err) { // the node may wait two seconds for a greeting, so wait longer
 		t.Errorf("a node's own connection: %v, want it to be kept open", err)
 	}
 }
@@ -132,7 +133,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &e) && e.Timeout()
 }
 
-// greetRaft connects as a peer would and waits for the other end to hang up, for so long.
+// greetRaft connects to the node's Raft port and sends the greeting, as a peer would. It then waits up to wait for the node to
+// close the connection.
 func greetRaft(n *Node, settings *tls.Config, wait time.Duration) error {
 	conn, err := net.Dial("tcp", n.raftAddress)
 	if err != nil {
@@ -175,7 +177,7 @@ func TestGossipKeyIsReplacedWhileNodesGossip(t *testing.T) {
 			}
 		}
 	}
-	// Only who has the new key gets in now.
+	// Now only a node with the new key can join.
 	for key, want := range map[string]bool{string(old): false, string(fresh): true} {
 		cfg := testConfig(t, "c", filepath.Join(t.TempDir(), "c"), 0, gossipAddr(a))
 		cfg.GossipKeys = [][]byte{[]byte(key)}
@@ -185,9 +187,9 @@ func TestGossipKeyIsReplacedWhileNodesGossip(t *testing.T) {
 		}
 	}
 	if a.gossip.KeyID() != transport.GossipKeyID(fresh) {
-		t.Error("the new key does not encrypt")
+		t.Error("the new key is not the primary key")
 	}
 	if err := a.SetGossipKeys(nil); err == nil {
-		t.Error("encryption is switched off while gossip runs")
+		t.Error("encryption was disabled while gossip was running")
 	}
 }

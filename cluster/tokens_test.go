@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// After a power failure one node of three comes back. It has applied nothing yet, and must
-// neither be open to everybody nor refuse the operator.
+// After a power failure, only one of three nodes comes back. It has not applied any entries yet, but it must still enforce
+// authentication and accept the operator's access token.
 func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
@@ -24,7 +24,7 @@ func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
 		}
 		alone := others(nodes, leader)[0]
 		kept := filepath.Join(alone.cfg.DataDir, "tokens")
-		eventually(t, "the tokens are kept", func() bool { _, err := os.Stat(kept); return err == nil })
+		eventually(t, "the tokens are saved to disk", func() bool { _, err := os.Stat(kept); return err == nil })
 		again := map[string]Config{}
 		for _, n := range nodes {
 			cfg := n.cfg
@@ -35,17 +35,17 @@ func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
 
 		alone = start(t, again[alone.ID()])
 		if at := alone.FSM().Status().AppliedIndex; at != 0 {
-			t.Fatalf("it has applied %d without a majority", at)
+			t.Fatalf("the node has applied entry %d without a quorum", at)
 		}
 		table, today := alone.Access()
 		if token, problem := table.Judge(text, today); token == nil {
 			t.Errorf("the admin's token: %s", problem)
 		}
 		if !table.Enforced() {
-			t.Error("it is open to everybody")
+			t.Error("the node does not enforce authentication")
 		}
 		if now := time.Now().Add(-time.Minute).UnixMilli(); int64(today) < now {
-			t.Errorf("ends of tokens are judged by %d, it is %d", today, now)
+			t.Errorf("token expiry is evaluated at %d, but the time is at least %d", today, now)
 		}
 
 		for id, cfg := range again {
@@ -53,7 +53,7 @@ func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
 				start(t, cfg)
 			}
 		}
-		eventually(t, "the log counts again", func() bool {
+		eventually(t, "the node uses the tokens of the replicated state again", func() bool {
 			now, _ := alone.Access()
 			own, _ := alone.FSM().Access()
 			return own.Enforced() && now == own

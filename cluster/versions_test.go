@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// gaveUp collects why nodes end.
+// exitReasons collects the reasons that nodes pass to Config.Fatal.
 type gaveUp struct {
 	mu      sync.Mutex
 	reasons []string
@@ -48,13 +48,12 @@ func atVersion(v uint32, nodes ...*Node) func() bool {
 	}
 }
 
-// An upgrade, node by node: the version rises when the last member understands it and not
-// before, whether that member is old, away or a learner; afterwards nobody who does not
-// understand it starts, stays or joins.
+// During a rolling upgrade, the log version is raised only when every member supports it, including members that are down and
+// non-voters. After that, a build that does not support the version cannot start, keep running or join.
 func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		dir, ended := t.TempDir(), &gaveUp{}
-		at := map[string][2]string{} // raft and gossip addresses, kept over restarts
+		at := map[string][2]string{} // Raft and gossip addresses, kept across restarts
 		config := func(name string, understands uint32, join ...string) Config {
 			cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
 			cfg.Understands, cfg.Version, cfg.Fatal = understands, map[uint32]string{1: "old", 2: "next"}[understands], ended.fatal
@@ -70,31 +69,31 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 		at["c"] = [2]string{c.raftAddress, gossipAddr(c)}
 		leaderOf(t, a, b, c)
 		for _, n := range []*Node{a, b} {
-			eventually(t, "the old member is named", func() bool {
+			eventually(t, "an alarm names the member with the old build", func() bool {
 				return anyContains(n.Alarms(), old, "version old, supports log version 1", "stays at log version 1")
 			})
 		}
 		crash(t, c)
 		leaderOf(t, a, b)
-		eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "is unreachable") })
-		for range 2 { // a round that would raise it has ended
+		eventually(t, "an alarm names the member that is down", func() bool { return anyContains(a.Alarms(), old, "is unreachable") })
+		for range 2 { // two rounds ensure that a full round, which could raise the version, has completed
 			for _, n := range []*Node{a, b} {
 				last := n.upgrades.buildReports.Load()
-				eventually(t, "another round of questions", func() bool { return n.upgrades.buildReports.Load() != last })
+				eventually(t, "another round of version queries", func() bool { return n.upgrades.buildReports.Load() != last })
 			}
 		}
 		if !atVersion(1, a, b)() {
-			t.Fatal("the version rose although a member does not understand it")
+			t.Fatal("the version was raised although a member does not support it")
 		}
 		if _, err := os.Stat(filepath.Join(dir, "a", "log-version")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("the first version is marked: %v", err)
+			t.Errorf("the log-version file must not exist at version 1: %v", err)
 		}
 
 		c = start(t, config("c", 2, gossipAddr(a)))
 		eventually(t, "the version to rise on all", atVersion(2, a, b, c))
 		eventually(t, "no alarm to be left", func() bool { return len(a.upgrades.alarms())+len(b.upgrades.alarms()) == 0 })
 		mark := filepath.Join(dir, "c", "log-version")
-		eventually(t, "the mark", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
+		eventually(t, "the log-version file is written", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
 		stop(t, c)
 
 		_, err := Start(config("c", 1, gossipAddr(a)))
@@ -103,22 +102,22 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 		}
 		leader := leaderOf(t, a, b)
 		d := start(t, config("d", 1, gossipAddr(leader)))
-		eventually(t, "the newcomer to be named", func() bool {
+		eventually(t, "an alarm names the new node", func() bool {
 			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "cannot join", "supports log version 1, but the cluster is at version 2")
 		})
 		if leader.isMember(d.ID()) {
-			t.Error("it joined")
+			t.Error("the node with the old build joined")
 		}
-		eventually(t, "the newcomer to give up", func() bool {
+		eventually(t, "the new node exits", func() bool {
 			return ended.saying("the cluster needs log version 2, but this build supports only up to 1")
 		})
 	})
 }
 
-// A command that needs more than the log may hold is not queued, and its caller learns why.
+// A command that needs a higher log version than the cluster has is not queued, and its caller gets a VersionError.
 func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even a tick needs more
+		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even a tick needs a higher version
 		var v *VersionError
 		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.As(err, &v) || v.Needs != 1 || v.Cluster != 0 {
 			t.Errorf("propose: %v", err)
@@ -129,7 +128,7 @@ func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 		}
 		told, err := p.submitMany(t.Context(), []lease.Command{lease.Tick{}, lease.Fence{}})
 		if err != nil || len(told) != 2 || !errors.As(told[1].Err, &v) {
-			t.Errorf("submitMany: %v, told %v", err, told)
+			t.Errorf("submitMany: %v, outcomes %v", err, told)
 		}
 		if n := len(r.sent()); n > 0 {
 			t.Errorf("%d entries went to raft", n)

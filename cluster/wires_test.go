@@ -19,13 +19,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// wires carry what real nodes say to each other, in memory and on virtual time.
+// fakeNetwork carries the traffic between real nodes in memory, on virtual time.
 type wires struct {
 	mu    sync.Mutex
 	ports map[string]*port
 }
 
-// port is where one node is connected: what goes out and what comes in queue up for its line.
+// fakePort is one node's endpoint on a fakeNetwork. Its link can have limited bandwidth, so that outgoing and incoming data
+// queue up.
 type port struct {
 	all      *wires
 	addr     string
@@ -34,7 +35,7 @@ type port struct {
 	closed   chan struct{}
 
 	mu    sync.Mutex
-	rate  int // bytes a second each way; 0: all at once
+	rate  int // bytes per second in each direction; 0 means unlimited
 	free  [2]time.Time
 	down  bool
 	conns []net.Conn
@@ -42,7 +43,7 @@ type port struct {
 
 var errDown = &net.OpError{Op: "dial", Err: errors.New("nobody is there")}
 
-// port connects a node; as with sockets, port 0 picks a free one.
+// listen creates an endpoint at addr. As with sockets, port 0 picks a free port.
 func (w *wires) port(addr string) *port {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -62,7 +63,7 @@ func (w *wires) find(addr string) *port {
 	return w.ports[addr]
 }
 
-// set says what the line carries, 0 for all at once, or takes the node off it.
+// setLink sets the link's bandwidth in bytes per second (0 means unlimited). If down is true, it disconnects the node.
 func (p *port) set(rate int, down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +80,7 @@ func (p *port) hangUp() {
 	p.conns = nil
 }
 
-// carry waits until as many bytes have gone one way.
+// transmit waits for as long as the link needs to carry the given number of bytes in one direction.
 func (p *port) carry(bytes, way int) {
 	p.mu.Lock()
 	if p.rate == 0 {
@@ -93,10 +94,10 @@ func (p *port) carry(bytes, way int) {
 	p.free[way] = p.free[way].Add(time.Duration(bytes) * time.Second / time.Duration(p.rate))
 	left := p.free[way].Sub(now)
 	p.mu.Unlock()
-	<-time.After(left) // the span is the wire's own, on virtual time
+	<-time.After(left) // the simulated transmission time, on virtual time
 }
 
-// take notes a connection; it says whether the node is there.
+// track registers a connection and reports whether the link is up.
 func (p *port) take(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +107,7 @@ func (p *port) take(c net.Conn) bool {
 	return !p.down
 }
 
-// wired is one end of a connection.
+// fakeConn is one end of a connection on a fakeNetwork.
 type wired struct {
 	net.Conn
 	from, to *port
@@ -118,7 +119,7 @@ func (c *wired) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// connect is how the node at this port reaches another.
+// connect opens a connection from this endpoint to the one at host.
 func (p *port) connect(_ context.Context, host string) (net.Conn, error) {
 	other := p.all.find(host)
 	here, there := net.Pipe()
@@ -150,7 +151,7 @@ func (p *port) Close() error {
 
 func (p *port) Addr() net.Addr { return &net.UnixAddr{Name: p.addr} }
 
-// newWiredBench is newBench with the transport of real nodes.
+// newFakeNetworkCluster is like newTestCluster, but it uses the production Raft transport over a fakeNetwork.
 func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) {
 	t.Helper()
 	b, w := &bench{fatal: make(chan string, 10)}, &wires{}
@@ -172,7 +173,7 @@ func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) 
 	return b, ports
 }
 
-// gossipPort is a port as a memberlist.Transport.
+// gossipPort adapts a fakePort to memberlist.Transport.
 type gossipPort struct{ *port }
 
 func (p gossipPort) PacketCh() <-chan *memberlist.Packet { return p.packets }
@@ -196,30 +197,30 @@ func (p gossipPort) WriteTo(b []byte, addr string) (time.Time, error) {
 	}
 	select {
 	case p.all.find(addr).packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: p.Addr(), Timestamp: time.Now()}:
-	default: // lost, as by UDP
+	default: // drop the packet, as UDP would
 	}
 	return time.Now(), nil
 }
 
-// wiresOf maps each test that runs in onWires to its *wires.
+// fakeNetworks maps each test that runs in onFakeNetwork to its *fakeNetwork.
 var wiresOf sync.Map
 
-// onWires runs a test of whole nodes on virtual time: those made by testConfig have real data
-// directories, and their Raft and gossip ports on wires. Waiting for gossip to notice a death then
-// takes no time, and a busy machine causes no election. Recovery and Reach need real sockets.
+// onFakeNetwork runs a test of complete nodes on virtual time. Nodes that are configured by testConfig have real data
+// directories, but their Raft and gossip ports are on a fakeNetwork. Waiting for gossip to detect a dead node then takes no
+// real time, and a busy machine cannot cause an election. Tests of recovery and of Reach need real sockets instead.
 func onWires(t *testing.T, test func(t *testing.T)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		wiresOf.Store(t, &wires{})
 		t.Cleanup(func() {
 			wiresOf.Delete(t)
-			time.Sleep(time.Minute) // the libraries' last goroutines end by their time-outs
+			time.Sleep(time.Minute) // let the libraries' remaining goroutines time out and exit
 		})
 		test(t)
 	})
 }
 
-// plugIn makes a node open its ports on the wires.
+// attach configures a node to open its ports on this network.
 func (w *wires) plugIn(cfg *Config) {
 	cfg.listenRaft = func(addr string, c transport.RaftConfig) (*transport.Raft, error) {
 		p := w.port(addr)

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// farm is a node of a site whose jobs book seats.
+// bookingNode is the history store of a simulated site whose jobs book seats.
 type farm struct{ *node }
 
 func newFarm(t *testing.T, start time.Time) farm {
@@ -46,7 +46,7 @@ func shrink(id, feature string, seats int) lease.HoldBooking {
 	return c
 }
 
-// run starts a program of a job, and returns the command that ends it.
+// run checks out seats under a job's booking, as one of the job's programs would. It returns the command that checks them in.
 func (f farm) run(job, feature string, seats int) lease.Command {
 	f.t.Helper()
 	c := f.site.Checkout(feature, seats, lease.Principal{User: "ann", Host: "node1", Project: "bridge"})
@@ -55,7 +55,7 @@ func (f farm) run(job, feature string, seats int) lease.Command {
 	return simulated.CheckIn(c)
 }
 
-// wantTotals compares the checkouts, the peak and the seat hours of each total.
+// wantTotals checks the totals, grouped by the given part. Each total in want has the form "key checkouts peak seat-hours".
 func (n *node) wantTotals(by hv1.Part, want string) {
 	n.t.Helper()
 	totals := must(n.read(by)).totals
@@ -69,7 +69,7 @@ func (n *node) wantTotals(by hv1.Part, want string) {
 	}
 }
 
-// requests returns the ended and the live requests, and the waits.
+// requests returns the records of the ended and the live leases, and the records of waits in the queue.
 func (n *node) requests() (leases []*hv1.Lease, waits []*hv1.Denial) {
 	n.t.Helper()
 	add := func(l *hv1.Lease) bool { leases = append(leases, l); return true }
@@ -83,7 +83,7 @@ func (n *node) requests() (leases []*hv1.Lease, waits []*hv1.Denial) {
 	return leases, waits
 }
 
-// wantRequests compares the seats and the hours of each request.
+// wantRequests checks the number of seats and the duration in hours of each lease record.
 func (n *node) wantRequests(want string) {
 	n.t.Helper()
 	leases, _ := n.requests()

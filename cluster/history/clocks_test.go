@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
 )
 
-// The node's own clock has the same error as the others, so it cannot tell that the records are recent.
+// All clocks jump three years ahead, including the node's own, so the node cannot tell from its clock that the records are
+// recent.
 func TestAJumpOfAllClocksDeletesNoRecords(t *testing.T) {
 	site := simulated.NewSite("c", monday)
 	n := open(t, site, history.Config{})

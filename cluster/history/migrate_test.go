@@ -38,8 +38,8 @@ func (o *oldHistory) add(file string, at time.Duration, r *logv1.HistoryRecord) 
 	o.files[file] = append(data, body...)
 }
 
-// lease adds a lease between two times after Monday. The last two arguments are how long the cluster had been down at
-// each of those times.
+// lease adds a lease record. from and to are offsets from the variable monday. downBefore and downAfter are the cluster's total
+// downtime at those two times.
 func (o *oldHistory) lease(file, feature, user string, from, to, downBefore, downAfter time.Duration) {
 	o.add(file, to, &logv1.HistoryRecord{Kind: &logv1.HistoryRecord_Usage{Usage: &logv1.HistoryUsage{
 		Lease: o.index + 1, Tenant: lease.DefaultTenant, Vendor: "acme", Feature: feature, Version: "1", Count: 1, Charge: uint32(o.index + 1),
@@ -64,7 +64,8 @@ func (o *oldHistory) save() {
 	}
 }
 
-// upgrade ends the old files at a time, and returns the state that the upgraded node has then.
+// upgrade ends and saves the old files at the given time. It returns a site with the state that the upgraded node has at that
+// time.
 func (o *oldHistory) upgrade(at time.Duration) *simulated.Site {
 	site := simulated.NewSite("c1", monday.Add(at))
 	license(site)
@@ -88,7 +89,7 @@ func TestMigratedRecordsGiveRightTotals(t *testing.T) {
 	const h, down = time.Hour, 60 * time.Hour
 	o := newOldHistory(t)
 	o.lease("00000001.rec", "cad", "bob", 9*h, 10*h, 0, 0)
-	o.denial("00000001.rec", 11*h) // the first release stored denials here, and the next copied them
+	o.denial("00000001.rec", 11*h) // the first release stored denials in this file, and the next release copied them
 	o.index--
 	o.denial("denials/00000001.rec", 11*h)
 	o.lease("00000001.rec", "cfd", "ann", 20*h, 3*day, 0, 0)
@@ -161,7 +162,8 @@ func TestAnInterruptedMigrationEndsWhole(t *testing.T) {
 	}
 }
 
-// A lease that ended in a gap of one node's files has its earlier days restored when the node fetches the gap.
+// A lease spans several days and ends during a gap in one node's files. When that node fetches the gap from a peer, the totals
+// of the lease's earlier days are repaired too.
 func TestFetchingAMigratedGapRepairsTheDaysBeforeIt(t *testing.T) {
 	const h = time.Hour
 	whole, gapped := newOldHistory(t), newOldHistory(t)

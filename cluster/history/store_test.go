@@ -53,7 +53,7 @@ func license(site *simulated.Site) {
 	}})
 }
 
-// work records so many leases of one second each. Their instance IDs make the records large.
+// recordLeases records the given number of leases of one second each. Their long instance IDs make the records large.
 func work(site *simulated.Site, leases int) {
 	for i := range leases {
 		c := site.Checkout("cad", 1, lease.Principal{User: fmt.Sprint("u", i%7)})
@@ -84,10 +84,10 @@ func (n *node) fetch(from *node) (parts int) {
 	return len(wanted)
 }
 
-// contents is what the reports of a node say about all time.
+// contents summarizes a node's reports over its whole history.
 type contents struct {
 	leases, denials int
-	rules           string // of all denials
+	rules           string // the rules of all denials, concatenated
 	listed, summed  history.Coverage
 	totals          map[string]*hv1.Total // by feature and key
 }
@@ -207,7 +207,7 @@ func TestAFloodOfDenialsDisplacesNoUsage(t *testing.T) {
 
 func TestTheHistoryGivesUpDiskSpaceAndFetchesItsRecordsAgain(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the history must be larger than the 16 MiB that it never gives up")
+		t.Skip("the history must grow beyond the 16 MiB that it always keeps")
 	}
 	site := simulated.NewSite("c1", monday)
 	var disk atomic.Int64 // the space that the history may take

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// auditOf writes a log in several runs, as restarts make it.
+// writeAuditRuns writes an audit log and returns its text. It reopens the log for each run, as a restart would.
 func auditOf(t *testing.T, runs ...[]string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "applied.jsonl")
@@ -54,28 +54,28 @@ func TestAuditLogIsChainedAcrossRuns(t *testing.T) {
 		return b.String()
 	}
 	for name, broken := range map[string]string{
-		"a value changed":     strings.Replace(text, `"commands":[]`, `"commands":[{}]`, 1),
-		"a line dropped":      join(lines[:2], lines[3:]),
-		"the first dropped":   join(lines[1:]),
-		"two lines exchanged": join(lines[:1], lines[2:3], lines[1:2], lines[3:]),
-		"a line twice":        join(lines[:2], lines[1:]),
-		"a line inserted":     join(lines[:2], []string{auditEntry(9, "zz") + "\n"}, lines[2:]),
-		"a chain changed":     strings.Replace(text, `"chain":"`, `"chain":"00`, 1),
+		"changed value":      strings.Replace(text, `"commands":[]`, `"commands":[{}]`, 1),
+		"deleted line":       join(lines[:2], lines[3:]),
+		"deleted first line": join(lines[1:]),
+		"swapped lines":      join(lines[:1], lines[2:3], lines[1:2], lines[3:]),
+		"duplicated line":    join(lines[:2], lines[1:]),
+		"inserted line":      join(lines[:2], []string{auditEntry(9, "zz") + "\n"}, lines[2:]),
+		"changed chain hash": strings.Replace(text, `"chain":"`, `"chain":"00`, 1),
 	} {
 		var bad *AuditError
 		if _, err := VerifyAudit(strings.NewReader(broken), nil); !errors.As(err, &bad) {
-			t.Errorf("%s: not found out (%v)", name, err)
+			t.Errorf("%s: not detected (%v)", name, err)
 		}
 	}
 	if r, err := VerifyAudit(strings.NewReader(text[:len(text)-5]), nil); err != nil || r.Lines != 5 {
 		t.Errorf("with a last line that is still being written: %+v %v", r, err)
 	}
 	if _, err := VerifyAudit(strings.NewReader(auditOf(t, []string{auditEntry(2, "bb")}, []string{auditEntry(2, "other")})), nil); err == nil {
-		t.Error("one entry with two hashes is taken")
+		t.Error("an entry with two different hashes was accepted")
 	}
 }
 
-// smallDisk takes so many bytes and is full then.
+// smallDisk accepts freeBytes more bytes, and then fails with ENOSPC.
 type smallDisk struct {
 	*os.File
 	room int
@@ -90,7 +90,7 @@ func (d *smallDisk) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Lines that found no space are missing. That must not look as if somebody had changed the log.
+// Lines that did not fit on the disk are missing from the log. Verification must not mistake that for tampering.
 func TestAuditLogGoesOnAfterAFullDisk(t *testing.T) {
 	file, err := os.OpenFile(filepath.Join(t.TempDir(), "applied.jsonl"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -99,7 +99,7 @@ func TestAuditLogGoesOnAfterAFullDisk(t *testing.T) {
 	defer file.Close()
 	disk := &smallDisk{File: file}
 	a := &auditLog{file: file, disk: disk, log: hclog.NewNullLogger()}
-	for i, room := range []int{1000, 200, 0, 10, 1000} { // a line has some 120 bytes with its chain
+	for i, room := range []int{1000, 200, 0, 10, 1000} { // a line has about 120 bytes, including its chain hash
 		disk.room = room
 		a.store([]byte(auditEntry(2*i+1, "aa") + "\n" + auditEntry(2*i+2, "bb") + "\n"))
 	}
@@ -107,7 +107,7 @@ func TestAuditLogGoesOnAfterAFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The second write had room for its first line, and the two after it for none.
+	// The second write had space only for its first line, and the next two writes had space for none.
 	r, err := VerifyAudit(bytes.NewReader(text), nil)
 	if err != nil || r.Entries != 5 || r.Dropped != 5 || r.Last != 10 || a.failed {
 		t.Errorf("%+v, %v\n%s", r, err, text)
@@ -128,7 +128,7 @@ func TestChainsAreCutOffWhole(t *testing.T) {
 	}
 }
 
-// What the next process writes must not go on in the same line.
+// A killed process may leave a partial last line. The next process must not append to that line.
 func TestAuditLogLosesTheLineThatAKillTore(t *testing.T) {
 	long := strings.Repeat("x", 100<<10)
 	for _, c := range []struct{ was, want string }{

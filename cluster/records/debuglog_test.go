@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// logbook feeds a debug log as a node does.
+// testDebugLog passes entries to a debug log, as a node does.
 type logbook struct {
 	t *testing.T
 	*debugLog
@@ -57,7 +57,7 @@ func move(kind lease.EventKind, user string, count int) lease.Event {
 	return lease.Event{Kind: kind, Feature: "cad", Vendor: "acme", Count: count, Principal: lease.Principal{User: user, Host: "ws-0" + user[:1]}, Reason: lease.NoSeats}
 }
 
-// TestDebugLogIsThatOfTheFormat: the lines of the format's own example.
+// The expected lines follow the example of FlexNet's debug log format.
 func TestDebugLogIsThatOfTheFormat(t *testing.T) {
 	l := openLogbook(t, t.TempDir(), time.UTC)
 	day := func(h, m, s int) time.Time { return time.Date(2025, 2, 10, h, m, s, 0, time.UTC) }
@@ -96,8 +96,8 @@ func TestDebugLogIsThatOfTheFormat(t *testing.T) {
 
 var debugLine = regexp.MustCompile(`^(\d{1,2}):(\d\d):(\d\d) \((\w+)\) (?:(TIMESTAMP) (\d{1,2}/\d{1,2}/\d{4})|(OUT|IN|QUEUED|DEQUEUED): "\S+" \S+@\S+(?:  \((\d+) licenses\))?|(DENIED): "\S+" \S+@\S+  \(.* \(-\d+,\d+\)\))$`)
 
-// readDebugLog reads a log as analysers do: the date is known from TIMESTAMP and goes on
-// with the time of day. It fails where time goes back, and returns the open OUTs.
+// readDebugLog parses a log as log analyzers do: TIMESTAMP lines give the date, and each line gives the time of day. It fails
+// if time goes backward. It returns the number of OUT lines without a matching IN line for each holder.
 func readDebugLog(text string) (open map[string]int, err error) {
 	open = map[string]int{}
 	var day, last time.Time
@@ -105,7 +105,7 @@ func readDebugLog(text string) (open map[string]int, err error) {
 		line := in.Text()
 		m := debugLine.FindStringSubmatch(line)
 		if m == nil {
-			return nil, fmt.Errorf("no analyser reads %q", line)
+			return nil, fmt.Errorf("an analyzer cannot parse %q", line)
 		}
 		if m[5] != "" {
 			if day, err = time.Parse("1/2/2006", m[6]); err != nil {
@@ -120,7 +120,7 @@ func readDebugLog(text string) (open map[string]int, err error) {
 			return nil, fmt.Errorf("time goes back to %v at %q", at, line)
 		}
 		if !last.IsZero() && m[5] == "" && at.Sub(last) > 24*time.Hour {
-			return nil, fmt.Errorf("a day is not told before %q", line)
+			return nil, fmt.Errorf("no TIMESTAMP line gives the date of %q", line)
 		}
 		last = at
 		_, who, _ := strings.Cut(line, ": ")
@@ -136,8 +136,8 @@ func readDebugLog(text string) (open map[string]int, err error) {
 	return open, nil
 }
 
-// TestDebugLogIsWholeAfterCrashes: whatever of the file a crash left, entries that come
-// again make it what it would have been, apart from the time stamps of starts.
+// A crash may cut off the end of the file. After the restarted node has replayed its entries, the log must be the same as
+// without the crash, apart from the TIMESTAMP lines that each start adds.
 func TestDebugLogIsWholeAfterCrashes(t *testing.T) {
 	zone := time.FixedZone("here", 2*3600)
 	for seed := range uint64(40) {
@@ -184,7 +184,7 @@ func TestDebugLogIsWholeAfterCrashes(t *testing.T) {
 				}
 				continue
 			}
-			// A crash: the place stays as it was noted, the end of the file may be torn.
+			// Simulate a crash: the saved position is not updated, and the end of the file may be torn.
 			place, err := os.ReadFile(l.placePath)
 			if err != nil {
 				place = nil
@@ -197,7 +197,7 @@ func TestDebugLogIsWholeAfterCrashes(t *testing.T) {
 			} else if err := os.WriteFile(l.placePath, place, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if place == nil { // nothing was noted: nothing was kept either
+			if place == nil { // no position was saved, so none of the log survives either
 				os.Remove(l.path)
 			} else if text := l.text(); len(text) > int(l.place.Size) {
 				os.WriteFile(l.path, []byte(text[:len(text)-rng.IntN(30)]), 0o600)
@@ -227,7 +227,7 @@ func TestDebugLogIsWholeAfterCrashes(t *testing.T) {
 	}
 }
 
-// logrotate's copytruncate empties the file under a running node.
+// logrotate's copytruncate option empties the file while the node is running.
 func TestDebugLogIsWholeAfterACrashBehindARotation(t *testing.T) {
 	dir := t.TempDir()
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
@@ -251,7 +251,7 @@ func TestDebugLogIsWholeAfterACrashBehindARotation(t *testing.T) {
 	if !strings.HasPrefix(want, "8:00:00 (lmgrd) TIMESTAMP 2/10/2025\n") {
 		t.Errorf("the new file does not begin with its date:\n%s", want)
 	}
-	if err := os.WriteFile(l.placePath, place, 0o600); err != nil { // the crash: what came last was not noted
+	if err := os.WriteFile(l.placePath, place, 0o600); err != nil { // simulate a crash before the position was saved again
 		t.Fatal(err)
 	}
 	l = openLogbook(t, dir, time.UTC)
@@ -264,7 +264,7 @@ func TestDebugLogIsWholeAfterACrashBehindARotation(t *testing.T) {
 	}
 }
 
-// withoutStamps is a log without its time stamps, which a start adds.
+// withoutStamps removes the TIMESTAMP lines from a log, because each start adds one.
 func withoutStamps(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
@@ -275,7 +275,8 @@ func withoutStamps(text string) string {
 	return out.String()
 }
 
-// TestDebugLogTimeStandsStillWhenClocksAreSetBack: in autumn and across restarts.
+// Daylight saving time ends while the log is being written, and the node restarts shortly afterward. The times in the log must
+// never go backward.
 func TestDebugLogTimeStandsStillWhenClocksAreSetBack(t *testing.T) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
@@ -305,8 +306,8 @@ func TestDebugLogTimeStandsStillWhenClocksAreSetBack(t *testing.T) {
 	}
 }
 
-// TestDebugLogIsBalancedAfterAStretchNotSeen: a snapshot instead of entries leaves no OUT
-// without its IN.
+// A node that receives a snapshot does not see the entries in it. The debug log adds the IN and OUT lines that are needed to
+// match the live leases.
 func TestDebugLogIsBalancedAfterAStretchNotSeen(t *testing.T) {
 	l := openLogbook(t, t.TempDir(), time.UTC)
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
@@ -338,7 +339,7 @@ func TestDebugLogCatchesUpAfterLeavingEntriesOut(t *testing.T) {
 	l.out.limit = debugPending
 	l.persist()
 	if l.place.Index != 1 {
-		t.Errorf("a restart would go on after entry %d, but only entry 1 is logged", l.place.Index)
+		t.Errorf("a restart would continue after entry %d, but only entry 1 is logged", l.place.Index)
 	}
 	fsm.New(fsm.Options{}).Read(func(empty *lease.Ledger) { l.observe(3, lease.DateOf(at), nil, empty) })
 	must(t, l.close())

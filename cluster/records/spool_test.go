@@ -40,7 +40,7 @@ func TestASpoolOnAHungDiskCountsWhatItDropsAndHoldsNobodyUp(t *testing.T) {
 		s.add(1, 1)
 		synctest.Wait()
 		if !s.add(2, 2) || s.add(3, 2) || s.add(4, 1) || !s.overflowing() {
-			t.Error("want item 2 queued, and all dropped from the first that does not fit")
+			t.Error("want item 2 to be queued, and every item from the first that does not fit to be dropped")
 		}
 		if s.close() {
 			t.Error("closed in the middle of a write")
@@ -49,7 +49,7 @@ func TestASpoolOnAHungDiskCountsWhatItDropsAndHoldsNobodyUp(t *testing.T) {
 		<-disk
 		<-disk
 		if b := <-disk; !slices.Equal(b.items, []int{2}) || b.dropped != 2 || b.lastDropped != 4 {
-			t.Errorf("the second write is of %+v", b)
+			t.Errorf("the second write contains %+v", b)
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// judgedLog is a state machine without a cluster whose entries the monitor judges.
+// monitoredLog is a state machine without a cluster. The simulator's monitor checks every entry that it applies.
 type judgedLog struct {
 	t     *testing.T
 	w     *world
@@ -59,7 +59,7 @@ func (j *judgedLog) apply(data []byte, err error) fsm.Outcome {
 func (j *judgedLog) entry(cmds ...lease.Command) {
 	j.t.Helper()
 	for i := range cmds {
-		switch c := cmds[i].(type) { // every session numbers its requests
+		switch c := cmds[i].(type) { // assign the session's next sequence number
 		case lease.Checkout:
 			c.Session.Seq = j.next(c.Session.ID)
 			cmds[i] = c
@@ -79,7 +79,7 @@ func (j *judgedLog) entry(cmds ...lease.Command) {
 	}
 }
 
-// pass lets time pass as an expirer does, a second at a time.
+// pass advances time one second at a time and applies the expirations that are due, as a leader does.
 func (j *judgedLog) pass(seconds int) {
 	j.t.Helper()
 	for range seconds {
@@ -109,8 +109,8 @@ func policyOfRules(rules ...lease.Rule) lease.ApplyPolicy {
 	return lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion}
 }
 
-// What one command does is judged by how things stood before and after it, not before and
-// after its entry: these are right, and looked wrong by the state after the whole entry.
+// The monitor checks each command against the states before and after that command, not those before and after its whole entry.
+// These cases are valid, but would look like violations if only the state after the entry were checked.
 func TestEntriesOfSeveralCommandsAreJudgedOneByOne(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -122,7 +122,7 @@ func TestEntriesOfSeveralCommandsAreJudgedOneByOne(t *testing.T) {
 			j.pass(1)
 			short := lease.Rule{Kind: lease.RuleProfile, Feature: "mesh", Time: 5 * time.Second, Grace: time.Second}
 			j.entry(policyOfRules(short), givingBack(1), policyOfRules())
-			j.pass(8) // nobody collects it
+			j.pass(8) // the client never claims the offered seat
 		}},
 		{"an offer is borrowed in the entry that makes it", func(j *judgedLog) {
 			j.entry(asking(1, 0, "field"), asking(3, 0, "field"), asking(4, 0, "field"))
@@ -167,19 +167,19 @@ func TestTheMonitorReportsOvertakingUnlessTheSeatsAreBorrowed(t *testing.T) {
 	}
 }
 
-// What nobody ends is late, by whatever epoch it should have been ended.
+// A lease or queue entry that is never expired is a violation, no matter which leader should have expired it.
 func TestWhatIsNotEndedInTimeIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJudgedLog(t)
 		j.entry(asking(1, 0, "mesh"))
 		j.entry(asking(2, 5*time.Second, "mesh"))
-		for range 30 { // a leader that looks at nothing
+		for range 30 { // simulate a leader that ticks but never expires anything
 			time.Sleep(time.Second)
 			j.entry(lease.Tick{})
 		}
 		for _, want := range []string{"lease", "queue entry"} {
 			if !slices.ContainsFunc(j.w.report.Violations, func(v string) bool { return strings.HasPrefix(v, "L7") && strings.Contains(v, want) }) {
-				t.Errorf("no %s was late: %v", want, j.w.report.Violations)
+				t.Errorf("no %s was reported as overdue: %v", want, j.w.report.Violations)
 			}
 		}
 	})

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// pointsOf lists the crash points of one node in one script, after a run without any.
+// crashPoints runs a seed's script without a power failure, and returns a crash point for each possible outcome of each disk
+// write of the leader or of a follower.
 func pointsOf(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 	var r *Report
 	writes := 0
@@ -24,11 +25,11 @@ func pointsOf(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 	return list
 }
 
-// A power failure in any write of any node, whatever is found of that write, breaks no
-// invariant. Each script gives some hundred points for the leader and for a follower.
+// A power failure during any write of any node must not violate an invariant, regardless of what that write leaves on the disk.
+// Each script yields a few hundred crash points for the leader and for a follower.
 func TestNoCrashPointLosesAnything(t *testing.T) {
 	wanted := *points
-	if testing.Short() { // make test-e2e tries all
+	if testing.Short() { // make test-e2e runs the full number
 		wanted = min(wanted, 12)
 	}
 	var list []CrashPoint
@@ -37,7 +38,7 @@ func TestNoCrashPointLosesAnything(t *testing.T) {
 		list = append(list, pointsOf(t, seed, false)...)
 	}
 	all := len(list)
-	if wanted < 500 { // a sample: spread over the whole script
+	if wanted < 500 { // take a sample that is spread evenly over the whole script
 		var some []CrashPoint
 		for i := range wanted {
 			some = append(some, list[i*all/wanted])
@@ -61,6 +62,6 @@ func TestNoCrashPointLosesAnything(t *testing.T) {
 	})
 	t.Logf("%d points of %d, power failed at %d of them, in %v", len(list), all, failed, time.Since(start).Round(time.Second))
 	if failed < len(list)*9/10 {
-		t.Errorf("power failed at %d of %d points only", failed, len(list))
+		t.Errorf("power failed at only %d of %d points", failed, len(list))
 	}
 }

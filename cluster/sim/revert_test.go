@@ -61,7 +61,7 @@ func TestAServingQuorumKeepsServingWhenNodesReturnAfterAFork(t *testing.T) {
 	}
 }
 
-// Raft alone would send such a node the same snapshot again and again.
+// Without fork detection, Raft would send such a node the same snapshot again and again.
 func TestANodeWhoseLogIsLongerThanTheLeadersSnapshotStaysOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if r := RunFork(*first, Fork{Compacted: true, Longer: true}); len(r.Violations) > 0 {

@@ -13,7 +13,7 @@ var (
 	searchSeeds      = flag.Int("search-seeds", 2, "how many seeds the search tries")
 	searchInvariants = flag.String("search-invariants", "", "space-separated invariants that the search looks for (default: all)")
 	searchFaults     = flag.String("search-faults", "", "space-separated faults that the search injects (default: all)")
-	searchRuled      = flag.Bool("search-ruled", false, "search in worlds with policies, a queue, bookings and borrowing")
+	searchRuled      = flag.Bool("search-ruled", false, "search in runs with policies, a queue, bookings and borrowing")
 )
 
 // TestSearchFindsNoViolation runs short simulations and stops at the first violation of
@@ -21,7 +21,7 @@ var (
 func TestSearchFindsNoViolation(t *testing.T) {
 	var once sync.Once
 	spread(*searchSeeds, func(i int) bool {
-		// Every second run continues after its first violation, which may be of another invariant.
+		// Every second run continues after its first violation, because that violation may not be of a selected invariant.
 		seed := uint64(i) + 1
 		r := play(t, Config{Seed: seed, Length: 5 * time.Minute, StopAtFirst: i%2 == 0, Ruled: *searchRuled,
 			Faults: strings.Fields(*searchFaults), RaftTimeout: time.Duration(1+i%3) * time.Second})

@@ -21,19 +21,19 @@ var (
 	length = flag.Duration("length", 5*time.Minute, "virtual length of each run")
 	raftT  = flag.Duration("raft-timeout", 0, "raft's timeouts; 0 lets the seed choose one to three seconds")
 	trails = flag.String("trails", "", "directory for the schedule and the last events of runs with violations")
-	ruled  = flag.Bool("ruled", false, "two worlds of three, not one, have policies, a queue, bookings and borrowing")
+	ruled  = flag.Bool("ruled", false, "two of three runs, instead of one, have policies, a queue, bookings and borrowing")
 	points = flag.Int("points", 90, "how many crash points to try")
 )
 
-// play runs one seed in a bubble of its own.
+// simulate runs one simulation in its own synctest bubble.
 func play(t *testing.T, cfg Config) (r *Report) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { r = Run(cfg) })
 	return r
 }
 
-// drawn is what the command line and the seed make of a run: every second one asks for
-// liveness too, and of three one is ruled, or with -ruled two.
+// configForSeed derives a run's configuration from the flags and the seed. Every second run also checks liveness. One run in
+// three also exercises the license rules, or two in three with -ruled.
 func drawn(seed uint64) Config {
 	third := seed / 2 % 3
 	cfg := Config{Seed: seed, Length: *length, Mode: Mode(seed % 2), RaftTimeout: *raftT, Ruled: third == 1 || *ruled && third == 2}
@@ -46,12 +46,12 @@ func drawn(seed uint64) Config {
 	return cfg
 }
 
-// repeat is the command that runs one seed again.
+// reproCommand returns the command line that repeats one run.
 func repeat(cfg Config) string {
 	return fmt.Sprintf("go test ./cluster/sim -run TestInvariantsHoldUnderFaults -ruled=%t -seeds 1 -seed %d -length %v -raft-timeout %v", *ruled, cfg.Seed, cfg.Length, cfg.RaftTimeout)
 }
 
-// spread calls do for each number below n, on all cores, until one of them says stop.
+// runParallel calls do for each number below n, on all cores, until a call returns false.
 func spread(n int, do func(i int) (goOn bool)) {
 	var mu sync.Mutex
 	var workers sync.WaitGroup
@@ -75,7 +75,7 @@ func spread(n int, do func(i int) (goOn bool)) {
 	workers.Wait()
 }
 
-// sums adds up reports.
+// reportTotals adds up the reports of several runs.
 type sums struct {
 	Report
 	runs int
@@ -103,7 +103,7 @@ func (s *sums) add(r *Report) {
 
 func (s *sums) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d runs, %.1f virtual hours: %d entries (%d stale), %d epochs, %d acknowledged, %d grants, %d replays, %d renewals, %d expirations, %d denials, %d restores, %d power failures within a write; %d newcomers waited for seats of vanished holders, at most %v\nruled: %d places in the queue, %d grants from it, %d bookings and %d more after a wait, %d borrowings, %d changes of policy or licence, %d restores of backups; %d places taken on shared seats, %d downgrades of an edition in use\nfaults:",
+	fmt.Fprintf(&b, "%d runs, %.1f virtual hours: %d entries (%d stale), %d epochs, %d acknowledged, %d grants, %d replays, %d renewals, %d expirations, %d denials, %d restores, %d power failures within a write; %d newcomers waited for seats of vanished holders, at most %v\nruled: %d queue entries, %d grants from it, %d bookings and %d more after a wait, %d borrowings, %d changes of policy or license, %d restores of backups; %d leases replaced on shared seats, %d downgrades of an edition in use\nfaults:",
 		s.runs, s.Virtual.Hours(), s.Entries, s.Stale, s.Epochs, s.Acknowledged, s.Grants, s.Replays, s.Renewals, s.Expirations, s.Denials, s.Restores, s.PowerFailures, s.Waited, s.Slowest.Round(time.Millisecond),
 		s.Queued, s.Offered, s.Booked, s.BookedAfterWait, s.Borrowed, s.Policies, s.Restored, s.Replaced, s.Downgrades)
 	for _, name := range slices.Sorted(maps.Keys(s.Faults)) {
@@ -112,10 +112,11 @@ func (s *sums) String() string {
 	return b.String()
 }
 
-// keep writes what is known of a bad run to the directory of -trails.
+// saveTrail writes the report and the fault schedule of a failed run to the -trails directory. It returns a hint for the
+// failure message.
 func keep(t *testing.T, name string, r *Report) string {
 	if *trails == "" {
-		return "-trails dir keeps its events"
+		return "use -trails DIR to save its events"
 	}
 	if err := os.MkdirAll(*trails, 0o755); err != nil {
 		t.Fatal(err)
@@ -128,16 +129,16 @@ func keep(t *testing.T, name string, r *Report) string {
 	return "events in " + file
 }
 
-// enoughBad is how many runs with violations end a test: one is reason enough to look,
-// a few show a pattern.
+// maxFailedRuns is the number of runs with violations after which a test stops. One is enough to investigate, but a few can
+// show a pattern.
 const enoughBad = 3
 
 func TestInvariantsHoldUnderFaults(t *testing.T) {
 	var mu sync.Mutex
 	var total sums
 	bad, worlds := 0, *seeds
-	if testing.Short() { // make test-e2e simulates all
-		worlds = min(worlds, 4) // plain and ruled, each with and without liveness
+	if testing.Short() { // make test-e2e runs all seeds
+		worlds = min(worlds, 4) // with and without license rules, each with and without the liveness check
 	}
 	start := time.Now()
 	spread(worlds, func(i int) bool {
@@ -157,19 +158,19 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 	})
 	t.Logf("%v\nin %v of real time", &total, time.Since(start).Round(time.Second))
 	if total.runs >= 10 && (total.Grants == 0 || total.runs >= 50 && total.Replaced == 0 || total.Expirations == 0 || total.Epochs < 2*total.runs || total.Waited == 0 || total.PowerFailures == 0) {
-		t.Error("the runs prove nothing: too little happened in them")
+		t.Error("the runs are inconclusive: too little happened in them")
 	}
 	if total.runs >= 10 && (total.Queued == 0 || total.Offered == 0 || total.Booked == 0 || total.BookedAfterWait == 0 || total.Borrowed == 0 || total.Policies == 0 || *ruled && (total.Restored == 0 || total.Downgrades == 0)) {
-		t.Error("the runs prove nothing of the rules: too little of them happened")
+		t.Error("the runs are inconclusive: they exercised too few of the license rules")
 	}
 }
 
-// What the simulator breaks on purpose must be found by the check that is there for it.
+// Each defect that the simulator introduces on purpose must be reported by the invariant check that is responsible for it.
 func TestSabotageIsFound(t *testing.T) {
 	for _, c := range []struct {
 		what   Sabotage
 		by     string
-		faults []string // that bring it out; none: any
+		faults []string // the faults that expose the defect; nil allows any fault
 	}{
 		{NoSync, "C8", []string{"power-fail"}},
 		{StoppedClock, "C11", nil},
@@ -193,13 +194,14 @@ func TestSabotageIsFound(t *testing.T) {
 	}
 }
 
-// Somebody who waits for the seats of vanished holders is told so when they never come.
+// With a stopped clock, the seats of vanished holders are never reclaimed. The liveness check must report the clients that wait
+// for those seats.
 func TestWaitingInVainIsFound(t *testing.T) {
-	for seed := range uint64(20) { // in some, nobody vanishes with a seat
+	for seed := range uint64(20) { // with some seeds, no client vanishes while it holds a seat
 		r := play(t, Config{Seed: 1 + seed, Length: time.Minute, Mode: Liveness, Sabotage: StoppedClock})
 		if slices.ContainsFunc(r.Violations, func(v string) bool { return strings.HasPrefix(v, "LIVE") && strings.Contains(v, "were not reclaimed") }) {
 			return
 		}
 	}
-	t.Error("nobody waited in vain in 20 seeds")
+	t.Error("no liveness violation for unreclaimed seats in 20 seeds")
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// content is all that raft could read from a data directory.
+// content is everything that Raft can read from a data directory.
 type content struct {
 	logs map[uint64]string
 	keys map[string]string
@@ -57,7 +57,7 @@ func contentOf(t *testing.T, s *Dir) content {
 	defer state.Close()
 	body, err := io.ReadAll(state)
 	if err != nil || int64(len(body)) != meta.Size {
-		t.Errorf("snapshot of %d bytes says %d, error %v", len(body), meta.Size, err)
+		t.Errorf("the snapshot has %d bytes, but its metadata says %d, error %v", len(body), meta.Size, err)
 	}
 	c.snap = fmt.Sprintf("%d %d %v %d %q", meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, body)
 	return c
@@ -79,8 +79,8 @@ func entry(i, term uint64, size int) *raft.Log {
 	return l
 }
 
-// usedDir is the data directory of a node that has worked: its log has been appended
-// to, cut at both ends, and has a snapshot.
+// usedDir creates the data directory of a node that has been in use. It has a snapshot, and its log has been appended to and
+// truncated at both ends.
 func usedDir(t *testing.T) (dir string, want content) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
@@ -120,22 +120,21 @@ func takeSnapshot(t *testing.T, s *Dir, index uint64) {
 	must(t, sink.Close())
 }
 
-// reopen opens dir with other bytes in one file, and wants the same
-// content or one line about the damage. It says whether the damage was found.
+// reopenWithFile overwrites one file in dir with the given bytes and then calls checkReopen. It reports whether damage was
+// detected.
 func reopen(t *testing.T, dir, file string, bytes []byte, want content, what string) bool {
 	t.Helper()
 	must(t, os.WriteFile(filepath.Join(dir, file), bytes, 0o600))
 	return reopened(t, dir, want, what)
 }
 
-// openReadOnly checks all that Open checks, and writes nothing, which makes it
-// fast enough for hundreds of tries.
+// openReadOnly performs the same checks as Open but writes nothing, which makes it fast enough for hundreds of attempts.
 func openReadOnly(dir string) (*Dir, error) {
 	s := &Dir{path: dir}
 	return s, s.openReadOnly("n")
 }
 
-// killed lets go of the files of a node that did not close them in order.
+// simulateKill closes a directory's files without a clean shutdown, as if the process had been killed.
 func killed(s *Dir) error {
 	return errors.Join(s.Log.journal.Close(), s.Log.bolt.Close(), s.lock.Close())
 }
@@ -146,7 +145,7 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 	must(t, err)
 	whole := bytes.Clone(file)
 	if reopen(t, dir, logFile, file, want, "nothing flipped") {
-		t.Fatal("a whole log was refused")
+		t.Fatal("an intact log was refused")
 	}
 	const flips = 600
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -156,11 +155,11 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 		file[at] ^= 1 << bit
 		if reopen(t, dir, logFile, file, want, fmt.Sprintf("bit %d of byte %d", bit, at)) {
 			found++
-		} else if i%20 == 0 { // also as a node would, which writes
+		} else if i%20 == 0 { // sometimes also open the directory for writing, as a node does
 			s, err := Open(dir, "n", hclog.NewNullLogger())
 			must(t, err)
 			if have := contentOf(t, s); !have.equal(want) {
-				t.Errorf("bit %d of byte %d: other content for a node that writes", bit, at)
+				t.Errorf("bit %d of byte %d: the content differs when the directory is opened for writing", bit, at)
 			}
 			must(t, killed(s))
 		}
@@ -168,9 +167,9 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 	}
 	must(t, os.WriteFile(filepath.Join(dir, logFile), whole, 0o600))
 	if found < flips/20 {
-		t.Errorf("only %d of %d flips were found: did they hit what is used?", found, flips)
+		t.Errorf("only %d of %d flips were detected; they may have missed the bytes in use", found, flips)
 	}
-	// The two meta pages, bit by bit where it matters most.
+	// Flip one bit in every used byte of bolt's two meta pages, where damage matters most.
 	for at := 0; at < 2*os.Getpagesize(); at++ {
 		if at%os.Getpagesize() >= boltHeader+boltMetaSize {
 			continue
@@ -188,7 +187,7 @@ func TestCutOffLogIsRefused(t *testing.T) {
 	must(t, err)
 	for _, size := range []int{0, 1, 100, 4096, 8192, 8193, len(file) / 4, len(file) / 2} {
 		if !reopen(t, dir, logFile, file[:size], want, fmt.Sprintf("cut off at %d", size)) {
-			t.Errorf("cut off at %d of %d, and opened", size, len(file))
+			t.Errorf("a log that was truncated to %d of %d bytes was accepted", size, len(file))
 		}
 	}
 	reopen(t, dir, logFile, file[:len(file)-1], want, "the last byte is gone")
@@ -212,10 +211,10 @@ func TestFlippedBitsInASnapshotAreNeverServed(t *testing.T) {
 			file[at] ^= 1 << bit
 		}
 		if found < len(file)/3 {
-			t.Errorf("%s: only %d of %d flips were found", rel, found, len(file))
+			t.Errorf("%s: only %d of %d flips were detected", rel, found, len(file))
 		}
 		if !reopen(t, dir, rel, file[:len(file)/2], want, rel+" cut off") {
-			t.Errorf("%s cut off, and opened", rel)
+			t.Errorf("%s was truncated but accepted", rel)
 		}
 		must(t, os.WriteFile(name, file, 0o600))
 	}
@@ -224,7 +223,7 @@ func TestFlippedBitsInASnapshotAreNeverServed(t *testing.T) {
 	}
 }
 
-// changeLog changes the log's file with bolt itself, below all checks.
+// changeLog modifies the log's database directly through bolt, bypassing this package's checks.
 func changeLog(t *testing.T, dir string, do func(tx *bbolt.Tx) error) {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(dir, logFile), 0o600, nil)
@@ -254,13 +253,13 @@ func TestLogThatIsNotWholeIsRefused(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		damage func(t *testing.T, dir string)
-		want   string // empty: it opens
+		want   string // the expected error; empty if Open must succeed
 	}{
 		{"entries missing after the snapshot", drop(170, 171), "entries 170 to 171 are missing"},
 		{"begins after the snapshot", drop(121, 151), "begins at entry 152 but the newest snapshot ends at 150"},
-		{"a hole that the snapshot covers", drop(130, 150), ""},
+		{"a gap that the snapshot covers", drop(130, 150), ""},
 		{"snapshot gone", func(t *testing.T, dir string) { must(t, os.RemoveAll(filepath.Join(dir, snapshotsDir))) }, "newest snapshot ends at 0"},
-		{"an unknown value", func(t *testing.T, dir string) {
+		{"a value without a checksum", func(t *testing.T, dir string) {
 			changeLog(t, dir, func(tx *bbolt.Tx) error {
 				return tx.Bucket([]byte("conf")).Put([]byte("CurrentTerm"), []byte("12345678"))
 			})
@@ -277,10 +276,10 @@ func TestLogThatIsNotWholeIsRefused(t *testing.T) {
 		}, "does not match the node ID stored in raft.db"},
 		{"no id", func(t *testing.T, dir string) { must(t, os.Remove(filepath.Join(dir, idFile))) }, "node-id is missing although raft.db exists"},
 		{"no log", func(t *testing.T, dir string) { must(t, os.Remove(filepath.Join(dir, logFile))) }, "it is missing although node-id exists"},
-		{"a snapshot alone", func(t *testing.T, dir string) {
+		{"only a snapshot is left", func(t *testing.T, dir string) {
 			must(t, errors.Join(os.Remove(filepath.Join(dir, logFile)), os.Remove(filepath.Join(dir, idFile)), os.Remove(filepath.Join(dir, markFile))))
 		}, "it is missing although snapshots exists"},
-		{"marks overwritten", func(t *testing.T, dir string) {
+		{"high-water marks overwritten", func(t *testing.T, dir string) {
 			must(t, os.WriteFile(filepath.Join(dir, markFile), make([]byte, 2*markSlot), 0o600))
 		}, "both copies of the high-water mark are invalid"},
 		{"unfinished snapshot", func(t *testing.T, dir string) {
@@ -307,9 +306,9 @@ func TestLogThatIsNotWholeIsRefused(t *testing.T) {
 
 func TestALostTailIsNoticed(t *testing.T) {
 	for what, write := range map[string]func(s *Dir) error{
-		"entries": func(s *Dir) error { return s.Log.StoreLog(entry(193, 4, 40)) },
-		"a vote":  func(s *Dir) error { return s.Log.SetUint64([]byte("LastVoteTerm"), 5) },
-		"a cut":   func(s *Dir) error { return s.Log.DeleteRange(192, 192) },
+		"entries":      func(s *Dir) error { return s.Log.StoreLog(entry(193, 4, 40)) },
+		"a vote":       func(s *Dir) error { return s.Log.SetUint64([]byte("LastVoteTerm"), 5) },
+		"a truncation": func(s *Dir) error { return s.Log.DeleteRange(192, 192) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			dir, _ := usedDir(t)
@@ -324,7 +323,7 @@ func TestALostTailIsNoticed(t *testing.T) {
 			if txid, err := boltTransaction(s.Log.path); err != nil || txid != s.Log.mark.txid {
 				t.Errorf("the mark says transaction %d, bolt %d, error %v", s.Log.mark.txid, txid, err)
 			}
-			// Killed: nothing is closed in order.
+			// Simulate a kill, and then revert the files to their state before the write.
 			must(t, killed(s))
 			for name, was := range before {
 				must(t, os.WriteFile(filepath.Join(dir, name), was, 0o600))
@@ -350,7 +349,7 @@ func TestFoundingThatWasNeverFinishedGoesOn(t *testing.T) {
 	}
 }
 
-// storageInUse is a new data directory with one entry, and what it says when it fails.
+// storageInUse creates a data directory with one log entry. The returned channel receives the reasons for write failures.
 func storageInUse(t *testing.T) (s *Dir, said chan string) {
 	t.Helper()
 	s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
@@ -369,13 +368,13 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 	must(t, errors.Join(err, closed.Close()))
 	s.Log.journal.file = journalOnDisk{closed}
 	checkLine(t, s.Log.StoreLog(entry(2, 1, 10)), "cannot be written")
-	// The disk may hold something else than what was written: no second try.
+	// After a failed write, the contents of the disk are unknown, so a retry must fail even though the file works again.
 	s.Log.journal.file = file
 	if err := s.Log.StoreLog(entry(2, 1, 10)); err == nil {
 		t.Error("written after a failed write")
 	}
 	if len(said) != 1 {
-		t.Errorf("said %d times", len(said))
+		t.Errorf("the failure was reported %d times, want 1", len(said))
 	}
 }
 
@@ -385,7 +384,7 @@ func TestFailedVoteOrTermEndsRaftWithoutAPanic(t *testing.T) {
 	defer s.Close()
 	must(t, s.Log.bolt.Close())
 	if err := s.Log.SetUint64([]byte("CurrentTerm"), 5); err == nil {
-		t.Error("a node that does not run yet was not told")
+		t.Error("a failed write returned no error before the node was running")
 	}
 	s.Log.broken = nil
 	said := make(chan string, 9)
@@ -398,7 +397,7 @@ func TestFailedVoteOrTermEndsRaftWithoutAPanic(t *testing.T) {
 	}()
 	<-ended
 	if returned || len(said) != 1 {
-		t.Errorf("returned %v to raft, which would panic; said %d times", returned, len(said))
+		t.Errorf("returned to Raft, which would panic: %v; the failure was reported %d times", returned, len(said))
 	}
 }
 
@@ -431,7 +430,7 @@ func TestFailedSnapshotLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// FlushFileBuffers, which a sync is on Windows, refuses a file that is open for reading only.
+// On Windows, a sync calls FlushFileBuffers, which fails on a file that is open only for reading.
 func TestASnapshotIsSyncedByAFileThatIsOpenForWriting(t *testing.T) {
 	s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
 	must(t, err)
@@ -443,24 +442,25 @@ func TestASnapshotIsSyncedByAFileThatIsOpenForWriting(t *testing.T) {
 	_, err = sink.Write(make([]byte, snapshotSyncBytes))
 	must(t, err)
 	if _, err := sink.(*checkedSink).state.Write(nil); err != nil {
-		t.Errorf("what is synced cannot be written: %v", err)
+		t.Errorf("the file handle that is synced is not writable: %v", err)
 	}
 }
 
-// reopened wants the content of a directory, or one line about damage in it.
+// checkReopen opens dir read-only, and checks that it either has the wanted content or is refused with a one-line DamageError.
+// It reports whether damage was detected.
 func reopened(t *testing.T, dir string, want content, what string) (found bool) {
 	t.Helper()
 	s, err := openReadOnly(dir)
 	if err != nil {
 		if damage := (*DamageError)(nil); !errors.As(err, &damage) {
-			t.Errorf("%s: %v is no DamageError", what, err)
+			t.Errorf("%s: %v is not a DamageError", what, err)
 		}
 		checkLine(t, err, "rebuild this node")
 		return true
 	}
 	defer s.Log.Close()
 	if have := contentOf(t, s); !have.equal(want) {
-		t.Errorf("%s: other content, and no error", what)
+		t.Errorf("%s: the content differs, but there was no error", what)
 	}
 	return false
 }

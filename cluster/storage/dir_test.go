@@ -16,7 +16,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// checkLine wants one line that names the trouble.
+// wantOneLineError checks that err is a single line that contains want.
 func checkLine(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
@@ -49,7 +49,7 @@ func TestDataDirectoryTrouble(t *testing.T) {
 		{"below a file", func(t *testing.T, dir string) { write(t, filepath.Dir(dir), "") }, "plain/data", "cannot be created"},
 		{"garbage for an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, idFile), "hello") }, "garbage", "8 hexadecimal digits"},
 		{"log without an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, logFile), "x") }, "noid", "is missing although"},
-		{"log is no database", func(t *testing.T, dir string) {
+		{"log is not a database", func(t *testing.T, dir string) {
 			write(t, filepath.Join(dir, idFile), "0123abcd\n")
 			write(t, filepath.Join(dir, logFile), strings.Repeat("garbage ", 4096))
 		}, "nodb", "both of its meta pages are invalid"},

@@ -19,8 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// boltInMemory is bolt as the journal sees it: each write is whole and on the disk, or not
-// there.
+// boltInMemory is a fake of the bolt store that the journal uses. Each write is atomic and durable.
 type boltInMemory struct {
 	raft.LogStore
 	have map[uint64]*raft.Log
@@ -81,8 +80,8 @@ func (b *boltInMemory) DeleteRange(lo, hi uint64) error {
 	return nil
 }
 
-// mediumInMemory is a file: what is on the disk, and what a process reads, which a power failure
-// takes away as far as it was not synced.
+// fakeFile simulates a file with a page cache. A process reads from cache, and Sync copies cache to disk. A power failure may
+// lose anything that was not synced.
 type mediumInMemory struct {
 	disk, cache []byte
 	onWrite     func()
@@ -105,12 +104,13 @@ func (m *mediumInMemory) Sync() error { copy(m.disk, m.cache); return nil }
 
 func (m *mediumInMemory) Close() error { return nil }
 
-// killed is what the next process finds after this one was killed.
+// afterKill returns the file as the next process finds it after this process was killed.
 func (m *mediumInMemory) killed() *mediumInMemory {
 	return &mediumInMemory{disk: bytes.Clone(m.disk), cache: bytes.Clone(m.cache)}
 }
 
-// unplugged is what a power failure may leave: any sectors, or pages, of what was not synced.
+// afterPowerFailure returns the file as a power failure may leave it. A random subset of the unsynced sectors or pages has
+// reached the disk.
 func (m *mediumInMemory) unplugged(rnd *rand.Rand) *mediumInMemory {
 	file := bytes.Clone(m.disk)
 	for at, piece := 0, 512<<rnd.IntN(6); at < len(file); at += piece {
@@ -121,21 +121,21 @@ func (m *mediumInMemory) unplugged(rnd *rand.Rand) *mediumInMemory {
 	return newMediumInMemory(file)
 }
 
-// journalWorld is a journal before a bolt, and what they should hold.
+// journalHarness is a journal in front of a fake bolt store, together with a model of the entries that they should hold.
 type journalWorld struct {
 	t      *testing.T
 	rnd    *rand.Rand
 	bolt   *boltInMemory
 	medium *mediumInMemory
 	log    *journal
-	want   map[uint64]string // what was acknowledged
-	next   map[uint64]string // with what is being written
-	marked uint64            // what the mark says of the journal
-	crash  *leftovers        // of this moment, if the node was lost in it
+	want   map[uint64]string // the acknowledged entries
+	next   map[uint64]string // want, plus the effect of the write in progress
+	marked uint64            // the journal sequence number in the high-water mark
+	crash  *leftovers        // the state left by a simulated crash, or nil if there was none
 	term   uint64
 }
 
-// leftovers are what the next process finds.
+// crashState is what the next process finds after a crash.
 type leftovers struct {
 	file   *mediumInMemory
 	bolt   map[uint64]*raft.Log
@@ -149,7 +149,7 @@ func (w *journalWorld) open(found *leftovers) {
 	w.bolt, w.medium, w.marked, w.crash = newBoltInMemory(found.bolt), found.file, found.marked, nil
 	last, _ := w.bolt.LastIndex()
 	if st.seq < w.marked || len(st.logs) > 0 && st.logs[0].Index > last+1 {
-		w.t.Fatalf("taken for damaged: record %d of %d, bolt ends at entry %d, then %d entries", st.seq, w.marked, last, len(st.logs))
+		w.t.Fatalf("the journal would be reported as damaged: record %d of %d, bolt ends at entry %d, then %d entries", st.seq, w.marked, last, len(st.logs))
 	}
 	w.medium.onWrite = func() {
 		if w.rnd.IntN(6) == 0 {
@@ -163,7 +163,7 @@ func (w *journalWorld) open(found *leftovers) {
 	w.term++
 }
 
-// dies keeps what would be left if power or the process ended at this moment.
+// captureCrash saves the state that a power failure or a kill would leave at this moment.
 func (w *journalWorld) dies() {
 	w.crash = &leftovers{file: w.medium.killed(), marked: w.marked}
 	if w.rnd.IntN(2) == 0 {
@@ -196,7 +196,7 @@ func (w *journalWorld) write(do func() error) {
 	w.want, w.marked = maps.Clone(w.next), w.log.seq
 }
 
-// step does one thing that raft does.
+// step performs one random log operation of the kinds that Raft performs.
 func (w *journalWorld) step() {
 	w.t.Helper()
 	first, last := uint64(0), uint64(0)
@@ -210,9 +210,9 @@ func (w *journalWorld) step() {
 		w.write(func() error { return w.log.DeleteRange(lo, hi) })
 	}
 	switch dice := w.rnd.IntN(100); {
-	case dice < 2 && last > 0: // another leader's log differs
+	case dice < 2 && last > 0: // a new leader's log conflicts with the newest entries
 		cut(last-min(last-first, w.rnd.Uint64N(20)), last)
-	case dice < 4 && last > 0: // a snapshot was made
+	case dice < 4 && last > 0: // the log is compacted after a snapshot
 		cut(first, first+w.rnd.Uint64N(last-first+1))
 	default:
 		if dice == 5 {
@@ -232,9 +232,9 @@ func (w *journalWorld) step() {
 	}
 }
 
-// Power fails in a first write over an older half, which leaves some of its old records and not
-// others, or between a record's write and its sync, and again at the next start. None of this may
-// keep the node from starting.
+// The crashes include a power failure during the first write to a reused half of the journal, which leaves only some of its old
+// records. Power may also fail between a record's write and its sync, and again at the next start. None of these may prevent
+// the node from starting.
 func TestJournalHoldsWhatWasAcknowledgedWhereverItCrashes(t *testing.T) {
 	crashes, turns := 0, 0
 	for seed := range uint64(20) {
@@ -256,7 +256,7 @@ func TestJournalHoldsWhatWasAcknowledgedWhereverItCrashes(t *testing.T) {
 				w.open(w.crash)
 				have := contentOfLog(t, w.log)
 				if !maps.Equal(have, before) && !maps.Equal(have, w.want) {
-					t.Fatalf("seed %d: after a crash it holds %d entries, neither the %d of before the write nor the %d after it", seed, len(have), len(before), len(w.want))
+					t.Fatalf("seed %d: after a crash the log has %d entries, matching neither the %d before the write nor the %d after it", seed, len(have), len(before), len(w.want))
 				}
 				w.want, before = have, have
 				if w.crash == nil && w.rnd.IntN(4) == 0 {
@@ -266,9 +266,9 @@ func TestJournalHoldsWhatWasAcknowledgedWhereverItCrashes(t *testing.T) {
 		}
 		must(t, w.log.waitForBolt())
 	}
-	t.Logf("%d crashes, %d turns of the halves", crashes, turns)
+	t.Logf("%d crashes, %d switches between the halves", crashes, turns)
 	if crashes < 1000 || turns < 400 {
-		t.Error("too little happened")
+		t.Error("too few crashes or switches for a meaningful test")
 	}
 }
 
@@ -296,8 +296,8 @@ func TestAnAppendGoesToTheJournalAsLongAsItFitsIntoAHalf(t *testing.T) {
 	must(t, w.log.waitForBolt())
 }
 
-// All nodes write the same; if bolt took over on all of them at once, nobody would be there to
-// commit meanwhile.
+// All nodes write the same entries. If they all moved their journals to bolt at the same time, no node would be free to commit
+// in the meantime.
 func TestNodesHaveBoltTakeOverAtDifferentTimes(t *testing.T) {
 	s, _ := storageInUse(t)
 	other, _ := storageInUse(t)
@@ -316,7 +316,7 @@ func TestNodesHaveBoltTakeOverAtDifferentTimes(t *testing.T) {
 	}
 	const most = journalHalf - 450_000
 	if turned[0] > journalHalf/2 || turned[1] < most || turned[2] < most {
-		t.Errorf("the halves turned at %v bytes of %d: the first one ends early, no other", turned, journalHalf)
+		t.Errorf("the halves were switched at %v of %d bytes; only the first switch should be early", turned, journalHalf)
 	}
 }
 
@@ -328,15 +328,15 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 	return b.LogStore.StoreLogs(logs)
 }
 
-// Who stores an entry shares the disk with bolt. So bolt takes its time, unless the half that it
-// takes over from is needed.
+// Appends share the disk with the background move to bolt. The move therefore pauses between transactions, unless an append
+// needs the half of the journal that is being moved.
 func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
 		w.open(&leftovers{file: newMediumInMemory(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
 		w.log.bolt, w.log.spare = slowBolt{w.log.bolt}, 0
 		last := uint64(0)
-		turn := func() (took time.Duration) { // fills a half, with a page for each entry
+		turn := func() (took time.Duration) { // fills one half, using one page per entry
 			began := time.Now()
 			for half := w.log.half; w.log.half == half; {
 				last++
@@ -345,10 +345,10 @@ func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
 			return time.Since(began)
 		}
 		if took := turn(); took != 0 {
-			t.Errorf("entries waited %s for bolt, which had nothing to take over yet", took)
+			t.Errorf("appends waited %s for bolt although there was nothing to move yet", took)
 		}
 		if took := turn(); took != 20*time.Millisecond {
-			t.Errorf("a half that was needed at once was free after %s, want 20 ms: a short transaction, and one for all the rest", took)
+			t.Errorf("a half that was needed immediately was free after %s, want 20 ms: one short transaction, and one for the rest", took)
 		}
 		began := time.Now()
 		w.log.mu.Lock()
@@ -357,7 +357,7 @@ func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
 		}
 		w.log.mu.Unlock()
 		if took := time.Since(began); took != (4+3*throttleFactor)*10*time.Millisecond {
-			t.Errorf("with nobody waiting bolt took over within %s, want rests of %d times each transaction", took, throttleFactor)
+			t.Errorf("with no append waiting, the move took %s, want pauses of %d times each transaction", took, throttleFactor)
 		}
 	})
 }
@@ -369,20 +369,19 @@ func TestBoltThatCannotTakeOverEndsTheNode(t *testing.T) {
 	for i := uint64(2); err == nil; i++ {
 		err = s.Log.StoreLog(entry(i, 1, 500_000))
 		if i > 4*journalHalf/500_000 {
-			t.Fatal("bolt took over nothing, and nobody noticed")
+			t.Fatal("the failed move to bolt was not detected")
 		}
 	}
 	checkLine(t, errors.New(<-said), "raft.db cannot be written")
 }
 
-// killedWithJournal is the data directory of a node that was killed: its newest entries are in
-// the journal only.
+// killedWithJournal creates the data directory of a node that was killed. Its newest entries are only in the journal.
 func killedWithJournal(t *testing.T) (dir string, want content) {
 	t.Helper()
 	dir, _ = usedDir(t)
 	s, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
-	s.Log.journal.spare = 0 // one half takes all of this: bolt has none of it
+	s.Log.journal.spare = 0 // the following entries fit in one half, so no switch moves them to bolt
 	for i := range uint64(40) {
 		must(t, s.Log.StoreLog(entry(193+i, 4, 200)))
 	}
@@ -401,7 +400,7 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 	file, err := os.ReadFile(path)
 	must(t, err)
 	if reopened(t, dir, want, "nothing flipped") {
-		t.Fatal("a whole journal was refused")
+		t.Fatal("an intact journal was refused")
 	}
 	used := len(bytes.TrimRight(file, "\x00"))
 	onDisk, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -424,15 +423,15 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 		flip(at, bit)
 	}
 	t.Logf("%d of %d flips in %d bytes found", found, flips, used)
-	if found < flips/4 { // half of the file are the ends of pages
-		t.Errorf("only %d of %d flips were found: did they hit what is used?", found, flips)
+	if found < flips/4 { // half of the bytes are padding at the ends of pages
+		t.Errorf("only %d of %d flips were detected; they may have missed the bytes in use", found, flips)
 	}
-	// Without the mark, as a power failure may leave it, only the last record can be taken for
-	// one that was never finished.
+	// A power failure may lose the high-water mark. Even then, only damage in the last record may be mistaken for an unfinished
+	// write.
 	must(t, os.Remove(filepath.Join(dir, markFile)))
 	for at := 0; at < used-2*8192; at += 5000 {
 		if len(bytes.TrimRight(file[at:at+8], "\x00")) == 0 {
-			continue // behind a record
+			continue // padding after a record
 		}
 		flip(at, 0)
 		if !reopened(t, dir, want, fmt.Sprintf("byte %d of %d, without the mark", at, used)) {
@@ -456,7 +455,7 @@ func TestAJournalThatIsNotWholeIsRefused(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
 			must(t, os.CopyFS(dir, os.DirFS(used)))
 			must(t, tc.damage(filepath.Join(dir, journalFile)))
-			for range 2 { // what was refused once does not look whole the next time
+			for range 2 { // a refused directory must also be refused the next time
 				_, err := Open(dir, "n", hclog.NewNullLogger())
 				checkLine(t, err, tc.want)
 			}
@@ -464,13 +463,13 @@ func TestAJournalThatIsNotWholeIsRefused(t *testing.T) {
 	}
 }
 
-// Builds from before there was a journal read raft.db alone.
+// Builds without journal support read only raft.db.
 func TestAfterAnOrderlyStopTheLogIsWholeWithoutItsJournal(t *testing.T) {
 	dir, want := killedWithJournal(t)
 	looked, err := inspectLog(dir, "", 150)
 	must(t, err)
 	if looked.layout != layoutJournal {
-		t.Error("after a kill nothing says that there is a journal")
+		t.Error("after a kill, raft.db does not record that a journal is in use")
 	}
 	s, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
@@ -488,11 +487,11 @@ func TestAfterAnOrderlyStopTheLogIsWholeWithoutItsJournal(t *testing.T) {
 	must(t, err)
 	defer s.Log.Close()
 	if !contentOf(t, s).equal(want) {
-		t.Error("other content")
+		t.Error("the content differs without the journal")
 	}
 }
 
-// longLog is a log of so many entries in bolt.
+// longLog returns a log with the given number of entries, all of which are in bolt.
 func longLog(t *testing.T, entries uint64) *Log {
 	t.Helper()
 	s, err := Open(filepath.Join(t.TempDir(), "data"), "n", hclog.NewNullLogger())
@@ -509,7 +508,7 @@ func longLog(t *testing.T, entries uint64) *Log {
 	return s.Log
 }
 
-// leaves says which entries must be left.
+// wantLogRange checks the first and the last index of the log.
 func leaves(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 	t.Helper()
 	first, last, err := log.ends()
@@ -519,8 +518,9 @@ func leaves(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 	}
 }
 
-// Who stores an entry waits for a transaction of bolt that deletes old ones, so these are short; an
-// end that another leader's log differs from goes in one, or a hole could be left.
+// An append has to wait for a bolt transaction that deletes old entries, so those transactions are kept short. The newest
+// entries, which are deleted if they conflict with a new leader's log, must go in one transaction. Otherwise a gap could
+// remain.
 func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
@@ -531,19 +531,19 @@ func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
 		return log.txid.Load() - before
 	}
 	if n := transactions(1, 3*maxDeleteBatch); n != 3 {
-		t.Errorf("%d old entries went in %d transactions, want 3", 3*maxDeleteBatch, n)
+		t.Errorf("%d old entries were deleted in %d transactions, want 3", 3*maxDeleteBatch, n)
 	}
 	if n := transactions(3*maxDeleteBatch+10, entries); n != 1 {
-		t.Errorf("the end went in %d transactions, want 1", n)
+		t.Errorf("the newest entries were deleted in %d transactions, want 1", n)
 	}
 	if n := transactions(3*maxDeleteBatch+1, 10); n > 1 {
-		t.Errorf("a range that ends before it begins went in %d transactions", n)
+		t.Errorf("a range that ends before it begins was deleted in %d transactions", n)
 	}
 	leaves(t, log, 3*maxDeleteBatch+1, 3*maxDeleteBatch+9)
 }
 
-// Old entries may stay for the next time, so nobody who stops a node waits for them; all others go,
-// whatever the node is about to do.
+// Old entries can be deleted later, so a stopping node does not wait for all of them to be deleted. Any other deletion is
+// completed even while the node is stopping.
 func TestANodeThatStopsLeavesOldEntries(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)

@@ -31,10 +31,10 @@ func TestMarksAreInTheFileAtOnceWithAMapAndWithout(t *testing.T) {
 	if f.mem == nil {
 		return
 	}
-	// Memory without a file behind it is a fault, as it is where the file system has no room.
+	// Writing to a mapping beyond the end of its file causes a memory fault, just as it does if the file system is full.
 	must(t, file.Truncate(0))
 	write(3)
 	if f.mem != nil {
-		t.Error("the map is still used after a fault")
+		t.Error("the memory mapping is still used after a fault")
 	}
 }

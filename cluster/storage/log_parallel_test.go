@@ -11,17 +11,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// command is an ordinary entry, as a leader's raft stores them.
+// command returns an ordinary command entry, like those that Raft stores on a leader.
 func command(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Type: raft.LogCommand, Data: []byte{byte(index)}}
 }
 
-// heldLog is a log whose writes wait for release, one value each.
+// blockingLog is a log store in which each write waits for one value from release. A non-nil value makes the write fail.
 type heldLog struct {
 	*raft.InmemStore
 	release chan error
 	mu      sync.Mutex
-	sizes   []int // entries of each write
+	sizes   []int // the number of entries in each write
 }
 
 func (h *heldLog) StoreLogs(logs []*raft.Log) error {
@@ -36,7 +36,7 @@ func (h *heldLog) StoreLogs(logs []*raft.Log) error {
 
 func (h *heldLog) StoreLog(l *raft.Log) error { return h.StoreLogs([]*raft.Log{l}) }
 
-// newLeadersLog gives a parallel log that believes that its node leads.
+// newLeadersLog returns a ParallelLog that believes that its node is the leader, and the underlying store.
 func newLeadersLog(t *testing.T) (*ParallelLog, *heldLog) {
 	held := &heldLog{InmemStore: raft.NewInmemStore(), release: make(chan error, 10)}
 	p := NewParallelLog(held)
@@ -71,25 +71,25 @@ func TestALeadersEntriesAreReadBeforeTheyAreWritten(t *testing.T) {
 			}
 		}
 		if got := p.CapCommit(3); got != 0 {
-			t.Errorf("of commits up to 3 it tells %d, want none: nothing is written", got)
+			t.Errorf("CapCommit(3) is %d, want none: nothing is written", got)
 		}
 		held.release <- nil
 		synctest.Wait()
-		// The first write may have begun before the second entry came.
+		// The first write may have started before the second entry was stored.
 		if got := p.CapCommit(9); got != 1 && got != 2 {
-			t.Errorf("after one write it tells commits up to %d", got)
+			t.Errorf("after one write, CapCommit(9) is %d, want 1 or 2", got)
 		}
 		held.release <- nil
 		held.release <- nil
 		synctest.Wait()
 		if got := p.CapCommit(9); got != 9 {
-			t.Errorf("with an empty queue it tells commits up to %d of 9", got)
+			t.Errorf("with an empty queue, CapCommit(9) is %d, want 9", got)
 		}
 		if last, err := held.LastIndex(); last != 3 || err != nil {
 			t.Errorf("written up to %d, error %v, want 3", last, err)
 		}
 		if n := len(held.sizes); n != 2 {
-			t.Errorf("three entries took %d writes, want 2: what has gathered is written together", n)
+			t.Errorf("three entries took %d writes, want 2: queued entries are written together", n)
 		}
 	})
 }
@@ -113,7 +113,7 @@ func TestWhatIsNoCommandOfALeaderIsWrittenBeforeItIsStored(t *testing.T) {
 				for range 2 {
 					synctest.Wait()
 					if len(stored) > 0 {
-						t.Fatal("stored while the disk has not taken it and what is before it")
+						t.Fatal("StoreLog returned before the entry and its predecessor were on disk")
 					}
 					held.release <- nil
 				}
@@ -139,15 +139,15 @@ func TestEntriesThatAreQueuedAreCutOffWhenTheyAreWritten(t *testing.T) {
 		p.Flush()
 		storeAll(t, p, command(3))
 		cut := make(chan error, 2)
-		go func() { cut <- p.DeleteRange(1, 1) }() // as a snapshot does
+		go func() { cut <- p.DeleteRange(1, 1) }() // as compaction after a snapshot does
 		synctest.Wait()
 		if len(cut) != 1 || <-cut != nil {
-			t.Fatal("what is written is not deleted while something is queued")
+			t.Fatal("deleting a written entry failed or waited for a queued entry")
 		}
-		go func() { cut <- p.DeleteRange(3, 3) }() // as a new leader's entry does
+		go func() { cut <- p.DeleteRange(3, 3) }() // as a conflict with a new leader's log does
 		synctest.Wait()
 		if len(cut) > 0 {
-			t.Fatal("deleted before it was written: it would come back")
+			t.Fatal("a queued entry was deleted before it was written, so it would reappear")
 		}
 		held.release <- nil
 		if err := <-cut; err != nil {
@@ -170,13 +170,13 @@ func TestAfterAFailedWriteNothingQueuedIsApplied(t *testing.T) {
 			t.Error("an entry that was not written counts as written")
 		}
 		if err := p.StoreLog(command(2)); err == nil {
-			t.Error("the log took an entry after a failed write")
+			t.Error("the log accepted an entry after a failed write")
 		}
 		if err := p.DeleteRange(1, 1); err == nil {
 			t.Error("the log deleted what it could not write")
 		}
 		if got := p.CapCommit(1); got != 0 {
-			t.Errorf("it tells commits up to %d, want none", got)
+			t.Errorf("CapCommit(1) is %d, want 0", got)
 		}
 	})
 }
@@ -200,13 +200,13 @@ func TestAQueueHasABound(t *testing.T) {
 	})
 }
 
-// forgetfulLog keeps nothing.
+// discardingLog is a log store that discards all entries.
 type forgetfulLog struct{ raft.LogStore }
 
 func (forgetfulLog) StoreLogs([]*raft.Log) error { return nil }
 
-// Raft hands over entries that are part of their futures. An answer to 512 checkouts is hundreds of
-// kilobytes, and the cache has the last 128.
+// Raft passes pointers to entries that are embedded in their futures, and the futures also hold the responses. The response to
+// 512 checkouts takes hundreds of kilobytes, and the cache holds the last 128 entries, so it must not keep the futures alive.
 func TestTheCacheOfTheLogKeepsEntriesAndNoAnswers(t *testing.T) {
 	cache := NewParallelLog(forgetfulLog{})
 	answered := func() weak.Pointer[[1 << 16]byte] {
@@ -219,7 +219,7 @@ func TestTheCacheOfTheLogKeepsEntriesAndNoAnswers(t *testing.T) {
 	}()
 	runtime.GC()
 	if answered.Value() != nil {
-		t.Error("the answers to an entry stay in memory with it")
+		t.Error("the cache keeps an entry's response in memory")
 	}
 	var l raft.Log
 	must(t, cache.GetLog(7, &l))
@@ -247,7 +247,7 @@ func TestAWriteThatHungWhileTheNodeStoppedDoesNotCount(t *testing.T) {
 		p.RefuseWrites()
 		held.release <- nil
 		if p.WaitUntilDurable(1) {
-			t.Error("it would be applied")
+			t.Error("the entry counts as durable, so it would be applied")
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// recovered is a cluster "c" after its first recovery.
+// recovered returns the state of cluster "c" after its first recovery.
 func recovered(t *testing.T) Recovered {
 	r := Recovered{Self: raft.Server{ID: "n-0000000f", Address: "h:1"}, Index: 1000, Term: 9, State: fsm.New(fsm.Options{}),
 		Former: []raft.Server{{ID: "n-00000001", Address: "h:1"}, {ID: "n2-00000002", Address: "h:2"}}}
@@ -67,18 +67,18 @@ func cutRecoveryShort(t *testing.T, original string, cut int, r Recovered, old c
 	defer d.Close()
 	if cut == 0 {
 		if d.ID == string(r.Self.ID) || !contentOf(t, d).equal(old) {
-			t.Error("changed before the point of no return")
+			t.Error("the directory changed before the recovery was committed")
 		}
 		return
 	}
 	if found, err := d.Origin(); err != nil || d.ID != string(r.Self.ID) || found.ClusterID != "c" || found.Recoveries != 1 {
-		t.Errorf("it is %s, and its data say %+v, %v", d.ID, found, err)
+		t.Errorf("the node's ID is %s, and its origin is %+v, %v", d.ID, found, err)
 	}
 	if former, err := FormerMembers(dir); err != nil || !slices.Equal(former, []string{"h:2"}) {
 		t.Errorf("former members %q, %v", former, err)
 	}
 	if _, err := os.Stat(filepath.Join(kept, markFile)); err != nil || reopened(t, kept, old, "the old files") {
-		t.Errorf("the old files are not kept whole (%v)", err)
+		t.Errorf("the old files were not kept intact (%v)", err)
 	}
 	if _, err := os.Stat(ready); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("%s is left: %v", recoveryReady, err)

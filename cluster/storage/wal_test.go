@@ -14,13 +14,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// walDir unpacks a data directory that a build with log_store: wal wrote, with segments of 16 KiB:
+// walDir unpacks the named data directory, which was written by a build with log_store: wal and 16 KiB segments:
 //
 //	new      was opened once
-//	used     has what usedDir writes
-//	longer   is used, then got entries 193 to 800 in appends of 8, and was killed
-//	emptied  is used, then got a snapshot at 500 and dropped its whole log
-//	resumed  is emptied, then got entries 501 and 502
+//	used     contains what usedDir writes
+//	longer   is "used" plus entries 193 to 800 in appends of 8; the process was then killed
+//	emptied  is "used" after a snapshot at index 500 and the deletion of the whole log
+//	resumed  is "emptied" plus entries 501 and 502
 func walDir(t *testing.T, name string) string {
 	t.Helper()
 	archive, err := zip.OpenReader("testdata/wal.zip")
@@ -33,8 +33,8 @@ func walDir(t *testing.T, name string) string {
 	return dir
 }
 
-// usedWAL is usedDir with its log in segments. What it should hold comes from usedDir, except for
-// the snapshot, whose format may have changed since.
+// usedWAL is like usedDir, but the log is in raft-wal segments. The expected content comes from usedDir, except for the
+// snapshot, whose format may have changed since the fixture was written.
 func usedWAL(t *testing.T) (dir string, want content) {
 	t.Helper()
 	dir = walDir(t, "used")
@@ -59,7 +59,7 @@ func segmentsOf(t *testing.T, dir string) []string {
 	return files
 }
 
-// written returns a segment without the zeros that fill it up.
+// readSegment returns the contents of a segment file without its trailing zero padding.
 func written(t *testing.T, file string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(file)
@@ -67,13 +67,13 @@ func written(t *testing.T, file string) []byte {
 	return b[:(len(bytes.TrimRight(b, "\x00"))+7)&^7]
 }
 
-// imported wants Open to find the content, and to leave no segments.
+// openAndCheckImport opens dir, and checks that it has the wanted content and that the segments have been removed.
 func imported(t *testing.T, dir string, want content) *Dir {
 	t.Helper()
 	d, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
 	if !contentOf(t, d).equal(want) {
-		t.Error("other content after the import")
+		t.Error("the content differs after the import")
 	}
 	if _, err := os.Stat(filepath.Join(dir, segmentsDir)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the segments are still there: %v", err)
@@ -105,18 +105,18 @@ func TestAnImportCutShortAnywhereLosesNothing(t *testing.T) {
 		must(t, err)
 		bolt, err := openBolt(filepath.Join(dir, logFile), false)
 		must(t, err)
-		must(t, bolt.StoreLog(entry(100, 1, 10))) // of an even earlier try, deleted from the segments since
+		must(t, bolt.StoreLog(entry(100, 1, 10))) // left by an earlier import attempt, and since deleted from the segments
 		script := (&Log{bolt: bolt}).importSteps(st.walEntries)
 		steps = len(script)
 		for _, step := range script[:cut] {
 			must(t, step())
 		}
 		must(t, bolt.Close())
-		if cut == steps { // and in the middle of removing the segments
+		if cut == steps { // also interrupt the removal of the segments
 			must(t, os.Remove(segmentsOf(t, dir)[0]))
 		}
 		if !readContent(t, dir).equal(want) {
-			t.Errorf("other content for a reader after step %d", cut)
+			t.Errorf("the content differs for a read-only open after step %d", cut)
 		}
 		must(t, imported(t, dir, want).Close())
 	}
@@ -134,22 +134,22 @@ func TestFlippedBitsInSegmentsAreNeverServed(t *testing.T) {
 			file[at] ^= 1 << bit
 		}
 		if reopen(t, dir, name, file, want, "all flipped back") {
-			t.Error("a whole log was refused")
+			t.Error("an intact log was refused")
 		}
 	}
 }
 
 func TestSegmentsThatAreNotWholeAreRefused(t *testing.T) {
 	for what, damage := range map[string]func(dir, first, last string) error{
-		"last append torn": func(_, _, last string) error { return os.Truncate(last, int64(len(written(t, last))-20)) },
-		"emptied":          func(_, _, last string) error { return os.Truncate(last, 0) },
-		"last gone":        func(_, _, last string) error { return os.Remove(last) },
-		"first gone":       func(_, first, _ string) error { return os.Remove(first) },
-		"exchanged":        func(_, first, last string) error { return os.WriteFile(last, written(t, first), 0o600) },
-		"folder gone":      func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, segmentsDir)) },
-		"snapshots gone":   func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, snapshotsDir)) },
-		"raft.db gone":     func(dir, _, _ string) error { return os.Remove(filepath.Join(dir, logFile)) },
-		"an older append spoilt, and no mark": func(dir, _, last string) error {
+		"last append torn":       func(_, _, last string) error { return os.Truncate(last, int64(len(written(t, last))-20)) },
+		"emptied":                func(_, _, last string) error { return os.Truncate(last, 0) },
+		"last gone":              func(_, _, last string) error { return os.Remove(last) },
+		"first gone":             func(_, first, _ string) error { return os.Remove(first) },
+		"last replaced by first": func(_, first, last string) error { return os.WriteFile(last, written(t, first), 0o600) },
+		"directory gone":         func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, segmentsDir)) },
+		"snapshots gone":         func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, snapshotsDir)) },
+		"raft.db gone":           func(dir, _, _ string) error { return os.Remove(filepath.Join(dir, logFile)) },
+		"an older append corrupted, and no mark": func(dir, _, last string) error {
 			file := written(t, last)
 			file[segmentHeader]++
 			return errors.Join(os.WriteFile(last, file, 0o600), os.Remove(filepath.Join(dir, markFile)))
@@ -158,7 +158,7 @@ func TestSegmentsThatAreNotWholeAreRefused(t *testing.T) {
 		dir := walDir(t, "longer")
 		files := segmentsOf(t, dir)
 		must(t, damage(dir, files[0], files[len(files)-1]))
-		for range 2 { // what was refused once does not look whole the next time
+		for range 2 { // a refused directory must also be refused the next time
 			var damaged *DamageError
 			if _, err := Open(dir, "n", hclog.NewNullLogger()); !errors.As(err, &damaged) {
 				t.Errorf("%s: %v, want a DamageError", what, err)
@@ -167,7 +167,7 @@ func TestSegmentsThatAreNotWholeAreRefused(t *testing.T) {
 	}
 }
 
-// Power failed during the last append, so the mark does not know of it.
+// Power failed during the last append, so the high-water mark does not include that append.
 func TestATornAppendThatWasNeverAcknowledgedIsLeftOut(t *testing.T) {
 	dir := walDir(t, "longer")
 	files := segmentsOf(t, dir)

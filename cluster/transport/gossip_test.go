@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// News of a member may pass each other on the way: what it published before it left, and
-// the death it was suspected of.
+// Gossip about a member can arrive out of order. Its leave message may be reordered with metadata that it published earlier, or
+// with a report that it is dead. The member must count as having left in every case.
 func TestAGoodbyeStandsAgainstLateNews(t *testing.T) {
 	t.Parallel()
 	node := func(run, api string) *memberlist.Node {
@@ -26,16 +26,16 @@ func TestAGoodbyeStandsAgainstLateNews(t *testing.T) {
 	}
 	for name, news := range map[string]func(*Gossip){
 		"in order": func(g *Gossip) { g.NotifyMsg([]byte("left n1-0 one")) },
-		"an update behind it": func(g *Gossip) {
+		"an update after the leave message": func(g *Gossip) {
 			g.NotifyMsg([]byte("left n1-0 one"))
 			g.NotifyUpdate(node("one", "b"))
 		},
-		"held dead before": func(g *Gossip) {
+		"declared dead before the leave message": func(g *Gossip) {
 			g.NotifyLeave(node("one", "a"))
 			g.NotifyMsg([]byte("left n1-0 one"))
 			g.NotifyJoin(node("one", "a"))
 		},
-		"after everything": func(g *Gossip) {
+		"leave message last": func(g *Gossip) {
 			g.NotifyLeave(node("one", "a"))
 			g.NotifyMsg([]byte("left n1-0 one"))
 		},
@@ -50,12 +50,12 @@ func TestAGoodbyeStandsAgainstLateNews(t *testing.T) {
 			t.Errorf("%s: remembered %v", name, g.left)
 		}
 		if !g.HasLeft("n1-0") || len(g.Members()) != 0 {
-			t.Errorf("%s: it does not show as left", name)
+			t.Errorf("%s: the member is not reported as left", name)
 		}
 		g.NotifyJoin(node("two", "a"))
 		g.NotifyLeave(node("two", "a"))
 		if g.HasLeft("n1-0") {
-			t.Errorf("%s: it came back and died, and shows as left", name)
+			t.Errorf("%s: the member rejoined and died, but is reported as left", name)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestGossipKeyIDTellsKeysApartAndNotTheKey(t *testing.T) {
 
 func TestReachKnowsWhoIsNotWhoItLooksFor(t *testing.T) {
 	t.Parallel()
-	// This accepts TCP and is silent on UDP.
+	// This address accepts TCP connections but does not respond on UDP.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -78,9 +78,9 @@ func TestReachKnowsWhoIsNotWhoItLooksFor(t *testing.T) {
 	a, _ := openPorts(t, "a")
 	began := time.Now()
 	if _, took, err := a.raft.tryRaft(t.Context(), a.id, a.raftAddress); err != nil {
-		t.Errorf("itself: %v", err)
+		t.Errorf("probing the node itself: %v", err)
 	} else if took > time.Since(began)-refusalWait {
-		t.Errorf("the silence after the greeting counts as distance: %v", took)
+		t.Errorf("the wait after the greeting is counted as round-trip time: %v", took)
 	}
 	if _, _, err := a.raft.tryRaft(t.Context(), "b-00000001", a.raftAddress); err == nil || !strings.Contains(err.Error(), "different server ID") {
 		t.Errorf("another id at this address: %v", err)

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// refusedAt reads how much a port turned away for a limit.
+// refusedCount returns how many connections or packets the given port has refused because of the given limit.
 func refusedAt(t *testing.T, reg prometheus.Gatherer, port, limit string) (n int) {
 	t.Helper()
 	families, err := reg.Gather()
@@ -36,14 +36,14 @@ func refusedAt(t *testing.T, reg prometheus.Gatherer, port, limit string) (n int
 	return n
 }
 
-// ports are those of a node that has nothing behind them.
+// ports holds a Raft port and a gossip port that have no node behind them.
 type ports struct {
 	id, raftAddress string
 	raft            *Raft
 	gossip          *Gossip
 }
 
-// openPorts also returns what they measure.
+// openPorts opens both ports on loopback, and also returns the registry of their metrics.
 func openPorts(t *testing.T, id string, join ...string) (ports, *prometheus.Registry) {
 	t.Helper()
 	reg := prometheus.NewRegistry()
@@ -80,7 +80,7 @@ func TestSilentStrangersAtTheRaftPortMakeRoomForPeers(t *testing.T) {
 	for range maxRaftUngreeted + more {
 		silent = append(silent, dialFor(t, n.raftAddress))
 	}
-	eventually(t, "the first ones to be closed for others", func() bool { return refusedAt(t, reg, "raft", "count") >= more })
+	eventually(t, "the oldest silent connections are evicted", func() bool { return refusedAt(t, reg, "raft", "count") >= more })
 	for i, conn := range silent[:more] {
 		if _, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 			t.Fatalf("connection %d is kept: %v", i, err)
@@ -90,17 +90,17 @@ func TestSilentStrangersAtTheRaftPortMakeRoomForPeers(t *testing.T) {
 	fmt.Fprintf(peer, "%s%s\n", greeting, n.id)
 	must(t, peer.SetDeadline(time.Now().Add(raftIOTimeout+time.Second)))
 	if _, err := peer.Read(make([]byte, 1)); !isTimeout(err) {
-		t.Errorf("who greets among them: %v, want to be kept", err)
+		t.Errorf("a peer that sent its greeting: %v, want the connection to stay open", err)
 	}
-	eventually(t, "silence to be ended", func() bool { return refusedAt(t, reg, "raft", "greeting") >= maxRaftUngreeted-1 })
+	eventually(t, "the remaining silent connections time out", func() bool { return refusedAt(t, reg, "raft", "greeting") >= maxRaftUngreeted-1 })
 }
 
 func TestPeersAtTheRaftPortAreCapped(t *testing.T) {
 	t.Parallel()
 	n, reg := openPorts(t, "a")
 	var kept []net.Conn
-	eventually(t, "one too many", func() bool {
-		if len(kept) > 20*maxRaftPeers { // the rate allows for a part of them only
+	eventually(t, "a connection is refused because of the limit", func() bool {
+		if len(kept) > 20*maxRaftPeers { // the rate limit admits only some of the connections
 			t.Fatal("there is no cap")
 		}
 		for range 10 {
@@ -113,7 +113,7 @@ func TestPeersAtTheRaftPortAreCapped(t *testing.T) {
 	for _, conn := range kept {
 		conn.Close()
 	}
-	eventually(t, "room for a peer again", func() bool {
+	eventually(t, "a peer is accepted again", func() bool {
 		conn, err := net.Dial("tcp", n.raftAddress)
 		if err != nil {
 			t.Fatal(err)
@@ -132,11 +132,11 @@ func TestOneAddressIsBoundedInEachSecond(t *testing.T) {
 		from := func(i int) net.Addr { return &net.UDPAddr{IP: net.IPv4(10, 0, byte(i>>8), byte(i)), Port: i} }
 		for i := range 5 {
 			if got := c.allow(from(1)); got != (i < 3) {
-				t.Errorf("number %d of one address: %v", i+1, got)
+				t.Errorf("request %d from one address: allowed is %v", i+1, got)
 			}
 		}
 		if !c.allow(from(2)) {
-			t.Error("another address is refused for the first one's sake")
+			t.Error("another address is refused because the first one reached its limit")
 		}
 		for i := range 10 * maxAddresses {
 			c.allow(from(100 + i))
@@ -146,7 +146,7 @@ func TestOneAddressIsBoundedInEachSecond(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if !c.allow(from(1)) {
-			t.Error("in the next second it is still refused")
+			t.Error("the address is still refused in the next second")
 		}
 	})
 }
@@ -155,13 +155,13 @@ func TestGossipPortsDropWhatIsTooMuch(t *testing.T) {
 	t.Parallel()
 	n, reg := openPorts(t, "a")
 	addr := n.gossip.Address()
-	// Something encrypted that says of itself it has ten megabytes, of whom knows the label.
+	// Send a stream with the correct gossip label, and the header of an encrypted message that claims to have 10 MiB.
 	long := dialFor(t, addr)
 	label := n.gossip.label
 	head := append(append([]byte{244, byte(len(label))}, label...), 10)
 	head = binary.BigEndian.AppendUint32(head, 10<<20)
 	go func() { _, _ = io.Copy(long, io.MultiReader(bytes.NewReader(head), endless{})) }()
-	eventually(t, "a long stream to be ended", func() bool { return refusedAt(t, reg, "gossip", "size") > 0 })
+	eventually(t, "an oversized stream is closed", func() bool { return refusedAt(t, reg, "gossip", "size") > 0 })
 
 	packets, err := net.Dial("udp", addr)
 	if err != nil {
@@ -178,7 +178,7 @@ func TestGossipPortsDropWhatIsTooMuch(t *testing.T) {
 		}
 		return refusedAt(t, reg, "packets", "rate") > 0
 	})
-	eventually(t, "a connection too many to be closed", func() bool {
+	eventually(t, "a connection over the limit is closed", func() bool {
 		dialFor(t, addr)
 		return refusedAt(t, reg, "gossip", "count")+refusedAt(t, reg, "gossip", "rate") > 0
 	})
@@ -187,7 +187,7 @@ func TestGossipPortsDropWhatIsTooMuch(t *testing.T) {
 	eventually(t, "a member to join nevertheless", func() bool { return len(b.gossip.Members()) == 2 })
 }
 
-// endless is a stream of nothing.
+// endless is a reader that never reaches EOF.
 type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
@@ -201,7 +201,7 @@ func TestWhoTakesNothingOfAStateIsGivenUpSoon(t *testing.T) {
 		must(t, c.SetDeadline(time.Now().Add(time.Hour)))
 		const size = 20 * writeChunk
 		go func() {
-			for range size / writeChunk { // slower than any link, but it goes on
+			for range size / writeChunk { // slower than any real link, but still making progress
 				time.Sleep(stallTimeout / 2)
 				_, _ = io.ReadFull(far, make([]byte, writeChunk))
 			}
@@ -216,11 +216,11 @@ func TestWhoTakesNothingOfAStateIsGivenUpSoon(t *testing.T) {
 	})
 }
 
-// patience bounds every wait of these tests. It only ends a hang: how quick a busy machine is
-// proves nothing.
+// waitTimeout limits every wait in these tests. It is long because it only has to end a hung test, and a busy machine must not
+// cause a failure.
 const patience = 2 * time.Minute
 
-// eventually waits for a condition.
+// eventually polls cond until it is true, and fails the test after waitTimeout.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	deadline := time.After(patience)
@@ -230,7 +230,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 		select {
 		case <-poll.C:
 		case <-deadline:
-			t.Fatalf("never so: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

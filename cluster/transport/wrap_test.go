@@ -15,7 +15,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// spyTransport notes whether a heartbeat handler reaches it.
+// spyTransport records whether SetHeartbeatHandler was called on it.
 type spyTransport struct {
 	*raft.InmemTransport
 	handler bool
@@ -23,7 +23,7 @@ type spyTransport struct {
 
 func (s *spyTransport) SetHeartbeatHandler(func(raft.RPC)) { s.handler = true }
 
-// oldTransport has no pre-vote.
+// oldTransport is a transport that does not support pre-vote.
 type oldTransport struct{ raft.Transport }
 
 func TestHeartbeatHandlerNeverReachesTheTransport(t *testing.T) {
@@ -63,7 +63,7 @@ func TestTransportNotesAcknowledgements(t *testing.T) {
 	tr := Wrap(a, noted, uncapped)
 	done := make(chan struct{})
 	defer close(done)
-	go func() { // b accepts what is above entry 3
+	go func() { // b accepts a request only if its previous entry is 3 or later
 		for {
 			select {
 			case rpc := <-b.Consumer():
@@ -100,7 +100,7 @@ func TestTransportNotesAcknowledgements(t *testing.T) {
 				t.Errorf("pipelined: error %v, %+v", err, f.Response())
 			}
 		case <-time.After(patience):
-			t.Fatal("the pipeline passes nothing on")
+			t.Fatal("the pipeline delivered no response")
 		}
 	}
 	if noted.Index("b", 2) != 9 || !noted.AnsweredSince("b", 2, mark) {
@@ -151,9 +151,9 @@ func TestTheSizeOfAMessageIsLimited(t *testing.T) {
 		{"small ones", small, len(small)},
 		{"two of the largest", []int{maxMessage / 2, maxMessage / 2, 1}, 2},
 		{"one that is too large", []int{maxMessage + 1, 1}, 1},
-		{"one that is too large behind another", []int{1, maxMessage}, 1},
+		{"one that is too large after another", []int{1, maxMessage}, 1},
 	} {
-		// Raft reads from the request that it made how far it got.
+		// Raft determines its progress from the request that it passed in, so the request itself must be truncated.
 		req := &raft.AppendEntriesRequest{Entries: entries(c.sizes...)}
 		must(t, tr.AppendEntries("b", "b", req, &raft.AppendEntriesResponse{}))
 		if n := <-got; n != c.want || len(req.Entries) != c.want {
@@ -182,22 +182,22 @@ func TestAcknowledgementsCountForWhatTheyProve(t *testing.T) {
 	mark := a.Mark()
 	a.record("b", old, req(4, 10, 11, 12))
 	if a.AnsweredSince("b", 4, mark) {
-		t.Error("an answer to an earlier request proves nothing about now")
+		t.Error("a response to a request from before the mark was counted")
 	}
 	if a.Index("b", 4) != 12 || a.Index("b", 5) != 0 {
 		t.Errorf("index %d in term 4, %d in term 5", a.Index("b", 4), a.Index("b", 5))
 	}
-	a.record("b", a.next(), req(4, 0)) // a heartbeat names no entry
+	a.record("b", a.next(), req(4, 0)) // a heartbeat refers to no entry
 	if !a.AnsweredSince("b", 4, mark) || a.AnsweredSince("b", 5, mark) || a.AnsweredSince("c", 4, mark) {
-		t.Error("an answer counts for its sender and its term")
+		t.Error("a response must count for its sender and its term, and for no others")
 	}
 	if a.Index("b", 4) != 12 {
-		t.Error("a heartbeat took the index back")
+		t.Error("a heartbeat lowered the acknowledged index")
 	}
 	a.record("b", a.next(), req(6, 8))
 	a.record("b", old, req(4, 20))
 	if a.Index("b", 6) != 8 || a.Index("b", 4) != 0 {
-		t.Error("a new leader's log starts from nothing, and an old answer does not change that")
+		t.Error("a new term must reset the acknowledged index, and a response from an old term must not change it")
 	}
 }
 
