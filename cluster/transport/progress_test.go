@@ -54,7 +54,7 @@ func TestAFrozenPeerTimesOutAtTheOriginalDeadline(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				near, far := net.Pipe()
 				defer far.Close()
-				go func() { _, _ = io.CopyN(io.Discard, far, 128<<10) }() // simulates the peer's kernel, which accepts data until its buffer is full
+				go func() { _, _ = io.CopyN(io.Discard, far, 128<<10) }() // simulates the peer's kernel buffer
 				c := watchProgress(near, near, stallTimeout, nil)
 				defer c.Close()
 				began := time.Now()
