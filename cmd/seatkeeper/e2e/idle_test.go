@@ -14,14 +14,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// A policy takes idle seats back, but none before the vendor's floor; what was used shows
-// by the groups of the policy.
+// A policy's idle timeout reclaims idle seats, but never before the license's idle-floor (the minimum idle time). The test also
+// checks that a wait that times out counts as one denial, and that usage can be reported by the policy's groups.
 func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	quick, slow := unshared("quick", 2, patientProfile), unshared("slow", 2, patientProfile)
 	quick.Profile += "\nidle-floor: 2s"
-	s := startStory(t, quick, slow) // slow has the floor of those whose license names none
+	s := startStory(t, quick, slow) // slow has the default idle-floor of 15 minutes
 	policy := write(t, "policy.yaml", "groups:\n  - {name: designers, members: [ann]}\nidle_timeout:\n  - {time: 1s}\n")
 	if code, _, stderr := s.cli(t, "policy", "apply", policy); code != cli.ExitOK {
 		t.Fatalf("apply: %d %s", code, stderr)
@@ -40,7 +40,7 @@ func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 	if code, stdout, _ := s.cli(t, "renew", "--state", state, "--idle", "15m"); code != cli.ExitError1 || !strings.Contains(stdout, "of slow (timeout)") {
 		t.Errorf("idle for 15 minutes: %d %s", code, stdout)
 	}
-	// run tells the age of a file.
+	// "run --idle-file" reports the age of the file as the idle time.
 	stale := write(t, "journal", "")
 	if err := os.Chtimes(stale, time.Now(), time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 	if code, stderr := p.exitCode(), p.stderr.String(); code == cli.ExitOK || !strings.Contains(stderr, "lost the seat of quick") || !strings.Contains(stderr, "timeout (the seat was idle") {
 		t.Errorf("run with a stale file: %d %s", code, stderr)
 	}
-	// A wait that ends without seats is one denial.
+	// A wait that times out counts as one denial.
 	if code, _, stderr := s.cli(t, "checkout", "slow", "-n", "2", "--user", "ann"); code != cli.ExitOK {
 		t.Fatalf("checkout: %d %s", code, stderr)
 	}
@@ -64,12 +64,12 @@ func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 		t.Errorf("by group: %d %s%s", code, stdout, stderr)
 	}
 	if code, _, stderr := s.cli(t, "usage", "--by", "team"); code != cli.ExitUsage || !strings.Contains(stderr, "host_group") {
-		t.Errorf("by something else: %d %s", code, stderr)
+		t.Errorf("usage by an unknown key: %d %s", code, stderr)
 	}
 }
 
-// A held seat becomes a borrowed one without a moment in which somebody who waits could
-// have it, by the SDK and by the command line.
+// Borrowing a seat that is already checked out converts its lease in one step, so a waiting client cannot get the seat in
+// between. The test borrows with the SDK first, and then with the CLI.
 func TestAHeldSeatIsBorrowedWithoutBeingFree(t *testing.T) {
 	v := newTraveller(t, "van", 1)
 	_, ann := v.sdk(t, "ann", nil, client.SessionConfig{})
@@ -97,12 +97,12 @@ func TestAHeldSeatIsBorrowedWithoutBeingFree(t *testing.T) {
 		t.Errorf("the lease is valid: %v (%s); borrowed %+v of %d", held[0].Valid(), held[0].Reason(), seat.Claims, held[0].ID())
 	}
 	if err := seat.Verify(client.Here("")); err == nil {
-		t.Error("ann's seat is good for somebody else")
+		t.Error("ann's borrowed seat is valid for another user")
 	}
 	if _, err := held[0].Borrow(t.Context(), time.Hour, v.folder); client.ReasonOf(err) != "fenced" {
 		t.Errorf("borrowed twice: %v", err)
 	}
-	// Neither a heartbeat nor the end of the session gives it back.
+	// Neither a heartbeat nor closing the session releases the borrowed seat.
 	for range 2 {
 		if err := ann.Renew(t.Context()); err != nil {
 			t.Fatal(err)

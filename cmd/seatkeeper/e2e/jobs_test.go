@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// waitToSay waits until the process has written text to stderr.
+// waitForStderr waits until the process has written text to stderr.
 func (p *process) waitToSay(text string) {
 	p.t.Helper()
 	eventually(p.t, text, func() error {
@@ -25,6 +25,9 @@ func (p *process) waitToSay(text string) {
 	})
 }
 
+// "booking create --wait" queues until seats are free, even across a leader kill. Commands and clients of the agent use the
+// booking that SEATKEEPER_BOOKING names. If that booking does not exist, they check out without it, whereas an unknown --booking
+// is an error.
 func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -56,7 +59,7 @@ func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
 	in("", cli.ExitUsage, "booking create odd cad=0 --for 1h")
 	in("", cli.ExitNoSeat, "booking create hasty cad=2 --for 1h --wait 10ms")
 	if denials := in("", 0, "denials"); strings.Contains(denials, "booking_unknown") {
-		t.Errorf("a booking that is over counts as a denial:\n%s", denials)
+		t.Errorf("a booking that no longer exists counts as a denial:\n%s", denials)
 	}
 
 	interrupted, second := waiter("interrupted", 1), waiter("second", 2)
@@ -66,7 +69,7 @@ func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
 	}
 	in("", cli.ExitNoSeat, "run cad -- true")
 	in("first", 0, "run cad -- true")
-	in("first", 0, "checkout cad") // and never returns it
+	in("first", 0, "checkout cad") // this lease is never checked in
 	s.leader(t).Kill()
 	in("", 0, "booking cancel first --take-back")
 	if code := second.exitCode(); code != 0 {
@@ -74,7 +77,7 @@ func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
 	}
 
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is missing: the agent is not tried")
+		t.Skip("curl is missing: the agent is not tested")
 	}
 	agent := s.startAgent(t)
 	for _, line := range []string{

@@ -38,7 +38,8 @@ func webCertificate(t *testing.T, name string) (certFile, keyFile string) {
 		write(t, "api-key.pem", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})))
 }
 
-// The nodes advertise IP addresses, and the client trusts only an API certificate for the name of one follower.
+// The cluster requires client certificates, and its nodes advertise IP addresses. Nodes must be able to join it. Commands must
+// work for a client that trusts only the API certificate of one follower, which is issued for a host name.
 func TestAClusterWithClientCertificatesAndAnAPICertificate(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -24,7 +24,8 @@ func (h *newHost) workstation(token string) workstation {
 		"SEATKEEPER_TOKEN": strings.TrimSpace(token)}}
 }
 
-// says runs a command, and checks its exit code and its output. The output must not contain the texts that begin with "!".
+// checkCommand runs a command, and checks its exit code and that its output contains the texts. A text that begins with "!" must
+// be absent instead.
 func (w workstation) says(code int, command string, texts ...string) {
 	w.t.Helper()
 	got, stdout, stderr := run(w.t, w.env, strings.Fields(command)...)
@@ -38,7 +39,7 @@ func (w workstation) says(code int, command string, texts ...string) {
 	}
 }
 
-// licenseLab installs three seats of cad for the tenant lab.
+// installLabLicense installs three seats of cad for the tenant lab.
 func (h *newHost) licenseLab() {
 	vendor := &dev.Cluster{Dir: h.t.TempDir()}
 	if err := vendor.MakeVendor(); err != nil {
@@ -51,6 +52,8 @@ func (h *newHost) licenseLab() {
 	h.admin("license", "apply", h.file("lab.lic"))
 }
 
+// An access token that is scoped to a user shows only that user's leases, queue entries and denials. A client token without a
+// user shows no holders at all.
 func TestUsersSeeTheirOwnSituation(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -12,6 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 )
 
+// One node advertises a Raft port on which nothing listens. With only a node's config file, doctor must trust the cluster's CA
+// and name the wrong port, and "debug bundle" must work too.
 func TestDiagnosisOnAClusterFromInit(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -81,7 +81,7 @@ acl:`, first.file("data/audit.log"), command, template, loopback(first.port), fi
 	first.waitFor("(access is not set on node-1", "status", "--config", first.file("admin.yaml"))
 	status := first.admin("status")
 	if !strings.Contains(status, "; notify differs on node-3") {
-		t.Errorf("the alarm lacks a section:\n%s", status)
+		t.Errorf("the alarm does not name the config section that differs:\n%s", status)
 	}
 	if strings.Contains(status, "oidc") || strings.Contains(status, "audit") || strings.Contains(status, "backups") {
 		t.Errorf("the settings were not copied exactly:\n%s", status)

@@ -26,7 +26,7 @@ import (
 
 var certLifetime = flag.Duration("cert-lifetime", 10*time.Second, "lifetime of the certificates in TestCertificatesRenewUnderLoad")
 
-// A newHost is a directory and three ports on loopback, on which init or join sets up a node.
+// A nodeHost simulates a machine on which init or join sets up a node. It consists of a directory and three loopback ports.
 type newHost struct {
 	t         *testing.T
 	name, dir string
@@ -37,7 +37,7 @@ type newHost struct {
 func newHosts(t *testing.T, n int) (hosts []*newHost) {
 	var port int
 	for i := range n {
-		if i%3 == 0 { // takePorts reserves the ports of three nodes
+		if i%3 == 0 { // each reservation has the ports of three nodes
 			port = takePorts(t)
 		}
 		hosts = append(hosts, &newHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*(i%3)})
@@ -47,10 +47,12 @@ func newHosts(t *testing.T, n int) (hosts []*newHost) {
 
 func (h *newHost) file(name string) string { return filepath.Join(h.dir, name) }
 
+// setupArgs appends the flags that make init or join use this host's directory, name and ports.
 func (h *newHost) command(args ...string) []string {
 	return append(args, "--config", h.file("seatkeeper.yaml"), "--data-dir", h.file("data"), "--name", h.name, "--advertise", "127.0.0.1", "--port", strconv.Itoa(h.port))
 }
 
+// mustRun runs a command that must succeed, and returns its standard output.
 func (h *newHost) must(args ...string) string {
 	h.t.Helper()
 	code, stdout, stderr := run(h.t, nil, args...)
@@ -60,6 +62,7 @@ func (h *newHost) must(args ...string) string {
 	return stdout
 }
 
+// wantFailure runs a command, and checks its exit code and that stderr contains the message.
 func (h *newHost) refuses(code int, message string, args ...string) {
 	h.t.Helper()
 	if got, _, stderr := run(h.t, nil, args...); got != code || !strings.Contains(stderr, message) {
@@ -67,7 +70,7 @@ func (h *newHost) refuses(code int, message string, args ...string) {
 	}
 }
 
-// admin runs a command with the admin token of the host on which init ran.
+// runAsAdmin runs a command with the admin token of the host on which init ran.
 func (h *newHost) admin(args ...string) string {
 	h.t.Helper()
 	return h.must(append(args, "--config", h.file("admin.yaml"))...)
@@ -100,6 +103,7 @@ func (h *newHost) waitFor(want string, args ...string) {
 	})
 }
 
+// waitForTolerance waits until the cluster is healthy and can tolerate the failure of n nodes.
 func (h *newHost) waitForTolerance(n int) {
 	h.t.Helper()
 	h.waitFor(fmt.Sprintf("Healthy: true\nFailure Tolerance: %d", n), "operator", "autopilot", "state", "--config", h.file("admin.yaml"))
@@ -190,7 +194,7 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 	}
 }
 
-// Each run is killed as soon as one more of its files exists.
+// The test runs init and join repeatedly, and kills each run as soon as it has written one more of its files.
 func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -209,7 +213,7 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 			p.exitCode()
 		}
 	}
-	// The last step is too short to hit by timing, so it is undone.
+	// The last step, which renames the config file, is too short to interrupt, so the test undoes it instead.
 	undoLastStep := func(h *newHost) {
 		if err := os.Rename(h.file("seatkeeper.yaml"), h.file("seatkeeper.yaml.new")); err != nil {
 			t.Fatal(err)

@@ -14,31 +14,30 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// The crowd of the leader kill. Seats are enough for all that hold, and for most of
-// those who come and go.
+// These constants define the workload of the leader kill test. There are enough seats for all clients that keep a seat, and for
+// most of the clients that repeatedly check out and in.
 const (
 	crowdHolders  = 10
 	crowdRenewers = 10
 	crowdTakers   = 30
 	crowdSeats    = 40
-	crowdPace     = 20 * time.Millisecond // between two acts of one client
+	crowdPace     = 20 * time.Millisecond // between two operations of one client
 )
 
-// crowdProfile outlives whatever a loaded machine makes of an election: that no seat is
-// lost by waiting is for other stories.
+// workloadProfile outlasts even the slowest election on a busy machine. Other tests check that waiting loses no seats.
 var crowdProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 24 * time.Second}
 
-// allowedRefusals are what a client may be told while a leader dies: no seat is free for him.
-// Everything else (who leads, unknown outcomes, overload) the SDK settles by itself.
+// allowedDenials are the only errors that a client may see during a leader failover. Both mean that no seat is free for it. The
+// SDK must handle leader changes, unknown outcomes and overload by itself.
 var allowedRefusals = map[lease.Reason]bool{lease.NoSeats: true, lease.ReservedForOthers: true}
 
-// crowd is fifty clients that check each other: a seat is entered under its number
-// when a client is told it is his, and crossed out before he gives it back.
+// A workload is a group of concurrent clients that detects whether a seat is granted twice. Each client records its seat numbers
+// after a checkout, and removes them before it checks in.
 type crowd struct {
 	t      *testing.T
 	s      *story
 	stop   chan struct{}
-	acts   atomic.Int64 // takes, returns and renewals that succeeded
+	acts   atomic.Int64 // successful checkouts, check-ins and renewals
 	mu     sync.Mutex
 	holder map[int]string
 	held   map[string]*client.Lease
@@ -67,7 +66,7 @@ func (c *crowd) leave(user string, l *client.Lease) {
 	delete(c.held, user)
 }
 
-// failed says whether err may be seen by a client; if not, the test has failed.
+// failed reports whether err is not nil. It fails the test unless the error is one of the allowedDenials.
 func (c *crowd) failed(user, what string, err error) bool {
 	if err == nil {
 		return false
@@ -81,7 +80,7 @@ func (c *crowd) failed(user, what string, err error) bool {
 	return true
 }
 
-// take checks seats out, or is refused.
+// tryCheckout checks out seats and records them. It returns nil if the checkout is denied.
 func (c *crowd) take(user string, s *client.Session, count int) *client.Lease {
 	leases, err := s.Checkout(c.t.Context(), client.Item{Feature: "crowd", Count: count})
 	if c.failed(user, "checkout", err) {
@@ -94,7 +93,7 @@ func (c *crowd) take(user string, s *client.Session, count int) *client.Lease {
 	return leases[0]
 }
 
-// each does act at the crowd's pace until the story stops it.
+// repeatUntilStopped calls act every workloadInterval until the test stops the workload.
 func (c *crowd) each(act func()) {
 	pace := time.NewTicker(crowdPace)
 	defer pace.Stop()
@@ -133,8 +132,8 @@ func (c *crowd) renew(user string, s *client.Session) {
 	}
 }
 
-// comeAndGo takes one or two seats and returns them, again and again; at the end every
-// other one keeps what it has.
+// checkOutAndIn repeatedly checks out one or two seats and checks them in. A client that holds seats when the workload stops
+// keeps them.
 func (c *crowd) comeAndGo(user string, s *client.Session, n int) {
 	var l *client.Lease
 	c.each(func() {
@@ -176,14 +175,14 @@ func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
 	old.Kill()
 	killed := time.Now()
 	c.waitActs(t, 1)
-	t.Logf("the first act after the kill was answered within %s", dev.Since(killed))
+	t.Logf("the first operation after the kill succeeded within %s", dev.Since(killed))
 	c.waitActs(t, 1000)
-	elapse(t, crowdProfile.Lifespan/lease.HeartbeatFraction+time.Second-time.Since(killed)) // past a heartbeat of everyone
+	elapse(t, crowdProfile.Lifespan/lease.HeartbeatFraction+time.Second-time.Since(killed)) // all clients send a heartbeat
 	close(c.stop)
 	wg.Wait()
 
 	if now := s.leader(t); now == old {
-		t.Errorf("%s is dead and leads", old.Name)
+		t.Errorf("%s was killed, but is still the leader", old.Name)
 	}
 	c.checkCharges(t)
 	if err := old.Start(); err != nil {
@@ -191,10 +190,10 @@ func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
 	}
 	s.allAgree(t)
 	c.checkCharges(t)
-	t.Logf("%d acts, %d refusals for want of a seat", c.acts.Load(), c.denied)
+	t.Logf("%d operations, %d denials because no seat was free", c.acts.Load(), c.denied)
 }
 
-// checkCharges compares what the cluster charges with what the clients believe.
+// checkSeatsInUse checks that the cluster has exactly the leases that the clients hold.
 func (c *crowd) checkCharges(t *testing.T) {
 	t.Helper()
 	believed, refs := 0, map[lease.Ref]string{}
@@ -206,16 +205,16 @@ func (c *crowd) checkCharges(t *testing.T) {
 		refs[l.Ref()] = user
 	}
 	if got := c.s.inUse(t, "crowd"); int(got) != believed {
-		t.Errorf("the cluster charges %d seats, clients hold %d", got, believed)
+		t.Errorf("the cluster has %d seats in use, but the clients hold %d", got, believed)
 	}
 	for _, l := range c.s.leases(t, "crowd") {
 		ref := lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
 		if refs[ref] != l.User {
-			t.Errorf("lease %v of %s is charged, and %q believes in it", ref, l.User, refs[ref])
+			t.Errorf("the cluster lists lease %v for %s, but the client that holds it is %q", ref, l.User, refs[ref])
 		}
 		delete(refs, ref)
 	}
 	for ref, user := range refs {
-		t.Errorf("%s believes in lease %v, which is not charged", user, ref)
+		t.Errorf("%s holds lease %v, which the cluster does not list", user, ref)
 	}
 }

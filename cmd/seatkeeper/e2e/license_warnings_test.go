@@ -27,6 +27,8 @@ func (c *customer) applyOnTerminal(file, answer string) int {
 	return cmd.ProcessState.ExitCode()
 }
 
+// A replacement license locks out deployed programs if it lacks the vendor's old key or the binding to the cluster. Both "license
+// sign" and "license apply" warn about that, and on a terminal the user can decline.
 func TestAReplacementThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	t.Parallel()
 	old, rotated := newKeyPair(t, "acme"), newKeyPair(t, "acme")

@@ -71,7 +71,8 @@ func startCustomer(t *testing.T, trusted ...string) *customer {
 	return c
 }
 
-// sign returns a file that is bound to the cluster, unless it is the trial. The text follows the header's required lines.
+// sign signs a license and returns the name of its file. The license is bound to the cluster unless its ID is "trial". The text
+// argument follows the required lines of the header.
 func (c *customer) sign(id string, day int, text string, keys ...keyPair) string {
 	c.t.Helper()
 	vendor, _ := license.VendorOf(keys[0].public)
@@ -93,7 +94,7 @@ func (c *customer) apply(want int, file string, words ...string) {
 	wantWords(c.t, "license apply", out+stderr, words...)
 }
 
-// checkout starts a program that is built with this SDK, and that holds its seat until the test ends.
+// checkout acts as a program that is built with the current SDK. The seat is held until the test ends.
 func (c *customer) checkout(key keyPair, more ...client.Option) (*client.Lease, error) {
 	cfg := client.Config{Addresses: []string{c.program["SEATKEEPER_ADDR"]}, Forward: true, Token: c.program["SEATKEEPER_TOKEN"], CACert: c.program["SEATKEEPER_CACERT"],
 		ClientCert: c.program["SEATKEEPER_CLIENT_CERT"], ClientKey: c.program["SEATKEEPER_CLIENT_KEY"],
@@ -105,7 +106,7 @@ func (c *customer) checkout(key keyPair, more ...client.Option) (*client.Lease, 
 	return l, err
 }
 
-// starts checks the license ID or the error reason that a program gets.
+// wantCheckout checks out a seat. The want argument is the expected license ID, or the expected error reason.
 func (c *customer) starts(want string, key keyPair, more ...client.Option) *client.Lease {
 	c.t.Helper()
 	l, err := c.checkout(key, more...)
@@ -119,7 +120,7 @@ func (c *customer) starts(want string, key keyPair, more ...client.Option) *clie
 	return l
 }
 
-// releasedStarts is like starts, for programs that were built with the released SDKs and exit immediately.
+// wantReleasedCheckouts is like wantCheckout, for programs that were built with the released SDKs and exit immediately.
 func (c *customer) releasedStarts(want string, key keyPair) {
 	c.t.Helper()
 	for commit, program := range c.released {
@@ -177,7 +178,7 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	c.cli(0, c.admin, "license", "remove", "trial")
 	wantEnded(t, trial)
 
-	// They add a seat, and later renew all seats in one file.
+	// The customer adds a seat, and later renews all seats in one file.
 	addition := c.sign("addition", 3, entry("a", "pro", 1, "2099-06-30", ""), acme)
 	c.apply(0, addition)
 	third, err := c.checkout(acme, pro)
@@ -195,7 +196,7 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 	c.apply(0, purchase, "replaces a newer one", "superseded entries of addition")
 	c.apply(0, renewal)
 
-	// A final downgrade ends the lease that it no longer covers, and cannot be undone.
+	// A downgrade that is marked as final revokes the lease that it no longer covers, and cannot be undone.
 	downgrade := "final: yes\n" + entry("o", "pro", 2, "2100-06-30", "supersedes: draw")
 	c.apply(0, c.sign("order", 5, downgrade, acme))
 	wantEnded(t, third)
@@ -232,7 +233,7 @@ func TestACustomerFromTrialToRevocation(t *testing.T) {
 
 func wantEnded(t *testing.T, l *client.Lease) {
 	t.Helper()
-	eventually(t, "the lease ends", func() error {
+	eventually(t, "the lease to expire with its license", func() error {
 		if l.Valid() || l.Reason() != lease.LicenseExpired {
 			return fmt.Errorf("valid: %t, reason: %q", l.Valid(), l.Reason())
 		}

@@ -23,7 +23,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// configure changes the config file of a node for its next start.
+// updateNodeConfig changes the config file of a node for its next start.
 func configure(n *dev.Node, t *testing.T, change func(*config.Config)) {
 	t.Helper()
 	l, err := config.Load(n.Config, clitest.NoEnv, nil)
@@ -40,8 +40,8 @@ func configure(n *dev.Node, t *testing.T, change func(*config.Config)) {
 	}
 }
 
-// supervise starts a node again a second after each end, as systemd does, but for the exit
-// codes that the unit excepts. It returns the last one.
+// supervise restarts a node one second after each exit, as systemd does. If the node exits with a code for which the systemd unit
+// does not restart it, supervise returns that code.
 func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
 	for {
 		if err := n.Start(); err != nil {
@@ -55,13 +55,13 @@ func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
 		select {
 		case <-time.After(time.Second):
 		case <-stop:
-			return 0, errors.New("it is still started again and again")
+			return 0, errors.New("the node is still in a restart loop")
 		}
 	}
 }
 
-// After a recovery on one node the others come back with their old data. Together they are a
-// majority of the cluster that was, and nothing in their config leads to the recovered one.
+// After "operator recover" on one node, the other two nodes restart with their old data. They form a quorum of the old cluster,
+// and their configs do not name the recovered node. They must exit permanently without granting a seat.
 func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -80,13 +80,13 @@ func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 	if err := left.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the recovered node leads", func() error { // or the others would go on without it
+	eventually(t, "the recovered node leads", func() error { // otherwise the old nodes would continue without it
 		if code, _, stderr := run(t, nil, "status", "--addr", left.API); code != cli.ExitOK {
 			return errors.New(stderr)
 		}
 		return nil
 	})
-	grants := func(n *dev.Node, user string) bool { // all seats, asked for once
+	grants := func(n *dev.Node, user string) bool { // sends one checkout for all seats
 		web := s.newWeb(t, user, nil)
 		body, err := protojson.Marshal(web.checkoutRequest(&pb.Item{Feature: "cad", Count: total}))
 		if err != nil {
@@ -104,7 +104,7 @@ func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 	for _, n := range old {
 		ends.Go(func() {
 			if code, err := supervise(n, stop); code != cli.ExitConfig || err != nil {
-				t.Errorf("%s ends with %d, %v", n.Name, code, err)
+				t.Errorf("%s exits with %d, %v", n.Name, code, err)
 			}
 		})
 	}
@@ -112,7 +112,7 @@ func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 	clients.Go(func() {
 		for i := 0; !dev.IsClosed(ended); i++ {
 			if grants(old[i%len(old)], fmt.Sprintf("old%d", i)) {
-				t.Errorf("the old nodes grant %d seats beside the recovered cluster", total)
+				t.Errorf("the old nodes grant %d seats although the cluster was recovered without them", total)
 				return
 			}
 		}
@@ -122,7 +122,7 @@ func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 	close(ended)
 	clients.Wait()
 
-	eventually(t, "the recovered cluster gives all seats", func() error {
+	eventually(t, "the recovered cluster to grant all seats", func() error {
 		if !grants(left, "new") {
 			return errors.New("none")
 		}
@@ -133,8 +133,8 @@ func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 	}
 }
 
-// A new cluster on the same machines takes over from a lost one by its backup. On one of them
-// somebody puts the old data back, and nothing in its config leads to the others.
+// A new cluster on the same machines replaces a lost cluster by restoring its backup. One node then restarts with its old data
+// directory, and its config does not name the other nodes. That node must exit permanently.
 func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -175,8 +175,8 @@ func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
 	}
 }
 
-// endsForGood starts a node, which must end with one line that says what to do, and so that its
-// supervisor leaves it alone.
+// wantPermanentExit starts a node and checks that it exits with a code that keeps its supervisor from restarting it. The last
+// line of its log must give the reason and say what to do.
 func endsForGood(n *dev.Node, t *testing.T, why string) {
 	t.Helper()
 	if err := n.Start(); err != nil {
@@ -185,10 +185,10 @@ func endsForGood(n *dev.Node, t *testing.T, why string) {
 	select {
 	case <-n.Exited:
 	case <-time.After(patience):
-		t.Fatalf("%s runs on", n.Name)
+		t.Fatalf("%s is still running", n.Name)
 	}
 	code, last := n.Cmd.ProcessState.ExitCode(), n.LastLog()
 	if code != cli.ExitConfig || !strings.Contains(last, why) || !strings.Contains(last, n.Dir+" can no longer be used: move it away and restart with an empty one") {
-		t.Errorf("%s ends with %d: %s", n.Name, code, last)
+		t.Errorf("%s exits with %d: %s", n.Name, code, last)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// times of day, handles and borrowed terms differ from run to run.
+// These patterns match the parts of lmstat's output that differ between runs: times, nodes, ports and borrow periods.
 var (
 	lmClock   = regexp.MustCompile(`(start|status on) [A-Z][a-z]{2} \d{1,2}/\d{1,2}(/\d{4})? \d{1,2}:\d\d`)
 	lmHandles = regexp.MustCompile(`(node-\d)/\d+ (\d+)\)`)
@@ -27,7 +27,7 @@ var (
 	lmLinger  = regexp.MustCompile(`linger: (\d+) / (\d+)`)
 )
 
-// anonymous takes out of lmstat's text what differs from run to run.
+// normalizeLmstat replaces the parts of lmstat's output that differ between runs with placeholders.
 func anonymous(text string) string {
 	text = lmClock.ReplaceAllString(text, "$1 DATE")
 	text = lmHandles.ReplaceAllString(text, "node-N/7800 $2)")
@@ -37,8 +37,8 @@ func anonymous(text string) string {
 	return lmLinger.ReplaceAllString(text, "linger: LEFT / TOTAL")
 }
 
-// A real cluster with something of everything, one node down: lmstat's text is golden, its
-// sums agree, and lmremove and lmborrow do what they say.
+// The cluster has reserved, shared, lingering, borrowed, uncounted and expired seats, a waiting request, and one node that is
+// down. The output of lmstat must match a golden file and have consistent totals, and lmremove and lmborrow must work.
 func TestLmstatOfARichCluster(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -67,7 +67,7 @@ func TestLmstatOfARichCluster(t *testing.T) {
 	}
 	take("cad", "2025.0", "old timer", "ws_09", "", 1)
 	take("cad", "2026.0", "ann", "ws-01", "/dev/pts/0", 1)
-	take("cad", "2025.0", "zoe", "ws-02", ":0", 1) // fills half of the designers' seats
+	take("cad", "2025.0", "zoe", "ws-02", ":0", 1) // uses one of the two seats that are reserved for designers
 	take("shared", "", "bob", "ws-03", ":0", 1)
 	take("shared", "", "bob", "ws-03", ":1", 2)
 	gone := take("sticky", "", "kim", "ws-04", ":0", 1)
@@ -90,7 +90,7 @@ func TestLmstatOfARichCluster(t *testing.T) {
 	eventually(t, "eve in the queue", func() error {
 		list, err := s.conn.Client.Queue().QueueList(t.Context(), &pb.QueueListRequest{})
 		if err == nil && len(list.Places) != 1 {
-			err = fmt.Errorf("%d places", len(list.Places))
+			err = fmt.Errorf("%d queue entries", len(list.Places))
 		}
 		return err
 	})
@@ -121,7 +121,7 @@ func TestLmstatOfARichCluster(t *testing.T) {
 		t.Errorf("eve's handle %s is on another line too:\n%s", eve[1], out)
 	}
 	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexList(s), "-h", "shared", "node-1", "7800", eve[1]); code != cli.ExitError1 || !strings.Contains(out, "is a queue entry") {
-		t.Errorf("lmremove of a place in the queue: %d %s", code, out)
+		t.Errorf("lmremove of a queue entry: %d %s", code, out)
 	}
 
 	if code, out, _ := run(t, borrowed, "lmutil", "lmborrow", "-status"); code != cli.ExitOK || !strings.Contains(out, "van") {
@@ -131,14 +131,14 @@ func TestLmstatOfARichCluster(t *testing.T) {
 		t.Errorf("lmborrow -return: %d %s", code, out)
 	}
 	if code, out, _ := run(t, borrowed, "lmutil", "lmborrow", "-return", "van"); code != cli.ExitError1 {
-		t.Errorf("lmborrow -return of what was returned: %d %s", code, out)
+		t.Errorf("lmborrow -return of a seat that was already returned: %d %s", code, out)
 	}
 	if n := s.inUse(t, "van"); n != 0 {
 		t.Errorf("%d seats of van in use after the return", n)
 	}
-	for flag, want := range map[string]int{"-f": 256 - 18, "-i": 256 - 18, "-S": 256 - 97} { // what there is not is said
+	for flag, want := range map[string]int{"-f": 256 - 18, "-i": 256 - 18, "-S": 256 - 97} { // an unknown name is an error
 		if code, out, _ := s.cli(t, "lmutil", "lmstat", flag, "nosuch", "-c", flexList(s)); code != want || !strings.Contains(out, "lmstat: nosuch: ") {
-			t.Errorf("lmstat %s of what there is not: %d %s", flag, code, out)
+			t.Errorf("lmstat %s with an unknown name: %d %s", flag, code, out)
 		}
 	}
 	if code, out, _ := s.cli(t, "lmutil", "lmremove", "cad", "old_timer", "ws-09", "-"); code != cli.ExitOK || !strings.Contains(out, "removed old_timer@ws-09") {
@@ -167,7 +167,7 @@ func TestLmstatOfARichCluster(t *testing.T) {
 	}
 }
 
-// installRich adds a feature without a count and one that has expired.
+// installUncountedAndExpired installs a license with an uncounted feature and an expired feature.
 func installRich(t *testing.T, s *story) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
@@ -204,13 +204,13 @@ profile: default
 	}
 }
 
-// featuresOf is the text from the features on: which node leads differs from run to run.
+// featureSection returns lmstat's output without the server status, because the leader differs between runs.
 func featuresOf(text string) string {
 	_, features, _ := strings.Cut(text, "Feature usage info:\n")
 	return features
 }
 
-// goldenStory compares text with a file of testdata; with SEATKEEPER_GOLDEN=write it is written.
+// compareGolden compares got with a file in testdata. With SEATKEEPER_GOLDEN=write, it updates the file first.
 func goldenStory(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)

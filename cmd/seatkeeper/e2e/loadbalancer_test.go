@@ -36,7 +36,8 @@ type balancedSite struct {
 	examples []string // the machine names, which are the file names without their extensions
 }
 
-// The examples run unchanged, and all at once in front of one cluster, so that each fault is injected only once.
+// The test runs the HAProxy and nginx configurations in deploy/load-balancers unchanged. All of them run at once in front of one
+// cluster, so that each fault is injected only once.
 func TestLoadBalancerExamples(t *testing.T) {
 	s := newBalancedSite(t)
 	s.step("requests", func() {
@@ -142,7 +143,7 @@ func dropPackets(machine string, nodes ...int) string {
 	return script
 }
 
-// through returns a command that runs a script on the client machine, with only a balancer's address, the CA certificate
+// viaBalancer returns a command that runs a script on the client machine, with only a balancer's address, the CA certificate
 // and a client's access token.
 func (s *balancedSite) through(balancer, script string) string {
 	script = `cd /mnt/admin

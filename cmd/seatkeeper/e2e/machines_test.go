@@ -12,11 +12,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// machines is where the drill's nodes live: a folder for each, with a Debian in it into
-// which its own dpkg installed the package. Empty: the nodes are started from outside.
+// drillMachinesDir contains a Debian root directory for each node of the runbook drill, in which dpkg has installed the package.
+// If it is empty, the nodes run directly on the host.
 var machines = os.Getenv("SEATKEEPER_DRILL_MACHINES")
 
-// nextPackage is the installed package with the next build in it, as a version of its own.
+// buildNextPackage repacks the installed Debian package with another binary and a higher version, and returns its path.
 func nextPackage(t *testing.T, binary string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "files")
@@ -43,7 +43,7 @@ func command(t *testing.T, args ...string) {
 	}
 }
 
-// install puts the next build on a node's machine. The node goes on with the old one.
+// installNextBuild installs the next build on a node's machine. The node keeps running the old build until it restarts.
 func (d *drill) install(n *dev.Node, next string) {
 	d.t.Helper()
 	if machines == "" {
@@ -55,7 +55,7 @@ func (d *drill) install(n *dev.Node, next string) {
 	command(d.t, "chroot", root, "dpkg", "--install", "/tmp/next.deb")
 }
 
-// own gives a machine's files to the user that its node runs as.
+// chownCertificates makes the user that the node runs as the owner of the certificate files.
 func (d *drill) own(n *dev.Node) {
 	d.t.Helper()
 	if machines != "" {

@@ -11,13 +11,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// TestMain makes this test binary also the program under test: scripts and clusters of
-// real processes run it under the name seatkeeper.
+// TestMain lets the test binary also act as the program under test. Scripts and test clusters run it under the name seatkeeper.
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"seatkeeper": func() { os.Exit(root.Main("")) }})
 }
 
-// patience bounds every wait in these tests.
+// waitTimeout limits every wait in these tests.
 const patience = clitest.Timeout
 
 var (
@@ -27,7 +26,7 @@ var (
 	errNotYet = errors.New("not yet")
 )
 
-// inFull skips a slow test under -short.
+// skipIfShort skips a slow test under -short.
 func inFull(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -35,14 +34,15 @@ func inFull(t *testing.T) {
 	}
 }
 
+// The test runs each testscript file in testdata, which lists commands and their expected output.
 func TestTranscripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Setup: func(env *testscript.Env) error {
-			// Nothing of the developer's shell reaches a script.
+			// Keep the developer's environment out of the scripts.
 			env.Setenv("HOME", env.WorkDir)
 			env.Setenv("USER", "tester")
-			env.Setenv("GORACE", os.Getenv("GORACE")) // how the race detector ends
+			env.Setenv("GORACE", os.Getenv("GORACE")) // controls how the race detector exits
 			return nil
 		},
 	})

@@ -24,8 +24,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// newNode is a machine that the cluster does not know yet: a config with a name and
-// addresses of its own and an empty data directory.
+// startNewNode starts a node that is not a member yet. It has a new name, new addresses and an empty data directory.
 func (s *story) newNode(t *testing.T, name string) *dev.Node {
 	t.Helper()
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
@@ -50,7 +49,7 @@ func (s *story) newNode(t *testing.T, name string) *dev.Node {
 	return n
 }
 
-// autopilot is what autopilot state says.
+// readAutopilotState returns the output of "operator autopilot state".
 func (s *story) autopilot(t *testing.T) *pb.AutopilotStateResponse {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "autopilot", "state", "-o", "json")
@@ -62,7 +61,7 @@ func (s *story) autopilot(t *testing.T) *pb.AutopilotStateResponse {
 	return &state
 }
 
-// idOf is the server id of the member with this name that is as dead or alive as asked.
+// serverID returns the ID of the first member with the given name, or "" if there is none.
 func idOf(state *pb.AutopilotStateResponse, name string) string {
 	for _, x := range state.Servers {
 		if x.Name == name {
@@ -72,9 +71,9 @@ func idOf(state *pb.AutopilotStateResponse, name string) string {
 	return ""
 }
 
-// A node is lost while clients work, shows in autopilot state, and a new machine takes its
-// place with one command. Nobody loses a seat, and no more are given than there are.
-// When all three are replaced, a license that is bound to the cluster still serves.
+// A node fails while clients are working. "operator autopilot state" shows the failure, and one command replaces the node. No
+// client loses its seat, and no more seats are granted than are licensed. After all three original nodes have been replaced, a
+// license that is bound to the cluster is still valid.
 func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -86,9 +85,9 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	most := s.mostInUse(t)
 	var workers sync.WaitGroup
 	ended := make(chan struct{})
-	known := *s.Cluster // to scripts: they are told of no new node
+	known := *s.Cluster // the HTTP clients never learn of the new nodes
 	known.Nodes = slices.Clone(s.Nodes)
-	for i := range 3 { // they go through seats for as long as this takes
+	for i := range 3 { // each worker checks out and in until the replacements are done
 		web := s.newWeb(t, fmt.Sprintf("worker%d", i), nil)
 		web.s = &story{Cluster: &known, t: t}
 		workers.Go(func() {
@@ -121,7 +120,7 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 		}
 		for _, x := range state.Servers {
 			if x.Id == id && (x.Healthy || x.Status != "failed") {
-				return fmt.Errorf("the lost one is %v", x)
+				return fmt.Errorf("the failed node is %v", x)
 			}
 		}
 		return nil
@@ -129,17 +128,17 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	s.replace(t, lost, id, "node-4")
 	program.provesAgain(t)
 
-	// Moving to a new machine is the same, with an orderly stop, for the leader too.
+	// Moving a node to a new machine takes the same command after a graceful stop, even for the leader.
 	old := s.leader(t)
 	id = idOf(s.autopilot(t), old.Name)
 	old.Signal(syscall.SIGTERM)
 	<-old.Exited
 	fresh := s.replace(t, old, id, "node-5")
 	if code, stdout, _ := s.cli(t, "operator", "autopilot", "state"); code != cli.ExitOK || !strings.Contains(stdout, "Failure Tolerance: 1") {
-		t.Errorf("as a table: %s", stdout)
+		t.Errorf("autopilot state as a table: %s", stdout)
 	}
 	if code, stdout, _ := s.cli(t, "__complete", "operator", "raft", "remove-peer", ""); code != cli.ExitOK || !strings.Contains(stdout, idOf(s.autopilot(t), fresh.Name)+"\t") {
-		t.Errorf("a shell completes %s", stdout)
+		t.Errorf("shell completion lacks the new node: %s", stdout)
 	}
 	close(ended)
 	workers.Wait()
@@ -152,7 +151,7 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	}
 	s.allAgree(t)
 
-	last := s.Nodes[0] // of those that founded the cluster
+	last := s.Nodes[0] // the last of the original nodes
 	id = idOf(s.autopilot(t), last.Name)
 	last.Signal(syscall.SIGTERM)
 	<-last.Exited
@@ -160,8 +159,7 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	program.provesAgain(t)
 }
 
-// replace puts a new node in the place of one that has stopped, and waits until all are
-// healthy.
+// replaceVoter replaces a stopped node with a new one, and waits until the cluster is healthy.
 func (s *story) replace(t *testing.T, old *dev.Node, id, name string) *dev.Node {
 	t.Helper()
 	fresh := s.newNode(t, name)
@@ -187,9 +185,9 @@ func recoverNode(t *testing.T, n *dev.Node, args ...string) (code int, stdout, s
 	return run(t, nil, append([]string{"operator", "recover", "--config", n.Config}, args...)...)
 }
 
-// Two of three are lost for good, and with them a checkout that the third never heard of.
-// It is recovered and goes on alone: who held that seat is alone with it until it has run
-// out. An old node that comes back ends itself; emptied, it joins.
+// Two of three nodes are lost permanently, together with a lease that the third node never received. The third node is recovered
+// and continues alone. It must block checkouts until the lost lease has expired, so that its seat is not granted twice. An old
+// node that restarts with its data exits, but it can join with an empty data directory.
 func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -211,7 +209,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if code, _, stderr := recoverNode(t, left, "--yes"); code != cli.ExitError1 || !strings.Contains(stderr, "stop the server first") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("while the server runs: %d, %s", code, stderr)
 	}
-	left.Signal(syscall.SIGSTOP) // and never goes on: what is acknowledged from now on it does not hear of
+	left.Signal(syscall.SIGSTOP) // it never resumes, so it misses everything that is committed from now on
 	_, late := s.sdk(t, "late", nil, client.SessionConfig{})
 	lateLease := take(t, late, "cad", 1)
 	for _, n := range others {
@@ -219,7 +217,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	}
 	left.Kill()
 	if code, _, stderr := recoverNode(t, left); code != cli.ExitUsage || !strings.Contains(stderr, "--yes") {
-		t.Errorf("without a word of consent: %d, %s", code, stderr)
+		t.Errorf("without --yes: %d, %s", code, stderr)
 	}
 	code, stdout, stderr := recoverNode(t, left, "--dry-run", "-o", "json")
 	var plan cluster.RecoveryPlan
@@ -239,7 +237,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	}
 	began := time.Now()
 	s.Nodes = []*dev.Node{left}
-	eventually(t, "it leads alone", func() error {
+	eventually(t, "the recovered node to be the leader and only member", func() error {
 		st, err := s.StatusNow(t.Context(), s.conn)
 		if err == nil && (s.Node(st.Leader) != left || len(st.Nodes) != 1) {
 			err = fmt.Errorf("%v", st)
@@ -247,9 +245,9 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 		return err
 	})
 	if got := s.leases(t, "cad"); len(got) != 1 || got[0].Id != earlyLease.Id || got[0].FencingToken != earlyLease.FencingToken {
-		t.Errorf("it knows of %v", got)
+		t.Errorf("the recovered node has the leases %v, want only the early one", got)
 	}
-	// The ledger shows the late one's seat as free, and nobody may get it.
+	// The recovered state shows the seat of the lost lease as free, but the fence must block its checkout.
 	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without a quorum") {
 		t.Errorf("checkout within the fence: %d, %s", code, stderr)
 	}
@@ -259,16 +257,16 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	third := s.newWeb(t, "third", nil)
 	got := third.checkout(t, "cad", 1)
 	if waited := time.Since(began); waited < fence {
-		t.Errorf("a seat was given %v after the recovery", waited)
+		t.Errorf("a seat was granted %v after the recovery", waited)
 	}
 	if lateLease.Valid() {
-		t.Error("the late one believes in a seat that somebody else has")
+		t.Error("the lost lease is still valid for its client, although its seat was granted again")
 	}
 	if got.FencingToken <= uint64(lateLease.Token()) || got.FencingToken <= earlyLease.FencingToken {
 		t.Errorf("token %d after %d and %d", got.FencingToken, lateLease.Token(), earlyLease.FencingToken)
 	}
 	if third.verify(t, uint64(lateLease.Ref().ID), uint64(lateLease.Token())) {
-		t.Error("the token of a lost lease is good")
+		t.Error("the fencing token of the lost lease is still valid")
 	}
 	if err := os.RemoveAll(old.Dir); err != nil {
 		t.Fatal(err)
@@ -277,7 +275,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Nodes = append(s.Nodes, old)
-	eventually(t, "emptied, it joins and votes", func() error {
+	eventually(t, "the old node to join as a voter with an empty data directory", func() error {
 		if state := s.autopilot(t); len(state.Voters) != 2 {
 			return fmt.Errorf("%v", state)
 		}
@@ -286,12 +284,11 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	s.allAgree(t)
 }
 
-// returnsOld starts a lost node with the data it had: it must end itself with one line
-// that says what to do, and take part in nothing.
+// wantOldNodeRejected starts a lost node with its old data. The node must exit permanently without joining the cluster.
 func (s *story) returnsOld(t *testing.T, old *dev.Node) {
 	t.Helper()
 	endsForGood(old, t, "recovered without this node")
 	if state := s.autopilot(t); len(state.Servers) != 1 {
-		t.Errorf("it was taken in: %v", state)
+		t.Errorf("the old node has joined the cluster: %v", state)
 	}
 }

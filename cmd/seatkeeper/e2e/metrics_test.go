@@ -11,8 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// testMetrics compares what a node that has worked exposes with docs/reference/metrics.md, by which
-// alert rules and dashboards go.
+// testMetrics compares the metrics of a node that has served requests with docs/reference/metrics.md, on which alert rules and
+// dashboards rely.
 func testMetrics(t *testing.T, ready dev.Ready) {
 	text, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
@@ -42,7 +42,7 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 	for name, kind := range listed {
 		plain := regexp.MustCompile("`" + name + "` \\| " + kind + " \\| +\\|").MatchString(string(text))
 		if !plain {
-			continue // shows up with its first use
+			continue // a metric with labels appears only after its first use
 		}
 		always++
 		if _, ok := told[name]; !ok && !strings.HasPrefix(name, "seatkeeper_raft_") {
@@ -50,11 +50,11 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 		}
 	}
 	if always < 20 {
-		t.Errorf("%d metrics of the list are always there", always)
+		t.Errorf("the reference lists only %d metrics without labels", always)
 	}
 	for _, name := range []string{"seatkeeper_pool_seats", "seatkeeper_pool_seats_in_use", "seatkeeper_rpc_requests_total"} {
 		if told[name] == "" {
-			t.Errorf("%s is not told", name)
+			t.Errorf("%s is not exported", name)
 		}
 	}
 }

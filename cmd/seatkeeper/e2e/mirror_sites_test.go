@@ -23,10 +23,10 @@ import (
 
 var sitesBinary = flag.String("sites-binary", "", "the seatkeeper binary for the tests of mirrored sites, such as that of a release")
 
-// These values of a siteStep's code match several exit codes.
+// These values of mirrorStep.code match several exit codes.
 const anyFailure, anyExitCode = -1, -2
 
-// A siteStep runs a command until it has the expected exit code, and its output matches a pattern.
+// A mirrorStep is a command that is repeated until it has the expected exit code and its output matches a pattern.
 type siteStep struct {
 	command string
 	code    int
@@ -60,7 +60,8 @@ func replaceReport(t *testing.T, name, text string) {
 	}
 }
 
-// Each case uses only commands and config keys that the release of log version 4 has too.
+// Each case mirrors the lmstat report of a third-party license server, and checks how commands treat the mirrored seats. The
+// cases use only commands and config keys that the release with log version 4 also has.
 func TestMirroredSites(t *testing.T) {
 	inFull(t)
 	t.Parallel()

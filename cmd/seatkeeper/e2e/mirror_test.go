@@ -13,14 +13,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// lmstatFile stands for a foreign server with the feature flow.
+// lmstatFile mocks a third-party license server. It is a file with the lmstat output for the feature "flow".
 type lmstatFile struct {
 	t     *testing.T
 	name  string
 	total int
 }
 
-// list replaces the holders, each of which is "user host".
+// setHolders replaces the holders, each of which is "user host".
 func (f lmstatFile) list(holders ...string) {
 	text := fmt.Sprintf("Users of flow:  (Total of %d licenses issued;  Total of %d licenses in use)\n", f.total, len(holders))
 	for _, h := range holders {

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// A mirror process of log version 4 keeps working while its cluster is upgraded. A new process then takes over with the
-// same config file, and a job keeps its seat throughout.
+// A mirror process from the release with log version 4 keeps working while its cluster is upgraded. A process of the current
+// build then takes over with the same config file, and a job keeps its seat throughout.
 func TestAReleasedMirrorSurvivesTheUpgradeAndIsTakenOver(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -26,8 +26,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Everything by hand, as an operator does it: keys, a license, three config files,
-// three servers, curl.
+// The test sets up a cluster manually, as an operator would: it creates keys, a license and three config files, and starts three
+// servers. It then calls the JSON API of each node as curl would.
 func TestThreeConfigFilesAndCurl(t *testing.T) {
 	dir, port := t.TempDir(), takePorts(t)
 	address := func(i, k int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port+dev.PortsPerNode*i+k)) }
@@ -69,7 +69,7 @@ trusted_keys:
 		servers = append(servers, start(t, nil, "server", "--config", file))
 	}
 	var leader string
-	eventually(t, "a leader of three", func() error {
+	eventually(t, "three voters and a leader", func() error {
 		var st pb.StatusResponse
 		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": address(0, 0)}, "status", "-o", "json")
 		if code != 0 {
@@ -107,13 +107,13 @@ trusted_keys:
 	for i, p := range servers {
 		p.signal(syscall.SIGTERM)
 		if code := p.exitCode(); code != 0 {
-			t.Errorf("%s ends with %d: %s", names[i], code, p.stderr.String())
+			t.Errorf("%s exits with %d: %s", names[i], code, p.stderr.String())
 		}
 	}
 }
 
-// fields checks that a JSON object has exactly these fields, of these kinds: text,
-// number, bool, list or object. A 64-bit number is text with digits.
+// checkJSONFields checks that a JSON object has the wanted fields, and returns the object. The kind of each field is text, int64,
+// number, list or object. An int64 is a positive number that is encoded as a string.
 func fields(t *testing.T, what string, object any, want map[string]string) map[string]any {
 	t.Helper()
 	o, ok := object.(map[string]any)
@@ -137,7 +137,7 @@ func fields(t *testing.T, what string, object any, want map[string]string) map[s
 	return o
 }
 
-// curlNode is the minimal checkout at one node, by redirects where it must be.
+// checkJSONAPI checks out, renews, lists, verifies and checks in a seat through one node, following redirects.
 func curlNode(t *testing.T, address string, user int) {
 	curl := func(method, path, body string) map[string]any {
 		t.Helper()
@@ -156,7 +156,7 @@ func curlNode(t *testing.T, address string, user int) {
 		data, _ := io.ReadAll(resp.Body)
 		var answer map[string]any
 		if err := json.Unmarshal(data, &answer); err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s answers %d %s", path, resp.StatusCode, data)
+			t.Fatalf("%s responds with %d %s", path, resp.StatusCode, data)
 		}
 		return answer
 	}
@@ -164,7 +164,7 @@ func curlNode(t *testing.T, address string, user int) {
 		map[string]string{"session": "object", "leases": "list", "raft_index": "int64", "term": "int64"})
 	session := fields(t, "session", answer["session"], map[string]string{"id": "text", "secret": "text", "incarnation": "int64", "heartbeat_ms": "number"})
 	if got := session["heartbeat_ms"].(float64); got != float64(storyHeartbeat.Milliseconds()) {
-		t.Errorf("heartbeat_ms %v, want a third of the lifespan", got)
+		t.Errorf("heartbeat_ms %v, want a third of the lease TTL", got)
 	}
 	granted := answer["leases"].([]any)
 	if len(granted) != 1 {
@@ -177,7 +177,7 @@ func curlNode(t *testing.T, address string, user int) {
 	}
 	me := fmt.Sprintf(`"session_id":%q,"session_secret":%q`, session["id"], session["secret"])
 	if renewed := curl("POST", "/v1/renew", "{"+me+"}")["leases"].([]any); len(renewed) != 1 || renewed[0].(map[string]any)["id"] != held["id"] {
-		t.Errorf("renew answers %v", renewed)
+		t.Errorf("renew returns %v", renewed)
 	}
 	status := fields(t, "status", curl("GET", "/v1/status", ""), map[string]string{"cluster_id": "text", "leader": "text", "epoch": "int64", "nodes": "list", "pools": "list"})
 	for _, n := range status["nodes"].([]any) {
@@ -200,11 +200,11 @@ func curlNode(t *testing.T, address string, user int) {
 		t.Errorf("verify says %v", valid)
 	}
 	if back := curl("POST", "/v1/checkin", fmt.Sprintf(`{%s,"lease_ids":[%q]}`, me, held["id"]))["released"].([]any); len(back) != 1 {
-		t.Errorf("checkin answers %v", back)
+		t.Errorf("checkin returns %v", back)
 	}
 }
 
-// curlFollower asks without -L.
+// checkFollowerRedirect checks that a follower redirects a request to the leader, or forwards it if the client asks for that.
 func curlFollower(t *testing.T, address, leader string) {
 	stay := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	resp, err := stay.Post("http://"+address+"/v1/checkout", "", strings.NewReader(`{"feature":"cad","user":"ann","host":"ws1"}`))
@@ -218,12 +218,12 @@ func curlFollower(t *testing.T, address, leader string) {
 	}
 	location := resp.Header.Get("Location")
 	if resp.StatusCode != http.StatusTemporaryRedirect || !strings.HasSuffix(location, "/v1/checkout") || strings.Contains(location, address) {
-		t.Errorf("follower %s answers %d to %q, want 307 to the leader", address, resp.StatusCode, location)
+		t.Errorf("follower %s responds with %d and the location %q, want 307 to the leader", address, resp.StatusCode, location)
 	}
 	if body.Reason != "not_leader" || !strings.Contains(body.Message, leader) || resp.Header.Get("X-Seatkeeper-Leader") != leader {
-		t.Errorf("the answer does not name the leader %s: %+v", leader, body)
+		t.Errorf("the response does not name the leader %s: %+v", leader, body)
 	}
-	// For clients behind a load balancer the node asks in their place.
+	// A client behind a load balancer can ask the follower to forward the request.
 	req, err := http.NewRequest("GET", "http://"+address+"/v1/leases", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -239,15 +239,15 @@ func curlFollower(t *testing.T, address, leader string) {
 	}
 }
 
-// All servers lose their power at once and stay off for longer than any lease lives.
-// Nobody could renew meanwhile, so nobody pays for it.
+// All nodes are killed at once, and stay down for longer than a lease's TTL plus grace period. Clients could not renew during the
+// outage, so it must not count against their leases.
 func TestAllNodesStoppedForThreeLifespans(t *testing.T) {
 	profile := lease.Profile{Lifespan: 2 * time.Second, Grace: 3 * time.Second}
 	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: patientProfile.Grace}
 	s := startStory(t, licensed("kept", 10, patient), licensed("late", 10, patient), licensed("silent", 10, profile))
 
-	// Applications with the SDK, scripts that are current, one in its grace, and one
-	// that will never be heard of again.
+	// The holders are programs that use the SDK, HTTP clients with active leases, an HTTP client whose lease is in its grace
+	// period, and an HTTP client that never renews.
 	var apps []*client.Lease
 	for i := range 4 {
 		_, session := s.sdk(t, fmt.Sprintf("app%d", i), nil, client.SessionConfig{})
@@ -255,7 +255,7 @@ func TestAllNodesStoppedForThreeLifespans(t *testing.T) {
 	}
 	late := s.newWeb(t, "late", nil)
 	lateLease := late.checkout(t, "late", 1)
-	eventually(t, "a lease in its grace", func() error {
+	eventually(t, "a lease in its grace period", func() error {
 		if got := s.leases(t, "late"); len(got) != 1 || got[0].State != "expiring" {
 			return fmt.Errorf("%v", got)
 		}
@@ -286,7 +286,7 @@ func TestAllNodesStoppedForThreeLifespans(t *testing.T) {
 	s.leader(t)
 	moved := time.Duration(s.status(t).ClusterTimeMs-was.ClusterTimeMs) * time.Millisecond
 	if most := cluster.MaxStep + time.Since(back); moved > most {
-		t.Errorf("cluster time went on by %s while nobody led, want at most %s", moved, most)
+		t.Errorf("cluster time advanced by %s while there was no leader, want at most %s", moved, most)
 	}
 
 	var wg sync.WaitGroup
@@ -314,17 +314,17 @@ func TestAllNodesStoppedForThreeLifespans(t *testing.T) {
 		delete(before, lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)})
 	}
 	if len(before) > 0 {
-		t.Errorf("lost: %v", before)
+		t.Errorf("leases lost in the outage: %v", before)
 	}
 	st := s.status(t)
 	if inUse(st, "kept") != 8 || inUse(st, "late") != 1 {
 		t.Errorf("%d and %d seats in use, want 8 and 1", inUse(st, "kept"), inUse(st, "late"))
 	}
-	// Who says nothing is not kept for ever: what is left of its time runs on.
+	// A lease that is never renewed still expires, because its remaining time continues to run after the restart.
 	s.waitInUse(t, "silent", 0)
 	held, _ := s.endedOnce(t, "silent")
 	if bound := reclaimedWithin(profile, s.status(t).Term-was.Term); held > bound {
-		t.Errorf("the silent client's seat came back after %s, want within %s", held, bound)
+		t.Errorf("the silent client's seat was reclaimed after %s, want within %s", held, bound)
 	}
 	s.allAgree(t)
 }

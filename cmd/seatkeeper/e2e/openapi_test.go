@@ -43,7 +43,7 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	follower := func() string { // the programs transfer the leadership
+	follower := func() string { // the programs transfer leadership, so look up a follower each time
 		leader := s.ready(admin)
 		return "https://" + s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })].API
 	}

@@ -22,7 +22,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The cluster uses TLS and access tokens, and every client knows only the address of a follower.
+// An operator can cancel a waiting checkout, and an admin can lift the fence that blocks checkouts after a restore. The cluster
+// uses TLS and access tokens, and every client knows only the address of a follower.
 func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
 	t.Parallel()
 	audit := t.TempDir()
@@ -61,7 +62,7 @@ func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
 		says(user, cli.ExitNotAllowed, "queue cancel "+handle)
 		says(labAdmin, cli.ExitNotAllowed, "queue cancel --tenant default "+handle)
 		says(labAdmin, cli.ExitUsage, "queue cancel --tenant lab "+handle, "no waiting request")
-		says(operator, 0, "queue cancel", "queue cancel HANDLE") // lists the feature "cancel", as released
+		says(operator, 0, "queue cancel", "queue cancel HANDLE") // lists the feature "cancel", as earlier releases did
 		says(operator, 0, "queue cancel "+handle, "cad")
 	}
 	ended := make(chan string, 1)

@@ -31,7 +31,7 @@ func TestPlanAndReportsFromTheShell(t *testing.T) {
 		"usage --heatmap --zone Asia/Tokyo":                      `day +\d+ +[\d.]+ +2 +`,
 		"usage --concurrency 48h --by version -o csv":            `MEAN,VERSION,.*\n.*,cad,2,.*,\d`,
 	} {
-		eventually(t, command, func() error { // a follower may answer
+		eventually(t, command, func() error { // a follower that lags may respond
 			if _, out, stderr := s.cli(t, strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out + stderr) {
 				return fmt.Errorf("no %s in\n%s%s", want, out, stderr)
 			}

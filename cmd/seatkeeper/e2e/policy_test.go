@@ -20,8 +20,8 @@ max:
   - {feature: cad, user: zoe, seats: 1}
 `
 
-// A policy is applied, the leader is killed, and the policy is there and decides: what was
-// reserved is kept, what was capped is capped, and the next version goes on from it.
+// A policy survives a leader kill. The new leader enforces its exclusions, reservations and limits, and the next policy gets the
+// next version number.
 func TestPolicySurvivesALeaderKill(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -40,7 +40,7 @@ func TestPolicySurvivesALeaderKill(t *testing.T) {
 	}
 	s.refuses(t)
 	s.leader(t).Kill()
-	eventually(t, "another node leads and reads", func() error {
+	eventually(t, "a new leader to serve reads", func() error {
 		_, _, err := s.policy(t)
 		return err
 	})
@@ -65,7 +65,7 @@ func TestPolicySurvivesALeaderKill(t *testing.T) {
 	}
 }
 
-// refuses looks whether the story's policy decides.
+// checkPolicyDenials checks that each of the three rules of samplePolicy denies a checkout.
 func (s *story) refuses(t *testing.T) {
 	t.Helper()
 	for user, want := range map[string]string{"mallory": "excluded", "zoe": "max_reached", "yan": "reserved_for_others"} {
@@ -75,7 +75,7 @@ func (s *story) refuses(t *testing.T) {
 	}
 }
 
-// policy gives the first line of policy show, and the rest.
+// showPolicy returns the first line of "policy show", which has the version, and the remaining lines.
 func (s *story) policy(t *testing.T) (version, text string, err error) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "policy", "show")

@@ -11,8 +11,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A listing can include the leases that a token pool or suite pays for. Revoking by feature never includes them, and
-// neither does the listing that older clients use to choose what they revoke.
+// Listing the leases of a license token pool or a suite can include the leases of other features that draw from it. Revoking by
+// feature never includes those leases, and neither does the listing that older clients use to choose what they revoke.
 func TestAPoolListsTheLeasesThatItPaysFor(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -10,10 +10,10 @@ import (
 
 // The tests in this file follow docs/use/denied.md, and the sections of docs/operate/troubleshooting.md about clients and seats.
 
-// fromClient has the flags with which a machine that is not a node finds the cluster.
+// clientFlags are the flags that connect a machine that is not a node to the cluster.
 const fromClient = " --addr https://10.9.0.1:7800 --cacert /mnt/admin/ca.pem"
 
-// signLines writes ID.lic, a license with five seats of a feature.
+// signLicenseScript returns a script that writes ID.lic, a license with five seats of a feature.
 func signLines(id, feature, attributes string) string {
 	script, _, _ := strings.Cut(applyLines(id, feature, attributes), "; seatkeeper license apply")
 	return script

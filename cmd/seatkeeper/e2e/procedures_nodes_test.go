@@ -201,7 +201,8 @@ func TestProcedureDiskIsFailing(t *testing.T) {
 	p.serves(3)
 }
 
-// diverge restarts a node with another host name in ann's checkout, as if its memory had failed before the write.
+// makeStateDiverge changes the host name of ann's checkout in a node's Raft log, as faulty memory might before the write, and
+// restarts the node.
 func (s *site) diverge(machine int) {
 	s.t.Helper()
 	s.sh(on(powerCut+"; mv /var/lib/seatkeeper /root/data", machine))

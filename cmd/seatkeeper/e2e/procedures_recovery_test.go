@@ -29,7 +29,7 @@ func (s *site) rebuild(machines ...int) {
 	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
 }
 
-// isFenced verifies that the cluster refuses a checkout because of a fence.
+// wantFenced verifies that the cluster refuses a checkout because of a fence.
 func (s *site) isFenced(feature string) {
 	s.t.Helper()
 	s.fails(asClient("seatkeeper run "+feature+" --user bob -- true"), "checkouts resume in")
@@ -72,7 +72,7 @@ func TestProcedureRecoveryFails(t *testing.T) {
 	p.replaceOnSameMachine(3)
 	p.serves(3)
 
-	// The files that the abandoned recovery kept are good for another recovery.
+	// The files that the abandoned recovery saved can be used for another recovery.
 	p.sh(on(powerCut+"; rm -r /var/lib/seatkeeper", 1, 2, 3))
 	p.sh(on("install -d -m 700 -o seatkeeper /var/lib/seatkeeper; mv /var/lib/seatkeeper.old/before-recovery-*/* /var/lib/seatkeeper", 3))
 	p.recoverFrom(3)

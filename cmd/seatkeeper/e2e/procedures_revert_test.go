@@ -9,7 +9,7 @@ import (
 
 // The tests in this file follow the sections of docs/operate/disaster-recovery.md about reverted VMs and rehearsals.
 
-// revert puts back the data directory that snapshotVMs has saved. The node is down afterward.
+// revertToSnapshot restores the data directory that snapshotVMs has saved. The node is down afterward.
 const revert = powerCut + "; rm -r /var/lib/seatkeeper; cp -a /root/snapshot /var/lib/seatkeeper"
 
 // snapshotVMs saves the data directories of some nodes, one at a time.

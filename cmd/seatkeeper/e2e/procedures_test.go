@@ -85,8 +85,8 @@ func findCommand(commands []string, prefix string) (string, bool) {
 	return commands[at], true
 }
 
-// This test reads the source of the procedure tests, so that it needs neither root nor a cluster. It attributes each
-// call of command to the section that was last named before the call.
+// The test checks that the procedure tests run every command in the testedPages. It reads their source, so that it needs neither
+// root nor a cluster. It attributes each call of procedure.command to the section that was last named before the call.
 func TestEveryCommandOfTheManualsProceduresHasATest(t *testing.T) {
 	sections := manualCommands(t)
 	tested := map[string][]string{}
@@ -159,7 +159,7 @@ func (p procedure) command(prefix string, replacements ...string) string {
 const curlCheckout = `curl -s --cacert ca.pem -H "Authorization: Bearer $(cat client.token)" 'https://10.9.0.1:7800/v1/checkout' \
 	-d '{"session_id":"0123456789abcdef0123456789abcdef","session_secret":"a-secret-of-the-test","seq":1,"feature":"cad","user":"bob","host":"ws2"}'`
 
-// confirmed runs a command on a terminal, and answers its question.
+// withConfirmation runs a command on a terminal, and answers its question.
 func confirmed(command string) string {
 	return `echo yes | SHELL=/bin/sh script -qec "` + command + `" /dev/null`
 }
@@ -170,7 +170,7 @@ func withToken(role, command string, machine int) string {
 		on("export SEATKEEPER_TOKEN_FILE=/mnt/admin/"+role+".token; "+command, machine)
 }
 
-// keepsSeat verifies that ann's program is still running, and that the cluster receives its heartbeats.
+// checkSeatKept verifies that ann's program is still running, and that the cluster receives its heartbeats.
 func (s *site) keepsSeat() {
 	s.t.Helper()
 	elapse(s.t, siteProfile.Lifespan) // without a heartbeat, the lease is no longer active after this time
@@ -178,7 +178,7 @@ func (s *site) keepsSeat() {
 	s.sh("kill -0 $(cat ann.pid) || { cat ann.log; false; }")
 }
 
-// serves verifies that the cluster is healthy, that ann has kept her seat, and that another client gets one.
+// checkServing verifies that the cluster is healthy, that ann has kept her seat, and that another client gets one.
 func (s *site) serves(voters int) {
 	s.t.Helper()
 	s.healthy(voters)
@@ -186,7 +186,7 @@ func (s *site) serves(voters int) {
 	s.sh(asClient("seatkeeper run cad --user newcomer --timeout 1m -- true"))
 }
 
-// exitsPermanently waits until a node has exited with code 78, and has logged the reason.
+// waitForPermanentExit waits until a node has exited with code 78, and has logged the reason.
 func (s *site) exitsPermanently(machine int, reason string) {
 	s.t.Helper()
 	s.says(on("systemctl status seatkeeper", machine), "exited with 78", reason)

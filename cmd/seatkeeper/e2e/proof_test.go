@@ -20,10 +20,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// provedBlock has one seat, which outlasts a story without heartbeats.
+// provedFeature is a license entry with one seat, whose lease outlasts a test without heartbeats.
 const provedBlock = "feature: proved\nversion: 1\ncount: 1\nexpiry: 2099-12-31\nserial: proved\nprofile: wan\nborrow: 24h\n"
 
-// provingProgram has its vendor's key built in and speaks JSON.
+// verifyingProgram simulates a vendor's program that uses the JSON API. It has the vendor's public key built in, and verifies the
+// cluster's proof that its seat comes from a genuine license.
 type provingProgram struct {
 	*webSession
 	verifier *proof.Verifier
@@ -39,7 +40,7 @@ func (s *story) newProgram(t *testing.T, user string, requireBound bool) *provin
 	return &provingProgram{s.newWeb(t, user, nil), verifier, map[string]proof.Mark{}}
 }
 
-// startProgram installs a license that is bound to the cluster, and takes its seat.
+// startVerifyingProgram installs a license that is bound to the cluster, and returns a program that holds its seat.
 func (s *story) startProgram(t *testing.T) *provingProgram {
 	t.Helper()
 	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedBlock))
@@ -59,7 +60,7 @@ func (s *story) licenseRequest(t *testing.T) string {
 	return request
 }
 
-// signFor returns the name of the signed file.
+// signForCluster signs a license that is bound to the cluster of a license request, and returns the name of its file.
 func (s *story) signFor(t *testing.T, request, keyFile, id, blocks string) string {
 	t.Helper()
 	document := write(t, id+".txt", "seatkeeper-license/1\nlicense: "+id+"\nvendor: "+s.Vendor.Name+
@@ -89,7 +90,7 @@ func (p *provingProgram) heartbeat(t *testing.T) error {
 	return p.judge(answer.Proof, req.Nonce, answer.Leases[0])
 }
 
-// provesAgain wants the seat to be still held and genuine, at a cluster that has not forked.
+// mustRenewWithProof checks that the seat is still held and genuine, and that the cluster was not copied or rolled back.
 func (p *provingProgram) provesAgain(t *testing.T) {
 	t.Helper()
 	if err := p.heartbeat(t); err != nil {
@@ -129,7 +130,7 @@ func wantVerdict(t *testing.T, what string, err error, reason lease.Reason) {
 	}
 }
 
-// startTrusting starts a cluster of one that accepts the licenses of these keys too.
+// startTrusting starts a one-node test cluster that trusts the given vendor keys in addition to the default one.
 func startTrusting(t *testing.T, keys func(s *story) []string) *story {
 	t.Helper()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
@@ -150,7 +151,8 @@ func startTrusting(t *testing.T, keys func(s *story) []string) *story {
 	return s
 }
 
-// A customer who bought one seat makes a key in the vendor's name and signs for a million.
+// A customer who bought one seat creates a key in the vendor's name, makes the cluster trust it, and signs a license for a
+// million seats. The vendor's program must reject those seats, and still accept the purchased one.
 func TestPrintedSeatsAreNotGenuineOnARealServer(t *testing.T) {
 	t.Parallel()
 	own := filepath.Join(t.TempDir(), "own")
@@ -160,36 +162,37 @@ func TestPrintedSeatsAreNotGenuineOnARealServer(t *testing.T) {
 	})
 	first, ann := s.startProgram(t), s.newProgram(t, "ann", true)
 	if _, out, _ := s.cli(t, "leases"); !strings.Contains(out, "bought") || !strings.Contains(out, "Miller & Sons") {
-		t.Errorf("leases does not say whose the seat is:\n%s", out)
+		t.Errorf("leases does not show the seat's license and customer:\n%s", out)
 	}
 	if _, out, _ := s.cli(t, "doctor"); !strings.Contains(out, "bought") || strings.Contains(out, "bound to cluster") {
-		t.Errorf("doctor on a licence for this cluster:\n%s", out)
+		t.Errorf("doctor does not accept a license that is bound to this cluster:\n%s", out)
 	}
 	wait := ann.checkoutRequest(&pb.Item{Feature: "proved"})
 	wait.QueueMs = 600_000
 	if _, err := s.conn.Seats.Checkout(t.Context(), wait); client.ReasonOf(err) != lease.InQueue {
-		t.Fatalf("the second of one seat: %v", err)
+		t.Fatalf("a second checkout of the only seat is not queued: %v", err)
 	}
 	first.checkin(t)
 	if err := ann.takeProved(t, wait.QueueMs); err != nil {
-		t.Fatalf("from the queue: %v", err)
+		t.Fatalf("collecting the seat from the queue: %v", err)
 	}
 
 	million := strings.NewReplacer("count: 1", "count: 1000000", "serial: proved", "serial: more").Replace(provedBlock)
 	elsewhere := s.signFor(t, string(license.Request(license.KeyName(make([]byte, 32)), "other")), s.Vendor.SignerFile, "elsewhere", million)
 	if code, _, stderr := s.cli(t, "license", "apply", elsewhere); code == cli.ExitOK || !strings.Contains(stderr, "license request") || strings.Count(stderr, "\n") != 1 {
-		t.Errorf("a licence for another cluster: %d, %s", code, stderr)
+		t.Errorf("a license for another cluster: %d, %s", code, stderr)
 	}
 	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), own+".signer.key", "a-printed", million))
 	bob := s.newProgram(t, "bob", false)
-	wantVerdict(t, "a printed seat", bob.takeProved(t, 0), lease.NotGenuine)
-	wantVerdict(t, "a printed seat, borrowed", bob.borrowProved(t), lease.NotGenuine)
+	wantVerdict(t, "a forged seat", bob.takeProved(t, 0), lease.NotGenuine)
+	wantVerdict(t, "a forged seat, borrowed", bob.borrowProved(t), lease.NotGenuine)
 	if err := errors.Join(ann.heartbeat(t), ann.borrowProved(t)); err != nil {
-		t.Errorf("the bought seat: %v", err)
+		t.Errorf("the purchased seat: %v", err)
 	}
 }
 
-// The copy is further on in its log when the program meets it, so no number goes back.
+// A program detects that its cluster was replaced by a copy of the data directory. The copy has a higher Raft index than the
+// program has seen, so a comparison of indexes alone would not detect it.
 func TestCopiesOfOneDataDirectoryAreNoticed(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -207,15 +210,15 @@ func TestCopiesOfOneDataDirectoryAreNoticed(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(n.Dir), os.Rename(n.Dir+".copy", n.Dir), n.Start()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the copy to get further", func() error {
+	eventually(t, "the copy to pass the original's Raft index", func() error {
 		if now, _ := program.renew(t); now.RaftIndex <= seen.RaftIndex {
 			return errors.New("it is behind")
 		}
 		return nil
 	})
-	wantVerdict(t, "at the copy", program.heartbeat(t), lease.Forked)
+	wantVerdict(t, "a heartbeat to the copy", program.heartbeat(t), lease.Forked)
 
-	backup := filepath.Join(t.TempDir(), "backup") // what the message advises
+	backup := filepath.Join(t.TempDir(), "backup") // the error message recommends a backup and a restore
 	s.does(t, "snapshot", "save", backup)
 	s.does(t, "snapshot", "restore", "--yes", backup)
 	program.provesAgain(t)

@@ -14,15 +14,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// waitsFor is what the users of the story want, in the order they come.
+// queuedUsers lists the users that wait for seats, in the order of their arrival.
 var waitsFor = []struct {
 	user  string
 	seats int
 }{{"u1", 1}, {"u2", 1}, {"u3", 2}, {"u4", 1}, {"u5", 1}}
 
-// Five users wait for two seats, one of them for both; a job has two seats of something
-// else booked. The leader is killed. The order is kept, the one who wants two is not
-// starved, and the booking turns into leases.
+// Five users wait for two seats, and one of them needs both. A job has booked two seats of another feature. After a leader kill,
+// the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked seats.
 func TestTheQueueAndABookingSurviveALeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startStory(t, unshared("cad", 2, patientProfile), unshared("solver", 2, patientProfile))
@@ -41,20 +40,20 @@ func TestTheQueueAndABookingSurviveALeaderKill(t *testing.T) {
 			got <- w.user
 			_ = session.Close(t.Context())
 		}()
-		eventually(t, w.user+" stands in the queue", func() error { return s.inLine(i + 1) })
+		eventually(t, w.user+" to be queued", func() error { return s.inLine(i + 1) })
 	}
 	if code, out, text := s.cli(t, "booking", "create", "job-1", "solver", "-n", "2", "--for", "5m", "--user", "zoe"); code != 0 {
 		t.Fatal(code, out, text)
 	}
 	if code, _, text := s.cli(t, "checkout", "solver"); code != cli.ExitNoSeat || !strings.Contains(text, "2 booked") {
-		t.Errorf("beside the booking: exit %d, %s", code, text)
+		t.Errorf("checkout without the booking: exit %d, %s", code, text)
 	}
 
 	old := s.leader(t)
 	old.Kill()
 	eventually(t, "another leader serves the same queue", func() error { return s.inLine(len(waitsFor)) })
 	if code, _, text := s.cli(t, "checkout", "solver"); code != cli.ExitNoSeat {
-		t.Errorf("beside the booking, after the kill: exit %d, %s", code, text)
+		t.Errorf("checkout without the booking, after the kill: exit %d, %s", code, text)
 	}
 	code, out, text := s.cli(t, "run", "solver", "-n", "2", "--user", "zoe", "--booking", "job-1", "--", "sh", "-c", "echo $SEATKEEPER_LEASE_ID")
 	if code != 0 || strings.TrimSpace(out) == "" {
@@ -73,7 +72,7 @@ func TestTheQueueAndABookingSurviveALeaderKill(t *testing.T) {
 			t.Fatalf("after %v nobody gets a seat", order)
 		}
 	}
-	slices.Sort(order[:2]) // two seats came free together
+	slices.Sort(order[:2]) // two seats became free at once
 	slices.Sort(order[3:])
 	if want := []string{"u1", "u2", "u3", "u4", "u5"}; !slices.Equal(order, want) {
 		t.Errorf("served in the order %v, want %v", order, want)
@@ -85,7 +84,7 @@ func TestTheQueueAndABookingSurviveALeaderKill(t *testing.T) {
 	s.allAgree(t)
 }
 
-// inLine wants the first n users of the story in the queue, in order.
+// checkQueue returns an error unless the queue consists of the first n queuedUsers, in order.
 func (s *story) inLine(n int) error {
 	code, out, text := s.cli(s.t, "queue", "cad", "-o", "json")
 	if code != 0 {
@@ -105,7 +104,7 @@ func (s *story) inLine(n int) error {
 	}
 	for i, p := range answer.Places {
 		if p.User != waitsFor[i].user || p.Position != i+1 {
-			return fmt.Errorf("place %d is %+v, want %s", i+1, p, waitsFor[i].user)
+			return fmt.Errorf("queue entry %d is %+v, want %s", i+1, p, waitsFor[i].user)
 		}
 	}
 	return nil

@@ -16,9 +16,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The reconnect defect of other servers: a client whose path died without a word comes
-// back from a new port, and the server, to which the old connection still stands,
-// counts it twice. Each pool here has room for that, so that it would be seen.
+// Other license servers have a known defect: if a client's connection dies silently and the client reconnects from a new port,
+// the server still sees the old connection and counts the client twice. Every pool in this test has spare seats, so that such a
+// double count would be visible.
 func TestReconnectTakesNoSecondSeat(t *testing.T) {
 	counts := map[string]int{"one": 1, "five": 5}
 	parts := map[string]func(*testing.T, *story, string, int){
@@ -33,8 +33,8 @@ func TestReconnectTakesNoSecondSeat(t *testing.T) {
 	s := startStory(t, features...)
 	stop := s.mostInUse(t)
 	run := map[string]func(*testing.T){
-		"never back":     func(t *testing.T) { neverBack(t, s, "gone", nil) },
-		"sdk never back": func(t *testing.T) { sdkNeverBack(t, s) },
+		"HTTP client never reconnects": func(t *testing.T) { neverBack(t, s, "gone", nil) },
+		"SDK client never reconnects":  func(t *testing.T) { sdkNeverBack(t, s) },
 	}
 	for part, story := range parts {
 		for name, n := range counts {
@@ -50,26 +50,26 @@ func TestReconnectTakesNoSecondSeat(t *testing.T) {
 			}
 		}
 	}
-	t.Run("never back, and the leader dies", func(t *testing.T) {
+	t.Run("client never reconnects and the leader is killed", func(t *testing.T) {
 		neverBack(t, s, "gone-election", func() { s.leader(t).Kill() })
 	})
 }
 
-// sdkReconnects: the application asks again for what it holds, once while the path is
-// dead and once when it is back.
+// testSDKReconnect repeats a checkout with the SDK, once while the link is cut and once after it is restored. Both must return
+// the existing lease.
 func sdkReconnects(t *testing.T, s *story, feature string, count int) {
 	w := newWire(t, s)
 	c, session := s.sdk(t, feature, w.dial, client.SessionConfig{})
 	first := take(t, session, feature, count)
 
 	if n := w.pull(); n == 0 {
-		t.Fatal("no connection was there to cut")
+		t.Fatal("there was no connection to cut")
 	}
 	meanwhile := make(chan error, 1)
 	go func() {
 		again, err := session.Checkout(t.Context(), client.Item{Feature: feature, Count: count})
 		if err == nil && again[0].Ref() != first.Ref() {
-			err = fmt.Errorf("asked during the cut: lease %v, want %v", again[0].Ref(), first.Ref())
+			err = fmt.Errorf("checkout while the link was cut: lease %v, want %v", again[0].Ref(), first.Ref())
 		}
 		meanwhile <- err
 	}()
@@ -82,7 +82,7 @@ func sdkReconnects(t *testing.T, s *story, feature string, count int) {
 		t.Error(err)
 	}
 	if len(w.newPorts(before)) == 0 {
-		t.Error("it did not come back from a new port")
+		t.Error("the client did not reconnect from a new port")
 	}
 	if !first.Valid() {
 		t.Errorf("the lease was lost: %s", first.Reason())
@@ -98,40 +98,41 @@ func sdkReconnects(t *testing.T, s *story, feature string, count int) {
 	}
 }
 
-// curlReconnects: the same by plain HTTP, with the session's id and secret.
+// testHTTPReconnect repeats a checkout over new HTTP connections, with the session's ID and secret. It must return the existing
+// lease.
 func curlReconnects(t *testing.T, s *story, feature string, count int) {
 	w := newWire(t, s)
 	web := s.newWeb(t, feature, w.dial)
 	first := web.checkout(t, feature, count)
 	if n := w.pull(); n == 0 {
-		t.Fatal("no connection was there to cut")
+		t.Fatal("there was no connection to cut")
 	}
 	elapse(t, storyHeartbeat*3/2)
 	before := w.plug()
 	web.reconnect(t, w.dial)
-	for range 2 { // numbered anew each time
+	for range 2 { // each checkout has a new sequence number
 		if again := web.checkout(t, feature, count); again.Id != first.Id || again.FencingToken != first.FencingToken {
 			t.Errorf("lease %d token %d, want %d token %d", again.Id, again.FencingToken, first.Id, first.FencingToken)
 		}
 	}
 	if len(w.newPorts(before)) == 0 {
-		t.Error("it did not come back from a new port")
+		t.Error("the client did not reconnect from a new port")
 	}
 	if got, r := web.renew(t); r != nil || len(got.Leases) != 1 || got.Leases[0].Id != first.Id {
-		t.Errorf("renew answers %v %+v", got, r)
+		t.Errorf("renew returns %v %+v", got, r)
 	}
 	if got := s.inUse(t, feature); got != int32(count) {
 		t.Errorf("%d seats in use, want %d", got, count)
 	}
 	if got, r := web.checkin(t); r != nil || len(got.Released) != 1 {
-		t.Errorf("checkin answers %v %+v", got, r)
+		t.Errorf("checkin returns %v %+v", got, r)
 	}
 	if got := s.inUse(t, feature); got != 0 {
 		t.Errorf("after exit %d seats are in use", got)
 	}
 }
 
-// sdkUnheard: the checkout arrives, its answer does not.
+// testSDKLostResponse drops the response to a checkout. The SDK's retry must not take more seats.
 func sdkUnheard(t *testing.T, s *story, feature string, count int) {
 	w := newWire(t, s)
 	c, session := s.sdk(t, feature, w.dial, client.SessionConfig{})
@@ -163,7 +164,7 @@ func sdkUnheard(t *testing.T, s *story, feature string, count int) {
 	}
 }
 
-// curlUnheard: the same request with the same seq is answered as the first would have.
+// testHTTPLostResponse drops the response to a checkout. A retry with the same sequence number must get the original result.
 func curlUnheard(t *testing.T, s *story, feature string, count int) {
 	w := newWire(t, s)
 	web := s.newWeb(t, feature, w.dial)
@@ -173,7 +174,7 @@ func curlUnheard(t *testing.T, s *story, feature string, count int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader := s.leader(t).API // a follower's redirect would not be heard either
+	leader := s.leader(t).API // a follower's redirect would be dropped too
 	ctx, hangUp := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
@@ -183,7 +184,7 @@ func curlUnheard(t *testing.T, s *story, feature string, count int) {
 	s.waitInUse(t, feature, int32(count))
 	hangUp()
 	if err := <-ended; err == nil {
-		t.Fatal("the answer was heard")
+		t.Fatal("the response was not dropped")
 	}
 	w.plug()
 	web.reconnect(t, w.dial)
@@ -192,7 +193,7 @@ func curlUnheard(t *testing.T, s *story, feature string, count int) {
 		t.Fatalf("%+v", r)
 	}
 	if !answer.Replayed || len(answer.Leases) != 1 || answer.Leases[0].Count != int32(count) || answer.Leases[0].RemainingMs == 0 {
-		t.Errorf("the same request again is answered %v", &answer)
+		t.Errorf("the repeated request returns %v", &answer)
 	}
 	if n := s.inUse(t, feature); n != int32(count) {
 		t.Errorf("%d seats in use, want %d", n, count)
@@ -205,8 +206,8 @@ func curlUnheard(t *testing.T, s *story, feature string, count int) {
 	}
 }
 
-// neverBack: the seat of a client that vanished is free within the promised bound of cluster
-// time, and not before its grace is over. meanwhile happens while it is charged.
+// testVanishedClient checks that the seats of a client that sends no heartbeats are reclaimed within the guaranteed cluster time,
+// but not before the grace period is over. It calls meanwhile, if set, while the seats are still in use.
 func neverBack(t *testing.T, s *story, feature string, meanwhile func()) {
 	web, term := s.newWeb(t, feature, nil), s.status(t).Term
 	sent := time.Now()
@@ -217,7 +218,7 @@ func neverBack(t *testing.T, s *story, feature string, meanwhile func()) {
 	s.waitInUse(t, feature, 0)
 	free := time.Now()
 	if early := sent.Add(storyLifespan + storyGrace); free.Before(early) {
-		t.Errorf("free after %s, before lifespan and grace were over", free.Sub(sent))
+		t.Errorf("free after %s, before the TTL and grace period were over", free.Sub(sent))
 	}
 	held, reason := s.endedOnce(t, feature)
 	if bound := reclaimedWithin(storyProfile, s.status(t).Term-term); held < storyLifespan+storyGrace || held > bound || reason != "missed_heartbeat" {
@@ -225,7 +226,7 @@ func neverBack(t *testing.T, s *story, feature string, meanwhile func()) {
 	}
 }
 
-// sdkNeverBack: a client cut off for good stops believing before its seat is free.
+// testSDKCutOff checks that an SDK client that is cut off permanently considers its lease lost before the cluster frees the seat.
 func sdkNeverBack(t *testing.T, s *story) {
 	const feature = "gone-sdk"
 	w := newWire(t, s)
@@ -237,12 +238,12 @@ func sdkNeverBack(t *testing.T, s *story) {
 	cut := s.status(t)
 	s.waitInUse(t, feature, 0)
 	if held.Valid() {
-		t.Error("the seat is free and its holder still believes in it")
+		t.Error("the seat is free but its holder still considers the lease valid")
 	}
 	select {
 	case <-lost:
 	default:
-		t.Error("the holder was not told")
+		t.Error("the holder was not notified")
 	}
 	if held.Reason() != lease.Reason(lease.ReleasedMissedHeartbeat.String()) {
 		t.Errorf("reason %q", held.Reason())

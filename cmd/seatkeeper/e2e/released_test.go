@@ -33,7 +33,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// testdata/released has a set of what each release writes; its README says how one is added.
+// testdata/released has a set of files for each release, which that release wrote. Its README explains how to add a set.
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the set that -released writes.
@@ -42,8 +42,8 @@ const (
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
 
-// releasedProfile is short, so that nothing has to be waited for, with a grace that outlasts
-// the start of a server on a busy machine: cluster time stands still while none runs.
+// releasedProfile has a short TTL, so that the tests need not wait. Its grace period outlasts the start of a server on a busy
+// machine. The leases in a set do not age, because cluster time stops while no server is running.
 var releasedProfile = lease.Profile{Lifespan: 20 * time.Second, Grace: 10 * time.Minute}
 
 var releasedFeatures = []dev.SampleFeature{
@@ -60,7 +60,7 @@ max:
   - {feature: "gis/map:SN=4711", vendor: acme, per: user, seats: 1}
 `
 
-// startReleased starts one server on a folder that may hold what an earlier one left.
+// startReleased starts a one-node test cluster in a directory that may contain the data of an earlier release.
 func startReleased(t *testing.T, dir, store string) *story {
 	t.Helper()
 	d, err := dev.NewCluster(programUnderTest(t), dir, 1, takePorts(t))
@@ -92,8 +92,8 @@ func startReleased(t *testing.T, dir, store string) *story {
 	return s
 }
 
-// A set of every release is read by today's build: a server goes on with its data
-// directories, whatever log_store they were written with, and the programs with their state files.
+// The current build must read the files of every release. A server starts from each data directory, regardless of the log_store
+// that wrote it, and clients resume from their state files.
 func TestWhatEarlierReleasesWroteIsRead(t *testing.T) {
 	inFull(t)
 	sets, err := filepath.Glob(filepath.Join(releasedDir, "v*"))
@@ -116,18 +116,18 @@ func TestWhatEarlierReleasesWroteIsRead(t *testing.T) {
 	}
 }
 
-// serveReleased goes on with a data directory as if the server had been stopped a moment ago.
+// checkReleasedDataDir starts a server on a released data directory, and checks that it continues as if it had just been stopped.
 func serveReleased(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
 	s := startReleased(t, dir, store)
 	st := s.status(t)
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
-		t.Errorf("it goes on as %v", st)
+		t.Errorf("unexpected status after the start: %v", st)
 	}
-	if request, err := os.ReadFile(filepath.Join(dir, "request.txt")); err == nil { // from v3 on
+	if request, err := os.ReadFile(filepath.Join(dir, "request.txt")); err == nil { // sets have this file from v3 on
 		if key, err := license.ParseRequest(request); err != nil || key != st.ClusterKey {
-			t.Errorf("its key is %q, was %q, %v", st.ClusterKey, key, err)
+			t.Errorf("the cluster key is %q, was %q, %v", st.ClusterKey, key, err)
 		}
 	}
 	if versionOfSet(set) >= 4 {
@@ -161,7 +161,7 @@ func serveReleased(t *testing.T, set, store string) {
 		}
 	}
 
-	// The programs of then go on with their seats.
+	// Clients resume their sessions from the release's state files.
 	state := filepath.Join(dir, "sdk.json")
 	c, err := client.New(client.Config{Addresses: []string{s.Address()}})
 	if err != nil {
@@ -173,10 +173,10 @@ func serveReleased(t *testing.T, set, store string) {
 		t.Fatal(err)
 	}
 	if held := session.Leases(); len(held) != 1 {
-		t.Errorf("the program of the state file holds %v", held)
+		t.Errorf("the session from the SDK's state file holds %v", held)
 	}
 	if code, out, stderr := s.cli(t, "renew", "--state", filepath.Join(dir, "steps.json"), "-o", "json"); code != cli.ExitOK || strings.Count(out, `"fencing_token"`) != 1 {
-		t.Errorf("renew by the state file of single steps: %d %s%s", code, out, stderr)
+		t.Errorf("renew with the CLI's state file: %d %s%s", code, out, stderr)
 	}
 	if code, _, stderr := s.cli(t, "return", "--all", "--folder", filepath.Join(dir, "borrowed")); code != cli.ExitOK {
 		t.Errorf("the borrowed seat cannot be returned: %s", stderr)
@@ -187,7 +187,7 @@ func serveReleased(t *testing.T, set, store string) {
 	}
 }
 
-// readReleasedFiles reads what needs no server.
+// readReleasedFiles checks the files of a set that can be read without a server.
 func readReleasedFiles(t *testing.T, set string) {
 	features, licenses := len(releasedFeatures), 1
 	if versionOfSet(set) < 4 {
@@ -211,12 +211,12 @@ func readReleasedFiles(t *testing.T, set string) {
 	file, key := readAll(t, filepath.Join(dir, "floating.lic")), strings.TrimSpace(string(readAll(t, filepath.Join(dir, "vendor.verifier.key"))))
 	l, err := license.Verify(file, []string{key})
 	if err != nil || len(l.Entitlements) != features {
-		t.Fatalf("the licence: %+v, %v", l, err)
+		t.Fatalf("the license: %+v, %v", l, err)
 	}
 	again, err := license.Parse(license.Format(l))
 	again.Text = l.Text
 	if err != nil || !reflect.DeepEqual(again, l) {
-		t.Errorf("written and read again it is %+v, %v, was %+v", again, err, l)
+		t.Errorf("after formatting and parsing, the license is %+v, %v, was %+v", again, err, l)
 	}
 
 	seats, err := filepath.Glob(filepath.Join(dir, "borrowed", "*.seat.json"))
@@ -237,9 +237,9 @@ func readReleasedFiles(t *testing.T, set string) {
 	claims, err := offline.Read(kept.Token, keys)
 	if err != nil || claims.Feature != "cad" || claims.For(offline.Holder{User: "ann", Host: "ws-1"}) != nil ||
 		claims.At(time.Unix(claims.IssuedAt, 0)) != nil || claims.At(claims.Until()) == nil {
-		t.Errorf("the borrowed token: %+v, %v", claims, err)
+		t.Errorf("the borrow token: %+v, %v", claims, err)
 	}
-	if l.Cluster != "" { // from v3 on
+	if l.Cluster != "" { // licenses are bound to the cluster from v3 on
 		if err := json.Unmarshal(readAll(t, seats[0]+".proof"), &kept); err != nil {
 			t.Fatal(err)
 		}
@@ -248,16 +248,16 @@ func readReleasedFiles(t *testing.T, set string) {
 			_, _, err = verifier.Borrowed(kept.Token, kept.Proof)
 		}
 		if err != nil {
-			t.Errorf("the proof of the borrowed token: %v", err)
+			t.Errorf("the proof of the borrow token: %v", err)
 		}
 	}
 	borrowed, err := client.BorrowedSeats(filepath.Join(dir, "borrowed"))
 	if err != nil || len(borrowed) != 1 || borrowed[0].Claims.LeaseID != claims.LeaseID {
-		t.Errorf("the folder of borrowed seats: %v, %v", borrowed, err)
+		t.Errorf("the directory of borrowed seats: %v, %v", borrowed, err)
 	}
 }
 
-// TestWriteReleasedSet makes the set of this release.
+// TestWriteReleasedSet writes the current release's set of files to testdata/released. It runs only with -released.
 func TestWriteReleasedSet(t *testing.T) {
 	if !*writeReleased {
 		t.Skip("run with -released to write the files of this release")
@@ -296,7 +296,7 @@ func TestWriteReleasedSet(t *testing.T) {
 	s.does(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
 	s.does(t, "checkin", "--state", filepath.Join(dir, "gone.json"))
 	if code, _, _ := s.cli(t, "checkout", "nothing", "--user", "bob", "--host", "ws-2"); code == cli.ExitOK {
-		t.Fatal("a feature that nobody has licensed is given")
+		t.Fatal("the checkout of an unlicensed feature succeeded")
 	}
 	s.writeVersion4(t)
 	s.writeVersion5(t)
@@ -311,7 +311,7 @@ func TestWriteReleasedSet(t *testing.T) {
 	must(err)
 	s.does(t, "snapshot", "save", filepath.Join(set, "backup.snap"))
 	session.Suspend()
-	s.Nodes[0].Kill() // as a crash leaves it
+	s.Nodes[0].Kill() // the set must contain the files as a crash leaves them
 	<-s.Nodes[0].Exited
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -325,7 +325,7 @@ func versionOfSet(set string) int {
 	return version
 }
 
-// writeVersion4 stores what came with log version 4, and readVersion4 finds it again.
+// writeVersion4 stores the kinds of data that log version 4 added. readVersion4 checks that they are still there.
 func (s *story) writeVersion4(t *testing.T) {
 	s.does(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
 	s.does(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
@@ -360,7 +360,7 @@ func (s *story) does(t *testing.T, args ...string) {
 	}
 }
 
-// fill writes entries until the node has made a snapshot.
+// forceSnapshot writes log entries until the node has taken a snapshot.
 func (s *story) fill(t *testing.T) {
 	t.Helper()
 	for range config.MinSnapshotEntries + 100 {
@@ -377,7 +377,7 @@ func (s *story) fill(t *testing.T) {
 	})
 }
 
-// leftOut is what a set does without: what no release reads, and the vendor's secret.
+// excludedFromSet lists the files that pack omits: the vendor's private signing key, and files that no release reads.
 var leftOut = []string{"vendor.signer.key", "node-1.yaml", "node-1.log", "gone.json", "gone.json.lock", "sdk.json.lock", "node-1/lock"}
 
 func pack(name, dir string) error {
@@ -414,7 +414,7 @@ func pack(name, dir string) error {
 	return os.WriteFile(name, out.Bytes(), 0o644)
 }
 
-// unpack writes files whose ends are zeros as holes: a segment of the log has 64 MiB.
+// unpack extracts an archive. It writes trailing zeros as sparse holes, because a log segment is 64 MiB large.
 func unpack(t *testing.T, name, dir string) {
 	t.Helper()
 	zip, err := gzip.NewReader(bytes.NewReader(readAll(t, name)))

@@ -17,7 +17,7 @@ import (
 // withdrawnLicense is installed and then revoked. It is stored in the released set, so that applying it can be refused.
 const withdrawnLicense = "withdrawn.lic"
 
-// writeVersion5 stores what came with log version 5, and readVersion5 finds it again.
+// writeVersion5 stores the kinds of data that log version 5 added. readVersion5 checks that they are still there.
 func (s *story) writeVersion5(t *testing.T) {
 	oldKey, newKey := newKeyPair(t, "zeta"), newKeyPair(t, "zeta")
 	sign := func(name, id string, day int, text string) string {

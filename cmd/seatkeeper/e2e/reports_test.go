@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// export runs a report as CSV and returns its rows by column name.
+// reportRows runs a report as CSV and returns its rows by column name.
 func (s *story) export(t *testing.T, command string) (rows []map[string]string) {
 	t.Helper()
 	lines, err := csv.NewReader(strings.NewReader(s.expect(t, cli.ExitOK, command+" -o csv"))).ReadAll()
@@ -37,7 +37,7 @@ func (s *story) export(t *testing.T, command string) (rows []map[string]string) 
 	return rows
 }
 
-// exports waits until a report has exactly the wanted rows, in any order. Each row consists of the named columns.
+// waitForReportRows waits until a report has exactly the wanted rows, in any order. Each row consists of the named columns.
 func (s *story) exports(t *testing.T, command, columns string, want ...string) {
 	t.Helper()
 	slices.Sort(want)
@@ -95,6 +95,7 @@ func startWithTwoVendors(t *testing.T, features ...dev.SampleFeature) (s *story,
 	return startConfigured(t, d, features), write(t, "umbra.key", signer)
 }
 
+// The test checks the usage, denial and cost reports that a site uses to decide how many seats to renew.
 func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 	t.Parallel()
 	s, umbraKey := startWithTwoVendors(t, licensed("cad", 2, longProfile), unshared("one", 1, longProfile), unshared("hpc", 2, longProfile), licensed("idle", 50, longProfile))
@@ -126,7 +127,7 @@ func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 		for _, project := range []string{"p1", "p2", "p3"} {
 			releases = append(releases, hold(&pb.CheckoutRequest{Feature: "cad", User: "ann", Host: "ws1", Project: project}))
 		}
-		time.Sleep(300 * time.Millisecond) // gives the seat some time to divide
+		time.Sleep(300 * time.Millisecond) // accumulates seat time to divide among the projects
 		for _, release := range slices.Backward(releases) {
 			release()
 		}
@@ -144,7 +145,7 @@ func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 		}
 	})
 
-	t.Run("retries are not true denials", func(t *testing.T) {
+	t.Run("retries of a denied checkout count as one true denial", func(t *testing.T) {
 		hold(&pb.CheckoutRequest{Feature: "one", User: "ann", Host: "ws1"})
 		for range 20 {
 			if s.ask(t.Context(), &pb.CheckoutRequest{Feature: "one", User: "bob", Host: "ws2"}) == nil {
@@ -157,7 +158,7 @@ func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 		s.exports(t, "usage --feature one --peaks", "DENIALS DENIED_ATTEMPTS", "1|20")
 	})
 
-	t.Run("days stay days when the clocks change", func(t *testing.T) {
+	t.Run("days start at local midnight across a daylight saving change", func(t *testing.T) {
 		days := s.export(t, "usage --feature cad --since 2025-10-25 --concurrency 24h --zone Europe/Berlin")
 		for i, start := range []string{"2025-10-24T22:00:00Z", "2025-10-25T22:00:00Z", "2025-10-26T23:00:00Z"} {
 			if days[i]["START"] != start || days[i]["PEAK"] != "" {
@@ -169,7 +170,7 @@ func TestReportsThatARenewalIsBasedOn(t *testing.T) {
 		}
 	})
 
-	t.Run("names stay text in a spreadsheet", func(t *testing.T) {
+	t.Run("names that look like spreadsheet formulas are escaped", func(t *testing.T) {
 		hold(&pb.CheckoutRequest{Feature: "hpc", User: " =2+2", Host: "a;=3+3;"})()
 		s.exports(t, "usage --feature hpc", "USER HOST", "' =2+2|a;'=3+3;")
 	})

@@ -16,8 +16,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// All admins' tokens are lost. Who has the leader's machine gets another one, once; nobody
-// else does.
+// If all admin tokens are lost, "acl bootstrap --reset" creates a new one. The command proves access to the leader's machine by
+// writing a single-use reset file into the leader's data directory. Every other attempt must fail.
 func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -30,7 +30,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		t.Helper()
 		return run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(token)}, args...)
 	}
-	leader := func() *dev.Node { // the story's own connection has no token
+	leader := func() *dev.Node { // the test cluster's own connection has no access token
 		t.Helper()
 		code, out, stderr := as(lost, "status", "-o", "json")
 		var st pb.StatusResponse
@@ -39,7 +39,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		}
 		n := s.Node(st.Leader)
 		if n == nil {
-			t.Fatal("nobody leads: ", stderr)
+			t.Fatal("there is no leader: ", stderr)
 		}
 		return n
 	}
@@ -54,7 +54,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 	refused("--data-dir", "--reset")
 	refused("is not the data directory of a node", "--reset", "--data-dir", t.TempDir())
 
-	// The machine of another node is not enough, and nothing is left there.
+	// Access to a follower's data directory is not enough, and the failed attempt leaves no reset file there.
 	leads := leader()
 	for _, n := range s.Nodes {
 		if n == leads {
@@ -62,12 +62,11 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		}
 		refused("run `seatkeeper acl bootstrap --reset", "--reset", "--data-dir", n.Dir)
 		if _, err := os.Stat(filepath.Join(n.Dir, localnode.ResetFile)); err == nil {
-			t.Errorf("%s keeps the proof", n.Name)
+			t.Errorf("%s still has the reset file", n.Name)
 		}
 	}
 
-	// A stranger tries with a token of its own while the proof for another lies there; an
-	// old proof opens nothing either.
+	// A reset file authorizes only the access token that it names, and only until the file expires.
 	_, mine, mySum := cli.MintToken()
 	text, theirs, theirSum := cli.MintToken()
 	path, err := localnode.WriteReset(leads.Dir, theirs, theirSum)
@@ -79,23 +78,23 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		return err
 	}
 	if err := ask(mine, mySum); err == nil || !strings.Contains(err.Error(), "a different access token") {
-		t.Errorf("a stranger's reset: %v", err)
+		t.Errorf("a reset for another token than the file names: %v", err)
 	}
 	if err := ask("", nil); err == nil {
-		t.Error("a reset without a token of the caller's is made")
+		t.Error("a reset without a token ID succeeded")
 	}
 	old := time.Now().Add(-2 * localnode.ResetLife)
 	if err := os.Chtimes(path, old, old); err != nil {
 		t.Fatal(err)
 	}
 	if err := ask(theirs, theirSum); err == nil || !strings.Contains(err.Error(), "older than") {
-		t.Errorf("an old proof: %v", err)
+		t.Errorf("an expired reset file: %v", err)
 	}
 	if code, _, _ := as(text, "token", "list"); code != cli.ExitNotAllowed {
-		t.Errorf("a token that was not made is accepted: %d", code)
+		t.Errorf("a token that was never created is accepted: %d", code)
 	}
 
-	// The real one, on the machine of whoever leads by now.
+	// The reset succeeds in the data directory of the current leader, which may have changed.
 	leads = leader()
 	path = filepath.Join(leads.Dir, localnode.ResetFile)
 	code, out, stderr := s.cli(t, "acl", "bootstrap", "--reset", "--data-dir", leads.Dir)
@@ -103,13 +102,13 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 		t.Fatal(code, stderr)
 	}
 	if _, err := os.Stat(path); err == nil {
-		t.Error("the proof is not used up")
+		t.Error("the reset file was not removed")
 	}
 	if code, list, stderr := as(out, "token", "list"); code != 0 || strings.Count(list, "\n") != 3 || !strings.Contains(list, "admin token by reset") {
 		t.Errorf("the new token: %d %s%s", code, list, stderr)
 	}
 	if code, _, stderr := as(lost, "token", "list"); code != 0 {
-		t.Errorf("the old tokens do not go on: %s", stderr)
+		t.Errorf("the old token is no longer valid: %s", stderr)
 	}
 	var log []byte
 	for _, n := range s.Nodes {
@@ -127,7 +126,7 @@ func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
 	if strings.Contains(string(log), strings.TrimSpace(out)) {
 		t.Error("the token is in a log")
 	}
-	// Over HTTP it is one path more that needs no token: it must not give one away.
+	// The HTTP route also needs no access token, so it must reject a reset without a reset file too.
 	refusal, err := post(t.Context(), http.DefaultClient, leads.API, "/v1/acl/bootstrap", `{"reset_admin":true}`, &pb.AclBootstrapResponse{})
 	if err != nil || refusal == nil || refusal.Status != http.StatusForbidden {
 		t.Errorf("a reset by HTTP: %+v %v", refusal, err)

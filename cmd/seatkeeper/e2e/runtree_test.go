@@ -21,8 +21,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// runCases are the tests of TestRunProcessTree. Each one has a feature of its own with two seats. Leases of the features
-// that are marked as brief expire after 3 seconds. All others outlast the test, so a free seat must have been released.
+// runCases are the subtests of TestRunHoldsSeatForWholeProcessTree. Each one has its own feature with two seats. Leases of the
+// features that are marked as brief expire after 3 seconds. All others outlast the test, so a free seat must have been released.
 var runCases = []struct {
 	feature string
 	brief   bool
@@ -161,7 +161,8 @@ func (c runCase) awaitSeats(want int32) {
 	})
 }
 
-// wantRenewed checks that one seat is still held after a younger lease that is never renewed has expired.
+// wantRenewed checks that the held seat is being renewed. It must still be in use after a newer lease without heartbeats has
+// expired.
 func (c runCase) wantRenewed() {
 	c.Helper()
 	runAt(c.ready, c.T, 0, "checkout", c.feature, "--user", "clock")
@@ -479,7 +480,8 @@ func (c runCase) sharesTerminal() {
 	c.wantExit(p, 7)
 }
 
-// The command inherits descriptors such as those of make's jobserver, and nothing keeps them open behind its back.
+// The command inherits extra file descriptors, such as those of make's jobserver. No process of "run" keeps them open after the
+// command has closed them.
 func (c runCase) passesDescriptors() {
 	p := c.shell(`exec $RUN -- sh -c 'sleep 600 3>&- 7>&- & echo $! >&3; echo seven >&7' 3>&1 7>&1 >/dev/null 2>&1`)
 	c.program(p)

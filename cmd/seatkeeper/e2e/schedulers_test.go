@@ -17,8 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// standInScheduler calls the files of a scheduler as that does, for task 3 of job 41, which asks for
-// $SEATS of solver, one of mesh and some memory.
+// A mockScheduler calls the integration scripts for a batch scheduler as the real scheduler would. It runs task 3 of job 41,
+// which requests $SEATS seats of solver, one seat of mesh and some memory.
 type standInScheduler struct {
 	name     string
 	commands map[string]string
@@ -26,7 +26,7 @@ type standInScheduler struct {
 	job, prolog, starter, epilog string
 	// requeue and abort are exit codes of the prolog.
 	requeue, abort int
-	// sensor prints sensed when one seat of each feature is free.
+	// sensor is a command that reports the free seats. It prints sensorOutput when one seat of each feature is free.
 	sensor, sensed string
 }
 
@@ -80,7 +80,7 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 			f.sh(t, 0, `. ./jobs.sh; book j0 ann "" && book j1 ann "mem=4G mesh" && echo j1 | extend && [ "$(free_seats mesh)" = 0 ] &&
 				{ book j2 ann mesh=2; [ $? = "$NEVER" ]; } && unbook j1 && unbook j1 && [ "$(free_seats mesh)" = 1 ]`)
 		})
-		t.Run("exit codes for later and never", func(t *testing.T) {
+		t.Run("exit codes for temporary and permanent denials", func(t *testing.T) {
 			const prolog = "seatkeeper scheduler prolog custom --features mesh --wait 10ms "
 			f.sh(t, 65, prolog+"large ann mesh=2")
 			f.sh(t, 0, prolog+"first ann mesh")
@@ -121,14 +121,14 @@ func (s standInScheduler) runJob(t *testing.T, f *farm) {
 	leave()
 	step("5", 0, "SEATKEEPER_ADDR=127.0.0.1:1 SEATKEEPER_TENANT=of-the-job PROGRAM=false SETTINGS=/dev/null FEATURES=none "+s.prolog)
 	f.waitFree(t, 0)
-	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh") // as if that were killed
+	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh") // simulates a killed program
 	f.wantExtended(t, s.name+"/extend")
 	step("5", 0, s.epilog)
 	f.waitFree(t, farmSeats)
 	f.waitInUse(t, "mesh", 0)
 }
 
-// wantExtended expects a script to extend the one booking that there is.
+// wantExtended runs a script and checks that it extends the only booking.
 func (f *farm) wantExtended(t *testing.T, script string) {
 	t.Helper()
 	f.settings("BOOK_FOR=2h")
@@ -201,7 +201,7 @@ func bookWithPrefix(t *testing.T, f *farm) {
 	}
 }
 
-// postponePBSJobs has a PBS server that does not let the execution host alter jobs.
+// postponePBSJobs tests the prologue with a PBS server that does not let the execution host alter jobs.
 func postponePBSJobs(t *testing.T, f *farm) {
 	f.settings("WAIT=10ms")
 	defer f.settings("")
@@ -275,7 +275,7 @@ func bookEditions(t *testing.T, f *farm) {
 	f.sh(t, 0, ". ./jobs.sh; unbook j1")
 }
 
-// syncRemoteLicenses has stand-ins for a Slurm with slurmdbd, which counts two seats too few.
+// syncRemoteLicenses tests slurm/sync with mocks of Slurm and slurmdbd, whose license count is two seats too low.
 func syncRemoteLicenses(t *testing.T, f *farm) {
 	f.standIn("sacctmgr", `case $* in
 		*"show resource"*) cat "$FARM/count" ;;

@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// TestScreenshotsOfTheManual shows a small site with the sample history in the dashboard of a real cluster.
+// TestDashboardRendersPagesForManualScreenshots shows a small site with the sample history in the dashboard of a real cluster.
 // "make screenshots" saves the pages in docs/images.
 func TestScreenshotsOfTheManual(t *testing.T) {
 	inFull(t)

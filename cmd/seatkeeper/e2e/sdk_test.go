@@ -27,8 +27,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// startSite starts a cluster of one node in dir, whose vendor is called acme and has a key of its own.
-// Its features have ten seats, which may be borrowed for a year.
+// startSite starts a one-node test cluster in dir. Its vendor is called acme, and has a different key in each directory. Each
+// feature has ten seats, which may be borrowed for a year.
 func startSite(t *testing.T, dir string, features ...string) *story {
 	t.Helper()
 	d, err := dev.NewCluster(programUnderTest(t), dir, 1, takePorts(t))
@@ -61,13 +61,13 @@ func (s *story) awaitClusterKey(t *testing.T) {
 	})
 }
 
-// vendorsProgram has the key of the story's vendor built in.
+// vendorClientConfig returns the SDK configuration of a program that has the public key of the test cluster's vendor built in.
 func (s *story) vendorsProgram(t *testing.T) client.Config {
 	return client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: []string{s.Vendor.VerifierKey},
 		RefuseForked: true, MarkFile: filepath.Join(t.TempDir(), "clusters.json")}
 }
 
-// runOnce is one run of a program that needs cad, at these sites.
+// runProgramOnce checks out a seat of cad and checks it in, as a program would whose address list has the given clusters.
 func runOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*story) error {
 	cfg.Addresses, session.BorrowFolder = nil, cmp.Or(session.BorrowFolder, t.TempDir())
 	for _, s := range sites {
@@ -80,7 +80,7 @@ func runOnce(t *testing.T, cfg client.Config, session client.SessionConfig, site
 	return lic.CheckIn(t.Context())
 }
 
-// proved sends a call for this process with a new nonce.
+// postWithNonce sends the agent a request for this process, with a new nonce for the proof.
 func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, nonce string) {
 	t.Helper()
 	nonce = proof.NewNonce()
@@ -95,15 +95,15 @@ func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, n
 	return body, nonce
 }
 
-// The customer has made a key in the vendor's name and trusts it. The same steps succeed with the
-// vendor's license.
+// A customer has created a key in the vendor's name and made a cluster trust it. Programs must reject that cluster's seats
+// online, offline and through the agent. The same steps must succeed on a cluster with the vendor's real license.
 func TestAHomeMadeLicenseIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	honest, forged := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "cad")
 	cfg := honest.vendorsProgram(t)
 	if err := runOnce(t, cfg, client.SessionConfig{}, forged, honest); err != nil {
-		t.Errorf("with both in the list: %v", err)
+		t.Errorf("with both clusters in the address list: %v", err)
 	}
 	verifier, err := proof.NewVerifier(cfg.VendorKeys, false)
 	if err != nil {
@@ -133,7 +133,7 @@ func TestAHomeMadeLicenseIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T)
 		_, err = behind.Checkout(body, proof.NewNonce(), time.Now())
 		expect("replayed", lease.NotGenuine, err)
 		_, err = behind.Checkout([]byte(`{"valid":true,"leases":[{"feature":"cad","valid":true}]}`), nonce, time.Now())
-		expect("a socket's word", lease.NotGenuine, err)
+		expect("a response without a proof", lease.NotGenuine, err)
 		body, nonce = a.proved(t, "/v1/renew", "")
 		expect("renewed", verdict, behind.Renewal(seat, body, nonce, time.Now()))
 		checkin()
@@ -173,7 +173,7 @@ func TestAProgramThatMetTwoCopiesOfAClusterNotices(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := runOnce(t, cfg, client.SessionConfig{}, order[1]); !errors.Is(err, client.ErrForked) {
-			t.Errorf("the next run, at the other copy: %v", err)
+			t.Errorf("the next run, against the other copy: %v", err)
 		}
 		order[1].waitInUse(t, "cad", 0)
 		var reported error
@@ -184,7 +184,8 @@ func TestAProgramThatMetTwoCopiesOfAClusterNotices(t *testing.T) {
 	}
 }
 
-// Busy sessions share a stream, on which answers overtake each other.
+// The SDK must never report a single cluster as copied or rolled back, even across a leader kill and a restore. Concurrent
+// sessions share one stream, so their responses can arrive out of order.
 func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -217,7 +218,7 @@ func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
 		}
 		meanwhile()
 	}
-	// Checkouts wait after a restore, so a resumed session shows that proofs go on.
+	// Checkouts are blocked after a restore, so the test resumes a session to check that proofs are still accepted.
 	s.applyLicense(t, "more", "feature: mesh\nversion: 1.0\ncount: 1\nexpiry: never\nserial: more-1\n")
 	state := client.SessionConfig{StateFile: filepath.Join(t.TempDir(), "state")}
 	session, err := c.OpenSession(t.Context(), state)
@@ -273,7 +274,7 @@ func TestTwoVendorsClustersInOneAddressList(t *testing.T) {
 	turns(client.Active)
 }
 
-// The program in testdata/released/sdk names all that the first release's SDK exported.
+// The program in testdata/released/sdk uses every name that the first release's SDK exported.
 func TestProgramsOfTheFirstSDKWorkUnchanged(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -289,8 +290,8 @@ func TestProgramsOfTheFirstSDKWorkUnchanged(t *testing.T) {
 		}
 		s.waitInUse(t, "cad", 0)
 	}
-	t.Run("built today", func(t *testing.T) { works(t, ".") })
-	t.Run("built then", func(t *testing.T) {
+	t.Run("built with the current SDK", func(t *testing.T) { works(t, ".") })
+	t.Run("built with the first SDK", func(t *testing.T) {
 		dir := releasedSource(t, firstRelease)
 		if err := os.CopyFS(filepath.Join(dir, source), os.DirFS(source)); err != nil {
 			t.Fatal(err)

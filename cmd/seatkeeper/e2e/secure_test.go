@@ -31,15 +31,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// secureStory is a cluster of three with TLS on every port, and the certificates to
-// speak to it.
+// secureStory is a three-node test cluster with TLS on every port, and the certificates that its clients need.
 type secureStory struct {
 	*dev.Cluster
 	t   *testing.T
 	pki string
 }
 
-// mint runs the tls commands.
+// runTLSCommand runs a "seatkeeper tls" command in the directory of the cluster's certificates.
 func (s *secureStory) mint(args ...string) {
 	s.t.Helper()
 	if code, out, stderr := run(s.t, nil, append(args, "--dir", s.pki)...); code != 0 {
@@ -47,7 +46,7 @@ func (s *secureStory) mint(args ...string) {
 	}
 }
 
-// settings are the variables of a client with a certificate.
+// clientEnv returns the environment of a client with the named certificate and an access token. Either may be empty.
 func (s *secureStory) settings(name, token string) map[string]string {
 	var list []string
 	for _, n := range s.Nodes {
@@ -63,7 +62,7 @@ func (s *secureStory) settings(name, token string) map[string]string {
 	return env
 }
 
-// cli runs a command and wants an exit code.
+// cli runs a command and checks its exit code.
 func (s *secureStory) cli(want int, env map[string]string, args ...string) (stdout, stderr string) {
 	s.t.Helper()
 	code, out, errOut := run(s.t, env, args...)
@@ -78,7 +77,7 @@ func startSecure(t *testing.T, change func(*config.Config)) *secureStory {
 	return startSecureOf(t, programUnderTest(t), change)
 }
 
-// startSecureOf starts the cluster with another program; "" is the one under test.
+// startSecureOf is like startSecure, but runs the given binary. An empty name selects the program under test.
 func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *secureStory {
 	t.Helper()
 	if binary == "" {
@@ -124,11 +123,11 @@ func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *se
 	return s
 }
 
-// ready waits until all three nodes vote and one leads; it returns that one.
+// waitForLeader waits until all three nodes are voters and one is the leader, and returns the leader.
 func (s *secureStory) ready(env map[string]string) *dev.Node {
 	s.t.Helper()
 	var leader *dev.Node
-	eventually(s.t, "a leader of three", func() error {
+	eventually(s.t, "three voters and a leader", func() error {
 		code, out, stderr := run(s.t, env, "status", "-o", "json")
 		if code != 0 {
 			return errors.New(stderr)
@@ -154,7 +153,7 @@ func (s *secureStory) ready(env map[string]string) *dev.Node {
 	return leader
 }
 
-// shownBy is the serial number of the certificate that a node shows.
+// certificateSerial returns the serial number of the certificate that a node presents.
 func (s *secureStory) shownBy(n *dev.Node) string {
 	s.t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(s.pki, "ann.pem"), filepath.Join(s.pki, "ann-key.pem"))
@@ -178,7 +177,7 @@ func (s *secureStory) roots() *x509.CertPool {
 	return roots
 }
 
-// replace gives a node a new certificate in the place of the old one.
+// replaceCertificate replaces a node's certificate and key files with new ones.
 func (s *secureStory) replace(n *dev.Node) {
 	s.t.Helper()
 	fresh := filepath.Join(s.pki, "fresh")
@@ -209,7 +208,7 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 	s.ready(ann)
 	s.applyLicense(ann, licensed("cad", 10, patientProfile))
 
-	// Who shows nothing, or speaks plain text, gets nowhere; each is told why in one line.
+	// A client without a certificate or without TLS is rejected, with a one-line error that gives the reason.
 	var turned sync.WaitGroup
 	defer turned.Wait()
 	for name, c := range map[string]struct {
@@ -227,7 +226,7 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 		})
 	}
 
-	// A client of the SDK holds a seat through it all.
+	// An SDK client holds a seat throughout the test.
 	cl, err := cli.NewClient(config.Client{Addr: ann["SEATKEEPER_ADDR"], CACert: ann["SEATKEEPER_CACERT"], ClientCert: ann["SEATKEEPER_CLIENT_CERT"], ClientKey: ann["SEATKEEPER_CLIENT_KEY"]}, 20*time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -242,10 +241,10 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 		t.Fatal(err)
 	}
 
-	// Curl is redirected from a follower to the leader, and stays within TLS.
+	// A follower redirects HTTP clients to the leader's HTTPS address.
 	s.curl(ann)
 
-	// A new certificate for every node: noticed by itself, or at SIGHUP.
+	// Every node gets a new certificate. The first node reloads it on SIGHUP, and the others detect the change by themselves.
 	for i, n := range s.Nodes {
 		before := s.shownBy(n)
 		s.replace(n)
@@ -254,9 +253,9 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 				t.Fatal(err)
 			}
 		}
-		eventually(t, n.Name+" to show its new certificate", func() error {
+		eventually(t, n.Name+" to present its new certificate", func() error {
 			if now := s.shownBy(n); now == before {
-				return errors.New("it still shows " + now)
+				return errors.New("it still presents " + now)
 			}
 			return nil
 		})
@@ -264,7 +263,7 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 
 	turned.Wait()
 	leader := s.ready(ann) // elections happen on a busy machine
-	// The leader dies; new connections between the others are made with the new ones.
+	// After the leader is killed, the other nodes connect to each other with their new certificates.
 	if err := leader.Cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -289,7 +288,7 @@ func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing
 	}
 }
 
-// curl checks a seat out by JSON over HTTP, from every node that does not lead.
+// checkoutOverHTTP checks out a seat with the JSON API through each node, and checks it in again.
 func (s *secureStory) curl(env map[string]string) {
 	s.t.Helper()
 	pair, err := tls.LoadX509KeyPair(env["SEATKEEPER_CLIENT_CERT"], env["SEATKEEPER_CLIENT_KEY"])
@@ -300,7 +299,7 @@ func (s *secureStory) curl(env map[string]string) {
 	defer transport.CloseIdleConnections()
 	for _, n := range s.Nodes {
 		var answer pb.CheckoutResponse
-		eventually(s.t, "a checkout by way of "+n.Name, func() error { return s.post(transport, env["SEATKEEPER_TOKEN"], n, &answer) })
+		eventually(s.t, "a checkout through "+n.Name, func() error { return s.post(transport, env["SEATKEEPER_TOKEN"], n, &answer) })
 		back := map[string]string{"SEATKEEPER_SESSION_SECRET": answer.Session.Secret}
 		for k, v := range env {
 			back[k] = v
@@ -309,7 +308,7 @@ func (s *secureStory) curl(env map[string]string) {
 	}
 }
 
-// post asks a node for a seat. Its error means that nobody led just then and nothing was done.
+// postCheckout sends a checkout to a node. It returns an error only if there was no leader, in which case nothing has changed.
 func (s *secureStory) post(transport http.RoundTripper, token string, n *dev.Node, answer *pb.CheckoutResponse) error {
 	s.t.Helper()
 	req, err := http.NewRequest("POST", "https://"+n.API+"/v1/checkout", strings.NewReader(`{"feature":"cad","user":"ann","host":"h"}`))
@@ -361,7 +360,7 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 		c.Audit.File, c.Log.Level = c.DataDir+".jsonl", "debug"
 	})
 	ann := func(token string) map[string]string { return s.settings("ann", token) }
-	eventually(t, "a leader that asks for tokens", func() error {
+	eventually(t, "a leader that requires access tokens", func() error {
 		if code, _, stderr := run(t, ann(""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
 			return fmt.Errorf("%d %s", code, stderr)
 		}
@@ -386,13 +385,13 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 	vendor := create("--role", "vendor", "--description", "acme's robot")
 	s.applyLicense(ann(vendor), licensed("cad", 10, patientProfile))
 
-	// Who may what, and what the others are told.
+	// Requests outside a token's role or user are rejected with an explanation.
 	s.cli(77, ann(""), "status")
 	s.cli(77, ann(viewer), "checkout", "cad", "--user", "ann")
 	s.cli(77, ann(client), "kill", "--user", "ann")
 	s.cli(77, ann(client), "token", "list")
 	if _, stderr := s.cli(77, ann(client), "checkout", "cad", "--user", "bob"); !strings.Contains(stderr, `your credentials are scoped to user "ann"`) {
-		t.Errorf("a checkout for another: %s", stderr)
+		t.Errorf("a checkout for another user: %s", stderr)
 	}
 	s.mint("tls", "cert", "create", "bob", "--client")
 	if _, stderr := s.cli(77, s.settings("bob", client), "checkout", "cad"); !strings.Contains(stderr, "use a token and a certificate of the same user") {
@@ -407,7 +406,7 @@ func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
 	}
 	secrets["session secret"] = between(string(held), `"session_secret": "`, `"`)
 
-	// A new leader knows every token, the revoked ones too.
+	// A new leader knows every access token, and which ones were revoked.
 	id := strings.Split(viewer, "_")[1]
 	s.cli(0, ann(admin), "token", "revoke", id)
 	leader := s.ready(ann(admin))
@@ -437,8 +436,7 @@ func between(text, before, after string) string {
 	return found
 }
 
-// leaksNone looks for secrets where they must not be: logs, data, what the commands show,
-// and the arguments of processes.
+// checkNoLeaks checks that no secret appears in logs, data directories, the output of "config show" or process arguments.
 func (s *secureStory) leaksNone(secrets map[string]string) {
 	s.t.Helper()
 	key, err := os.ReadFile(filepath.Join(s.Dir, "gossip.key"))
@@ -475,11 +473,11 @@ func (s *secureStory) leaksNone(secrets map[string]string) {
 		places["config show of "+n.Name], _ = s.cli(0, map[string]string{"SEATKEEPER_TOKEN": secrets["admin token"]}, "config", "show", "--config", n.Config, "-o", "json")
 	}
 	if !strings.Contains(places["audit of node-2"], "create_token") {
-		s.t.Error("the audit says nothing of the tokens that were made: this search proves nothing")
+		s.t.Error("the audit log does not record the creation of tokens, so searching it proves nothing")
 	}
 	for name, secret := range secrets {
 		if len(secret) < 16 {
-			s.t.Fatalf("%s is %q: nothing to look for", name, secret)
+			s.t.Fatalf("%s is %q: too short to search for", name, secret)
 		}
 		for place, text := range places {
 			if strings.Contains(text, secret) || strings.Contains(text, secret[len(secret)-32:]) {

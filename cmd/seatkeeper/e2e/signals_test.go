@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A dev cluster of one node is enough for what one process does with its signals.
+// startOneNode starts a one-node test cluster, which is enough to test how a process handles signals.
 func startOneNode(t *testing.T) dev.Ready {
 	t.Helper()
 	return startOneNodeWith(t, dev.SampleFeature{Name: "cad", Version: "1.0", Count: 1, Profile: "lifespan 2s grace 1s"})
@@ -66,7 +66,7 @@ func TestRunTellsOfALostSeat(t *testing.T) {
 			}
 			runAt(ready, t, 0, "kill", "--feature", "cad")
 			if onLost == "warn" {
-				// The command goes on: its seat is free again, and only we end it.
+				// With --on-lost warn, the command keeps running without its seat until the test kills it.
 				eventually(t, "the line about the lost seat", func() error {
 					if !strings.Contains(p.stderr.String(), "lost the seat of cad") {
 						return fmt.Errorf("stderr: %q", p.stderr.String())
@@ -111,7 +111,7 @@ func TestRunInterruptedWhileItWaitsTakesNothing(t *testing.T) {
 		t.Errorf("exit code %d, want 143: %s", code, p.stderr.String())
 	}
 	if out := runAt(ready, t, 0, "leases", "--user", "me"); strings.Contains(out, "cad") {
-		t.Errorf("it took a seat: %s", out)
+		t.Errorf("the interrupted command took a seat: %s", out)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestHangupReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	logged("config reloaded")
 	runAt(ready, t, 0, "license", "apply", file)
 	runAt(ready, t, 0, "checkout", "zoom")
-	// The API notes garbage at debug level.
+	// The API logs malformed requests at debug level.
 	c, err := net.Dial("tcp", ready.Addresses[0])
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func TestHangupChangesWhatOneTenantMayHaveInFlight(t *testing.T) {
 	if err := syscall.Kill(node.PID, syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "one tenant to have a number of its own", func() error {
+	eventually(t, "the tenant to have its own in-flight limit", func() error {
 		if out := runAt(ready, t, 0, "tenant", "show", "default"); !strings.Contains(out, "in flight 200 (") {
 			return errors.New(out)
 		}
@@ -198,7 +198,7 @@ func TestHangupChangesWhatOneTenantMayHaveInFlight(t *testing.T) {
 		t.Errorf("the limit of the other tenants is %d, want 60", got)
 	}
 	if log, err := os.ReadFile(node.Log); err != nil || strings.Contains(string(log), "restart of this node") {
-		t.Errorf("something waits for a restart: %v %s", err, log)
+		t.Errorf("the log says that a setting needs a restart: %v %s", err, log)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestDevAgainOnTheSameDataKeepsEverything(t *testing.T) {
 	runAt(ready, t, 0, "checkout", "cad", "--user", "ann", "--host", "h")
 	first.signal(syscall.SIGTERM)
 	if code := first.exitCode(); code != 0 {
-		t.Fatalf("dev ends with %d: %s", code, first.stderr.String())
+		t.Fatalf("dev exits with %d: %s", code, first.stderr.String())
 	}
 	again := start(t, nil, args...)
 	again.line()
@@ -222,6 +222,6 @@ func TestDevAgainOnTheSameDataKeepsEverything(t *testing.T) {
 	}
 	again.signal(syscall.SIGTERM)
 	if code := again.exitCode(); code != 0 {
-		t.Fatalf("dev ends with %d: %s", code, again.stderr.String())
+		t.Fatalf("dev exits with %d: %s", code, again.stderr.String())
 	}
 }

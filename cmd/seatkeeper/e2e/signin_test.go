@@ -25,8 +25,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 )
 
-// startProvider runs a real OpenID provider that knows the dashboards of a story, and returns its
-// issuer. It has no groups, so the given name stands for the group and the family name for the tenant.
+// startProvider runs a real OpenID provider that accepts the test cluster's dashboards as redirect URLs, and returns its issuer
+// URL. The provider has no groups, so the given name serves as the group and the family name as the tenant.
 func startProvider(t *testing.T, s *story, otherPages ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "provider")
@@ -50,7 +50,7 @@ func startProvider(t *testing.T, s *story, otherPages ...string) string {
 	return strings.TrimSpace(issuer)
 }
 
-// turnOnSignIn restarts the nodes with a provider, as an operator would.
+// turnOnSignIn configures single sign-on (SSO) with a provider and restarts the nodes, as an operator would.
 func turnOnSignIn(t *testing.T, s *story, issuer string) {
 	t.Helper()
 	for _, n := range s.Nodes {
@@ -123,7 +123,7 @@ func TestAPersonSignsInOnceABrowserOnAnyNode(t *testing.T) {
 		t.Fatal(out)
 	}
 	for _, n := range s.Nodes {
-		eventually(t, "her name in the audit log", func() error {
+		eventually(t, "the user's name in the audit log", func() error {
 			text, err := os.ReadFile(auditFile(n))
 			if !regexp.MustCompile(`"by":"oidc:1\(zoë\)"(?s:.*)"apply_policy"[^{]*"by":"token:\w+\(zoë\)"`).Match(text) {
 				return cmp.Or(err, errors.New("it is missing"))

@@ -24,12 +24,12 @@ const (
 	nodeConfig   = "/etc/seatkeeper/seatkeeper.yaml"
 )
 
-// site is a network of machines in namespaces, node-N.example.com at 10.9.0.N, and an administrator's
-// shell in which the documents' commands run as they are written. testdata/site has the stand-ins for
-// ssh, scp and systemd; /etc/hosts stands for DNS.
+// A site is a network of machines in Linux namespaces, with node-N.example.com at 10.9.0.N. It also has an administrator's shell,
+// in which the manual's commands run as they are written. testdata/site has the mocks of ssh, scp and systemd, and /etc/hosts
+// replaces DNS.
 type site struct {
 	t   *testing.T
-	dir string // /mnt inside
+	dir string // mounted as /mnt in the namespaces
 	pid int    // of the process that holds the namespaces
 }
 
@@ -72,7 +72,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// resolveTo puts the names of all machines into a network.
+// resolveTo makes the host names of all machines resolve to addresses with the given prefix, such as "10.9.0".
 func (s *site) resolveTo(network string) {
 	s.sh(fmt.Sprintf(`for i in $(seq %d); do echo %s.$i node-$i.example.com; done >/etc/hosts`, siteMachines, network))
 }
@@ -101,7 +101,7 @@ func (s *site) sh(script string) string {
 	return out
 }
 
-// on makes a script that runs commands on machines; $i is the number of each.
+// onMachines returns a script that runs commands on each of the machines. In the commands, $i is the machine's number.
 func on(script string, machines ...int) string {
 	var lines []string
 	for _, i := range machines {
@@ -110,10 +110,10 @@ func on(script string, machines ...int) string {
 	return strings.Join(lines, "\n")
 }
 
-// editConfig is the command that applies a script of sed to a node's config.
+// editConfig returns a command that applies a sed script to a node's config file.
 func editConfig(script string) string { return `sed -i "` + script + `" ` + nodeConfig }
 
-// until repeats commands until they print a text so many times.
+// waitForCount repeats a script until it succeeds and its output contains the text exactly the given number of times.
 func (s *site) until(script, text string, times int) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("%q %d times", text, times), func() error {
@@ -122,13 +122,13 @@ func (s *site) until(script, text string, times int) {
 			err = fmt.Errorf("%s:\n%s", script, out)
 		}
 		if err != nil {
-			elapse(s.t, 250*time.Millisecond) // each try costs processes
+			elapse(s.t, 250*time.Millisecond) // each attempt starts several processes
 		}
 		return err
 	})
 }
 
-// says repeats commands, which may fail, until their output contains all the texts. It returns that output.
+// waitForOutput repeats commands, which may fail, until their output contains all the texts. It returns that output.
 func (s *site) says(script string, texts ...string) (out string) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("%q", texts), func() error {
@@ -162,7 +162,7 @@ func containsAll(out string, texts []string) bool {
 	return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
 }
 
-// healthy waits for a cluster of so many voters in which ann still has her seat.
+// waitUntilHealthy waits until the cluster is healthy with the given number of voters, and checks that ann still has her seat.
 func (s *site) healthy(voters int) {
 	s.t.Helper()
 	s.until("seatkeeper operator autopilot state", fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", voters/2), 1)
@@ -170,7 +170,7 @@ func (s *site) healthy(voters int) {
 	s.until("seatkeeper leases", " ann ", 1)
 }
 
-// step logs how long a part of a story takes.
+// step runs a part of a test and logs how long it takes.
 func (s *site) step(name string, do func()) {
 	s.t.Helper()
 	began := time.Now()
@@ -201,7 +201,7 @@ func (s *site) blocks(title string) []string {
 	return shellBlocks(s.section(title))
 }
 
-// quote returns the first inline command of a section that begins with prefix.
+// inlineCommand returns the first inline command of a section that begins with prefix.
 func (s *site) quote(title, prefix string) string {
 	s.t.Helper()
 	codes := regexp.MustCompile("(?s)```.*?```|`[^`]*`").FindAllString(s.section(title), -1)
@@ -212,10 +212,11 @@ func (s *site) quote(title, prefix string) string {
 	return strings.ReplaceAll(strings.Trim(codes[at], "`"), "\n", " ")
 }
 
-// install follows docs/deploy/install-by-hand.md, with pairs of old and new text, and gives ann a seat.
+// install follows docs/deploy/install-by-hand.md and checks out a seat for ann. The changes are pairs of old and new text, which
+// are applied to the page's commands.
 func (s *site) install(changes ...string) {
 	s.t.Helper()
-	// The longer timeout keeps a busy machine from electing in the middle of a command.
+	// The longer Raft timeout prevents elections in the middle of a command on a busy machine.
 	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})), "raft: {", "raft: {timeout: 1s, ")...).Replace
 	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
 	s.sh(adapt(blocks[0] + blocks[1]))
@@ -235,14 +236,14 @@ func (s *site) signLicense(features ...dev.SampleFeature) string {
 	return vendor.Vendor.VerifierKey
 }
 
-// setUp follows "Add a machine by hand".
+// addMachineByHand follows the manual's section "Add a machine by hand".
 func (s *site) setUp(machine int) {
 	s.t.Helper()
 	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Add a machine by hand"), "")+
 		"\nSEATKEEPER_ADDR=$SEATKEEPER_ADDR,https://node-4.example.com:7800", "node-4", fmt.Sprint("node-", machine)))
 }
 
-// lead makes a machine the leader.
+// makeLeader makes a machine the leader.
 func (s *site) lead(machine int) {
 	s.t.Helper()
 	name := fmt.Sprint("node-", machine)

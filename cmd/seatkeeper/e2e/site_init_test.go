@@ -31,7 +31,7 @@ func (s *site) initAndJoin() {
 	blocks := shellBlocks(sectionOf(s.t, "docs/deploy/install.md", "Create a cluster"))
 	key := s.signLicense(licensed("cad", 5, siteProfile))
 	token := joinTokenText.FindString(s.sh(on(blocks[0], 1)))
-	// The longer timeout keeps a busy machine from electing in the middle of a command. The other nodes inherit it.
+	// The longer Raft timeout prevents elections in the middle of a command on a busy machine. The other nodes inherit it.
 	s.sh(on(editConfig("s/timeout: .*/timeout: 1s/")+"; systemctl restart seatkeeper", 1))
 	s.until(on(strings.ReplaceAll(blocks[1], "skj_AbCd", token), 2, 3), "has joined the cluster", 2)
 	s.sh(on(strings.NewReplacer("acme+1b2c3d4e+AbCd", key, "floating.lic", "/mnt/admin/floating.lic").Replace(blocks[2]), 1))

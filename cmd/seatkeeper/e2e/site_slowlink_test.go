@@ -31,7 +31,7 @@ func (s *site) signLargeLicense(id string) int {
 	return len(text)
 }
 
-// limitTrafficTo limits the traffic to a machine to 2 Mbit/s. The result returns the bytes that have passed since.
+// limitTrafficTo limits the traffic to a machine to 2 Mbit/s. The returned function reports the bytes sent since then.
 func (s *site) limitTrafficTo(machine int) (sent func() int) {
 	s.t.Helper()
 	if _, err := s.try(fmt.Sprintf("tc qdisc add dev node-%d root tbf rate 2mbit burst 32k latency 100ms", machine)); err != nil {
@@ -43,7 +43,7 @@ func (s *site) limitTrafficTo(machine int) (sent func() int) {
 	}
 }
 
-// lastIndex returns how much of the log a machine has according to the leader.
+// lastIndex returns the index of a machine's last log entry, according to the leader.
 func (s *site) lastIndex(machine int) (index int) {
 	out, _ := s.try("seatkeeper operator autopilot state")
 	for line := range strings.Lines(out) {

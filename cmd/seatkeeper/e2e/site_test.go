@@ -17,7 +17,7 @@ var dnsLate = flag.Duration("dns-late", 2*time.Second, "how long DNS stays away 
 
 const journal = "cat /var/log/journal"
 
-// alone changes the installation to one of a single node.
+// singleNodeChanges are the replacements that make site.install set up a single node.
 var alone = []string{" node-2.example.com node-3.example.com", "", "bootstrap_expect: 3\njoin", "bootstrap_expect: 1\n#join"}
 
 func TestSiteComesBackAfterAPowerCut(t *testing.T) {
@@ -26,7 +26,8 @@ func TestSiteComesBackAfterAPowerCut(t *testing.T) {
 	s.install()
 	s.healthy(3)
 
-	// DNS is late for all; also the disk of node 1, the network of node 2 and the clock of node 3.
+	// After the power cut, DNS is unavailable for all nodes. In addition, node 1 lacks its disk, node 2 lacks its network
+	// address, and the clock of node 3 is behind.
 	s.sh(on("systemctl power-cut", 1, 2, 3) + "\n: >/etc/hosts")
 	s.sh(on("umount /var/lib/seatkeeper", 1))
 	s.sh(on("ip address flush eth0; "+editConfig("s/0.0.0.0/10.9.0.2/"), 2))
@@ -40,7 +41,7 @@ func TestSiteComesBackAfterAPowerCut(t *testing.T) {
 		s.until("seatkeeper leases", " ann ", 1)
 	})
 	if files := s.sh(on("ls -A /var/lib/seatkeeper", 1)); files != "" {
-		t.Fatalf("a node began anew under the mount point of its disk:\n%s", files)
+		t.Fatalf("the node created new data in the mount point of its missing disk:\n%s", files)
 	}
 	s.sh(on("mount --bind /var/disk /var/lib/seatkeeper", 1))
 	s.healthy(3)
@@ -48,14 +49,14 @@ func TestSiteComesBackAfterAPowerCut(t *testing.T) {
 	s.lead(1)
 	s.sh("ip link set node-3 nomaster")
 	s.until("seatkeeper members", " failed ", 1)
-	s.step("from a healed cut to a right status", func() {
+	s.step("from a healed partition to a correct status", func() {
 		s.sh("ip link set node-3 master lan")
 		s.until("seatkeeper status", " follower ", 2)
 	})
 }
 
-// redateCertificate gives a node a short one that begins so long from now. A later one is what a clock
-// that is behind sees.
+// redateCertificate gives a node a one-hour certificate whose validity starts at the given offset from now. A start in the future
+// simulates a clock that is behind.
 func (s *site) redateCertificate(name string, by time.Duration) {
 	s.t.Helper()
 	admin := filepath.Join(s.dir, "admin")
@@ -143,7 +144,7 @@ func TestSiteOnQuietDays(t *testing.T) {
 	})
 	s.sh(s.quote("Upgrade a cluster", "seatkeeper operator upgrade"))
 	s.sh(s.quote("Upgrade a cluster", "seatkeeper snapshot"))
-	s.step("mixed gossip", func() {
+	s.step("two clusters share a gossip key", func() {
 		setUp, rotate := s.blocks("Add a machine by hand"), s.quote("Two clusters share their gossip", "seatkeeper")
 		s.sh(setUp[0] + "\nsed -i 's/expect: 3/expect: 1/; s/^join/#join/' node-4.yaml" + setUp[1])
 		s.until(on("seatkeeper health --config "+nodeConfig, 4), "\n", 1)
@@ -169,7 +170,7 @@ func TestSiteOnQuietDays(t *testing.T) {
 		s.sh("cp next/ca.pem pki" + trust)
 		s.healthy(3)
 	})
-	s.step("mistakes", func() {
+	s.step("configuration mistakes", func() {
 		s.sh(on(editConfig("/trusted_keys/d")+"; systemctl reload seatkeeper", 1, 2, 3))
 		s.until("! seatkeeper license apply floating.lic", "seatkeeper license trust", 1)
 		s.until(on("chown root "+nodeConfig+"; ! systemctl restart seatkeeper", 3), "chown seatkeeper: "+nodeConfig, 1)

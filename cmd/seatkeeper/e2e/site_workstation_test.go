@@ -26,14 +26,14 @@ func TestSiteOneStringConnectsAWorkstation(t *testing.T) {
 		s.fails(withoutSettings(checkout, 1), "the server uses TLS")
 		s.fails(withoutSettings("status", 4), "seatkeeper connect")
 	})
-	s.step("a string of another cluster is refused", func() {
+	s.step("a connection string of another cluster is refused", func() {
 		s.sh(on("seatkeeper init", 5))
 		foreign := strings.TrimSpace(s.sh(withoutSettings("connection-string --new-token --address 10.9.0.1 2>/dev/null", 5)))
 		s.fails(withoutSettings("connect "+foreign, 4), "nothing was saved", "not from the CA")
 		s.fails(withoutSettings("doctor --addr "+foreign, 4), "FAIL  tls/chain", "new connection string")
 		s.sh(on(powerCut, 5))
 	})
-	s.step("the string replaces an address", func() {
+	s.step("a connection string replaces an address", func() {
 		s.succeeds(withoutSettings("--addr "+text+" "+checkout, 4), "started")
 		s.succeeds(asClient("seatkeeper --addr 7800@10.9.0.2 "+checkout), "started")
 		for _, mistake := range []string{text, "status --addr " + text[:100], "status --addr " + text + ",10.9.0.1"} {
@@ -42,7 +42,7 @@ func TestSiteOneStringConnectsAWorkstation(t *testing.T) {
 			}
 		}
 	})
-	s.step("a saved string outlasts any node", func() {
+	s.step("a saved connection string works while a node is down", func() {
 		s.succeeds(withoutSettings("connect "+text, 4), "/root/.config/seatkeeper/connection.txt")
 		s.succeeds(on("stat -c %a /root/.config/seatkeeper/connection.txt", 4), "600")
 		s.sh(on(powerCut, 1))
@@ -61,7 +61,7 @@ func TestSiteOneStringConnectsAWorkstation(t *testing.T) {
 			t.Errorf("with an unknown token, the doctor says:\n%s", out)
 		}
 	})
-	s.step("a rotation of the CA needs one new string", func() {
+	s.step("a rotation of the CA needs one new connection string", func() {
 		install := func(from, to string) {
 			s.sh(on("cat /mnt/admin/"+from+" >/etc/seatkeeper/"+to+"; systemctl reload seatkeeper", 1, 2, 3))
 		}

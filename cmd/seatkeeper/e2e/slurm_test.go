@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// slurmConf has one node, and more licenses than there are seats: only the prolog holds jobs back.
-// cred_expire is also how long a requeued job rests.
+// slurmConf has one node, and more Slurm licenses than there are seats, so only the prolog holds jobs back. cred_expire also sets
+// how long a requeued job waits before it can start again.
 const slurmConf = `ClusterName=lab
 SlurmctldHost=localhost(127.0.0.1)
 AuthInfo=socket=FARM/munge,cred_expire=8
@@ -44,7 +44,7 @@ TaskProlog=FARM/slurm/task-prolog
 
 var slurmPrograms = []string{"slurmctld", "slurmd", "sbatch", "munged"}
 
-// SEATKEEPER_SLURM_JOBS says how many jobs compete; make test-slurm has 500.
+// SEATKEEPER_SLURM_JOBS sets the number of jobs that compete for the seats. "make test-slurm" uses 500.
 func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
 	inFull(t)
 	if os.Getenv("IN_FARM_NAMESPACES") == "" {
@@ -66,7 +66,8 @@ func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
 	})
 }
 
-// rerunInNamespaces runs the test again where the scheduler's ports are its own and no process outlives it.
+// rerunInNamespaces runs the test again in new namespaces, so that the scheduler's ports are free and no process outlives the
+// test.
 func rerunInNamespaces(t *testing.T, programs ...string) {
 	for _, tool := range append(programs, "ip", "unshare") {
 		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
@@ -107,7 +108,8 @@ func startSlurmDaemons(t *testing.T, f *farm) {
 	f.daemon(t, "slurmd -D", "sinfo --noheader --format=%t | grep -x idle")
 }
 
-// slurmRunsMany has jobs of two programs each begin while all seats are taken outside Slurm.
+// testSlurmManyJobs submits jobs that run two programs each, while all seats are in use outside Slurm. After the seats are
+// released, every job must succeed, and no more jobs may run at once than there are seats.
 func slurmRunsMany(t *testing.T, f *farm, jobs int) {
 	leave := f.occupy(t, farmSeats)
 	f.sh(t, 0, fmt.Sprintf(`touch steps; sbatch --array=1-%d --licenses=other:1,solver --output=/dev/null \
@@ -133,7 +135,7 @@ func slurmRunsMany(t *testing.T, f *farm, jobs int) {
 	f.waitFree(t, farmSeats)
 }
 
-// slurmRefusesMany submits jobs that can never get their seats. Each prolog's exit races with Slurm, which kills it.
+// testSlurmManyDeniedJobs submits jobs that can never get their seats. Each prolog's exit races with Slurm, which kills it.
 func slurmRefusesMany(t *testing.T, f *farm, jobs int) {
 	array := strings.TrimSpace(f.sh(t, 0, fmt.Sprintf("sbatch --parsable --array=1-%d --licenses=solver:%d --output=/dev/null --wrap='touch ran'", jobs, farmSeats+1)))
 	tasks := "squeue --noheader --array --states=all --jobs=" + array + " --Format='State:0 ,RestartCnt:0'"

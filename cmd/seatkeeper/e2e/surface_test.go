@@ -22,14 +22,15 @@ import (
 
 var surfaceOf = flag.String("surface-of", "", "record the surface of this commit in the current set in testdata/released")
 
-// serverReports matches the Go names that added up a server's reports. The manual never listed them as public, and no
-// package for vendors shows them.
+// nonPublicReportNames matches the released Go names that aggregated a server's reports, and that may be removed. The manual
+// never listed them as public, and no package for vendors exposes them.
 var serverReports = regexp.MustCompile(`^go (usage\.|lease\.(SumUsage|Usage(Sum|By|Point|Groups)|By|Concurrency|Unserved|ServedWithin|Denial(Record|ID)|(Book|Frozen)\.UsageGroups))`)
 
-// neverServed is in the first list because the dashboard asked whether nodes had it. None did.
+// neverServedPath is in the first release's list only because the dashboard probed for it. No node ever served it.
 const neverServed = "path /v1/borrows"
 
-// What a release offered to people and programs is offered by every later one.
+// A release's surface is its public interface: commands, flags, config keys, routes, metrics, and Go and C declarations. The
+// current build must keep every item that testdata/released lists for an earlier release.
 func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	t.Parallel()
 	if *surfaceOf != "" {
@@ -64,7 +65,7 @@ func recordSurface(t *testing.T, commit string) {
 	}
 }
 
-// surface lists, sorted, what a source tree and the program built from it offer.
+// publicSurface returns the sorted public interface of a source tree and of the program that was built from it.
 func surface(t *testing.T, root, program string) (list []string) {
 	collect := func(text, pattern, form string) {
 		re := regexp.MustCompile(pattern)
@@ -142,7 +143,7 @@ func cDeclarations(t *testing.T, root string) (list []string) {
 	return list
 }
 
-// textsOf reads the files that match, but for tests.
+// readSourceFiles returns the contents of the files that match the patterns, by file name. It skips test files.
 func textsOf(t *testing.T, patterns ...string) map[string]string {
 	texts := map[string]string{}
 	for _, pattern := range patterns {
@@ -165,7 +166,7 @@ func textsOf(t *testing.T, patterns ...string) map[string]string {
 
 const modulePrefix = "github.com/seatkeeper/seatkeeper/"
 
-// sourceImporter reads the declarations of this module's packages; names need no others.
+// sourceImporter type-checks the declarations of this module's packages. Listing their names needs no other packages.
 type sourceImporter struct {
 	t     *testing.T
 	root  string
@@ -215,7 +216,7 @@ func exportedNames(p *types.Package) (list []string) {
 	return list
 }
 
-// membersOf names the methods and fields of a type, promoted ones too.
+// membersOf returns the names of a type's methods and fields, including promoted ones.
 func membersOf(t types.Type) (names []string) {
 	for _, receiver := range []types.Type{t, types.NewPointer(t)} {
 		for m := range types.NewMethodSet(receiver).Methods() {

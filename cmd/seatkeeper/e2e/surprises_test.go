@@ -16,8 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// surprises are command lines that once did something other than what they say. They run in order, on one cluster.
-// Each pattern must match the output, in which the lines on stderr begin with "err: ".
+// commandCases are command lines whose meaning is easy to get wrong. They run in order on one cluster. Each pattern must match
+// the output, in which the lines from stderr begin with "err: ".
 var surprises = []struct {
 	name, script string
 	code         int

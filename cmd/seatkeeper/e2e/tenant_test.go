@@ -22,7 +22,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// licenseUmbra gives a second tenant seats of its own.
+// installUmbraLicense installs a license with seats of mesh for a second tenant, umbra.
 func (s *story) licenseUmbra(t *testing.T, count int) {
 	t.Helper()
 	document := dev.SampleLicense("lic-umbra", s.Vendor.Name, []dev.SampleFeature{licensed("mesh", count, longProfile)}, time.Now().AddDate(0, 0, -1))
@@ -30,8 +30,8 @@ func (s *story) licenseUmbra(t *testing.T, count int) {
 	s.apply(t, s.signed(t, write(t, "umbra.txt", umbra)))
 }
 
-// Fifty clients are within the sixty requests that a tenant may have in flight: another one that takes
-// a seat now and then has none of them refused.
+// A tenant may have 60 requests in flight by default. Its 50 concurrent clients must therefore never be rejected as overloaded,
+// even while another tenant occasionally checks out a seat.
 func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
 	inFull(t)
 	const clients, each = 50, 60
@@ -39,7 +39,7 @@ func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
 	s.licenseUmbra(t, clients)
 	leader := s.leader(t)
 	var served atomic.Int64
-	// A client of a tenant takes a seat and gives it back, again and again.
+	// asks repeatedly checks out a seat of a tenant and checks it in.
 	asks := func(tenant, feature, user string, more func(n int) bool) error {
 		c, err := cli.DialCluster(config.Client{Addr: leader.API}, cli.CallTimeout)
 		if err != nil {
@@ -86,7 +86,7 @@ func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
 	if served.Load() < clients {
 		t.Errorf("%d checkouts were served", served.Load())
 	}
-	// The SDK tries again by itself, others do not.
+	// The SDK hides overload errors by retrying, but other clients do not, so check the server's counters too.
 	tenants, err := tenants.Tenants(t.Context(), s.conn, "")
 	if err != nil {
 		t.Fatal(err)
@@ -98,8 +98,8 @@ func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
 	}
 }
 
-// Somebody asks for hundreds of tenants that nobody has licensed, each time as somebody else.
-// A real tenant goes on without a refusal, and operators see who is who.
+// Clients send requests for thousands of tenants that have no license, with a new name each time. No request of a real tenant may
+// be rejected meanwhile, and the tenant commands must show the unknown tenants separately from the real ones.
 func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 	inFull(t)
 	s := startStory(t, licensed("cad", 100, longProfile))
@@ -131,7 +131,7 @@ func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 				case lease.Overloaded, client.NotLeader, client.Unreachable, client.UnknownOutcome:
 					turnedAway.Add(1) // a busy machine changes its leader
 				default:
-					return fmt.Errorf("a checkout for an invented tenant: %w", err)
+					return fmt.Errorf("a checkout for an unknown tenant: %w", err)
 				}
 			}
 			return nil
@@ -140,8 +140,8 @@ func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 	if err := g.Wait(); err != nil {
 		t.Error(err)
 	}
-	cycles, slowest := stop() // it fails the test itself when it is refused
-	t.Logf("strangers: %d answered, %d turned away; the quiet client made %d rounds, the slowest took %s", answered.Load(), turnedAway.Load(), cycles, slowest)
+	cycles, slowest := stop() // the real tenant's client fails the test if it is rejected
+	t.Logf("unknown tenants: %d served, %d rejected; the quiet client made %d rounds, the slowest took %s", answered.Load(), turnedAway.Load(), cycles, slowest)
 	if answered.Load() == 0 || cycles == 0 {
 		t.Error("nobody was served")
 	}
@@ -164,7 +164,7 @@ func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 		t.Errorf("tenants: %s", out)
 	}
 	if n := int(answered.Load()); list.Strangers.Tenants < n || list.Strangers.Sessions < n {
-		t.Errorf("%d invented tenants were answered: %s", n, out)
+		t.Errorf("%d unknown tenants were served, but the list counts fewer: %s", n, out)
 	}
 	_, out, _ = s.cli(t, "tenant", "list")
 	for _, want := range []string{"TENANT", "umbra", "unknown tenants: "} {
@@ -176,6 +176,6 @@ func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
 		t.Errorf("tenant show: %d\n%s", code, out)
 	}
 	if code, _, stderr = s.cli(t, "tenant", "show", "nobody"); code != cli.ExitError1 || !strings.Contains(stderr, "seatkeeper tenant list") {
-		t.Errorf("tenant show of nobody: %d %s", code, stderr)
+		t.Errorf("tenant show with an unknown tenant: %d %s", code, stderr)
 	}
 }

@@ -17,12 +17,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// block is a license block of a feature that never expires and is not shared.
+// unsharedEntry returns a license entry for a feature that never expires and whose seats are not shared.
 func block(feature string, count int, lines ...string) string {
 	return fmt.Sprintf("feature: %s\nversion: 1\ncount: %d\nexpiry: never\nserial: %[1]s\nshare: none\n%[3]s\n", feature, count, strings.Join(lines, "\n"))
 }
 
-// expect runs a command, and checks an exit code and some words in its output, which it returns.
+// expect runs a command, checks its exit code and that its output contains the words, and returns its standard output.
 func (s *story) expect(t *testing.T, want int, command string, words ...string) string {
 	t.Helper()
 	code, out, stderr := s.cli(t, strings.Fields(command)...)
@@ -68,6 +68,8 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 	s.expect(t, cli.ExitNotAllowed, fmt.Sprint("borrow revoke --now ", s.leases(t, "cad")[0].Handle), "forbids")
 }
 
+// The leader runs the current build, while the followers keep the cluster at log version 4. Requests and license terms that need
+// a newer log version must be rejected, and all others must work.
 func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -91,7 +93,7 @@ func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
 	s.expect(t, cli.ExitError1, "license apply "+s.signed(t, write(t, "terms.txt", document)), string(client.NotUpgraded))
 }
 
-// checkInKeepsABorrowedSeat needs 10 free seats of cad.
+// checkInKeepsABorrowedSeat checks that a check-in does not release borrowed seats. It needs 10 free seats of cad.
 func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
 	state := " --state " + filepath.Join(t.TempDir(), "state")
 	s.expect(t, 0, "checkout cad -n 10"+state)
@@ -144,13 +146,13 @@ func TestCommandsSayWhatHappensToASeat(t *testing.T) {
 		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r == nil || r.Reason != "fenced" || r.Status != 409 {
 			t.Errorf("over HTTP: %+v, want fenced", r)
 		}
-		// Released Go SDKs would give up their whole session on fenced.
+		// Released Go SDKs would abandon their whole session after the error "fenced", so gRPC returns no leases instead.
 		if answer, err := s.conn.Seats.Checkout(t.Context(), req); err != nil || len(answer.Leases) > 0 {
 			t.Errorf("over gRPC: %v, %v, want no leases", answer, err)
 		}
 	})
 
-	t.Run("wait_ms at a cap", func(t *testing.T) {
+	t.Run("wait_ms when a policy limit is reached", func(t *testing.T) {
 		holder, w := s.newWeb(t, "ann", nil), s.newWeb(t, "ann", nil)
 		holder.checkout(t, "capped", 1)
 		ask := func(waitMs int) (*refusalBody, error) {
@@ -162,7 +164,7 @@ func TestCommandsSayWhatHappensToASeat(t *testing.T) {
 		}
 		time.AfterFunc(300*time.Millisecond, func() { s.cli(t, "kill", "--feature", "capped") })
 		if r, err := ask(20_000); r != nil || err != nil {
-			t.Errorf("after the cap has room again: %+v, %v", r, err)
+			t.Errorf("after the user is below the limit again: %+v, %v", r, err)
 		}
 	})
 

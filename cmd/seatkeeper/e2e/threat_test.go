@@ -18,13 +18,13 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// threat is a cluster with tokens; the story's own connection is an admin's.
+// threat is a test cluster that requires access tokens. Its default connection uses the admin token.
 type threat struct {
 	*story
 	admin string
 }
 
-// as speaks to the cluster with a token of its own kind.
+// connectWithNewToken creates an access token with the given "token create" flags, and returns a connection that uses it.
 func (s *threat) as(t *testing.T, args ...string) *cli.Conn {
 	t.Helper()
 	code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.admin},
@@ -45,7 +45,7 @@ func (s *threat) with(t *testing.T, token string) *cli.Conn {
 	return c
 }
 
-// wantReason wants an error with one of the reasons.
+// wantReason checks that err has one of the reasons.
 func wantReason(t *testing.T, what string, err error, reasons ...lease.Reason) {
 	t.Helper()
 	got := client.ReasonOf(err)
@@ -54,11 +54,11 @@ func wantReason(t *testing.T, what string, err error, reasons ...lease.Reason) {
 			return
 		}
 	}
-	t.Errorf("%s: answered %v (%s), want one of %v", what, err, got, reasons)
+	t.Errorf("%s: got %v (%s), want one of %v", what, err, got, reasons)
 }
 
-// One cluster for all that somebody may try who has seen, guessed or forged something. What
-// the rightful holders have is the same afterwards.
+// Requests with stolen, guessed, forged or replayed credentials must not change the leases and licenses of legitimate users. All
+// subtests share one cluster.
 func TestWhatIsStolenForgedOrReplayedChangesNothing(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -73,16 +73,16 @@ func TestWhatIsStolenForgedOrReplayedChangesNothing(t *testing.T) {
 	s.conn.Close()
 	s.conn = s.with(t, s.admin)
 	t.Run("a session is hijacked", s.hijack)
-	t.Run("requests are sent again", s.replay)
-	t.Run("a borrowed token is sent again", s.replayBorrowed)
+	t.Run("requests are replayed", s.replay)
+	t.Run("a borrow token is replayed", s.replayBorrowed)
 	t.Run("the wrong tenant", s.wrongTenant)
 	t.Run("the wrong role", s.wrongRole)
-	t.Run("a token is guessed", s.guessedTokens)
+	t.Run("an access token is guessed", s.guessedTokens)
 	t.Run("a license is forged", s.forgedLicenses)
 }
 
-// hijack: the ids of a session and of its lease are no secret; an operator's listing shows
-// them. Without the secret they are worth nothing.
+// testSessionHijack checks that session and lease IDs are useless without the session secret. The IDs are not secret, because
+// operators can list them.
 func (s *threat) hijack(t *testing.T) {
 	ann, eve := s.as(t, "--role", "client", "--user", "ann"), s.as(t, "--role", "client", "--user", "eve")
 	mine, err := ann.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Host: "ws1"})
@@ -106,11 +106,11 @@ func (s *threat) hijack(t *testing.T) {
 			wantReason(t, "checkout with "+what, err, bad...)
 		}
 	}
-	// In her own session she cannot name the lease of another.
+	// Eve cannot check in another user's lease from her own session.
 	_, err = eve.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: hers.Session.Id, SessionSecret: hers.Session.Secret, Seq: 2, Refs: []*pb.LeaseRef{ref(held)}})
-	wantReason(t, "check-in of another's lease", err, lease.Fenced)
+	wantReason(t, "check-in of another user's lease", err, lease.Fenced)
 	_, err = eve.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann"})
-	wantReason(t, "checkout in another's name", err, lease.Forbidden)
+	wantReason(t, "checkout in another user's name", err, lease.Forbidden)
 	if v, err := ann.Seats.Verify(t.Context(), &pb.VerifyRequest{LeaseId: held.Id, FencingToken: held.FencingToken}); err != nil || !v.Valid {
 		t.Errorf("ann's lease: %v %v", v, err)
 	}
@@ -121,9 +121,8 @@ func (s *threat) hijack(t *testing.T) {
 	}
 }
 
-// replay: somebody kept whole requests, with secrets and token, as they may where TLS is off.
-// (Bytes of a TLS connection that was listened to are worth nothing: each connection has keys
-// of its own, and early data is not accepted, so there is nothing of ours to try.)
+// testRequestReplay repeats complete requests, including their session secret and access token, as an eavesdropper could without
+// TLS. Recorded TLS traffic needs no test, because each connection has its own keys and early data is not accepted.
 func (s *threat) replay(t *testing.T) {
 	ann := s.as(t, "--role", "client", "--user", "ann")
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
@@ -167,14 +166,14 @@ func (s *threat) replay(t *testing.T) {
 	stolen := take(4)
 	stolen.User = "ann"
 	_, err = eve.Seats.Checkout(t.Context(), stolen)
-	wantReason(t, "ann's request by eve's token", err, lease.Forbidden)
+	wantReason(t, "ann's request with eve's access token", err, lease.Forbidden)
 	back.Seq = 5
 	if _, err := ann.Seats.Checkin(t.Context(), back); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// replayBorrowed: a token that was renewed or returned is spent; it touches nobody else.
+// testBorrowTokenReplay checks that a returned borrow token cannot be used again, and does not affect other users' seats.
 func (s *threat) replayBorrowed(t *testing.T) {
 	ann, bob := s.as(t, "--role", "client", "--user", "ann"), s.as(t, "--role", "client", "--user", "bob")
 	lend := func(c *cli.Conn, host string) *pb.BorrowResponse {
@@ -193,19 +192,19 @@ func (s *threat) replayBorrowed(t *testing.T) {
 	next, another := lend(bob, "ws2"), lend(bob, "ws3")
 	for range 2 {
 		if x, err := borrowing.ReturnBorrow(t.Context(), &pb.ReturnBorrowRequest{Token: old.Token}); err == nil && x.GetReleased() != nil {
-			t.Errorf("a spent token returns %v", x)
+			t.Errorf("a borrow token that was already returned releases %v", x)
 		}
 		if x, err := borrowing.RenewBorrow(t.Context(), &pb.RenewBorrowRequest{Token: old.Token}); err == nil {
-			t.Errorf("a spent token is renewed: %v", x)
+			t.Errorf("a borrow token that was already returned is renewed: %v", x)
 		}
 	}
 	head, _, _ := strings.Cut(next.Token, ".")
 	_, rest, _ := strings.Cut(old.Token, ".")
 	if x, err := borrowing.ReturnBorrow(t.Context(), &pb.ReturnBorrowRequest{Token: head + "." + rest + "A"}); err == nil {
-		t.Errorf("a token put together of two is taken: %v", x)
+		t.Errorf("a token that was spliced from two others is accepted: %v", x)
 	}
 	if n := s.inUse(t, "laptop"); n != 2 {
-		t.Errorf("%d seats are lent, want bob's two", n)
+		t.Errorf("%d seats are borrowed, want bob's two", n)
 	}
 	for _, x := range []*pb.BorrowResponse{next, another} {
 		if _, err := pb.NewBorrowingClient(bob.Client).ReturnBorrow(t.Context(), &pb.ReturnBorrowRequest{Token: x.Token}); err != nil {
@@ -250,9 +249,9 @@ func (s *threat) wrongRole(t *testing.T) {
 	_, err = viewer.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad"})
 	wantReason(t, "a viewer checks out", err, lease.Forbidden)
 	_, err = vendor.Client.Access().TokenCreate(t.Context(), &pb.TokenCreateRequest{Role: "admin"})
-	wantReason(t, "a vendor makes a token", err, lease.Forbidden)
+	wantReason(t, "a vendor creates a token", err, lease.Forbidden)
 	_, err = ann.Cluster.LicenseRemove(t.Context(), &pb.LicenseRemoveRequest{Id: "L-1"})
-	wantReason(t, "a client removes a licence", err, lease.Forbidden)
+	wantReason(t, "a client removes a license", err, lease.Forbidden)
 	_, err = pb.NewPoliciesClient(viewer.Client).PolicyApply(t.Context(), &pb.PolicyApplyRequest{Policy: &pb.Policy{}})
 	wantReason(t, "a viewer changes the policy", err, lease.Forbidden)
 }
@@ -263,7 +262,7 @@ func (s *threat) guessedTokens(t *testing.T) {
 		"an admin's id, another secret": "skt_" + id + "_" + strings.Repeat("0", 64),
 		"an admin's id alone":           id,
 		"garbage":                       "Bearer",
-		"a token of nobody":             "skt_0123456789abcdef_" + strings.Repeat("1", 64),
+		"an unknown token":              "skt_0123456789abcdef_" + strings.Repeat("1", 64),
 	}
 	for what, text := range guesses {
 		_, err := s.with(t, text).Cluster.Leases(t.Context(), &pb.LeasesRequest{})
@@ -294,12 +293,12 @@ func (s *threat) forgedLicenses(t *testing.T) {
 	}
 	bound := write("bound.txt", []byte("seatkeeper-license/1\nlicense: L-bound\nvendor: "+s.Vendor.Name+"\ntenant: default\ncluster: another-one\nissued: 2026-01-01\n\n"+features))
 	files := map[string]string{
-		"more seats than were signed":       write("more.lic", bytes.Replace(text, []byte("count: 5"), []byte("count: 500"), 1)),
-		"another tenant than was signed":    write("tenant.lic", bytes.Replace(text, []byte("tenant: default"), []byte("tenant: mine"), 1)),
-		"no signature":                      write("none.lic", text[:bytes.LastIndex(bytes.TrimSpace(text), []byte("\n"))+1]),
-		"a vendor that nobody trusts":       s.signedBy(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: evil\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), "evil"),
-		"a stranger with the vendor's name": s.signedBy(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: "+s.Vendor.Name+"\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), s.Vendor.Name),
-		"signed for another cluster":        s.signed(t, bound),
+		"more seats than were signed":           write("more.lic", bytes.Replace(text, []byte("count: 5"), []byte("count: 500"), 1)),
+		"another tenant than was signed":        write("tenant.lic", bytes.Replace(text, []byte("tenant: default"), []byte("tenant: mine"), 1)),
+		"no signature":                          write("none.lic", text[:bytes.LastIndex(bytes.TrimSpace(text), []byte("\n"))+1]),
+		"a vendor that nobody trusts":           s.signedBy(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: evil\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), "evil"),
+		"an unknown key with the vendor's name": s.signedBy(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: "+s.Vendor.Name+"\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), s.Vendor.Name),
+		"signed for another cluster":            s.signed(t, bound),
 	}
 	for what, file := range files {
 		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.admin}, "license", "apply", file)
@@ -313,7 +312,7 @@ func (s *threat) forgedLicenses(t *testing.T) {
 	}
 }
 
-// signedBy signs with a key that nobody has told the cluster of.
+// signWithUnknownKey signs a license with a new key that the cluster does not trust.
 func (s *threat) signedBy(t *testing.T, document, vendor string) string {
 	t.Helper()
 	key, out := filepath.Join(t.TempDir(), "key"), document+".lic"

@@ -12,7 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// Benchmarks measure what the service runs with: every thread has its slack, Go's monitor too.
+// Benchmarks use development servers, so these must have the same timer slack as the systemd service. That applies to every
+// thread, including the Go runtime's monitor thread.
 func TestServersOfDevHaveTheTimerSlackOfTheService(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -37,7 +38,7 @@ func TestServersOfDevHaveTheTimerSlackOfTheService(t *testing.T) {
 	eventually(t, "the timer slack", func() error { return slackOf(d.Nodes[0].PID(), want) })
 }
 
-// slackOf says which thread of a process that runs has another slack.
+// checkTimerSlack returns an error if a thread of a running process does not have the wanted timer slack.
 func slackOf(pid int, want time.Duration) error {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
 	if err != nil || len(threads) < 3 {
@@ -46,7 +47,7 @@ func slackOf(pid int, want time.Duration) error {
 	for _, thread := range threads {
 		slack, err := os.ReadFile(filepath.Join("/proc", filepath.Base(thread), "timerslack_ns"))
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		if got := strings.TrimSpace(string(slack)); got != fmt.Sprint(want.Nanoseconds()) {
 			return fmt.Errorf("thread %s has a slack of %s ns, want %d", filepath.Base(thread), got, want.Nanoseconds())

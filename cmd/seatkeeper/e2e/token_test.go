@@ -20,15 +20,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// application is a program under "seatkeeper run": a client process of its own.
+// An application is a program that runs under "seatkeeper run", in a separate client process.
 type application struct {
 	*process
-	program   int // the pid of what it runs
+	program   int // the command that "run" has started
 	session   string
 	id, token uint64
 }
 
-// startApplication starts a program that holds one seat until it is told to end.
+// startApplication starts a program that holds one seat until it is terminated.
 func (s *story) startApplication(t *testing.T, feature, state string) *application {
 	t.Helper()
 	p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "run", feature, "--state", state, "--user", feature, "--host", "ws", "--",
@@ -37,28 +37,28 @@ func (s *story) startApplication(t *testing.T, feature, state string) *applicati
 	if _, err := fmt.Sscan(p.line(), &a.program, &a.session, &a.id, &a.token); err != nil {
 		t.Fatal(err)
 	}
-	// Nobody else ends it if its parent dies early.
+	// Nothing else terminates the program if its parent dies early.
 	t.Cleanup(func() { _ = syscall.Kill(a.program, syscall.SIGKILL) })
 	return a
 }
 
-// crash ends the program and the process that keeps its seat, without a word.
+// crash kills the program and the process that holds its seat, so that the seat is not checked in.
 func (a *application) crash() {
 	a.signal(syscall.SIGKILL)
 	_ = syscall.Kill(a.program, syscall.SIGKILL)
 	<-a.exited
 }
 
-// quit ends the program in good order.
+// quit terminates the program gracefully.
 func (a *application) quit() {
 	a.t.Helper()
 	a.signal(syscall.SIGTERM)
 	if code := a.exitCode(); code != 128+int(syscall.SIGTERM) {
-		a.t.Errorf("the application ends with %d: %s", code, a.stderr.String())
+		a.t.Errorf("the application exits with %d: %s", code, a.stderr.String())
 	}
 }
 
-// stateOf waits until a feature's only lease is in a state, and returns it.
+// waitForLeaseState waits until a feature's only lease is in the wanted state, and returns the lease.
 func (s *story) stateOf(t *testing.T, feature string, want lease.State) *pb.LeaseEntry {
 	t.Helper()
 	var found *pb.LeaseEntry
@@ -73,10 +73,11 @@ func (s *story) stateOf(t *testing.T, feature string, want lease.State) *pb.Leas
 	return found
 }
 
+// The subtests follow a lease and its fencing token through missed heartbeats, crashes, seat sharing and revocation.
 func TestTokenLife(t *testing.T) {
 	s := startStory(t, unshared("beat", 2, lease.Profile{Lifespan: storyLifespan, Grace: 3 * storyGrace}), unshared("app", 2, patientProfile),
 		unshared("crash", 2, patientProfile), licensed("shared", 2, lease.DefaultProfile), licensed("loop", 2, lease.DefaultProfile), unshared("killed", 2, patientProfile))
-	eventually(t, "the latest rules", func() error {
+	eventually(t, "the latest log version", func() error {
 		if st, err := s.conn.Cluster.Status(t.Context(), &pb.StatusRequest{}); err != nil || st.LogVersion < lease.LatestLogVersion {
 			return fmt.Errorf("log version %d, %v", st.GetLogVersion(), err)
 		}
@@ -84,14 +85,14 @@ func TestTokenLife(t *testing.T) {
 	})
 	stop := s.mostInUse(t)
 	together(t, map[string]func(*testing.T){
-		"missed heartbeats": func(t *testing.T) { missedHeartbeats(t, s) },
-		"missed by the SDK": func(t *testing.T) { missedBySDK(t, s) },
-		"crash":             func(t *testing.T) { crashAndRestart(t, s) },
-		"crashes in a row":  func(t *testing.T) { crashInARow(t, s) },
-		"four share":        func(t *testing.T) { fourShare(t, s) },
-		"kill":              func(t *testing.T) { killFreesAtOnce(t, s) },
+		"missed heartbeats":            func(t *testing.T) { missedHeartbeats(t, s) },
+		"missed heartbeats in the SDK": func(t *testing.T) { missedBySDK(t, s) },
+		"crash":                        func(t *testing.T) { crashAndRestart(t, s) },
+		"crashes in a row":             func(t *testing.T) { crashInARow(t, s) },
+		"four sessions share a seat":   func(t *testing.T) { fourShare(t, s) },
+		"kill":                         func(t *testing.T) { killFreesAtOnce(t, s) },
 	})
-	second := map[string]int32{"shared": 1, "loop": 1} // the fifth session of one user begins one
+	second := map[string]int32{"shared": 1, "loop": 1} // the fifth session of one user takes a second seat
 	for feature, most := range stop() {
 		if most < 1 || most > 1+second[feature] {
 			t.Errorf("%s: up to %d seats were in use, want %d", feature, most, 1+second[feature])
@@ -99,31 +100,31 @@ func TestTokenLife(t *testing.T) {
 	}
 }
 
-// One heartbeat missed: expiring, still charged. One in the grace: active again. Two
-// missed: gone.
+// testMissedHeartbeats checks that a lease without heartbeats enters its grace period, in which its seat stays in use. A
+// heartbeat in the grace period makes the lease active again. Without one, the lease expires.
 func missedHeartbeats(t *testing.T, s *story) {
 	web := s.newWeb(t, "beat", nil)
 	held := web.checkout(t, "beat", 1)
 	entry := s.stateOf(t, "beat", lease.Expiring)
 	if entry.Id != held.Id || entry.FencingToken != held.FencingToken || entry.RemainingMs != 0 || s.inUse(t, "beat") != 1 {
-		t.Errorf("in its grace the lease is %v, %d seats in use", entry, s.inUse(t, "beat"))
+		t.Errorf("in its grace period the lease is %v, %d seats in use", entry, s.inUse(t, "beat"))
 	}
 	if !web.verify(t, held.Id, held.FencingToken) {
-		t.Error("in its grace the token is refused")
+		t.Error("the fencing token is rejected in the grace period")
 	}
 	answer, refusal := web.renew(t)
 	if refusal != nil || len(answer.Leases) != 1 || answer.Leases[0].Id != held.Id || answer.Leases[0].FencingToken != held.FencingToken ||
 		answer.Leases[0].State != "active" || answer.Leases[0].RemainingMs < uint32(storyHeartbeat.Milliseconds()) {
-		t.Fatalf("a heartbeat in the grace is answered %v %+v", answer, refusal)
+		t.Fatalf("a heartbeat in the grace period returns %v %+v", answer, refusal)
 	}
 	s.stateOf(t, "beat", lease.Active)
 	s.stateOf(t, "beat", lease.Expiring)
 	s.waitInUse(t, "beat", 0)
 	if web.verify(t, held.Id, held.FencingToken) {
-		t.Error("after its grace the token is believed")
+		t.Error("the fencing token is still valid after the grace period")
 	}
 	if answer, refusal := web.renew(t); refusal != nil || len(answer.Leases) != 0 || len(answer.Lost) != 1 || answer.Lost[0].Id != held.Id || answer.Lost[0].Reason != "missed_heartbeat" {
-		t.Errorf("after its grace a heartbeat is answered %v %+v", answer, refusal)
+		t.Errorf("a heartbeat after the grace period returns %v %+v", answer, refusal)
 	}
 	records, err := s.conn.Cluster.Usage(t.Context(), &pb.UsageRequest{Feature: "beat"})
 	if err != nil || len(records.Records) != 1 || records.Records[0].Reason != "missed_heartbeat" || records.Records[0].LeaseId != held.Id {
@@ -131,7 +132,7 @@ func missedHeartbeats(t *testing.T, s *story) {
 	}
 }
 
-// The same as an application sees it, whose path is dead for more than a lifespan.
+// testSDKMissedHeartbeats checks the state changes that the SDK reports when its link is cut for longer than the lease TTL.
 func missedBySDK(t *testing.T, s *story) {
 	w := newWire(t, s)
 	changes := make(chan client.Change, 10)
@@ -143,16 +144,16 @@ func missedBySDK(t *testing.T, s *story) {
 		select {
 		case c := <-changes:
 			if c.From != from || c.To != to || c.Reason != "" {
-				t.Errorf("told of %s to %s (%s), want %s to %s", c.From, c.To, c.Reason, from, to)
+				t.Errorf("notified of a change from %s to %s (%s), want %s to %s", c.From, c.To, c.Reason, from, to)
 			}
 		case <-time.After(patience):
-			t.Fatalf("never told of %s to %s", from, to)
+			t.Fatalf("never notified of a change from %s to %s", from, to)
 		}
 	}
 	w.pull()
 	next(client.Active, client.Expiring)
 	if !held.Valid() {
-		t.Error("in the grace the application may not go on")
+		t.Error("the lease is not valid in its grace period")
 	}
 	w.plug()
 	next(client.Expiring, client.Active)
@@ -161,14 +162,14 @@ func missedBySDK(t *testing.T, s *story) {
 	}
 }
 
-// An application that dies and is started again in time has its seat, the same lease
-// with the same token.
+// testCrashAndRestart checks that an application that crashes and restarts in time resumes the same lease, with the same fencing
+// token.
 func crashAndRestart(t *testing.T, s *story) {
 	state := filepath.Join(t.TempDir(), "crash.json")
 	first := s.startApplication(t, "crash", state)
 	first.crash()
 	if n := s.inUse(t, "crash"); n != 1 {
-		t.Errorf("after the crash %d seats are in use, want 1: it may come back", n)
+		t.Errorf("after the crash %d seats are in use, want 1 because the application may restart", n)
 	}
 	second := s.startApplication(t, "crash", state)
 	if second.id != first.id || second.token != first.token || second.session != first.session {
@@ -176,7 +177,7 @@ func crashAndRestart(t *testing.T, s *story) {
 	}
 	second.quit()
 	if n := s.inUse(t, "crash"); n != 0 {
-		t.Errorf("after it ended %d seats are in use", n)
+		t.Errorf("after the application exited %d seats are in use", n)
 	}
 	third := s.startApplication(t, "crash", state)
 	if third.id == first.id || third.token <= first.token {
@@ -185,7 +186,8 @@ func crashAndRestart(t *testing.T, s *story) {
 	third.quit()
 }
 
-// Who crashes four times, and comes back each time as somebody new, gets the next seat at once.
+// testRepeatedCrashes crashes an application four times, with a new session each time. The four abandoned leases share one seat,
+// and the fifth start immediately gets a second seat.
 func crashInARow(t *testing.T, s *story) {
 	for range 4 {
 		s.startApplication(t, "loop", filepath.Join(t.TempDir(), "state.json")).crash()
@@ -200,7 +202,7 @@ func crashInARow(t *testing.T, s *story) {
 	fifth.quit()
 }
 
-// Four sessions of one user on one host are charged once; the next one begins the next seat.
+// testSeatSharing checks that four sessions of one user on one host share one seat, and that a fifth takes another seat.
 func fourShare(t *testing.T, s *story) {
 	ann := client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "ws1"}}
 	var clients []*client.Client
@@ -238,8 +240,7 @@ func fourShare(t *testing.T, s *story) {
 	}
 }
 
-// An operator's kill frees the seat at once; its holder hears of it with the next
-// heartbeat.
+// testKillFreesSeat checks that "seatkeeper kill" frees a seat immediately, and that the next heartbeat notifies the holder.
 func killFreesAtOnce(t *testing.T, s *story) {
 	_, session := s.sdk(t, "eve", nil, client.SessionConfig{})
 	held := take(t, session, "killed", 1)
@@ -253,9 +254,9 @@ func killFreesAtOnce(t *testing.T, s *story) {
 	select {
 	case <-lost:
 	case <-time.After(patience):
-		t.Fatal("the holder never hears of it")
+		t.Fatal("the holder is never notified")
 	}
-	// Without an answer to a heartbeat it would have gone on, and would know another reason.
+	// The reason shows that the SDK learned of the loss from a heartbeat response. A timeout would give another reason.
 	if held.Valid() || held.Reason() != lease.Reason(lease.ReleasedByAdmin.String()) {
 		t.Errorf("valid %v, reason %q", held.Valid(), held.Reason())
 	}
@@ -273,21 +274,21 @@ func killFreesAtOnce(t *testing.T, s *story) {
 	}
 	answer, refusal := web.renew(t)
 	if refusal != nil || len(answer.Leases) != 0 || len(answer.Lost) != 1 || answer.Lost[0].Id != mine.Id || answer.Lost[0].Reason != "removed_by_admin" {
-		t.Errorf("the next heartbeat is answered %v %+v", answer, refusal)
+		t.Errorf("the next heartbeat returns %v %+v", answer, refusal)
 	}
 }
 
 func ref(l *pb.Lease) *pb.LeaseRef { return &pb.LeaseRef{Id: l.Id, FencingToken: l.FencingToken} }
 
-// A zombie is a client that was paused while its seat went to somebody else and that
-// does not know it.
+// A zombie is a client that was paused while its seat was granted to another client, and that does not know it. Its requests must
+// be rejected, and must not affect the new holder.
 func TestZombieIsFenced(t *testing.T) {
 	s := startStory(t, unshared("process", 1, storyProfile), unshared("short", 1, storyProfile), unshared("long", 1, lease.DefaultProfile), unshared("older", 2, patientProfile))
 	stop := s.mostInUse(t)
 	together(t, map[string]func(*testing.T){
-		"a paused process":          func(t *testing.T) { pausedProcess(t, s) },
-		"a session that lives on":   func(t *testing.T) { sessionLivesOn(t, s) },
-		"an older run of a session": func(t *testing.T) { olderRun(t, s) },
+		"a paused process":                          func(t *testing.T) { pausedProcess(t, s) },
+		"a session that outlives one of its leases": func(t *testing.T) { sessionLivesOn(t, s) },
+		"an older run of a session":                 func(t *testing.T) { olderRun(t, s) },
 	})
 	for feature, most := range stop() {
 		if want := map[string]int32{"shared": 2, "loop": 2}[feature]; most != max(1, want) {
@@ -296,7 +297,7 @@ func TestZombieIsFenced(t *testing.T) {
 	}
 }
 
-// pausedProcess: SIGSTOP beyond deadline and grace, a successor, SIGCONT.
+// testPausedProcess stops a client with SIGSTOP until its lease has expired and a successor has the seat, and then resumes it.
 func pausedProcess(t *testing.T, s *story) {
 	state := filepath.Join(t.TempDir(), "zombie.json")
 	zombie := s.startApplication(t, "process", state)
@@ -328,23 +329,23 @@ func pausedProcess(t *testing.T, s *story) {
 		}
 		return nil
 	})
-	zombie.quit() // it gives back what it thinks is its own
+	zombie.quit() // the zombie tries to check in the seat that it has lost
 	verify(zombie.id, zombie.token, cli.ExitNotAllowed)
 	verify(uint64(next.ID()), uint64(next.Token()), cli.ExitOK)
 
-	// And by hand, with all that the zombie knew and all that it could guess.
+	// Send requests directly, with the zombie's credentials and every lease reference that it knows or could guess.
 	web := s.newWeb(t, "zombie", nil)
-	var old seats.Session // the state files of run and of single steps name these alike
+	var old seats.Session // the state files of "run" and "checkout" use the same names for these fields
 	if err := json.Unmarshal(saved, &old); err != nil || old.Secret == "" {
 		t.Fatalf("state file %s: %v", saved, err)
 	}
 	web.id, web.secret = old.ID, old.Secret
 	if _, r := web.renew(t, &pb.LeaseRef{Id: zombie.id, FencingToken: zombie.token}); r == nil || r.Reason != "session_unknown" {
-		t.Errorf("its heartbeat is answered %+v", r)
+		t.Errorf("the zombie's heartbeat returns %+v", r)
 	}
 	for _, target := range []*pb.LeaseRef{{Id: zombie.id, FencingToken: zombie.token}, {Id: uint64(next.ID()), FencingToken: uint64(next.Token())}, {Id: uint64(next.ID())}} {
 		if _, r := web.checkin(t, target); r == nil || r.Reason != "session_unknown" {
-			t.Errorf("its return of %v is answered %+v", target, r)
+			t.Errorf("the zombie's check-in of %v returns %+v", target, r)
 		}
 	}
 	if !next.Valid() || s.inUse(t, "process") != 1 {
@@ -352,8 +353,8 @@ func pausedProcess(t *testing.T, s *story) {
 	}
 }
 
-// sessionLivesOn: one lease of a session went to a successor, another keeps the
-// session alive. Nothing the session says touches the successor.
+// testSessionOutlivesLease lets one lease of a session expire and go to a successor, while another lease keeps the session open.
+// No request of that session may affect the successor.
 func sessionLivesOn(t *testing.T, s *story) {
 	zombie, next := s.newWeb(t, "slow", nil), s.newWeb(t, "next", nil)
 	var both pb.CheckoutResponse
@@ -379,12 +380,12 @@ func sessionLivesOn(t *testing.T, s *story) {
 	}
 	for _, target := range []*pb.LeaseRef{ref(old), {Id: old.Id}, ref(mine), {Id: mine.Id}, {Id: old.Id, FencingToken: mine.FencingToken}, {Id: mine.Id, FencingToken: old.FencingToken}} {
 		if _, r := zombie.checkin(t, target); r == nil || r.Status != 409 || r.Reason != "fenced" || r.Code != "ABORTED" {
-			t.Errorf("its return of %v is answered %+v, want fenced", target, r)
+			t.Errorf("the zombie's check-in of %v returns %+v, want fenced", target, r)
 		}
 	}
 	renewed, r := zombie.renew(t, ref(old))
 	if r != nil || len(renewed.Leases) != 1 || renewed.Leases[0].Feature != "long" || len(renewed.Lost) != 1 || renewed.Lost[0].Id != old.Id || renewed.Lost[0].Reason != "missed_heartbeat" {
-		t.Errorf("its heartbeat is answered %v %+v", renewed, r)
+		t.Errorf("the zombie's heartbeat returns %v %+v", renewed, r)
 	}
 	for _, c := range []struct {
 		id, token uint64
@@ -394,7 +395,7 @@ func sessionLivesOn(t *testing.T, s *story) {
 			t.Errorf("verify of lease %d token %d says %v", c.id, c.token, got)
 		}
 	}
-	if _, r := zombie.checkin(t); r != nil { // all it holds: the long one
+	if _, r := zombie.checkin(t); r != nil { // checks in its remaining lease, that of the feature "long"
 		t.Errorf("%+v", r)
 	}
 	if n := s.inUse(t, "short"); n != 1 {
@@ -402,7 +403,7 @@ func sessionLivesOn(t *testing.T, s *story) {
 	}
 }
 
-// olderRun: while a process is paused, another one takes its session over.
+// testSessionTakeover lets a second process take over the session of a paused one. The first process is fenced when it resumes.
 func olderRun(t *testing.T, s *story) {
 	dir := t.TempDir()
 	state, moved := filepath.Join(dir, "state.json"), filepath.Join(dir, "moved.json")

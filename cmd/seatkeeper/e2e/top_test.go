@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
 )
 
-// A checkout shows, a kill takes it back, and the leader's death is seen, in one top.
+// One session of "seatkeeper top" shows new checkouts, follows a leader change, and revokes a lease.
 func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -32,14 +32,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// collector takes spans as a real one would, and keeps them by trace.
+// collector is an OTLP trace collector that stores the received spans by trace.
 type collector struct {
 	collectorpb.UnimplementedTraceServiceServer
 	address string
 
 	mu    sync.Mutex
-	spans map[string][]collected // by trace id
-	text  strings.Builder        // all that was sent, for looking for secrets
+	spans map[string][]collected // by trace ID
+	text  strings.Builder        // everything that was received, to search it for secrets
 }
 
 type collected struct {
@@ -82,8 +82,8 @@ func (c *collector) Export(_ context.Context, r *collectorpb.ExportTraceServiceR
 	return &collectorpb.ExportTraceServiceResponse{}, nil
 }
 
-// whole waits until a trace has these spans, in this order from parent to child where a
-// name is indented deeper, and every span has its parent in the trace.
+// waitForTrace waits until a trace contains the wanted paths. A path lists a span and its ancestors as "child < parent", and ends
+// with "(far)" if a node's span has a parent that was not collected. Every span of the client must have its parent in the trace.
 func (c *collector) whole(t *testing.T, trace string, want ...string) {
 	t.Helper()
 	eventually(t, "the whole trace", func() error {
@@ -100,7 +100,7 @@ func (c *collector) whole(t *testing.T, trace string, want ...string) {
 				parent, ok := by[string(s.ParentSpanId)]
 				if !ok {
 					if path += " < (far)"; s.node == "" {
-						return fmt.Errorf("%s of the client hangs in the air", s.Name)
+						return fmt.Errorf("the parent of the client's span %s is missing", s.Name)
 					}
 					break
 				}
@@ -120,8 +120,7 @@ func (c *collector) whole(t *testing.T, trace string, want ...string) {
 	})
 }
 
-// startTraced is a story whose nodes send their spans to the collector, and begin no trace
-// by themselves.
+// startTraced starts a test cluster whose nodes send their spans to the collector, but never start a trace themselves.
 func startTraced(t *testing.T, to *collector) *story {
 	t.Helper()
 	d := newCluster(t, programUnderTest(t), 3)
@@ -171,7 +170,7 @@ func TestOneCheckoutIsOneTraceFromTheClientToTheStateMachine(t *testing.T) {
 	to.whole(t, span.SpanContext().TraceID().String(), "application", call+" < application", call+" < "+call+" < application",
 		"seatkeeper.admission"+of, "seatkeeper.batch"+of, "raft.commit"+of, "fsm.apply"+of)
 
-	// By curl, at a node that does not lead and is asked to forward.
+	// Send an HTTP request with a traceparent header to a follower, which forwards it to the leader.
 	leader := s.leader(t)
 	trace := "0af7651916cd43dd8448eb211c80319c"
 	var answer pb.CheckoutResponse
@@ -192,12 +191,12 @@ func TestOneCheckoutIsOneTraceFromTheClientToTheStateMachine(t *testing.T) {
 	const forwarded = call + " < seatkeeper.forward < " + call + " < (far)"
 	to.whole(t, trace, forwarded, "raft.commit < "+forwarded, "fsm.apply < "+forwarded)
 
-	// What nobody traces makes no span; and no span says who it was or opens a door.
+	// An untraced request creates no spans, and no span contains a user's identity or credentials.
 	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "eve"); code != 0 {
 		t.Fatal(stderr)
 	}
 	_ = session.Close(t.Context())
-	if err := s.Stop(); err != nil { // the nodes send the rest
+	if err := s.Stop(); err != nil { // the nodes flush their remaining spans
 		t.Fatal(err)
 	}
 	to.mu.Lock()
@@ -212,7 +211,7 @@ func TestOneCheckoutIsOneTraceFromTheClientToTheStateMachine(t *testing.T) {
 	}
 }
 
-// send sends a request and wants a 200.
+// mustSend sends a request, checks that the status is 200, and returns the response body.
 func send(t *testing.T, req *http.Request) string {
 	t.Helper()
 	resp, err := http.DefaultClient.Do(req)

@@ -16,8 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// followPage starts what make dev starts and types the commands in a second terminal. Only ports and
-// folder are the test's own. It returns what they printed, with a line for each one that failed.
+// runPageCommands starts a development cluster as "make dev" does, and runs a page's commands in a second shell. It changes only
+// their ports and directory. It returns their output, with an extra line for each command that failed.
 func followPage(t *testing.T, commands string) string {
 	t.Helper()
 	for _, tool := range []string{"bash", "curl", "openssl"} {
@@ -47,7 +47,7 @@ func followPage(t *testing.T, commands string) string {
 	return startShell(t, patient).typed(fmt.Sprintf("bash %q 2>&1", script))
 }
 
-// wantPrinted wants so many commands to have failed, and the texts in this order.
+// wantPrinted checks the number of failed commands, and that the output contains the texts in the given order.
 func wantPrinted(t *testing.T, printed string, failures int, texts ...string) {
 	t.Helper()
 	if got := strings.Count(printed, "exit code "); got != failures {
@@ -90,7 +90,7 @@ func TestReadmeIsFollowedToTheLetter(t *testing.T) {
 	_, rest, _ = strings.Cut(page, "```go\n")
 	example, _, _ := strings.Cut(rest, "```")
 	if example == "" || !strings.Contains(string(readAll(t, "../../../rpc/client/example_test.go")), example) {
-		t.Errorf("the licence check is not the compiled example:\n%s", example)
+		t.Errorf("the README's Go code is not the compiled example:\n%s", example)
 	}
 }
 

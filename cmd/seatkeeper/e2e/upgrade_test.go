@@ -23,14 +23,14 @@ import (
 )
 
 const (
-	// upgradeClients is enough that some are always about to take or give back.
+	// upgradeClients is large enough that some client is always about to check out or check in.
 	upgradeClients = 15
-	// thisVersion of the log is what this build understands, nextVersion what comes after it does.
+	// currentLogVersion is the highest log version that this build supports. The next build supports nextLogVersion.
 	thisVersion = fsm.LatestVersion
 	nextVersion = thisVersion + 1
 )
 
-// nextBuild builds what comes after this version: it knows one command more.
+// buildNextVersion builds a simulated next release, which supports one more command, and returns the path of its binary.
 func nextBuild(t *testing.T) string {
 	t.Helper()
 	if _, err := exec.LookPath("go"); err != nil {
@@ -41,7 +41,7 @@ func nextBuild(t *testing.T) string {
 	return out
 }
 
-// note asks a node for the command that only the next version knows.
+// postNote sends a node the command that only the next version supports.
 func note(t *testing.T, n *dev.Node) (status int, r refusalBody) {
 	t.Helper()
 	resp, err := http.Post("http://"+n.API+"/v1/note?text=hello", "", nil) // follows redirects
@@ -59,17 +59,16 @@ func note(t *testing.T, n *dev.Node) (status int, r refusalBody) {
 	return resp.StatusCode, r
 }
 
-// Three nodes are upgraded one after the other while clients work: none of them sees an
-// error but that no seat is free, no seat is lost or issued twice. The new command is refused
-// as long as one node does not know it, with the name of that node, and served afterwards.
-// Then there is no way back.
+// Three nodes are upgraded one at a time while clients are working. Clients see no errors except for a lack of free seats, and no
+// seat is lost or granted twice. The new command is rejected, with the names of the old nodes, until all nodes support it. After
+// that, a downgrade is rejected.
 func TestRollingUpgradeUnderClients(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	next := nextBuild(t)
 	s := startStory(t, unshared("crowd", crowdSeats, crowdProfile))
 	c, end := s.crowdOf(t, upgradeClients)
-	defer end() // also when the test has failed
+	defer end() // even if the test fails
 	c.waitActs(t, 100)
 
 	left, order := append([]*dev.Node(nil), s.Nodes...), s.leaderLast(t)
@@ -103,10 +102,10 @@ func TestRollingUpgradeUnderClients(t *testing.T) {
 	s.showsUpgraded(t)
 	s.refusesDowngrade(t, order[0], next)
 	c.checkCharges(t)
-	t.Logf("%d acts, %d refusals for want of a seat", c.acts.Load(), c.denied)
+	t.Logf("%d operations, %d denials because no seat was free", c.acts.Load(), c.denied)
 }
 
-// crowdOf has clients come, go and stay until end is called.
+// startWorkload starts clients that hold, renew, or repeatedly check out and in, until end is called.
 func (s *story) crowdOf(t *testing.T, clients int) (c *crowd, end func()) {
 	t.Helper()
 	c = &crowd{t: t, s: s, stop: make(chan struct{}), holder: map[int]string{}, held: map[string]*client.Lease{}}
@@ -128,15 +127,14 @@ func (s *story) crowdOf(t *testing.T, clients int) (c *crowd, end func()) {
 	return c, sync.OnceFunc(func() { close(c.stop); wg.Wait() })
 }
 
-// leaderLast is the order in which nodes are upgraded.
+// nodesLeaderLast returns the nodes in the order of a rolling upgrade: the followers first, and then the leader.
 func (s *story) leaderLast(t *testing.T) []*dev.Node {
 	t.Helper()
 	leader := s.leader(t)
 	return append(without(s.Nodes, leader), leader)
 }
 
-// upgrade puts another build in the place of a node's, as the runbook says: stop, start,
-// wait until it has what the leader has.
+// upgradeNode follows the runbook: it stops a node, starts it with another binary, and waits until it has caught up.
 func (s *story) upgrade(t *testing.T, n *dev.Node, binary, version string, understands uint32) {
 	t.Helper()
 	n.Signal(cli.TerminateSignal)
@@ -166,11 +164,10 @@ func (s *story) upgrade(t *testing.T, n *dev.Node, binary, version string, under
 	})
 }
 
-// refusedUntilUpgraded asks for the new command: the answer names who is to be upgraded, and
-// only those.
+// waitForNotUpgraded sends the new command until it is rejected with an error that names exactly the nodes that are not upgraded.
 func refusedUntilUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
 	t.Helper()
-	eventually(t, "a refusal that names who is to be upgraded", func() error {
+	eventually(t, "an error that names the nodes to upgrade", func() error {
 		code, r := note(t, n)
 		if code == http.StatusOK {
 			t.Fatalf("a command that %s does not know was served", old[0].Name)
@@ -199,11 +196,11 @@ func without(list []*dev.Node, n *dev.Node) (out []*dev.Node) {
 	return out
 }
 
-// waitActs waits until clients have done so much more.
+// waitForOperations waits until the clients have completed the given number of additional operations.
 func (c *crowd) waitActs(t *testing.T, more int64) {
 	t.Helper()
 	goal := c.acts.Load() + more
-	eventually(t, fmt.Sprintf("%d more acts", more), func() error {
+	eventually(t, fmt.Sprintf("%d more operations", more), func() error {
 		if n := c.acts.Load(); n < goal {
 			return fmt.Errorf("%d to go", goal-n)
 		}
@@ -211,7 +208,7 @@ func (c *crowd) waitActs(t *testing.T, more int64) {
 	})
 }
 
-// showsUpgraded looks at the commands and the metric that tell of versions.
+// checkUpgradeReported checks that the commands and metrics that show versions report the completed upgrade.
 func (s *story) showsUpgraded(t *testing.T) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "upgrade", "-o", "json")
@@ -241,11 +238,11 @@ func (s *story) showsUpgraded(t *testing.T) {
 	}
 }
 
-// refusesDowngrade starts a node with the old build again, and reads a backup with it.
+// checkDowngradeRejected checks that the old build rejects an upgraded node's data directory and the upgraded cluster's backups.
 func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 	t.Helper()
 	old := programUnderTest(t)
-	eventually(t, "the mark in the data directory", func() error {
+	eventually(t, "the log-version file in the data directory", func() error {
 		_, err := os.Stat(filepath.Join(n.Dir, "log-version"))
 		return err
 	})
@@ -257,7 +254,7 @@ func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 	}
 	<-n.Exited
 	if code, line := n.Cmd.ProcessState.ExitCode(), n.LastLog(); code != cli.ExitError1 || !strings.Contains(line, fmt.Sprintf("%s uses log version %d, but this build supports only up to %d", n.Dir, nextVersion, thisVersion)) {
-		t.Errorf("the old build ends with %d: %s", code, line)
+		t.Errorf("the old build exits with %d: %s", code, line)
 	}
 	file := filepath.Join(t.TempDir(), "next.backup")
 	if out, err := exec.CommandContext(t.Context(), next, "--addr", s.Address(), "snapshot", "save", file).CombinedOutput(); err != nil {

@@ -130,7 +130,7 @@ func (e *busyEditions) checkNothingWasLost(t *testing.T) {
 	}
 }
 
-// checkJobs uses the bookings that the release has made.
+// checkJobs checks out seats from the bookings that were created before the upgrade.
 func (e *busyEditions) checkJobs(t *testing.T) {
 	e.s.does(t, "booking", "extend", "both", "--for", "2h")
 	e.checkIn(t, "app") // the seat returns to the booking, although others wait for it

@@ -71,7 +71,7 @@ func goBuild(t *testing.T, dir string, args ...string) {
 	}
 }
 
-// keysOfTheFirstRelease are those of a config file that a small cluster needs.
+// firstReleaseConfigKeys are the config keys of the first release that a small cluster needs.
 var keysOfTheFirstRelease = []string{"name", "cluster_name", "data_dir", "api", "raft", "gossip", "join", "bootstrap_expect", "trusted_keys"}
 
 // writeForRelease reduces a node's config file to keys that the first release knows, and appends some lines.
@@ -154,10 +154,9 @@ func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 	s.upgradeUnderLoad(t, logVersion, program)
 }
 
-// A rule that the first release had wrong is corrected on all nodes at once, when the last of
-// them is upgraded: the suite of a license and a feature that is sold alone have one name, and
-// seats of it are reserved. The corrected rule refuses some of the clients that were served
-// before, so a node that goes over by itself would differ. No seat is lost or issued twice.
+// The first release mishandled reservations if a suite and a standalone feature had the same name. The corrected rule denies some
+// checkouts that used to succeed, so a node that switched to it alone would diverge. All nodes must therefore switch at once,
+// when the last one is upgraded. No seat may be lost or granted twice.
 func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -207,14 +206,14 @@ func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *provingProg
 	})
 	program.provesAgain(t)
 	s.does(t, "license", "request")
-	program.provesAgain(t) // now by the cluster's key
+	program.provesAgain(t) // the proof now uses the cluster's key
 	c.waitActs(t, 100)
 	end()
 	s.allAgree(t)
 	c.checkCharges(t)
 }
 
-// applyLicense signs and installs a license of these blocks.
+// applyLicense signs and installs a license with the given entries.
 func (s *story) applyLicense(t *testing.T, id, blocks string) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)

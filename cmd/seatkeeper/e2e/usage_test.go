@@ -24,8 +24,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// startLogged starts a story whose servers keep an audit log and FlexNet's debug log, and
-// write a snapshot every thousand entries.
+// startLogged starts a test cluster whose nodes write an audit log and a FlexNet debug log, and take a snapshot every 1,000
+// entries.
 func startLogged(t *testing.T, features ...dev.SampleFeature) *story {
 	t.Helper()
 	d := newCluster(t, programUnderTest(t), 3)
@@ -52,7 +52,7 @@ func startLogged(t *testing.T, features ...dev.SampleFeature) *story {
 
 func auditFile(n *dev.Node) string { return n.Dir + ".jsonl" }
 
-// take checks a seat out in a session of its own and returns how to give it back.
+// tryCheckoutAs checks out a seat in a new session, and returns a function that checks it in.
 func (s *story) take(t *testing.T, feature, user string) (giveBack func(), err error) {
 	t.Helper()
 	answer, err := s.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: user + "-host", Project: "p-" + user})
@@ -76,8 +76,8 @@ func (s *story) mustTake(t *testing.T, feature, user string) func() {
 	return giveBack
 }
 
-// What was used, denied and logged is told alike by all nodes, once each, though the
-// leader was killed and a node restarted in the middle.
+// All nodes must report the same usage, denials and debug log, with each event exactly once, even though the leader is killed and
+// another node is restarted during the test.
 func TestUsageDenialsAndLogsSurviveTheLeader(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -89,7 +89,7 @@ func TestUsageDenialsAndLogsSurviveTheLeader(t *testing.T) {
 	}
 	ann := s.mustTake(t, "cad", "ann")
 	bob := s.mustTake(t, "mesh", "bob")
-	churn(600) // past a snapshot
+	churn(600) // enough to trigger a snapshot
 	for _, user := range []string{"eve", "kim"} {
 		if _, err := s.take(t, "mesh", user); client.ReasonOf(err) != "no_seats" {
 			t.Fatalf("%s asks for the last seat: %v", user, err)
@@ -104,7 +104,7 @@ func TestUsageDenialsAndLogsSurviveTheLeader(t *testing.T) {
 		return err
 	})
 	bob()
-	eve := s.mustTake(t, "mesh", "eve") // served after all
+	eve := s.mustTake(t, "mesh", "eve") // eve gets a seat after her earlier denial
 	lmstatWithOneDown(t, s, killed)
 	churn(20)
 	if err := killed.Start(); err != nil {
@@ -144,7 +144,7 @@ func TestUsageDenialsAndLogsSurviveTheLeader(t *testing.T) {
 			t.Errorf("%s has %d usage records, want %d", n.Name, got, used)
 		}
 		if !strings.Contains(told[1], `"truncated":false`) || strings.Count(told[1], `"reason":"no_seats"`) != 2 || strings.Count(told[1], `"served":""`) != 1 {
-			t.Errorf("%s tells of denials: %s", n.Name, told[1])
+			t.Errorf("%s reports unexpected denials: %s", n.Name, told[1])
 		}
 		if i == 0 {
 			first = told
@@ -152,7 +152,7 @@ func TestUsageDenialsAndLogsSurviveTheLeader(t *testing.T) {
 		}
 		for k := range told {
 			if told[k] != first[k] {
-				t.Errorf("%s and %s tell otherwise:\n%.2000s\n%.2000s", n.Name, s.Nodes[0].Name, told[k], first[k])
+				t.Errorf("%s and %s report different results:\n%.2000s\n%.2000s", n.Name, s.Nodes[0].Name, told[k], first[k])
 			}
 		}
 	}
@@ -184,7 +184,7 @@ func verifyAuditsOf(t *testing.T, s *story) {
 	}
 }
 
-// lmstatWithOneDown reads lmstat -a as consumers do, while one node is down.
+// checkLmstatWithNodeDown parses the output of "lmstat -a" as monitoring tools do, while one node is down.
 func lmstatWithOneDown(t *testing.T, s *story, down *dev.Node) {
 	t.Helper()
 	var out string
@@ -207,11 +207,11 @@ func lmstatWithOneDown(t *testing.T, s *story, down *dev.Node) {
 		return nil
 	})
 	if code, _, _ := s.cli(t, "lmutil", "lmremove", "cad", "nobody", "x", "-"); code != 256-41 {
-		t.Errorf("lmremove of nobody exits %d", code)
+		t.Errorf("lmremove of an unknown user exits with %d", code)
 	}
 }
 
-// flexList is the nodes as FlexNet's -c has them.
+// flexNetServerList returns the nodes as a port@host list, which is the format of FlexNet's -c option.
 func flexList(s *story) string {
 	var list []string
 	for _, n := range s.Nodes {
@@ -237,8 +237,8 @@ func get(t *testing.T, n *dev.Node, path string) string {
 
 var flexLine = regexp.MustCompile(`^(\d{1,2}):(\d\d):(\d\d) \((\w+)\) (OUT|IN|DENIED|QUEUED|DEQUEUED|TIMESTAMP)(?:: (.+)| (\d{1,2}/\d{1,2}/\d{4}))$`)
 
-// movesOf reads a debug log as analysers do, once it tells of so many leases. It returns
-// the lines but the time stamps.
+// debugLogEvents waits until a debug log records the given number of leases, and validates it as log analyzers do. It returns all
+// lines except for the TIMESTAMP lines.
 func movesOf(t *testing.T, path string, leases int) string {
 	t.Helper()
 	var moves strings.Builder
@@ -253,7 +253,7 @@ func movesOf(t *testing.T, path string, leases int) string {
 		for in := bufio.NewScanner(bytes.NewReader(data)); in.Scan(); {
 			m := flexLine.FindStringSubmatch(in.Text())
 			if m == nil {
-				return fmt.Errorf("no analyser reads %q", in.Text())
+				return fmt.Errorf("log analyzers cannot parse %q", in.Text())
 			}
 			if m[7] != "" {
 				if day, err = time.Parse("1/2/2006", m[7]); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// The test writes every file on the page and runs every command. It uses its own port, and replaces
-// "go mod tidy", which needs the network, with commands that resolve the imports from the module cache.
+// The test writes every file in docs/integrate/vendors.md and runs every command. It uses its own port, and replaces "go mod
+// tidy", which needs the network, with commands that resolve the imports from the module cache.
 func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -78,7 +78,7 @@ func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
 					prints("XDG_CONFIG_HOME=$PWD/config "+line, "licensed to Janée & Söhne")
 					running := inUse(statusAt(site, t), "draw")
 					succeeds("kill -" + signal + " $! && wait $!")
-					eventually(t, "the seat to be back after SIG"+signal, func() error {
+					eventually(t, "the seat to be released after SIG"+signal, func() error {
 						if after := inUse(statusAt(site, t), "draw"); running != 1 || after != 0 {
 							return fmt.Errorf("%d in use while it ran, %d now", running, after)
 						}

@@ -10,25 +10,24 @@ import (
 	"testing"
 )
 
-// wire is one client's TCP path to the nodes: a proxy that can be cut as a pulled
-// cable cuts it. From then on nothing is read or written on the connections there
-// are, and both their sockets stay open: no FIN, no RST, half open for ever. A client
-// that comes back does so over new connections.
+// A faultyLink is a TCP proxy between one client and the nodes, which can simulate a pulled network cable. After a cut, the
+// existing connections carry no more data, but their sockets stay open without a FIN or RST. To reconnect, the client must open
+// new connections.
 type wire struct {
-	front map[string]string // where to dial instead of a node's address
+	front map[string]string // the proxy's address for each node's address
 
 	mu      sync.Mutex
-	cut     bool // new connections get nowhere
-	mute    bool // no answers on any connection
+	cut     bool // new connections hang
+	mute    bool // responses are dropped on all connections
 	spans   []*span
-	waiting []net.Conn // came while cut
-	ports   []string   // the client's end of each connection that got through
+	waiting []net.Conn // connections that arrived while the link was cut
+	ports   []string   // the client's address of each connection that was proxied
 }
 
-// span is one connection through the wire.
+// A proxiedConn is one connection through a faultyLink.
 type span struct {
 	near, far net.Conn
-	up, down  bool // passes requests, passes answers
+	up, down  bool
 	closed    bool
 }
 
@@ -48,11 +47,11 @@ func newWire(t *testing.T, s *story) *wire {
 	return w
 }
 
-// dial is how the client reaches a node.
+// dial connects to a node through the proxy.
 func (w *wire) dial(ctx context.Context, address string) (net.Conn, error) {
 	front, ok := w.front[address]
 	if !ok {
-		return nil, fmt.Errorf("%s is no node", address)
+		return nil, fmt.Errorf("%s is not the address of a node", address)
 	}
 	return (&net.Dialer{}).DialContext(ctx, "tcp", front)
 }
@@ -67,7 +66,7 @@ func (w *wire) accept(l net.Listener, node string) {
 	}
 }
 
-// join connects the two ends; while the wire is cut the client's end just hangs.
+// connectToNode proxies a client's connection to a node. While the link is cut, the connection hangs instead.
 func (w *wire) join(near net.Conn, node string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -87,8 +86,8 @@ func (w *wire) join(near net.Conn, node string) {
 	go w.pass(s, far, near, &s.down)
 }
 
-// pass moves bytes one way until one end closes or the span is cut; after a cut it
-// leaves both ends as they are.
+// copyWhileOpen copies bytes in one direction until one side closes or the connection is cut. After a cut, it leaves both sockets
+// open.
 func (w *wire) pass(s *span, from, to net.Conn, open *bool) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -112,7 +111,7 @@ func (w *wire) pass(s *span, from, to net.Conn, open *bool) {
 	}
 }
 
-// pull cuts both directions; it returns how many connections it leaves half open.
+// cutConnections cuts both directions, and returns the number of connections that it leaves half-open.
 func (w *wire) pull() (halfOpen int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,7 +125,7 @@ func (w *wire) pull() (halfOpen int) {
 	return halfOpen
 }
 
-// muffle lets requests through and no answers.
+// dropResponses lets requests through, but drops all responses.
 func (w *wire) muffle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,8 +135,8 @@ func (w *wire) muffle() {
 	}
 }
 
-// plug lets new connections through; the old ones stay half open. It returns how
-// many connections there were before.
+// allowNewConnections lets new connections through, while the old ones stay half-open. It returns the number of connections that
+// were proxied so far.
 func (w *wire) plug() (before int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -148,7 +147,7 @@ func (w *wire) plug() (before int) {
 	return len(w.ports)
 }
 
-// newPorts are the client's ends of the connections that came after the first n.
+// clientAddrsAfter returns the client's addresses of the connections after the first n.
 func (w *wire) newPorts(n int) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
