@@ -13,7 +13,7 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// A sum that drops the labels of a cluster lets one cluster hide or cause the alert of another.
+// An aggregation that drops the labels identifying a cluster would let one cluster hide or trigger another cluster's alert.
 func TestEverySumOfTheRulesKeepsClustersApart(t *testing.T) {
 	text, err := os.ReadFile("prometheus/rules.yml")
 	var file ruleFile
@@ -32,8 +32,8 @@ func TestEverySumOfTheRulesKeepsClustersApart(t *testing.T) {
 	}
 }
 
-// Each query runs on a cluster that is scraped once a minute. It shows something if that cluster is
-// chosen, and nothing of it if another one is.
+// Each dashboard query runs against a cluster that is scraped once a minute. The query must return data if that cluster
+// is selected, and no data if another cluster is selected.
 func TestDashboardShowsTheChosenClusterWithAScrapeAMinute(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("promtool is missing: apt-get install prometheus")
@@ -57,7 +57,7 @@ func TestDashboardShowsTheChosenClusterWithAScrapeAMinute(t *testing.T) {
 			for _, name := range metric.FindAllString(x.Expr, -1) {
 				values[name] = "1+1x20"
 			}
-			window := "1m" // Grafana takes four steps, of 15 s unless the query has its own
+			window := "1m" // Grafana uses four intervals, of 15 s each unless the query sets its own
 			if x.Interval == "1m" {
 				window = "4m"
 			}

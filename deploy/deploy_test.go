@@ -1,5 +1,5 @@
-// Package deploy_test holds what is deployed beside the program against what the program
-// does: rules and dashboards may only name metrics that there are.
+// Package deploy_test checks the deployment files against the program. For example, alert rules and dashboards may use
+// only metrics that exist.
 package deploy_test
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// documented are the metrics of docs/reference/metrics.md, which a test of the program compares with
-// what a cluster exposes.
+// documentedMetrics returns the type of each metric in docs/reference/metrics.md, by name. Another test compares that
+// page with the metrics that a cluster exposes.
 func documented(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("../docs/reference/metrics.md")
@@ -35,7 +35,7 @@ func documented(t *testing.T) map[string]string {
 
 var metric = regexp.MustCompile(`\b(?:seatkeeper|process)_[a-z_]+\b`)
 
-// unknown gives the metrics in an expression that are documented nowhere.
+// undocumentedMetrics returns the metrics in an expression that are not documented.
 func unknown(kinds map[string]string, expr string) (names []string) {
 	for _, name := range metric.FindAllString(expr, -1) {
 		base := name
@@ -107,7 +107,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 	}
 }
 
-// The rules know the nodes by the name of their job, so the documents must give them that.
+// The alert rules and the dashboard select the nodes by job name, so the documented scrape configuration must use that name.
 func TestDocumentedScrapeHasTheJobThatTheRulesAskFor(t *testing.T) {
 	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
@@ -130,7 +130,7 @@ func TestDocumentedScrapeHasTheJobThatTheRulesAskFor(t *testing.T) {
 		}
 		for _, m := range regexp.MustCompile(`job=\\?"([^"\\]+)`).FindAllStringSubmatch(string(text), -1) {
 			if m[1] != scrape.Configs[0].Job && m[1] != "$job" {
-				t.Errorf("%s asks for job %q, docs/reference/metrics.md makes %q", file, m[1], scrape.Configs[0].Job)
+				t.Errorf("%s selects job %q, but docs/reference/metrics.md configures %q", file, m[1], scrape.Configs[0].Job)
 			}
 		}
 	}
@@ -200,7 +200,7 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	}
 }
 
-// A service that the threshold lets pass has what systemd can take away taken away.
+// The exposure threshold is so low that a service passes only if it gives up nearly all privileges that systemd can remove.
 func TestUnitsAreHardened(t *testing.T) {
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
@@ -214,8 +214,6 @@ func TestUnitsAreHardened(t *testing.T) {
 	}
 }
 
-// What the package installs must be there, and what a unit or an example starts must be in
-// the package or the image.
 func TestSupervisorsNeverGiveUpOnANode(t *testing.T) {
 	for file, lines := range map[string][]string{
 		"systemd/seatkeeper.service": {"StartLimitIntervalSec=0", "Restart=on-failure", "RestartSec=5", "CacheDirectory=seatkeeper"},
@@ -233,6 +231,7 @@ func TestSupervisorsNeverGiveUpOnANode(t *testing.T) {
 	}
 }
 
+// The agent's units, examples and manual page must exist and be listed in the package definition.
 func TestPackageHasTheAgentsFiles(t *testing.T) {
 	text, err := os.ReadFile("nfpm.yaml")
 	if err != nil {
@@ -241,14 +240,14 @@ func TestPackageHasTheAgentsFiles(t *testing.T) {
 	for _, file := range []string{"deploy/systemd/seatkeeper-agent.service", "deploy/systemd/seatkeeper-agent.user.service",
 		"deploy/examples/client.sh", "deploy/examples/sidecar.yaml"} {
 		if !strings.Contains(string(text), file) {
-			t.Errorf("nfpm.yaml does not pack %s", file)
+			t.Errorf("nfpm.yaml does not include %s", file)
 		}
 		if _, err := os.Stat("../" + file); err != nil {
 			t.Error(err)
 		}
 	}
 	if _, err := os.Stat(stageManual(t, "../docs") + "/integrate/agent.md"); err != nil || !strings.Contains(string(text), "bin/packages/manual,") {
-		t.Errorf("nfpm.yaml does not pack docs/integrate/agent.md (%v)", err)
+		t.Errorf("nfpm.yaml does not include docs/integrate/agent.md (%v)", err)
 	}
 }
 
@@ -283,7 +282,7 @@ func TestSidecarSharesItsSocketWithTheProgram(t *testing.T) {
 	}
 	agent, program := pod.Spec.InitContainers[0], pod.Spec.Containers[0]
 	if agent.RestartPolicy != "Always" {
-		t.Error("the agent is not a sidecar: it would have to end before the program starts")
+		t.Error("the agent is not a sidecar: it would have to exit before the program starts")
 	}
 	i := slices.Index(agent.Args, "--socket")
 	if i < 0 || !strings.Contains(program.Args[0], "--unix-socket "+agent.Args[i+1]) {
@@ -293,11 +292,11 @@ func TestSidecarSharesItsSocketWithTheProgram(t *testing.T) {
 		if !slices.ContainsFunc(c.VolumeMounts, func(m mount) bool {
 			return m.Name == "socket" && strings.HasPrefix(agent.Args[i+1], m.MountPath+"/")
 		}) {
-			t.Errorf("%s does not have the folder of the socket", c.Name)
+			t.Errorf("%s does not mount the directory of the socket", c.Name)
 		}
 		for _, m := range c.VolumeMounts {
 			if !slices.ContainsFunc(pod.Spec.Volumes, func(v struct{ Name string }) bool { return v.Name == m.Name }) {
-				t.Errorf("%s mounts %s, which is no volume", c.Name, m.Name)
+				t.Errorf("%s mounts %s, which is not a volume of the pod", c.Name, m.Name)
 			}
 		}
 	}

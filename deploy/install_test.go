@@ -21,7 +21,7 @@ import (
 // nextSteps matches the instructions that the package prints, and captures the command of the first step.
 var nextSteps = regexp.MustCompile(`To create a cluster, run: ([^\r\n]+)`)
 
-// byHand writes the config of a node without TLS.
+// manualConfigCommand writes the configuration of a node without TLS.
 const byHand = "seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
 
 func TestPackageNamesACommandThatSetsUpItsService(t *testing.T) {
@@ -29,7 +29,7 @@ func TestPackageNamesACommandThatSetsUpItsService(t *testing.T) {
 	said := m.install(thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb"))
 	hint := nextSteps.FindStringSubmatch(said)
 	if hint == nil {
-		t.Fatalf("the package does not say what comes next:\n%s", said)
+		t.Fatalf("the package does not print the next steps:\n%s", said)
 	}
 	port := threeFreePorts(t)
 	// The machine does not run systemd, so the test starts the service as its unit would.
@@ -41,9 +41,9 @@ func TestPackageNamesACommandThatSetsUpItsService(t *testing.T) {
 	node.stop()
 }
 
-// The whole life of the package on a machine that has nothing but Debian's required
-// packages: installed by its own dpkg, configured by hand, run as its unit
-// says, upgraded under the running node, removed, installed again, purged.
+// This test covers the whole lifecycle of the package on a machine that has only Debian's required packages. The
+// package is installed with that machine's dpkg, configured manually, started as its systemd unit specifies, upgraded
+// while the node runs, removed, reinstalled and purged.
 func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	m := newMachine(t)
 	before := m.files()
@@ -67,13 +67,13 @@ func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 
 	config := m.read("etc/seatkeeper/seatkeeper.yaml")
 	if again := m.install(later(t, deb)); nextSteps.MatchString(again) {
-		t.Errorf("an upgrade asks for a config that is there:\n%s", again)
+		t.Errorf("an upgrade prints the setup steps although a configuration exists:\n%s", again)
 	}
 	m.installed(t)
 	if version := m.run("dpkg-query", "-W", "-f", "${Version}", "seatkeeper"); !strings.HasSuffix(version, "+later") {
 		t.Errorf("version %s is installed", version)
 	}
-	node.becomesReady() // the old build goes on until its operator restarts it
+	node.becomesReady() // the old version keeps running until the operator restarts it
 	m.kept(t, config)
 	node.stop()
 	m.startService().stop()
@@ -82,7 +82,7 @@ func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	for _, end := range []string{"--remove", "--purge"} {
 		m.run("dpkg", end, "seatkeeper")
 		if m.has("/usr/bin/seatkeeper") != "" || m.has("/usr/lib/systemd/system/seatkeeper.service") != "" {
-			t.Errorf("the program is there after %s", end)
+			t.Errorf("the program is still installed after %s", end)
 		}
 		m.kept(t, config)
 		if m.has(data) != "700 seatkeeper:seatkeeper" {
@@ -100,7 +100,7 @@ func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
 	}
 }
 
-// installed wants dpkg to have no objection, and the files to be what it installed.
+// checkInstalled checks that dpkg reports no problems, and that the installed files match the package.
 func (m *machine) installed(t *testing.T) {
 	t.Helper()
 	if status := m.run("dpkg-query", "-W", "-f", "${Status}", "seatkeeper"); status != "install ok installed" {
@@ -123,7 +123,7 @@ func (m *machine) hasItsUsers(t *testing.T) {
 		programs := regexp.MustCompile(`(?m)^Exec[A-Za-z]+=(\S+)`).FindAllStringSubmatch(m.read("usr/lib/systemd/"+unit), -1)
 		for _, p := range programs {
 			if m.has(p[1]) == "" {
-				t.Errorf("%s runs %s, which is not everywhere", unit, p[1])
+				t.Errorf("%s runs %s, which a minimal system does not have", unit, p[1])
 			}
 		}
 		if len(programs) < 2 {
@@ -151,7 +151,7 @@ func (m *machine) hasItsUsers(t *testing.T) {
 	}
 }
 
-// hasWhatShellsAndReadersLookFor tries the links, the completion and the manual pages.
+// checkLinksCompletionAndManPages checks the lmutil symbolic link, the bash completion and the man pages.
 func (m *machine) hasWhatShellsAndReadersLookFor(t *testing.T) {
 	t.Helper()
 	if out := m.as("nobody", "/usr/lib/seatkeeper/bin/lmutil", "lmver"); !strings.HasPrefix(out, "lmver - ") {
@@ -173,12 +173,13 @@ case $words in status*) ;; *) echo "sta is completed to $words"; exit 1 ;; esac`
 		}
 		var text bytes.Buffer
 		if _, err := text.ReadFrom(z); err != nil || !strings.Contains(text.String(), ".TH") || !strings.Contains(text.String(), strings.ReplaceAll(page, "-", `\-`)) && !strings.Contains(text.String(), page) {
-			t.Errorf("%s is no manual page (%v)", page, err)
+			t.Errorf("%s is not a valid man page (%v)", page, err)
 		}
 	}
 }
 
-// edit is the operator's part: here, ports that nobody else on this host has.
+// assignFreePorts edits the configuration as an operator would, so that the node uses ports that are free on this host.
+// It returns the API address.
 func (m *machine) edit(t *testing.T) (api string) {
 	t.Helper()
 	api = freeAddress(t)
@@ -189,7 +190,7 @@ func (m *machine) edit(t *testing.T) (api string) {
 	return api
 }
 
-// identity is who the node says it is: it stays as long as its data does.
+// identity returns the cluster ID and the leader that the node reports. They stay the same as long as the node's data is kept.
 func (m *machine) identity(api string) string {
 	m.t.Helper()
 	out := m.as("nobody", "seatkeeper", "status", "--addr", api, "-o", "json")
@@ -201,7 +202,7 @@ func (m *machine) identity(api string) string {
 	return id[1] + " " + node[1]
 }
 
-// kept wants the operator's config as it was.
+// checkConfigUnchanged checks that the operator's configuration still has its content, owner and mode.
 func (m *machine) kept(t *testing.T, config string) {
 	t.Helper()
 	if m.has("/etc/seatkeeper") != "750 root:seatkeeper" || m.has("/etc/seatkeeper/seatkeeper.yaml") != "600 seatkeeper:seatkeeper" || m.read("etc/seatkeeper/seatkeeper.yaml") != config {
@@ -209,7 +210,7 @@ func (m *machine) kept(t *testing.T, config string) {
 	}
 }
 
-// rpm does on the machine what rpm there would; Debian's rpm wants to be told that it is meant.
+// rpm runs the host's rpm command on the machine's root. Debian's rpm installs packages only with --force-debian.
 func (m *machine) rpm(args ...string) string {
 	m.t.Helper()
 	cmd := exec.Command("rpm", append([]string{"--root", m.root}, args...)...)
@@ -220,8 +221,8 @@ func (m *machine) rpm(args ...string) string {
 	return string(out)
 }
 
-// The RPM package as far as it can be tried without a distribution of RPMs: rpm itself
-// installs it and runs its scripts, in a root that has a shell and useradd.
+// This test covers the RPM package as far as is possible without an RPM-based distribution. The real rpm command
+// installs the package and runs its scripts in a root that has a shell and useradd.
 func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 	m := newMachine(t)
 	if _, err := exec.LookPath("rpm"); err != nil {
@@ -236,7 +237,7 @@ func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 	m.rpm("--initdb")
 	said := m.rpm("--install", "--force-debian", "--nodeps", file)
 	if !nextSteps.MatchString(said) {
-		t.Fatalf("the package does not say what comes next:\n%s", said)
+		t.Fatalf("the package does not print the next steps:\n%s", said)
 	}
 	m.hasItsUsers(t)
 	m.hasWhatShellsAndReadersLookFor(t)
@@ -254,7 +255,7 @@ func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 
 	m.rpm("--erase", "seatkeeper")
 	m.kept(t, config)
-	// rpm's own, and folders that a distribution of RPMs has.
+	// Ignore rpm's own database, and directories that an RPM-based distribution would already have.
 	others := []string{"/root/.rpmdb", "/usr/lib/sysusers.d", "/usr/lib/systemd/user", "/usr/share/fish", "/usr/share/zsh"}
 	left := slices.DeleteFunc(m.left(before), func(name string) bool {
 		return slices.ContainsFunc(others, func(o string) bool { return strings.HasPrefix(name, o) })
@@ -270,7 +271,7 @@ func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
 	node.stop()
 }
 
-// left are files that were not there before, but for what is the operator's.
+// leftoverFiles returns the files that are not listed in before, except for the operator's configuration and data.
 func (m *machine) left(before []string) (names []string) {
 	m.t.Helper()
 	for _, name := range m.files() {

@@ -21,10 +21,10 @@ import (
 	"time"
 )
 
-// installPatience bounds each wait; these tests run beside others on small machines.
+// installTimeout limits each wait. It is generous because these tests run alongside others on small machines.
 const installPatience = 60 * time.Second
 
-// machine is a Debian with nothing in it but what every Debian has.
+// machine is a minimal Debian root file system in which commands run under chroot.
 type machine struct {
 	t    *testing.T
 	root string
@@ -35,13 +35,13 @@ func newMachine(t *testing.T) *machine {
 	t.Helper()
 	root := os.Getenv("SEATKEEPER_CLEAN_ROOT")
 	if root == "" {
-		t.Skip("wants a Debian root to install in: make install-check")
+		t.Skip("needs a Debian root to install into: run make install-check")
 	}
 	m := &machine{t: t, root: t.TempDir()}
 	if out, err := exec.Command("./cleanroot.sh", "unpack", root, m.root).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for dir := m.root; dir != "/"; dir = filepath.Dir(dir) { // its users have to pass
+	for dir := m.root; dir != "/"; dir = filepath.Dir(dir) { // the machine's users must be able to traverse the parent directories
 		info, err := os.Stat(dir)
 		if err == nil && info.Mode()&0o001 == 0 {
 			err = os.Chmod(dir, info.Mode()|0o011)
@@ -53,7 +53,7 @@ func newMachine(t *testing.T) *machine {
 	return m
 }
 
-// command is one that runs there, as root or as one of its users.
+// command returns a command that runs inside the machine as the given user.
 func (m *machine) command(user string, args ...string) *exec.Cmd {
 	m.t.Helper()
 	cmd := exec.Command("/bin/sh", append([]string{"-c", `exec "$@"`, "sh"}, args...)...)
@@ -88,7 +88,7 @@ func (m *machine) read(name string) string {
 	return string(text)
 }
 
-// has says what is at a path: "0750 root:seatkeeper", or nothing.
+// modeAndOwner returns the mode and owner of a path, such as "750 root:seatkeeper", or "" if the path does not exist.
 func (m *machine) has(name string) string {
 	m.t.Helper()
 	if _, err := os.Lstat(m.path(name)); errors.Is(err, fs.ErrNotExist) {
@@ -97,7 +97,7 @@ func (m *machine) has(name string) string {
 	return strings.TrimSpace(m.run("stat", "-c", "%a %U:%G", name))
 }
 
-// account is a line of passwd.
+// account is an entry in /etc/passwd.
 type account struct {
 	uid, gid    uint32
 	home, shell string
@@ -114,7 +114,7 @@ func (m *machine) user(name string) account {
 	return account{uint32(uid), uint32(gid), line[3], line[4]}
 }
 
-// files are all that is there but what dpkg and the user database keep for themselves.
+// files lists all paths in the machine, except for system and temporary directories and for the package and user databases.
 func (m *machine) files() []string {
 	m.t.Helper()
 	own := regexp.MustCompile(`^/(proc|sys|dev|tmp|var/lib/(dpkg|rpm)|var/log|var/cache|etc/(passwd|group|shadow|gshadow|subuid|subgid)-?|etc/\.pwd\.lock)(/|$)`)
@@ -131,7 +131,7 @@ func (m *machine) files() []string {
 	return list
 }
 
-// thePackage is the one deb for this machine in bin/packages.
+// findPackage returns the only package in bin/packages that matches the pattern.
 func thePackage(t *testing.T, pattern string) string {
 	t.Helper()
 	list, err := filepath.Glob("../bin/packages/" + pattern)
@@ -141,7 +141,7 @@ func thePackage(t *testing.T, pattern string) string {
 	return list[0]
 }
 
-// install has the machine's own dpkg install a package.
+// install installs a package with the machine's own dpkg.
 func (m *machine) install(deb string) string {
 	m.t.Helper()
 	text, err := os.ReadFile(deb)
@@ -154,7 +154,7 @@ func (m *machine) install(deb string) string {
 	return m.run("dpkg", "--install", "/tmp/seatkeeper.deb")
 }
 
-// later is the same package with a higher version.
+// withHigherVersion builds a copy of a package with a higher version, and returns its path.
 func later(t *testing.T, deb string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "files")
@@ -176,7 +176,7 @@ func later(t *testing.T, deb string) string {
 	return out
 }
 
-// unitOf reads the keys of the installed unit.
+// unit returns the settings of an installed systemd unit.
 func (m *machine) unit(name string) map[string]string {
 	m.t.Helper()
 	keys := map[string]string{}
@@ -186,7 +186,7 @@ func (m *machine) unit(name string) map[string]string {
 	return keys
 }
 
-// service is the node as its unit starts it, but for systemd's cage.
+// service is a node that was started as its systemd unit specifies, but without systemd's sandboxing.
 type service struct {
 	m      *machine
 	cmd    *exec.Cmd
@@ -194,7 +194,7 @@ type service struct {
 	exited chan struct{}
 }
 
-// lockedLog is read while the process writes.
+// lockedLog is a log buffer that can be read while the process writes to it.
 type lockedLog struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -221,7 +221,7 @@ func (m *machine) startService() *service {
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
 	ready := s.listens(u["Type"])
 	started := make(chan error)
-	go func() { // the kernel ends the child with the thread that started it
+	go func() { // Pdeathsig kills the child when the thread that started it exits
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := s.cmd.Start()
@@ -241,12 +241,12 @@ func (m *machine) startService() *service {
 	return s
 }
 
-// listens for what a service of Type=notify tells systemd when it is ready; an abstract
-// socket is there whatever the root folder.
+// listenForReady listens for the readiness notification that a service of Type=notify sends to systemd, and returns a
+// function that waits for it. It uses an abstract socket, because that is reachable from inside the chroot.
 func (s *service) listens(kind string) (ready func()) {
 	s.m.t.Helper()
 	if kind != "notify" {
-		s.m.t.Fatalf("the unit is of type %q: a reload could come before the node knows SIGHUP", kind)
+		s.m.t.Fatalf("the unit is of type %q: a reload could come before the node handles SIGHUP", kind)
 	}
 	name := fmt.Sprintf("@seatkeeper-%d-%s", os.Getpid(), filepath.Base(s.m.root))
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Net: "unixgram", Name: name})
@@ -259,17 +259,17 @@ func (s *service) listens(kind string) (ready func()) {
 		told := make([]byte, 64)
 		_ = l.SetReadDeadline(time.Now().Add(installPatience))
 		if n, err := l.Read(told); err != nil || string(told[:n]) != "READY=1" {
-			s.m.t.Fatalf("the node tells %q (%v): %s", told[:n], err, s.log.String())
+			s.m.t.Fatalf("the node sent the notification %q (%v): %s", told[:n], err, s.log.String())
 		}
 	}
 }
 
-// reload does what the unit says of a reload, and waits for the node to say that it did.
+// reload runs the unit's reload command, and waits until the node logs that it has reloaded its configuration.
 func (s *service) reload(command string) {
 	s.m.t.Helper()
 	words := regexp.MustCompile(`^(/bin/sh) -c '(.*)'$`).FindStringSubmatch(strings.ReplaceAll(command, "$$", "$"))
 	if words == nil {
-		s.m.t.Fatalf("a reload is %q", command)
+		s.m.t.Fatalf("unexpected reload command %q", command)
 	}
 	m := s.m.command(s.m.unit("seatkeeper.service")["User"], words[1], "-c", words[2])
 	m.Env = append(m.Env, fmt.Sprintf("MAINPID=%d", s.cmd.Process.Pid))
@@ -299,7 +299,7 @@ func (s *service) becomesReady() {
 		}
 		select {
 		case <-s.exited:
-			s.m.t.Fatalf("the node ended: %s", s.log.String())
+			s.m.t.Fatalf("the node exited: %s", s.log.String())
 		case <-tick.C:
 		}
 	}
@@ -314,7 +314,7 @@ func (s *service) stop() {
 		s.m.t.Fatal("the node does not stop")
 	}
 	if code := s.cmd.ProcessState.ExitCode(); code != 0 {
-		s.m.t.Errorf("the node ends with %d: %s", code, s.log.String())
+		s.m.t.Errorf("the node exited with status %d: %s", code, s.log.String())
 	}
 }
 

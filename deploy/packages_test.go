@@ -16,12 +16,12 @@ import (
 	"testing"
 )
 
-// unpacked lays the files of the deb for this machine out.
+// unpackDeb extracts the amd64 Debian package into a temporary directory, and returns that directory.
 func unpacked(t *testing.T) string {
 	t.Helper()
 	list, err := filepath.Glob("../bin/packages/seatkeeper_*_amd64.deb")
 	if err != nil || len(list) != 1 {
-		t.Skip("no package to look at: make packages")
+		t.Skip("no package has been built: run make packages")
 	}
 	if _, err := exec.LookPath("dpkg-deb"); err != nil {
 		t.Skip("dpkg-deb is missing: apt-get install dpkg")
@@ -53,7 +53,7 @@ func TestDebianPackageHasAllThatItsDocumentsName(t *testing.T) {
 	for _, link := range []string{"lmutil", "lmstat", "lmborrow", "lmcksum", "lmdiag", "lmdown", "lmhostid", "lmremove", "lmreread", "lmver"} {
 		to, err := os.Readlink(filepath.Join(root, "usr/lib/seatkeeper/bin", link))
 		if err != nil || to != "/usr/bin/seatkeeper" {
-			t.Errorf("%s leads to %q (%v)", link, to, err)
+			t.Errorf("%s links to %q (%v)", link, to, err)
 		}
 	}
 	unit, err := os.ReadFile(filepath.Join(root, "usr/lib/systemd/system/seatkeeper.service"))
@@ -87,7 +87,7 @@ func TestPackagesHoldTheLicenseOfEveryModuleInTheProgram(t *testing.T) {
 	}
 }
 
-// packaged is what a package puts at one path.
+// packagedFile describes one file in a package.
 type packaged struct {
 	mode  string // 0755
 	owner string
@@ -95,7 +95,7 @@ type packaged struct {
 	date  int64
 }
 
-// ofDeb reads a Debian package; dirs are left out but for the one with a mode of its own.
+// readDeb returns the files in a Debian package by path. The paths of directories end in a slash.
 func ofDeb(t *testing.T, file string) map[string]packaged {
 	t.Helper()
 	out, err := exec.Command("dpkg-deb", "--fsys-tarfile", file).Output()
@@ -124,7 +124,7 @@ func ofDeb(t *testing.T, file string) map[string]packaged {
 	}
 }
 
-// ofRPM reads an RPM package.
+// readRPM is like readDeb, but for an RPM package.
 func ofRPM(t *testing.T, file string) map[string]packaged {
 	t.Helper()
 	out, err := exec.Command("rpm", "-qp", "--queryformat", `[%{FILENAMES}\t%{FILEMODES:octal}\t%{FILEUSERNAME}:%{FILEGROUPNAME}\t%{FILELINKTOS}\t%{FILEMTIMES}\n]`, file).Output()
@@ -166,15 +166,15 @@ var inPackages = map[string]string{
 	"usr/lib/systemd/system/seatkeeper-slurm-sync.service": "0644", "usr/lib/systemd/system/seatkeeper-slurm-sync.timer": "0644",
 }
 
-// Each package of each machine: these files, this owner, these modes, one date, and a manual
-// page for every command.
+// The packages for every architecture must contain exactly the expected files, including a man page for every command.
+// All files must have the expected modes, belong to root and share one timestamp.
 func TestPackagesHoldTheseFilesAndNoOthers(t *testing.T) {
 	list, err := filepath.Glob("../bin/packages/*.[dr][ep][bm]")
 	if err != nil || len(list) == 0 {
-		t.Skip("no package to look at: make packages")
+		t.Skip("no package has been built: run make packages")
 	}
 	if len(list) != 4 {
-		t.Errorf("packages are %v, want a deb and an rpm for each of two machines", list)
+		t.Errorf("packages are %v, want a deb and an rpm for each of two architectures", list)
 	}
 	pages := pagesOf(t, unpacked(t))
 	for _, file := range list {
@@ -208,7 +208,8 @@ func TestPackagesHoldTheseFilesAndNoOthers(t *testing.T) {
 	}
 }
 
-// holds wants files to be these, with these modes; folders of everybody's are not counted.
+// checkPackageFiles checks that a package contains exactly the wanted files, with the wanted modes. Other directories
+// are allowed if they have the mode 0755.
 func holds(t *testing.T, files map[string]packaged, want map[string]string) {
 	t.Helper()
 	date := files["usr/bin/seatkeeper"].date
@@ -236,12 +237,12 @@ func holds(t *testing.T, files map[string]packaged, want map[string]string) {
 			t.Errorf("%s belongs to %s", name, got.owner)
 		}
 		if got.date != date {
-			t.Errorf("%s has a date of its own, %d and not %d: builds differ", name, got.date, date)
+			t.Errorf("%s has the timestamp %d, want %d: the build is not reproducible", name, got.date, date)
 		}
 	}
 }
 
-// pagesOf are the manual pages that the packaged program itself has.
+// manPageNames returns the names of the man pages that the packaged program generates.
 func pagesOf(t *testing.T, root string) (names []string) {
 	t.Helper()
 	dir := t.TempDir()

@@ -39,7 +39,7 @@ func TestAServerThatIgnoresTheVariantIsNoticed(t *testing.T) {
 			t.Error(err)
 		}
 		r.change(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
-			for _, l := range leases { // a heartbeat may have none
+			for _, l := range leases { // a heartbeat response may list no leases
 				l.Variant = "pro"
 			}
 			return p

@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// forgetfulQueue cancels a booking, but loses the response.
+// lossyQueueServer cancels a booking, but loses the response.
 type forgetfulQueue struct {
 	pb.UnimplementedQueueServer
 	canceled atomic.Bool

@@ -26,7 +26,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// lender lends seats of cad and signs tokens for them.
+// lender is a fake borrowing service. It lends seats of the feature "cad" and signs borrow tokens for them.
 type lender struct {
 	pb.UnimplementedBorrowingServer
 	pb.UnimplementedSeatsServer
@@ -34,10 +34,10 @@ type lender struct {
 
 	mu       sync.Mutex
 	down     bool
-	lose     bool // the next answer
+	lose     bool // apply each borrow or return, but fail as if its response were lost
 	refuse   error
-	unknown  bool              // its leases, to Verify
-	given    map[string]uint64 // lease by session
+	unknown  bool              // Verify reports every lease as invalid
+	given    map[string]uint64 // maps a session ID to its lease ID
 	renewed  int
 	returned []uint64
 	released map[uint64]bool
@@ -156,7 +156,7 @@ func borrowed(t *testing.T, c *Client, dir string) *BorrowedSeat {
 
 func cad() Item { return Item{Feature: "cad", Version: "2025", Count: 1} }
 
-// at reads the seat as another process would, whose clock shows now.
+// loadSeatAt loads the only borrowed seat in dir, as a separate process would whose wall clock shows the time now.
 func at(t *testing.T, dir string, now time.Time) *BorrowedSeat {
 	t.Helper()
 	seats, err := BorrowedSeats(dir)
@@ -191,11 +191,12 @@ func TestBorrowedSeatIsUsedOffline(t *testing.T) {
 		}
 	}
 	if len(files) != 2 {
-		t.Errorf("kept: %v", files)
+		t.Errorf("the directory contains %v, want 2 JSON files", files)
 	}
 }
 
-// Locks of two programs are as much apart as those of two files that one has open.
+// File locks on two open handles in one process exclude each other just as the locks of two processes do, so this test
+// can simulate several programs.
 func TestABorrowedSeatIsForOneProgramAtATime(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
@@ -221,15 +222,15 @@ func TestABorrowedSeatIsForOneProgramAtATime(t *testing.T) {
 	}
 	refused("both seats in use")
 	if _, err := LookForBorrowed(dir, cad(), Here("")); err != nil {
-		t.Errorf("to look at it: %v", err)
+		t.Errorf("LookForBorrowed while both seats are in use: %v", err)
 	}
 	second.Release()
 	if _, err := FindBorrowed(dir, Item{Feature: "cad", Count: 2}, Here("")); offline.CodeOf(err) != offline.InUse {
-		t.Errorf("two of two while one is in use: %v", err)
+		t.Errorf("requesting both seats while one is in use: %v", err)
 	}
 	third, err := FindBorrowed(dir, cad(), Here(""))
 	if err != nil {
-		t.Fatal("after one ended:", err)
+		t.Fatal("after one seat was released:", err)
 	}
 	if err := c.ReturnBorrowed(t.Context(), third); err != nil || len(l.returned) != 1 {
 		t.Fatal(err, l.returned)
@@ -249,24 +250,24 @@ func TestWhatIsRefusedOffline(t *testing.T) {
 		change func(*BorrowedSeat)
 		want   offline.Code
 	}{
-		{"as it is", now, Here(""), nil, ""},
+		{"valid seat", now, Here(""), nil, ""},
 		{"another host", now, offline.Holder{User: Here("").User, Host: "elsewhere"}, nil, offline.NotYours},
 		{"expired", now.Add(time.Hour + 2*time.Second), Here(""), nil, offline.Expired},
-		{"over by this machine's clock before the token says", now.Add(time.Hour - time.Minute), Here(""), func(s *BorrowedSeat) {
+		{"local deadline passes before the token expires", now.Add(time.Hour - time.Minute), Here(""), func(s *BorrowedSeat) {
 			s.saved.NotAfter = now.Add(30 * time.Minute)
 		}, offline.Expired},
-		{"clock far back", now.Add(-time.Hour), Here(""), nil, offline.ClockBack},
-		{"clock a little back", now.Add(-time.Second), Here(""), nil, ""},
-		{"clock behind the token", now.Add(-time.Hour), Here(""), func(s *BorrowedSeat) { s.saved.Seen = time.Time{} }, offline.NotYet},
+		{"clock set back by an hour", now.Add(-time.Hour), Here(""), nil, offline.ClockBack},
+		{"clock set back by a second", now.Add(-time.Second), Here(""), nil, ""},
+		{"clock earlier than the token's start time", now.Add(-time.Hour), Here(""), func(s *BorrowedSeat) { s.saved.Seen = time.Time{} }, offline.NotYet},
 		{"tampered with", now, Here(""), func(s *BorrowedSeat) {
 			p := strings.Split(s.saved.Token, ".")
 			body, _ := base64.RawURLEncoding.DecodeString(p[1])
 			longer := strings.Replace(string(body), `"exp":1`, `"exp":9`, 1)
 			s.saved.Token = p[0] + "." + base64.RawURLEncoding.EncodeToString([]byte(longer)) + "." + p[2]
 		}, offline.BadSignature},
-		{"keys gone", now, Here(""), func(s *BorrowedSeat) { s.keys = offline.Keys{} }, offline.UnknownKey},
+		{"public keys missing", now, Here(""), func(s *BorrowedSeat) { s.keys = offline.Keys{} }, offline.UnknownKey},
 		{"being returned", now, Here(""), func(s *BorrowedSeat) { s.saved.Returning = true }, offline.Expired},
-		{"nothing can be remembered", now.Add(time.Minute), Here(""), func(s *BorrowedSeat) { s.path = filepath.Join(s.path, "no", "folder") }, offline.Unreadable},
+		{"seat file cannot be written", now.Add(time.Minute), Here(""), func(s *BorrowedSeat) { s.path = filepath.Join(s.path, "no", "folder") }, offline.Unreadable},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			_, c := newLender(t)
@@ -283,8 +284,8 @@ func TestWhatIsRefusedOffline(t *testing.T) {
 	}
 }
 
-// Once the clock showed a time, an earlier one is not believed: the seat does not come
-// back to life after its end.
+// A borrowed seat records the latest time that it has seen and rejects earlier times, so setting the clock back cannot
+// revive an expired seat.
 func TestClockWoundBackRevivesNothing(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
@@ -297,11 +298,11 @@ func TestClockWoundBackRevivesNothing(t *testing.T) {
 		t.Errorf("after the clock went back: %v", err)
 	}
 	if err := at(t, dir, now.Add(55*time.Minute)).Verify(Here("")); err != nil {
-		t.Errorf("when it is right again: %v", err)
+		t.Errorf("after the clock was corrected: %v", err)
 	}
 }
 
-// While the process runs, the clock that counts suspend decides.
+// While a process runs, expiry is measured on the clock that keeps running during suspend.
 func TestRunningProcessNoticesTheEnd(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
@@ -314,7 +315,7 @@ func TestRunningProcessNoticesTheEnd(t *testing.T) {
 	}
 	clock = clock.Add(time.Hour + 2*time.Second)
 	if s.Valid() {
-		t.Error("valid after its end")
+		t.Error("the seat is valid after its borrow period")
 	}
 }
 
@@ -331,7 +332,7 @@ func TestABorrowedSeatIsValidAtOnceAndAsLongAsItIsRenewed(t *testing.T) {
 	}
 	s.clock = func() Instant { return end + 1 }
 	if !s.Valid() {
-		t.Error("it ended when it would have without the renewal")
+		t.Error("the renewal did not extend the seat")
 	}
 }
 
@@ -344,7 +345,7 @@ func TestLostAnswerTakesNoSecondSeat(t *testing.T) {
 		t.Fatal(err)
 	}
 	if seats, err := BorrowedSeats(dir); err != nil || len(seats) != 0 {
-		t.Errorf("%d seats to use, %v", len(seats), err)
+		t.Errorf("%d usable seats, want none: %v", len(seats), err)
 	}
 	l.set(func() { l.lose = false })
 	if _, err := c.Borrow(context.Background(), cfg); err != nil {
@@ -354,7 +355,7 @@ func TestLostAnswerTakesNoSecondSeat(t *testing.T) {
 		t.Errorf("%d seats were taken", len(l.given))
 	}
 	if _, err := c.Borrow(context.Background(), cfg); err != nil || len(l.given) != 2 {
-		t.Errorf("asked for one more: %d, %v", len(l.given), err)
+		t.Errorf("after a further borrow: %d seats, want 2: %v", len(l.given), err)
 	}
 }
 
@@ -370,7 +371,7 @@ func TestABorrowWithoutAnAnswerIsFinishedAndReturned(t *testing.T) {
 		l.set(func() { l.lose = false })
 		open, err := UnansweredBorrows(dir)
 		if err != nil || len(open) != 1 || open[0].Claims.Feature != "cad" || offline.CodeOf(open[0].Verify(Here(""))) != offline.Unanswered {
-			t.Fatalf("%d requests without an answer, %v", len(open), err)
+			t.Fatalf("%d requests without a response, %v", len(open), err)
 		}
 		return open
 	}
@@ -382,14 +383,15 @@ func TestABorrowWithoutAnAnswerIsFinishedAndReturned(t *testing.T) {
 		t.Fatalf("%v: %v were lent, %v returned", err, l.given, l.returned)
 	}
 
-	// Asked for anew with another term: the seat of the first request is not kept beside.
+	// A new request with a different borrow period first returns the seat of the unfinished request.
 	unanswered()
 	longer, err := c.Borrow(t.Context(), BorrowConfig{Item: cad(), For: 2 * time.Hour, Folder: dir})
 	if err != nil || longer.Claims.Term() < 2*time.Hour || len(l.given) != 3 || len(l.returned) != 2 {
 		t.Errorf("%v: %v were lent, %v returned", err, l.given, l.returned)
 	}
 
-	// Two that are borrowed at once are two: the answer comes after the other has read the folder.
+	// Two programs must not get the same seat from one request. Here one program receives the response after the other
+	// has read the unfinished request from the directory.
 	late := unanswered()[0]
 	answered, err := c.Borrow(t.Context(), BorrowConfig{Item: cad(), For: time.Hour, Folder: dir})
 	if err != nil {
@@ -397,17 +399,17 @@ func TestABorrowWithoutAnAnswerIsFinishedAndReturned(t *testing.T) {
 	}
 	answered.Release()
 	if _, err := c.FinishBorrow(t.Context(), late); offline.CodeOf(err) != offline.InUse {
-		t.Errorf("a request that was answered to another program is finished: %v", err)
+		t.Errorf("finishing a request that another program has already finished: %v", err)
 	}
 
 	unanswered()
 	l.set(func() { l.refuse = refusalOf(lease.NoSeats) })
 	open, _ := UnansweredBorrows(dir)
 	if lent, err := c.FinishBorrow(t.Context(), open[0]); err != nil || lent {
-		t.Errorf("where nothing is lent: %v %v", lent, err)
+		t.Errorf("finishing a request that the server denies: %v %v", lent, err)
 	}
 	if open, _ = UnansweredBorrows(dir); len(open) != 0 {
-		t.Error("it is asked for ever")
+		t.Error("the denied request is still listed as unfinished")
 	}
 }
 
@@ -438,8 +440,8 @@ func TestBorrowedSeatIsRenewedAfterHalfItsTerm(t *testing.T) {
 	go func() { kept <- c.KeepBorrowed(ctx, s) }()
 	deadline := time.After(patience)
 	for {
-		if s.Until(); !s.Valid() || s.Claims.Feature != "cad" { // beside the renewal
-			t.Fatal("not valid while it is kept")
+		if s.Until(); !s.Valid() || s.Claims.Feature != "cad" { // reads the seat concurrently with the renewal
+			t.Fatal("the seat is invalid while KeepBorrowed runs")
 		}
 		l.mu.Lock()
 		n := l.renewed
@@ -462,18 +464,19 @@ func TestBorrowedSeatIsRenewedAfterHalfItsTerm(t *testing.T) {
 	l.set(func() { l.refuse = refusalOf(lease.BorrowOff) })
 	s.wall = func() time.Time { return later.Add(24 * time.Hour) }
 	if err := c.KeepBorrowed(context.Background(), s); ReasonOf(err) != lease.BorrowOff {
-		t.Errorf("refused for good: %v", err)
+		t.Errorf("after a permanent denial: %v", err)
 	}
 }
 
-// Who hears that a seat was revoked tells the other programs of the machine, also later without network.
+// The program that learns of a revocation records it in the seat's file, so other programs on the machine reject the
+// seat too, even if they are offline by then.
 func TestARevokedSeatIsNotUsedAnyMore(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	s := borrowed(t, c, dir)
 	l.set(func() { l.unknown, l.refuse = true, refusalOf(lease.Forbidden) })
 	if err := c.CheckBorrowed(t.Context(), s); ReasonOf(err) != lease.Forbidden || !s.Valid() {
-		t.Errorf("a cluster that never lent it says %v, and it is valid: %v", err, s.Valid())
+		t.Errorf("a cluster that did not lend the seat returned %v; seat valid: %v", err, s.Valid())
 	}
 	file, err := os.ReadFile(s.Path())
 	if err != nil || os.Remove(s.Path()) != nil {
@@ -481,10 +484,10 @@ func TestARevokedSeatIsNotUsedAnyMore(t *testing.T) {
 	}
 	l.set(func() { l.refuse = refusalOf(lease.Fenced) })
 	if err := c.CheckBorrowed(t.Context(), s); ReasonOf(err) != lease.Fenced || s.Valid() {
-		t.Errorf("returned by another program it is valid: %v, %v", s.Valid(), err)
+		t.Errorf("after another program returned the seat: valid %v, error %v", s.Valid(), err)
 	}
 	if _, err := os.Stat(s.Path()); err == nil {
-		t.Error("a file is made anew for a seat that was returned")
+		t.Error("the file of a returned seat was created again")
 	}
 	if err := os.WriteFile(s.Path(), file, 0o600); err != nil {
 		t.Fatal(err)
@@ -494,10 +497,10 @@ func TestARevokedSeatIsNotUsedAnyMore(t *testing.T) {
 	}
 	l.set(func() { l.refuse = refusalOf(lease.BorrowOff) })
 	if err := c.KeepBorrowed(t.Context(), s); offline.CodeOf(err) != offline.Revoked || s.Valid() {
-		t.Errorf("who keeps it is told %v, and it is valid: %v", err, s.Valid())
+		t.Errorf("KeepBorrowed returned %v; seat valid: %v", err, s.Valid())
 	}
 	if _, err := LookForBorrowed(dir, cad(), Here("")); offline.CodeOf(err) != offline.Revoked {
-		t.Errorf("the next program is told %v", err)
+		t.Errorf("the next program gets %v", err)
 	}
 }
 
@@ -506,12 +509,12 @@ func TestReturnEarly(t *testing.T) {
 	dir := t.TempDir()
 	s := borrowed(t, c, dir)
 	l.set(func() { l.down = true })
-	c.links.close() // and the connection that is there
+	c.links.close() // also drop the existing connection
 	if err := c.ReturnBorrowed(context.Background(), s); ReasonOf(err) != Unreachable {
 		t.Fatal(err)
 	}
 	if err := at(t, dir, time.Now()).Verify(Here("")); err != nil {
-		t.Errorf("nobody heard of the return, and the seat is gone: %v", err)
+		t.Errorf("the return never reached the server, but the seat is unusable: %v", err)
 	}
 
 	l, c = newLender(t)
@@ -522,7 +525,7 @@ func TestReturnEarly(t *testing.T) {
 		t.Fatal(err)
 	} else if err != nil {
 		if err := at(t, dir, time.Now()).Verify(Here("")); offline.CodeOf(err) != offline.Expired {
-			t.Errorf("the return may have happened, and the seat is used: %v", err)
+			t.Errorf("the return may have been applied, so the seat must count as expired: %v", err)
 		}
 	}
 	l.set(func() { l.lose = false })
@@ -536,8 +539,8 @@ func TestReturnEarly(t *testing.T) {
 	}
 }
 
-// A heartbeat that was under way while a held seat was borrowed may say that the session
-// holds it. Whoever believed that would give it back, while somebody uses it offline.
+// A heartbeat that is in flight while a lease is converted to a borrowed seat may still list that lease. If the client
+// trusted this response, it would check in the lease as unwanted while the seat is in use offline.
 func TestAHeartbeatUnderWayGivesNoBorrowedSeatBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -563,7 +566,7 @@ func TestAHeartbeatUnderWayGivesNoBorrowedSeatBack(t *testing.T) {
 		if err := <-beat; err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(5 * time.Minute) // heartbeats
+		time.Sleep(5 * time.Minute) // lets several heartbeats run
 		if f.seatsInUse() != 1 || f.count("checkin") != 0 {
 			t.Errorf("%d seats are in use after %d check-ins; one is borrowed", f.seatsInUse(), f.count("checkin"))
 		}

@@ -56,7 +56,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		{"no seats", problem(codes.Aborted, lease.NoSeats, false, 0), lease.NoSeats, false},
 		{"no feature", problem(codes.NotFound, lease.NoFeature, true, 0), lease.NoFeature, true},
-		{"bare code", status.Error(codes.Unauthenticated, "who are you"), Unauthenticated, true},
+		{"gRPC status without details", status.Error(codes.Unauthenticated, "who are you"), Unauthenticated, true},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestRefusedSessionThatTheClusterForgotIsOpenedAgain(t *testing.T) {
 		f.set(func() { f.total = 1; clear(f.sessions) })
 		take(t, s, "cad")
 		if s.ID() != id {
-			t.Error("an id that never held anything was thrown away")
+			t.Error("the session changed its ID although it never held a lease")
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestRetryAfterIsHonouredWithJitter(t *testing.T) {
 			start := time.Now()
 			take(t, s, "cad")
 			if d := time.Since(start); d < c.min || d > c.max {
-				t.Errorf("random %v: asked again after %v, want %v to %v", c.random, d, c.min, c.max)
+				t.Errorf("random %v: retried after %v, want %v to %v", c.random, d, c.min, c.max)
 			}
 		})
 	}
@@ -189,8 +189,8 @@ func TestRetryAfterBeyondTheDeadlineIsToldAtOnce(t *testing.T) {
 	})
 }
 
-// busyAfterAGrant loses the answer to the first checkout and has the next ones refused, as a
-// node does that is too busy to look at them.
+// loseGrantThenOverload makes the cluster grant the first checkout but lose the response. It then rejects the given
+// number of checkouts as overloaded, without processing them.
 func (f *fakeCluster) busyAfterAGrant(refusals int) (tries *int) {
 	tries = new(int)
 	f.before = func(method string, _ any) error {
@@ -211,8 +211,8 @@ func (f *fakeCluster) busyAfterAGrant(refusals int) (tries *int) {
 	return tries
 }
 
-// A heartbeat shows the seat of the lost answer while the call pauses: given back, it would be
-// somebody else's by the next try.
+// While the checkout waits to retry, a heartbeat reports the lease whose response was lost. If the client checked that
+// lease in, another client could take the seat before the retry.
 func TestASeatWhoseGrantWasNotHeardIsKeptForTheNextTry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -220,12 +220,13 @@ func TestASeatWhoseGrantWasNotHeardIsKeptForTheNextTry(t *testing.T) {
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		l := take(t, s, "cad")
 		if n := f.count("checkin"); n != 0 || f.count("renew") == 0 || !l.Valid() {
-			t.Errorf("%d check-ins and %d heartbeats while it was asked for", n, f.count("renew"))
+			t.Errorf("%d check-ins and %d heartbeats during the checkout", n, f.count("renew"))
 		}
 	})
 }
 
-// "Overloaded" means that nothing was taken. After a try whose answer was lost nobody knows that.
+// The reason "overloaded" tells the caller that no seat was taken. The client cannot promise that if the response to an
+// earlier attempt was lost.
 func TestANodeThatIsBusyDoesNotSayThatTheLastTryTookNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -240,7 +241,7 @@ func TestANodeThatIsBusyDoesNotSayThatTheLastTryTookNothing(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if f.seatsInUse() != 0 {
-			t.Error("nobody gave back the seat that nobody was told of")
+			t.Error("the lease from the lost response was never checked in")
 		}
 	})
 }
@@ -255,7 +256,7 @@ func TestBackOffIsFullJitterWithinGrowingBounds(t *testing.T) {
 		}
 	}
 	if got := backoffWithHint(time.Hour, 0, time.Second, 0); got != time.Minute {
-		t.Errorf("an hour's hint: %v", got)
+		t.Errorf("backoff for a retry hint of one hour: %v", got)
 	}
 }
 
@@ -285,7 +286,7 @@ func TestRedirectToAnUnknownAddressIsNotFollowed(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		if evil.dials != 0 {
-			t.Error("the token was taken to an address nobody vouched for")
+			t.Error("the client dialed an address that is not a member, which would expose its access token")
 		}
 	})
 }
@@ -354,8 +355,8 @@ func TestBlackHoledFirstAddressCostsOneAttempt(t *testing.T) {
 	})
 }
 
-// Who asks for the status for a few seconds, as seatkeeper status and lmstat do, is not told that
-// nobody leads because the node that is asked first takes the request and hangs.
+// Commands such as "seatkeeper status" and lmstat wait only a few seconds. If the first node accepts the request and
+// then hangs, there must still be time to try another node, or they would report that there is no leader.
 func TestAHangingNodeLeavesTimeForTheStatusOfOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
@@ -377,13 +378,13 @@ func TestAHangingNodeLeavesTimeForTheStatusOfOthers(t *testing.T) {
 	})
 }
 
-// Nodes that accept no connection, or accept it and say nothing, are not waited for in turn,
-// nor is one that connects late passed over for them.
+// The client must not wait in turn for each node that drops connection attempts, or that accepts them and never
+// responds. It also must not skip a node that is only slow to connect in favor of such nodes.
 func TestHangingNodesDoNotHideTheOthers(t *testing.T) {
 	const late = 600 * time.Millisecond
 	for name, test := range map[string]struct {
 		known []string
-		late  time.Duration // until d accepts
+		late  time.Duration // how long node d takes to accept a connection
 		most  time.Duration
 	}{
 		"all known":        {[]string{"a:1", "b:1", "c:1", "d:1"}, 0, 2 * connectStagger},
@@ -409,8 +410,7 @@ func TestHangingNodesDoNotHideTheOthers(t *testing.T) {
 	}
 }
 
-// A program with many sessions does not have a goroutine more for each call and node while nodes
-// hang.
+// While nodes hang, a program with many sessions must not accumulate an extra goroutine for each call and node.
 func TestWaitingForHangingNodesTakesNoGoroutines(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const calls = 200
@@ -425,10 +425,10 @@ func TestWaitingForHangingNodesTakesNoGoroutines(t *testing.T) {
 		for range calls {
 			go func() { _, _ = c.Cluster().Status(ctx, &pb.StatusRequest{}) }()
 		}
-		time.Sleep(3 * connectStagger) // all three are being connected to
+		time.Sleep(3 * connectStagger) // by now the client is dialing all three nodes
 		synctest.Wait()
 		if n := runtime.NumGoroutine() - before - calls; n > calls/4 {
-			t.Errorf("%d goroutines beside the %d that call", n, calls)
+			t.Errorf("%d goroutines in addition to the %d callers", n, calls)
 		}
 	})
 }
@@ -441,20 +441,19 @@ func TestBlackHoleIsAskedLastDuringAnElection(t *testing.T) {
 		cfg.Jitter = func() float64 { return 0.1 }
 		_, s := f.open(t, cfg, SessionConfig{})
 		take(t, s, "cad")
-		time.Sleep(10 * time.Second)                   // a's rest is over
-		f.set(func() { f.leader, f.hint = "", "a:1" }) // the followers still believe in a
+		time.Sleep(10 * time.Second)                   // the client no longer avoids node a
+		f.set(func() { f.leader, f.hint = "", "a:1" }) // the followers still report a as the leader
 		start := time.Now()
 		time.AfterFunc(DefaultAttemptTimeout+time.Second/2, func() { f.set(func() { f.leader = "b:1" }) })
 		take(t, s, "mesh")
-		// One try of a, then laps without it.
+		// The client should try node a once, and skip it in later rounds.
 		if d := time.Since(start); d > DefaultAttemptTimeout+time.Second {
-			t.Errorf("took %v: the dead node was asked in every lap", d)
+			t.Errorf("took %v: the dead node was tried in every round", d)
 		}
 	})
 }
 
-// A node that could not be reached is left alone for a while, but not for as long if others name it
-// as the leader.
+// The client avoids an unreachable node for a while, but for a shorter time if other nodes report it as the leader.
 func TestSilentLeaderThatOthersNameIsAskedAgainSoon(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
@@ -476,13 +475,13 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		take(t, s, "cad")
-		time.Sleep(time.Second) // the member list is asked for
+		time.Sleep(time.Second) // lets the client fetch the member list
 		var hang atomic.Bool
 		hang.Store(true)
 		f.set(func() {
 			f.before = func(string, any) error {
 				if hang.Swap(false) {
-					time.Sleep(time.Hour) // the path swallows it
+					time.Sleep(time.Hour) // simulates a network that drops the request
 				}
 				return nil
 			}
@@ -534,7 +533,7 @@ func TestLostMajorityIsNamedWhicheverNodeIsLeft(t *testing.T) {
 			_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
 			_, err := s.Checkout(t.Context(), Item{Feature: "cad", Count: 1})
 			if ReasonOf(err) != Unreachable || !strings.Contains(err.Error(), "leader") {
-				t.Errorf("only %s is left, and nobody leads: %v", left, err)
+				t.Errorf("only %s is left, and there is no leader: %v", left, err)
 			}
 		})
 	}
@@ -562,7 +561,7 @@ func TestGeneratedClientsAreRedirectedAndUnsafeCallsAreNotRepeated(t *testing.T)
 			_, err := c.TransferLeadership(ctx, &pb.TransferLeadershipRequest{})
 			return err
 		},
-		// Asked again, the next leader would say that there is no such member.
+		// If this call were retried, the next leader would respond that the member does not exist.
 		"remove": func(ctx context.Context, c pb.ClusterClient) error {
 			_, err := c.RemovePeer(ctx, &pb.RemovePeerRequest{Id: "n3"})
 			return err

@@ -19,7 +19,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Each node is asked once: a certificate that is not accepted is not accepted a second later.
+// The client tries each node only once after a certificate error, because a retry a second later would fail in the same
+// way. Other connection errors are retried.
 func TestCertificateTroubleIsToldAtOnce(t *testing.T) {
 	for said, atOnce := range map[string]bool{
 		"tls: failed to verify certificate: x509: certificate signed by unknown authority":              true,
@@ -43,26 +44,26 @@ func TestCertificateTroubleIsToldAtOnce(t *testing.T) {
 			defer c.Close(context.Background())
 			limit := patience
 			if !atOnce {
-				limit = 2 * time.Second // it would go on for the hour
+				limit = 2 * time.Second // otherwise the call would retry for the whole hour
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			_, err = c.Cluster().Status(ctx, &pb.StatusRequest{})
 			if err == nil || atOnce && !strings.Contains(err.Error(), Config{}.settingNames().Replace(PlainMessage(said))) {
-				t.Fatalf("answered %v", err)
+				t.Fatalf("got error %v", err)
 			}
 			if gaveUp := ctx.Err() == nil; gaveUp != atOnce {
-				t.Errorf("given up before its time: %v after %d dials, want %v", gaveUp, dials.Load(), atOnce)
+				t.Errorf("gave up before the deadline: %v after %d dials, want %v", gaveUp, dials.Load(), atOnce)
 			}
 		})
 	}
 }
 
-// While the CA is replaced, programs that run go on.
+// Running programs must keep working while the CA is rotated.
 func TestTheCAIsReadAgainForEachConnection(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	now := time.Now()
-	// ca makes a CA that serves by itself.
+	// ca creates a self-signed certificate that acts as both the CA and the server certificate.
 	ca := func(serial int64) (served tls.Certificate, text []byte) {
 		public, private, err := ed25519.GenerateKey(nil)
 		if err != nil {
@@ -87,7 +88,7 @@ func TestTheCAIsReadAgainForEachConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	creds = creds.Clone().(*tlsCredentials) // as grpc may
+	creds = creds.Clone().(*tlsCredentials) // gRPC may clone the credentials too
 	accepts := func(node tls.Certificate) bool {
 		here, there := net.Pipe()
 		defer here.Close()
@@ -99,14 +100,14 @@ func TestTheCAIsReadAgainForEachConnection(t *testing.T) {
 		return err == nil
 	}
 	if !accepts(before) || accepts(after) {
-		t.Fatal("at first the old CA counts")
+		t.Fatal("before the rotation, only the old CA must be accepted")
 	}
 	write(newText)
 	if accepts(before) || !accepts(after) {
-		t.Error("the new CA is in the file, and the old one counts")
+		t.Error("after the rotation, only the new CA must be accepted")
 	}
-	write(nil) // somebody is writing it
+	write(nil) // simulates a file that is being rewritten
 	if !accepts(after) {
-		t.Error("the last good one is forgotten")
+		t.Error("the last valid CA is not used while the file is empty")
 	}
 }

@@ -17,7 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// twoClusters are a, of two nodes, which has cad, and b, which has mesh.
+// twoClusters starts two fake clusters. Cluster a has two nodes and the feature "cad". Cluster b has one node and the
+// feature "mesh".
 func twoClusters(t *testing.T, addrs ...string) (a, b *fakeCluster, cfg Config) {
 	a, b = newFake(t, "a:1", "a:2"), newFake(t, "b:1")
 	for feature, f := range map[string]*fakeCluster{"cad": a, "mesh": b} {
@@ -51,7 +52,7 @@ func TestAnotherClustersVerdictCostsNoSeat(t *testing.T) {
 		time.Sleep(beatBudget)
 		wantState(t, l, Active)
 		if n := b.count("renew"); n != 1 {
-			t.Errorf("the other cluster got %d heartbeats, want the one that showed whose it is", n)
+			t.Errorf("the other cluster got %d heartbeats, want only the one that identified it", n)
 		}
 	})
 }
@@ -91,7 +92,7 @@ func TestClustersAreAskedInTurn(t *testing.T) {
 		c, s := a.open(t, cfg, SessionConfig{})
 		_, err := s.Checkout(t.Context(), Item{Feature: "none"})
 		if !errors.Is(err, ErrNoFeature) || !strings.Contains(err.Error(), "no response from down:1") {
-			t.Errorf("a feature of neither: %v", err)
+			t.Errorf("a feature that neither cluster has: %v", err)
 		}
 		a.set(func() { a.leader = "" })
 		time.AfterFunc(5*time.Second, func() { a.set(func() { a.leader = "a:1" }) })

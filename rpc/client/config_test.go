@@ -70,7 +70,7 @@ func TestEnvironmentFillsWhatIsEmpty(t *testing.T) {
 		t.Errorf("got %+v", c)
 	}
 	if c, err = (Config{Addresses: []string{"z"}, RetryCount: 9}).withEnv(lookupIn(env)); err != nil || c.Addresses[0] != "z" || c.RetryCount != 9 {
-		t.Errorf("the struct does not win: %+v, %v", c, err)
+		t.Errorf("the environment overrode fields of the Config: %+v, %v", c, err)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestSecondsAreHeldAboveTheirFloors(t *testing.T) {
 	}
 	c, err = Config{}.withEnv(lookupIn(map[string]string{EnvCheckInterval: "soon", EnvRetryCount: "1e9"}))
 	if err != nil || c.CheckInterval != 0 || c.RetryCount != 0 {
-		t.Errorf("what was set for other software must be left alone: %+v, %v", c, err)
+		t.Errorf("invalid values may be meant for other software and must be ignored: %+v, %v", c, err)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestValidateSaysEachMistakeInOneLine(t *testing.T) {
 		{"mixed", Config{Addresses: []string{"https://a", "b"}}, []string{"cannot mix"}},
 		{"certificates in plain text", Config{Addresses: []string{"http://a"}, CACert: "ca"}, []string{"with https://"}},
 		{"certificates imply TLS", Config{Addresses: []string{"7800@a", "https://b", "c"}, CACert: "ca"}, nil},
-		{"half a pair", Config{Addresses: []string{"https://a"}, ClientCert: "c"}, []string{"certificate or its key is missing"}},
+		{"client certificate without a key", Config{Addresses: []string{"https://a"}, ClientCert: "c"}, []string{"certificate or its key is missing"}},
 		{"negative", Config{RetryCount: -1, CallTimeout: -1}, []string{"call timeout", "retry count"}},
 		{"token with a line break", Config{Token: "a\nb"}, []string{"line break"}},
 	}

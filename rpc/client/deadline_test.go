@@ -26,7 +26,8 @@ func (m *deadlineMirror) remaining() time.Duration {
 	return max(0, Instant(m.until.Load()).Sub(m.l.s.c.now()))
 }
 
-// want reads the mirror before the lease, so that asking the lease cannot update the mirror.
+// want checks that the mirror and the lease agree. It reads the mirror first, because querying the lease could update
+// the mirror.
 func (m *deadlineMirror) want(t *testing.T, valid bool) {
 	t.Helper()
 	synctest.Wait()

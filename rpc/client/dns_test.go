@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// behindName returns a configuration whose only address is a DNS name for the given IP addresses. A connection to the name
-// itself reaches the first one. As with a separate API certificate, the members' own addresses are of no use.
+// behindName returns a configuration whose only address is a DNS name that resolves to the given IP addresses. Dialing
+// the name itself reaches the first of them. The client cannot use the members' own addresses, as is the case when the
+// API has a separate certificate.
 func (f *fakeCluster) behindName(records *atomic.Pointer[[]string]) Config {
 	cfg := f.config("licenses:1")
 	cfg.Forward = true

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// stringOf returns a connection string whose address, token and tenant all have the given name.
+// connectionStringFor returns a connection string whose address, token and tenant all have the given name.
 func stringOf(name string) string {
 	return connection.String{Addresses: []string{name}, Token: name, Tenant: name}.Encode()
 }
@@ -83,7 +83,7 @@ func TestCheckoutAcceptsAConfigFromTheEnvironment(t *testing.T) {
 	}
 }
 
-// statusError returns the error of one call by a program with the prefix ACME.
+// statusError returns the error from a Status call by a client whose environment variables have the prefix ACME.
 func statusError(t *testing.T, cfg Config, env map[string]string) *Error {
 	t.Helper()
 	cfg.EnvPrefix = "ACME"

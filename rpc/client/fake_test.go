@@ -25,28 +25,29 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// fakeCluster is a small model of a cluster behind real gRPC servers on in-memory
-// connections: nodes of which one leads, sessions, seats, seqs, deadlines.
+// fakeCluster is a small model of a cluster, served by real gRPC servers over in-memory connections. It models nodes
+// with one leader, sessions, seats, sequence numbers and lease deadlines.
 type fakeCluster struct {
 	reports  int // calls of Usage
 	mu       sync.Mutex
-	id       string // that its nodes name; empty: they are too old for that
+	id       string // the cluster ID that the nodes report; empty simulates older nodes that report none
 	total    int
 	lifespan time.Duration
 	grace    time.Duration
 	nodes    map[string]*fakeNode
 	leader   string // address
 	sessions map[string]*fakeSession
-	last     uint64 // last index: lease ids and tokens
+	last     uint64 // the last log index, from which lease IDs and fencing tokens are derived
 	calls    []string
-	// before runs ahead of a request on the leader, after behind it: an error of after
-	// loses the answer of a request that was applied.
+	// These hooks run on the leader before and after it applies a request. An error from the after hook simulates a
+	// lost response.
 	before, after func(method string, req any) error
 	peers         []string
 	streams       streams
 	forwards      int    // calls that ask to be forwarded
-	hint          string // what followers say instead of the leader's address
-	// forgetful: news of losses are gone; sumless: short answers name no leases.
+	hint          string // if set, followers redirect to this address instead of the leader's
+	// omitBatchLosses makes RenewBatch stop reporting lost leases. omitBatchChecksums makes it leave out the checksums
+	// of the sessions' leases.
 	forgetful, sumless bool
 	lent               map[uint64]bool // leases that are borrowed
 }
@@ -59,8 +60,8 @@ type fakeNode struct {
 	lis       *bufconn.Listener
 	srv       *grpc.Server
 	blackhole bool
-	mute      bool          // accepts connections and never says anything
-	late      time.Duration // until it accepts one
+	mute      bool          // accepts connections but never responds
+	late      time.Duration // how long the node takes to accept a connection
 	down      bool
 	dials     int
 }
@@ -87,7 +88,8 @@ func newFake(t *testing.T, addrs ...string) *fakeCluster {
 
 func (f *fakeCluster) addNode(t *testing.T, addr string) *fakeNode {
 	n := &fakeNode{f: f, addr: addr, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnaryInterceptor(f.nameCluster),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))} // as the node's own
+		// Real nodes use the same keepalive policy.
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))}
 	pb.RegisterSeatsServer(n.srv, n)
 	pb.RegisterClusterServer(n.srv, n)
 	pb.RegisterBorrowingServer(n.srv, &fakeLender{n: n, lender: lender{private: ed25519.NewKeyFromSeed(make([]byte, 32))}})
@@ -165,7 +167,7 @@ func (f *fakeCluster) used() int {
 	return n
 }
 
-// kill takes all leases back by the operator's word.
+// revokeAll revokes all leases, as an operator would.
 func (f *fakeCluster) kill() {
 	for _, s := range f.sessions {
 		for _, l := range s.leases {
@@ -184,7 +186,7 @@ func problem(code codes.Code, reason lease.Reason, final bool, retry time.Durati
 	return st.Err()
 }
 
-// serve redirects if this node does not lead, else runs the hooks around the request.
+// serve redirects the request if this node is not the leader. Otherwise it runs do between the before and after hooks.
 func serve[T any](n *fakeNode, ctx context.Context, method string, req any, do func() (T, error)) (T, error) {
 	var none T
 	f := n.f
@@ -341,7 +343,7 @@ func (n *fakeNode) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.Check
 	})
 }
 
-// fakeLender lends what a session of the fake holds.
+// fakeLender is the borrowing service of a fakeCluster. It converts a session's existing lease to a borrowed seat.
 type fakeLender struct {
 	lender
 	n *fakeNode
@@ -383,15 +385,15 @@ func (n *fakeNode) TransferLeadership(ctx context.Context, r *pb.TransferLeaders
 	return serve(n, ctx, "transfer", r, func() (*pb.TransferLeadershipResponse, error) { return &pb.TransferLeadershipResponse{}, nil })
 }
 
-// patience bounds what is waited for in real time. It only ends a hang: how quick a busy machine
-// is proves nothing.
+// hangTimeout limits waits in real time. It is generous because it only has to detect a hang, and a busy machine must
+// not fail a test.
 const patience = 2 * time.Minute
 
 func (n *fakeNode) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
 	return serve(n, ctx, "remove", r, func() (*pb.RemovePeerResponse, error) { return &pb.RemovePeerResponse{}, nil })
 }
 
-// bubbleClock is the bubble's time, plus what a suspended machine slept.
+// bubbleClock reports the virtual time of a synctest bubble, plus the time for which the machine was suspended.
 type bubbleClock struct {
 	start time.Time
 	mu    sync.Mutex
@@ -415,7 +417,7 @@ func (f *fakeCluster) config(addrs ...string) Config {
 	return Config{Addresses: addrs, Token: "secret-token", Dial: f.dial, Clock: clock.now}
 }
 
-// open makes a client and a session that are closed when the test ends.
+// open creates a client and a session that are closed when the test ends.
 func (f *fakeCluster) open(t *testing.T, cfg Config, sc SessionConfig) (*Client, *Session) {
 	t.Helper()
 	c, err := New(cfg)
@@ -430,7 +432,7 @@ func (f *fakeCluster) open(t *testing.T, cfg Config, sc SessionConfig) (*Client,
 	return c, s
 }
 
-// closeNow drops a client without returning anything, as a crash does.
+// closeNow closes a client without checking in its leases, which simulates a crash.
 func closeNow(c *Client) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -466,7 +468,7 @@ func wantState(t *testing.T, l *Lease, want State) {
 	}
 }
 
-// bubble runs a test on virtual time; goroutines that outlive it fail it.
+// bubble runs a test on virtual time. The test fails if any of its goroutines outlive it.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, test)

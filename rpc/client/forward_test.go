@@ -16,18 +16,18 @@ func TestForwardedClientStaysWithTheAddressItHas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1.inside:7800", "node-2.inside:7800")
 		n := f.addNode(t, "balancer:7800")
-		f.leader, f.streams.offered = "balancer:7800", true // it answers for the leader, as a node that forwards does
+		f.leader, f.streams.offered = "balancer:7800", true // it responds in place of the leader, like a forwarding node
 		cfg := f.config("balancer:7800")
 		cfg.Forward = true
 		_, s := f.open(t, cfg, SessionConfig{})
 		for _, feature := range []string{"cad", "mesh"} {
 			take(t, s, feature)
 		}
-		// Long enough for heartbeats, and for the list of members to be asked for.
+		// Wait long enough for heartbeats, and for a client that is not in forward mode to fetch the member list.
 		time.Sleep(5 * time.Minute)
 		for name, node := range f.nodes {
 			if node != n && node.dials > 0 {
-				t.Errorf("%s was dialled", name)
+				t.Errorf("%s was dialed", name)
 			}
 		}
 		f.mu.Lock()
@@ -53,7 +53,7 @@ func TestForwardedClientDoesNotFollowTheLeadersAddress(t *testing.T) {
 			t.Errorf("a node that cannot forward: %v", err)
 		}
 		if f.nodes["node-1.inside:7800"].dials > 0 {
-			t.Error("it went to the leader's address")
+			t.Error("the client dialed the leader's address")
 		}
 	})
 }

@@ -51,8 +51,7 @@ func (n *fakeNode) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb
 	})
 }
 
-// openMany makes one client with n sessions that hold a seat each, begun at different
-// times.
+// openMany creates one client with n sessions that hold one seat each. The sessions start at different times.
 func (f *fakeCluster) openMany(t *testing.T, n int) []*Lease {
 	t.Helper()
 	f.set(func() { f.total = n })
@@ -79,7 +78,7 @@ func TestHeartbeatsOfManySessionsAreOneMessage(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 200)
-		time.Sleep(2 * time.Minute) // they find each other
+		time.Sleep(2 * time.Minute) // lets the heartbeats converge into one batch
 		f.set(func() { f.calls = nil })
 		for range 100 {
 			time.Sleep(6 * time.Second)
@@ -87,12 +86,12 @@ func TestHeartbeatsOfManySessionsAreOneMessage(t *testing.T) {
 				wantState(t, l, Active)
 			}
 		}
-		// 600 s at 32 to 40 s each.
+		// The loop covers 600 s, with one batch every 32 to 40 s.
 		if n := f.count("batch"); n < 15 || n > 19 {
-			t.Errorf("%d messages for 200 sessions in ten minutes, want 15 to 19", n)
+			t.Errorf("%d batches for 200 sessions in ten minutes, want 15 to 19", n)
 		}
 		if n := f.count("renew"); n != 0 {
-			t.Errorf("%d heartbeats went by themselves", n)
+			t.Errorf("%d heartbeats were sent outside a batch", n)
 		}
 	})
 }
@@ -117,8 +116,8 @@ func TestASessionLearnsOfItsLossFromAMessageForMany(t *testing.T) {
 	})
 }
 
-// After a restore the ledger may know another lease of the session than the session
-// itself, and remember no loss: the short answer must confirm nothing then.
+// After a restore from a backup, the cluster may hold a different lease for the session than the client does, and have
+// no record of a loss. A batch response must not renew the client's lease in that case.
 func TestAShortAnswerAboutOtherLeasesConfirmsNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -139,7 +138,7 @@ func TestAShortAnswerAboutOtherLeasesConfirmsNothing(t *testing.T) {
 
 func TestHeartbeatsGoOneByOneWhereNodesTakeNoneTogether(t *testing.T) {
 	for name, old := range map[string]func(f *fakeCluster){
-		"not at all": func(f *fakeCluster) {
+		"RenewBatch is unimplemented": func(f *fakeCluster) {
 			f.before = func(method string, _ any) error {
 				if method == "batch" {
 					return problem(codes.Unimplemented, lease.Invalid, true, 0)
@@ -147,7 +146,7 @@ func TestHeartbeatsGoOneByOneWhereNodesTakeNoneTogether(t *testing.T) {
 				return nil
 			}
 		},
-		"without sums": func(f *fakeCluster) { f.sumless = true },
+		"responses have no checksums": func(f *fakeCluster) { f.sumless = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -161,7 +160,7 @@ func TestHeartbeatsGoOneByOneWhereNodesTakeNoneTogether(t *testing.T) {
 					}
 				}
 				if n := f.count("batch"); n > 1 {
-					t.Errorf("%d messages were tried in 250 s, want one", n)
+					t.Errorf("%d batches were tried in 250 s, want one", n)
 				}
 			})
 		})
@@ -176,7 +175,7 @@ func TestSessionsInOneMessageOutliveAnOutage(t *testing.T) {
 		time.Sleep(150 * time.Second)
 		for _, l := range leases {
 			if !l.Valid() {
-				t.Fatalf("lost in its grace: %s", l.Reason())
+				t.Fatalf("the lease was lost during its grace period: %s", l.Reason())
 			}
 		}
 		f.set(func() { f.nodes["a:1"].down, f.leader = false, "a:1" })
@@ -196,11 +195,11 @@ func TestARememberedSessionIsResumedAfterASuspend(t *testing.T) {
 		l := take(t, first, "cad")
 		first.Suspend()
 		if l.Valid() || f.seatsInUse() != 1 || f.count("checkin") != 0 {
-			t.Fatalf("after a suspend: valid %v, %d seats in use, %d returns", l.Valid(), f.seatsInUse(), f.count("checkin"))
+			t.Fatalf("after a suspend: valid %v, %d seats in use, %d check-ins", l.Valid(), f.seatsInUse(), f.count("checkin"))
 		}
 		_, second := f.open(t, f.config("a:1"), SessionConfig{Remember: remember, Resumed: kept})
 		if second.ID() != first.ID() || second.Incarnation() <= 1 || kept.Incarnation != second.Incarnation() {
-			t.Errorf("session %s run %d (kept %d), want %s and a later run", second.ID(), second.Incarnation(), kept.Incarnation, first.ID())
+			t.Errorf("session %s, incarnation %d (saved: %d), want %s and a later incarnation", second.ID(), second.Incarnation(), kept.Incarnation, first.ID())
 		}
 		if held := second.Leases(); len(held) != 1 || held[0].Ref() != l.Ref() || !held[0].Valid() {
 			t.Errorf("the next run holds %v, want lease %v", held, l.Ref())
@@ -215,12 +214,12 @@ func TestARememberedSessionIsResumedAfterASuspend(t *testing.T) {
 		defer closeNow(c)
 		full := errors.New("no space")
 		if _, err := c.OpenSession(t.Context(), SessionConfig{Remember: func(SavedSession) error { return full }}); !errors.Is(err, full) {
-			t.Errorf("a session that cannot be remembered opens: %v", err)
+			t.Errorf("opening a session whose state cannot be saved: %v", err)
 		}
 	})
 }
 
-// What only a whole heartbeat can say is said.
+// A batch cannot carry the idle time, so a session that reports it must send its own heartbeats.
 func TestASessionThatTellsIdleTimeAsksByItself(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -234,7 +233,7 @@ func TestASessionThatTellsIdleTimeAsksByItself(t *testing.T) {
 		take(t, s, "cad")
 		time.Sleep(2 * time.Minute)
 		if n := told.Load(); n < 3 {
-			t.Errorf("it was asked for its idle time %d times in three intervals", n)
+			t.Errorf("Idle was called %d times in three heartbeat intervals", n)
 		}
 	})
 }

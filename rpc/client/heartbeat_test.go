@@ -24,7 +24,7 @@ func TestHeartbeatKeepsLeaseActiveAtAThirdOfTheLifespan(t *testing.T) {
 			wantState(t, a, Active)
 			wantState(t, b, Active)
 		}
-		// 1200 s at 32 to 40 s each: one heartbeat for both leases.
+		// The loop covers 1200 s. One heartbeat every 32 to 40 s renews both leases.
 		if n := f.count("renew"); n < 30 || n > 38 {
 			t.Errorf("%d heartbeats in 20 minutes, want 30 to 38", n)
 		}
@@ -92,7 +92,7 @@ func TestDeadlineCountsFromSendNotFromReceipt(t *testing.T) {
 		cfg.AttemptTimeout = time.Minute
 		_, s := f.open(t, cfg, SessionConfig{})
 		f.after = func(string, any) error {
-			time.Sleep(5 * time.Second) // the answer is slow
+			time.Sleep(5 * time.Second) // delays the response
 			return nil
 		}
 		sent := time.Now()
@@ -100,13 +100,13 @@ func TestDeadlineCountsFromSendNotFromReceipt(t *testing.T) {
 		f.set(func() { f.nodes["a:1"].blackhole, f.leader = true, "" })
 		time.Sleep(time.Until(sent.Add(29939 * time.Millisecond)))
 		wantState(t, l, Active)
-		time.Sleep(2 * time.Millisecond) // 30 s less the margin of 60 ms
+		time.Sleep(2 * time.Millisecond) // passes the TTL of 30 s minus the safety margin of 60 ms
 		wantState(t, l, Expiring)
 		time.Sleep(time.Until(sent.Add(39919 * time.Millisecond)))
 		wantState(t, l, Expiring)
 		lost := l.Lost()
 		if isClosed(lost) || !l.Valid() {
-			t.Error("lost within its grace")
+			t.Error("the lease was lost during its grace period")
 		}
 		time.Sleep(2 * time.Millisecond)
 		wantState(t, l, Lost)
@@ -148,7 +148,7 @@ func TestLeaseLostBySilenceComesBackWhenTheClusterStillHoldsIt(t *testing.T) {
 		token := l.Token()
 		f.set(func() { f.leader = "" })
 		<-l.Lost()
-		// The whole cluster was down: its time stood still, nobody lost anything.
+		// Simulate an outage of the whole cluster. Its lease clock stopped during the outage, so no lease has expired.
 		f.set(func() {
 			f.leader = "a:1"
 			for _, s := range f.sessions {
@@ -158,7 +158,7 @@ func TestLeaseLostBySilenceComesBackWhenTheClusterStillHoldsIt(t *testing.T) {
 		time.Sleep(DefaultRetryInterval + 5*time.Second)
 		wantState(t, l, Active)
 		if l.Token() != token || isClosed(l.Lost()) || l.Reason() != "" {
-			t.Error("the lease did not come back whole")
+			t.Error("the lease was not fully restored")
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestSuspendIsSeenAtTheFirstLook(t *testing.T) {
 		cfg.Clock = clock.now
 		_, s := f.open(t, cfg, SessionConfig{})
 		l := take(t, s, "cad")
-		clock.suspend(3 * time.Minute) // no timer has moved
+		clock.suspend(3 * time.Minute) // timers do not advance during a suspend
 		if l.Valid() {
 			t.Error("valid after sleeping past the deadline")
 		}
@@ -191,9 +191,9 @@ func TestAClockThatIsSetForwardCostsAHeartbeatAndNotTheSeat(t *testing.T) {
 		_, s := f.open(t, cfg, SessionConfig{})
 		l := take(t, s, "cad")
 		token := l.Token()
-		clock.suspend(24 * time.Hour) // the cluster's time went on as before
+		clock.suspend(24 * time.Hour) // only the client's clock jumps
 		if l.Valid() {
-			t.Error("valid although the seat may be somebody else's")
+			t.Error("the lease is valid although another client may have the seat")
 		}
 		synctest.Wait()
 		wantState(t, l, Active)
@@ -276,10 +276,10 @@ func TestNewerRunFencesThisOne(t *testing.T) {
 			t.Errorf("reason %q", l.Reason())
 		}
 		if _, err := s.Checkout(t.Context(), Item{Feature: "cad"}); ReasonOf(err) != lease.Fenced {
-			t.Errorf("checkout by a fenced run: %v", err)
+			t.Errorf("checkout by a fenced session: %v", err)
 		}
 		if err := s.Close(t.Context()); err != nil || f.seatsInUse() != 1 {
-			t.Errorf("a fenced run's close: %v, %d seats; it must not return its successor's", err, f.seatsInUse())
+			t.Errorf("closing a fenced session: %v, %d seats in use; it must not release its successor's seat", err, f.seatsInUse())
 		}
 	})
 }
@@ -319,7 +319,7 @@ func TestFailedHeartbeatIsRetriedWellBeforeTheDeadline(t *testing.T) {
 		})
 		time.Sleep(60 * time.Second)
 		if failing.Load() < 4 {
-			t.Errorf("%d tries by half the lifespan, want 3 failures and a success", failing.Load())
+			t.Errorf("%d tries within half the TTL, want 3 failures and a success", failing.Load())
 		}
 		time.Sleep(61 * time.Second)
 		wantState(t, l, Active)
@@ -336,7 +336,7 @@ func TestLeaseOfAnAbandonedCheckoutIsReturned(t *testing.T) {
 			f.after = func(method string, _ any) error {
 				if method == "checkout" {
 					applied.Store(f.seatsInUse() == 2)
-					time.Sleep(time.Minute) // the answer never gets through
+					time.Sleep(time.Minute) // the response never arrives in time
 				}
 				return nil
 			}
@@ -380,7 +380,7 @@ func TestExpiringAnswerIsNotBelievedButRenewed(t *testing.T) {
 	})
 }
 
-// A lease of a second or three has no time for a heartbeat that waits for something else.
+// With a TTL of one to three seconds, the heartbeat has no time to wait for any other call.
 func TestNothingElseDelaysTheHeartbeat(t *testing.T) {
 	stays := func(t *testing.T, l *Lease) {
 		t.Helper()
@@ -391,7 +391,7 @@ func TestNothingElseDelaysTheHeartbeat(t *testing.T) {
 			}
 		}
 	}
-	t.Run("another call that is not answered while a lease is to be given back", func(t *testing.T) {
+	t.Run("a checkout hangs while a check-in is pending", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			f := newFake(t, "a:1")
 			f.lifespan, f.grace = 3*time.Second, 2*time.Second
@@ -408,12 +408,12 @@ func TestNothingElseDelaysTheHeartbeat(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
 			if back.CheckIn(ctx) == nil {
-				t.Fatal("the call without an answer left the turn to the check-in")
+				t.Fatal("the check-in did not wait for the hanging checkout")
 			}
 			stays(t, kept)
 		})
 	})
-	t.Run("a node that says nothing when asked for the members", func(t *testing.T) {
+	t.Run("a node does not respond to the request for the member list", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			f := newFake(t, "a:1", "b:1")
 			f.lifespan, f.grace = time.Second, time.Second

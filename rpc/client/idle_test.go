@@ -16,8 +16,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Each heartbeat tells how long nobody has worked, if the application knows; a seat that is
-// taken back for it is lost with the reason timeout.
+// Each heartbeat reports how long the user has been idle, if the application provides that time. A lease that the
+// cluster reclaims for being idle is lost with the reason "timeout".
 func TestHeartbeatTellsTheIdleTime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -34,13 +34,13 @@ func TestHeartbeatTellsTheIdleTime(t *testing.T) {
 		_, quiet := f.open(t, f.config("a:1"), SessionConfig{})
 		take(t, quiet, "mesh")
 		if err := quiet.Renew(t.Context()); err != nil || told.Load() != -1 {
-			t.Errorf("%v; without a word of the application it told %d", err, told.Load())
+			t.Errorf("%v; without an Idle callback, the heartbeat reported %d", err, told.Load())
 		}
 		_, s := f.open(t, f.config("a:1"), SessionConfig{Idle: func() time.Duration { return time.Duration(idle.Load()) }})
 		l := take(t, s, "cad")
 		idle.Store(int64(20 * time.Minute))
 		if err := s.Renew(t.Context()); err != nil || told.Load() != (20*time.Minute).Milliseconds() {
-			t.Errorf("%v; it told %d ms", err, told.Load())
+			t.Errorf("%v; the heartbeat reported %d ms", err, told.Load())
 		}
 		f.set(func() {
 			x := f.sessions[s.ID().String()]
@@ -57,8 +57,8 @@ func TestHeartbeatTellsTheIdleTime(t *testing.T) {
 	})
 }
 
-// While a checkout waits its place is kept a little longer than that; the last request, which
-// does not wait, ends it. So no place ends by itself before, as a denial of its own.
+// A waiting checkout asks the cluster to keep its queue entry slightly longer than the wait. The last request does not
+// wait, and removes the entry. The entry therefore never expires first, which would be recorded as a separate denial.
 func TestThePlaceInTheQueueOutlivesTheWait(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -73,7 +73,7 @@ func TestThePlaceInTheQueueOutlivesTheWait(t *testing.T) {
 			last = r
 			end := time.Since(start) + time.Duration(r.QueueMs)*time.Millisecond
 			if r.QueueMs > 0 && end < 10*time.Second+QueueMargin/2 {
-				t.Errorf("after %v the place is kept for %d ms", time.Since(start), r.QueueMs)
+				t.Errorf("after %v the queue entry is kept for %d ms", time.Since(start), r.QueueMs)
 			}
 			return nil
 		}
@@ -87,7 +87,7 @@ func TestThePlaceInTheQueueOutlivesTheWait(t *testing.T) {
 	})
 }
 
-// queue has checkouts of mesh wait at the node, as long as they ask for, until free is closed.
+// queue makes each checkout of "mesh" block at the node until free is closed or the request's wait time has passed.
 func (f *fakeCluster) queue(free chan struct{}) (waiting *atomic.Int32) {
 	waiting = new(atomic.Int32)
 	f.before = func(_ string, req any) error {

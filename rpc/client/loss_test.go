@@ -31,7 +31,7 @@ func TestALostSeatNamesTheRefusalOfItsHeartbeats(t *testing.T) {
 	})
 }
 
-// After a sleep, only the cluster knows whether the lease still exists or was revoked.
+// After the machine was suspended, only the cluster knows whether the lease still exists or was revoked.
 func TestReacquireAsksWhatBecameOfALease(t *testing.T) {
 	for _, revoked := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {

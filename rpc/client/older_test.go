@@ -12,7 +12,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// oldNode is a node of a build that serves nothing but its status.
+// oldNode simulates a node of an older version that implements only the Status call.
 type oldNode struct {
 	pb.UnimplementedClusterServer
 	version string
@@ -26,8 +26,8 @@ func TestACallThatANodeIsTooOldForSaysSo(t *testing.T) {
 	for name, c := range map[string]struct {
 		version, want string
 	}{
-		"that tells its version": {"v0.1.0", "a:1 runs version v0.1.0, which does not support this request (unknown service seatkeeper.v1.Tenants)"},
-		"that does not":          {"", "a:1 runs an older version, which does not support this request"},
+		"that reports its version": {"v0.1.0", "a:1 runs version v0.1.0, which does not support this request (unknown service seatkeeper.v1.Tenants)"},
+		"that reports no version":  {"", "a:1 runs an older version, which does not support this request"},
 	} {
 		t.Run("a node "+name, func(t *testing.T) {
 			l, srv := bufconn.Listen(1<<16), grpc.NewServer()
@@ -41,7 +41,7 @@ func TestACallThatANodeIsTooOldForSaysSo(t *testing.T) {
 			defer cl.Close(context.WithoutCancel(t.Context()))
 			_, err = cl.Tenants().TenantList(t.Context(), &pb.TenantListRequest{})
 			if ReasonOf(err) != NotUpgraded || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "upgrade the node") {
-				t.Errorf("answered %v", err)
+				t.Errorf("got error %v", err)
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
 )
 
-// granted takes a seat of cad until the test ends.
+// mustCheckoutCAD checks out a seat of "cad" and holds it until the test ends.
 func granted(t *testing.T, options ...client.Option) *client.Lease {
 	t.Helper()
 	lic, err := client.Checkout(t.Context(), "cad", options...)
@@ -24,7 +24,7 @@ func granted(t *testing.T, options ...client.Option) *client.Lease {
 	return lic
 }
 
-// refused wants a checkout of cad to fail, and returns the message.
+// wantCheckoutError checks that a checkout of "cad" fails with the given error, and returns the error's message.
 func refused(t *testing.T, want error, options ...client.Option) string {
 	t.Helper()
 	lic, err := client.Checkout(t.Context(), "cad", options...)
@@ -51,7 +51,7 @@ func wantLost(t *testing.T, l *client.Lease, why lease.Reason) {
 	}
 }
 
-// withoutKeys is the way of a program that takes the cluster's word.
+// withoutKeys configures a client that has no vendor keys, and therefore trusts the cluster without verifying proofs.
 func withoutKeys(c *clienttest.Cluster) client.Option {
 	cfg := c.Config()
 	cfg.VendorKeys = nil
@@ -123,7 +123,7 @@ func TestASeatIsTakenAgainAfterALongAbsence(t *testing.T) {
 		wantInUse(t, c, 1)
 		c.TakeBack("cad")
 		if err := lic.Retake(t.Context()); client.ReasonOf(err) != "removed_by_admin" {
-			t.Errorf("after the operator's word: %v", err)
+			t.Errorf("Retake after an operator revoked the lease: %v", err)
 		}
 	})
 }
@@ -149,7 +149,7 @@ func TestABorrowedSeatComesFirstAndSparesRequests(t *testing.T) {
 		_ = granted(t, c.Option()).Close()
 		wantInUse(t, c, 1)
 		granted(t, c.Option(), client.WithConfig(client.Config{Dial: func(context.Context, string) (net.Conn, error) {
-			t.Error("the cluster is asked")
+			t.Error("the client dialed the cluster")
 			return nil, net.ErrClosed
 		}}))
 	})
@@ -160,7 +160,7 @@ func TestALeaseEndsWithItsBorrowedSeat(t *testing.T) {
 		c.License("cad", 1)
 		c.Borrow("cad", 20*time.Minute)
 		lic := granted(t, c.Option())
-		c.Advance(time.Hour) // renewed meanwhile
+		c.Advance(time.Hour) // the session renews the borrowed seat during this time
 		c.Disconnect()
 		began, left := time.Now(), lic.Remaining()
 		<-lic.Lost()

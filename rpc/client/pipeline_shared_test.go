@@ -23,17 +23,17 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// streams is what a fake cluster does about streams.
+// streams configures how a fake cluster handles pipeline streams, and counts their traffic.
 type streams struct {
 	offered bool
-	full    bool // "overloaded" to whoever opens one
-	tried   int  // opened or refused
+	full    bool // reject new streams as overloaded
+	tried   int  // streams that were opened or rejected
 	open    int
-	// lost, asked with the method, ends the stream in place of the answer.
+	// lost is called with the method of each call. If it returns true, the stream ends instead of delivering the response.
 	lost func(method string) bool
-	// held keeps an answer back until it is closed, nil does not.
+	// If held is not nil, responses are delayed until it is closed.
 	held chan struct{}
-	// messages and carried count what came over streams.
+	// messages counts the stream messages that were received, and carried counts the calls in them.
 	messages, carried int
 }
 
@@ -96,7 +96,7 @@ func (n *fakeNode) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, 
 	}
 }
 
-// answer does what the unary call does.
+// handlePipelineCall handles one call from a stream by passing it to the unary handler.
 func (n *fakeNode) answer(ctx context.Context, call *pb.PipelineCall) (a *pb.PipelineAnswer, method string) {
 	a = &pb.PipelineAnswer{Number: call.Number}
 	var err error
@@ -130,7 +130,8 @@ func (n *fakeNode) answer(ctx context.Context, call *pb.PipelineCall) (a *pb.Pip
 	return a, method
 }
 
-// streaming is a client whose calls go over a stream already, and some sessions of it.
+// newStreamingClient returns a fake cluster, a client that already sends its calls over a stream, and the given number
+// of sessions of that client.
 func streaming(t *testing.T, sessions int, addrs ...string) (*fakeCluster, *Client, []*Session) {
 	t.Helper()
 	f := newFake(t, addrs...)
@@ -238,8 +239,7 @@ func TestAnswerLostWithItsStreamIsAskedForAgainWithTheSameSeq(t *testing.T) {
 	}
 }
 
-// The end of a stream names the new leader, and says nothing of the call that was on its
-// way: it may have been applied.
+// The error that ends a stream names the new leader, but does not say whether the call in flight was applied.
 func TestLeaderChangeInTheMiddleOfAStreamedCheckoutKeepsItsSeq(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1", "b:1")
@@ -266,8 +266,7 @@ func TestLeaderChangeInTheMiddleOfAStreamedCheckoutKeepsItsSeq(t *testing.T) {
 	})
 }
 
-// Who is told "not the leader" by the end of a stream must not believe that what was sent
-// was not applied.
+// If a stream ends with "not the leader", the client must not assume that the calls it had sent were not applied.
 func TestCallThatWasOnItsWayWhenLeadershipWasLostHasAnUnknownOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1", "b:1")
@@ -299,13 +298,13 @@ func TestCallThatIsGivenUpLeavesTheStreamUsable(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		if err := <-done; !reasonIs(err, UnknownOutcome) {
-			t.Errorf("given up: %v, want an unknown outcome", err)
+			t.Errorf("canceled checkout: %v, want an unknown outcome", err)
 		}
 		p := c.links.byAddr["a:1"].pipeline
 		p.mu.Lock()
 		for _, x := range slices.Concat(p.out, slices.Collect(maps.Values(p.waiting))) {
-			if x.call.GetCheckout() != nil { // a heartbeat that asks what became of it may be there
-				t.Error("the stream still knows the call")
+			if x.call.GetCheckout() != nil { // a heartbeat that looks up the checkout's outcome may be pending
+				t.Error("the stream still tracks the canceled call")
 			}
 		}
 		p.mu.Unlock()
@@ -316,7 +315,7 @@ func TestCallThatIsGivenUpLeavesTheStreamUsable(t *testing.T) {
 		if tried := f.announce(func(s streams) int { return s.tried }); tried != 1 {
 			t.Errorf("%d streams, want the same one", tried)
 		}
-		time.Sleep(time.Minute) // the heartbeat finds what nobody wants, and returns it
+		time.Sleep(time.Minute) // a heartbeat finds the abandoned lease and checks it in
 		if n := f.seatsInUse(); n != 1 {
 			t.Errorf("%d seats in use, want the other session's", n)
 		}
@@ -343,12 +342,12 @@ func TestStreamedRefusalsLookLikeUnaryOnes(t *testing.T) {
 		began := time.Now()
 		take(t, list[0], "cad")
 		if took := time.Since(began); took < 6*time.Second {
-			t.Errorf("asked again after %v, was told to wait 3 s twice", took)
+			t.Errorf("succeeded after %v, although the server twice asked for a wait of 3 s", took)
 		}
 	})
 }
 
-// A node without streams, or with none to spare, costs one question now and then.
+// If a node does not support streams or has reached its stream limit, the client only occasionally tries to open one again.
 func TestCallsAreUnaryWhereThereAreNoStreams(t *testing.T) {
 	for name, set := range map[string]func(*streams){
 		"not offered": func(s *streams) { s.offered = false },
@@ -380,7 +379,7 @@ func TestCallsAreUnaryWhereThereAreNoStreams(t *testing.T) {
 	}
 }
 
-// One session and its heartbeat do not keep a stream open.
+// The heartbeats of a single session are not enough traffic to keep a stream open.
 func TestQuietClientKeepsNoStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1")
@@ -410,7 +409,7 @@ func TestPipelineSendsTogetherWhatComesTogether(t *testing.T) {
 		defer p.Close()
 		const calls = 3*messageCalls + 1
 		var all sync.WaitGroup
-		p.mu.Lock() // they wait here, and then all come together
+		p.mu.Lock() // the calls block on this lock, so they all proceed at once
 		for range calls {
 			all.Go(func() {
 				_, err := p.Renew(t.Context(), &pb.RenewRequest{SessionId: "nobody"})

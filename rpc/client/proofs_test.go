@@ -22,7 +22,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// relay stands between a program and its cluster, and changes what passes.
+// relay is a proxy between a client and its cluster that can modify requests and responses.
 type relay struct {
 	pb.UnimplementedSeatsServer
 	to pb.SeatsClient
@@ -30,7 +30,7 @@ type relay struct {
 	mu     sync.Mutex
 	nonces int
 	first  *pb.Proof
-	// request and answer may be nil; answer returns the proof that is passed on.
+	// editRequest and editResponse may be nil. editResponse returns the proof to send to the client.
 	request func(*pb.CheckoutRequest)
 	answer  func([]*pb.Lease, *pb.Proof) *pb.Proof
 	// heartbeat, if set, replaces the interval that the cluster asks for.
@@ -120,7 +120,7 @@ func TestProofsAreAskedForHourlyAndOnlyWithKeys(t *testing.T) {
 		granted(t, withoutKeys(c), relayed)
 		keyed, relayed := startRelay(t, c)
 		lic := granted(t, c.Option(), relayed)
-		c.License("cad", 1) // takes no seat from a running program
+		c.License("cad", 1) // reducing the count does not revoke existing leases
 		c.Advance(150 * time.Minute)
 		if plain.nonces != 0 || keyed.nonces != 3 || !lic.Valid() {
 			t.Errorf("%d proofs without keys, %d with; %s", plain.nonces, keyed.nonces, lic.Reason())

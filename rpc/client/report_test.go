@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Usage takes as many seconds as the page size says. Any node serves it.
+// Usage simulates a slow report, which takes PageSize seconds. Any node serves it, not only the leader.
 func (n *fakeNode) Usage(ctx context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
 	n.f.set(func() { n.f.reports++ })
 	select {

@@ -44,7 +44,7 @@ func TestRestartAdoptsTheLeasesOfTheCrashedRun(t *testing.T) {
 		}
 		first, ref := s.ID(), take(t, s, "cad").Ref()
 		f.set(func() { f.nodes["a:1"].down = true })
-		closeNow(c) // a crash: nothing is returned
+		closeNow(c) // simulates a crash, so nothing is checked in
 
 		f.set(func() {
 			f.nodes["a:1"].down = false
@@ -65,11 +65,11 @@ func TestRestartAdoptsTheLeasesOfTheCrashedRun(t *testing.T) {
 		}
 		again := take(t, s, "cad")
 		if again.Ref() != ref || f.seatsInUse() != 1 {
-			t.Errorf("asked again: %v, %d seats in use", again.Ref(), f.seatsInUse())
+			t.Errorf("repeated checkout: %v, %d seats in use", again.Ref(), f.seatsInUse())
 		}
-		// A view does not return what a checkout holds.
+		// Closing a handle from Session.Leases does not release the seat while the handle from a checkout is still open.
 		if err := adopted[0].Close(); err != nil || f.seatsInUse() != 1 || !again.Valid() {
-			t.Errorf("closing the view: %v, %d seats", err, f.seatsInUse())
+			t.Errorf("closing the handle from Leases: %v, %d seats", err, f.seatsInUse())
 		}
 		if err := again.Close(); err != nil || f.seatsInUse() != 0 {
 			t.Errorf("closing the lease: %v, %d seats", err, f.seatsInUse())
@@ -77,14 +77,14 @@ func TestRestartAdoptsTheLeasesOfTheCrashedRun(t *testing.T) {
 	})
 }
 
-// The session goes on, and its heartbeat would renew the seats of a crashed run for as long as the
-// next one lives.
+// The restarted process resumes the session. Unless it checks in the leases that it does not request again, its
+// heartbeats would renew them for as long as it runs.
 func TestWhatTheNextRunDoesNotAskForGoesBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	for name, c := range map[string]struct {
 		ask  Item
 		want int
-	}{"another feature is enough": {Item{Feature: "cad"}, 1}, "another count": {Item{Feature: "cad", Count: 2}, 2}} {
+	}{"only one of two features": {Item{Feature: "cad"}, 1}, "another count": {Item{Feature: "cad", Count: 2}, 2}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1")
@@ -106,7 +106,7 @@ func TestWhatTheNextRunDoesNotAskForGoesBack(t *testing.T) {
 	}
 }
 
-// A machine's image, or a folder that is synced, has the state file of one run on many machines.
+// A machine image or a synchronized directory can put the same state file on many machines.
 func TestRunsThatBeginWithACopyOfTheStateDoNotShareASeat(t *testing.T) {
 	dir := t.TempDir()
 	bubble(t, func(t *testing.T) {
@@ -189,7 +189,7 @@ func TestCloseReturnsAllAndForgetsTheState(t *testing.T) {
 		a, b := take(t, s, "cad"), take(t, s, "mesh")
 		f.before = func(string, any) error {
 			if a.Valid() || b.Valid() {
-				t.Error("still valid when the cluster is told")
+				t.Error("a lease is still valid when the check-in reaches the cluster")
 			}
 			return nil
 		}
@@ -209,8 +209,8 @@ func TestCloseReturnsAllAndForgetsTheState(t *testing.T) {
 	})
 }
 
-// A program ends when its last Close has returned, whichever was the first: one is deferred, one
-// is in the handler of a signal.
+// A program may call Close twice, for example in a deferred call and in a signal handler. It may exit as soon as the
+// second call returns, so that call must wait for the check-in too.
 func TestASecondCloseWaitsUntilTheSeatIsReturned(t *testing.T) {
 	for name, closing := range map[string]func(*Lease) error{
 		"of the lease":   (*Lease).Close,
@@ -240,7 +240,7 @@ func TestASecondCloseWaitsUntilTheSeatIsReturned(t *testing.T) {
 	}
 }
 
-// The folder of the state file may be on a server that hangs.
+// The state file may be on a network file system that hangs.
 func TestALeaseAnswersWhileTheStateIsWritten(t *testing.T) {
 	f := newFake(t, "a:1")
 	var l *Lease
@@ -254,7 +254,7 @@ func TestALeaseAnswersWhileTheStateIsWritten(t *testing.T) {
 		select {
 		case <-answer:
 		case <-time.After(5 * time.Second):
-			t.Error("no answer")
+			t.Error("Valid blocked while the state was being saved")
 		}
 		return nil
 	}})
@@ -262,7 +262,7 @@ func TestALeaseAnswersWhileTheStateIsWritten(t *testing.T) {
 	f.set(func() { clear(f.sessions) })
 	take(t, s, "mesh")
 	if len(kept) != 2 || kept[1].ID != s.ID() {
-		t.Errorf("remembered %d sessions, want the new one too", len(kept))
+		t.Errorf("saved %d sessions, want the new one too", len(kept))
 	}
 }
 
@@ -272,7 +272,7 @@ func TestNoSessionIsOpenedWhileTheClientCloses(t *testing.T) {
 		c, _ := f.open(t, f.config("a:1"), SessionConfig{})
 		_, err := c.OpenSession(t.Context(), SessionConfig{Remember: func(SavedSession) error { return c.Close(t.Context()) }})
 		if ReasonOf(err) != Closed {
-			t.Errorf("nobody would close it: %v", err)
+			t.Errorf("got %v, want the reason closed, because nothing would close the new session", err)
 		}
 	})
 }
@@ -294,12 +294,12 @@ func TestCloseWithoutAClusterSaysSoAndStops(t *testing.T) {
 			t.Error("valid after close")
 		}
 		if _, err := os.Stat(path); err != nil {
-			t.Error("the state of a session that was not ended is gone")
+			t.Error("the state file was deleted although the cluster did not close the session")
 		}
 		n := f.count("renew")
 		time.Sleep(5 * time.Minute)
 		if f.count("renew") != n {
-			t.Error("the heartbeat goes on")
+			t.Error("heartbeats continue after Close")
 		}
 	})
 }
@@ -362,9 +362,9 @@ func TestALicenseIsHadWhereNothingCanBeWritten(t *testing.T) {
 	}
 	f := newFake(t, "a:1")
 	for name, cfg := range map[string]SessionConfig{
-		"no home":                    {Application: "app"},
-		"no folder can be made":      {StateFile: filepath.Join(file, "app.json")},
-		"the folder is gone by then": {StateFile: filepath.Join(dir, "folder", "app.json")},
+		"no home":                         {Application: "app"},
+		"the directory cannot be created": {StateFile: filepath.Join(file, "app.json")},
+		"the folder is gone by then":      {StateFile: filepath.Join(dir, "folder", "app.json")},
 	} {
 		cfg.FreshIfInUse = true
 		c, s := f.open(t, f.config("a:1"), cfg)
@@ -372,7 +372,7 @@ func TestALicenseIsHadWhereNothingCanBeWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = take(t, s, "cad")
-		f.set(func() { clear(f.sessions) }) // another identity is to be remembered
+		f.set(func() { clear(f.sessions) }) // forces a new session ID, which the client tries to save
 		_ = take(t, s, "mesh")
 		if err := s.Close(t.Context()); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -384,7 +384,7 @@ func TestALicenseIsHadWhereNothingCanBeWritten(t *testing.T) {
 		}
 	}
 	if _, err := Checkout(t.Context(), "cad", WithApplication("a/b"), WithConfig(f.config("a:1"))); ReasonOf(err) != lease.Invalid {
-		t.Errorf("a name that is none: %v", err)
+		t.Errorf("an invalid application name: %v", err)
 	}
 }
 
@@ -412,7 +412,7 @@ func TestTwoCheckoutsShareALeaseUntilTheLastIsClosed(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		a, b := take(t, s, "cad"), take(t, s, "cad")
-		for range 2 { // the second Close of one claim counts nothing
+		for range 2 { // closing the same handle again has no effect
 			if err := a.Close(); err != nil || f.seatsInUse() != 1 || !b.Valid() || a.Valid() {
 				t.Fatalf("%v, %d seats, a %v, b %v", err, f.seatsInUse(), a.Valid(), b.Valid())
 			}
@@ -432,7 +432,7 @@ func TestSeveralFeaturesAreTakenTogether(t *testing.T) {
 			t.Fatalf("%v, %v", leases, err)
 		}
 		if _, err := s.Checkout(t.Context()); ReasonOf(err) != lease.Invalid {
-			t.Errorf("nothing asked for: %v", err)
+			t.Errorf("checkout without items: %v", err)
 		}
 	})
 }
@@ -478,8 +478,8 @@ func TestLicenseCheckFromTheEnvironment(t *testing.T) {
 	})
 }
 
-// The last try was not applied, but an earlier one got a place in the queue. Unless the session is
-// closed at the cluster, the next seat is offered to nobody.
+// The last attempt was not applied, but an earlier one created a queue entry. Unless the client closes the session on
+// the cluster, the next free seat is offered to a client that no longer waits.
 func TestAPlaceInTheQueueEndsWithTheSessionWhateverBecameOfTheLastTry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -503,17 +503,17 @@ func TestAPlaceInTheQueueEndsWithTheSessionWhateverBecameOfTheLastTry(t *testing
 			t.Error(err)
 		}
 		if f.count("checkin") != 1 {
-			t.Error("the session was closed without a word, and its place goes on")
+			t.Error("Close sent no check-in, so the queue entry remains")
 		}
 	})
 }
 
-// The next request may hear that the session is unknown. With another session id the first request
-// would then take a seat that nobody knows of.
+// If a later request overtakes the one that opens the session, the cluster responds that the session is unknown. If the
+// client then switched to a new session ID, the first request would take a seat that no client knows about.
 func TestTheRequestThatOpensASessionMayBeOvertaken(t *testing.T) {
 	for name, next := range map[string]func(*testing.T, *Session){
 		"by another checkout": func(t *testing.T, s *Session) { take(t, s, "solver") },
-		"by the end":          func(*testing.T, *Session) {},
+		"by Close":            func(*testing.T, *Session) {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -528,7 +528,7 @@ func TestTheRequestThatOpensASessionMayBeOvertaken(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 				defer cancel()
 				if _, err := s.Checkout(ctx, Item{Feature: "cad"}); err == nil {
-					t.Fatal("answered in time")
+					t.Fatal("the first checkout did not time out")
 				}
 				next(t, s)
 				if err := s.Close(t.Context()); err != nil {
@@ -536,7 +536,7 @@ func TestTheRequestThatOpensASessionMayBeOvertaken(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				if n := f.seatsInUse(); n != 0 {
-					t.Errorf("%d seats are held by nobody", n)
+					t.Errorf("%d seats have leaked", n)
 				}
 			})
 		})
@@ -578,7 +578,8 @@ func TestALateRefusalOfAnEarlyHeartbeatKeepsTheSession(t *testing.T) {
 	})
 }
 
-// The same can happen to a checkout. A heartbeat may find the open session before the checkout's refusal arrives.
+// The cluster refuses a checkout that overtakes the request that opens the session. A heartbeat may find the session
+// open before that response arrives.
 func TestALateRefusalOfAnEarlyCheckoutKeepsTheSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -608,29 +609,29 @@ func TestALateRefusalOfAnEarlyCheckoutKeepsTheSession(t *testing.T) {
 	})
 }
 
-// What a checkout took that was given up is in nobody's hands: who asks for another number of
-// the same seats could not check it in.
+// The program has no handle for the lease of an abandoned checkout, so it cannot check that lease in before it requests
+// a different count of the same feature. The client must do so itself.
 func TestASeatOfACheckoutThatWasGivenUpIsNotInTheWay(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Minute} {
 		t.Run(wait.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1")
 				f.after = func(string, any) error {
-					time.Sleep(100 * time.Millisecond) // the heartbeat that would find the seat, too
+					time.Sleep(100 * time.Millisecond) // also delays the heartbeat that would find the lease
 					return nil
 				}
 				_, s := f.open(t, f.config("a:1"), SessionConfig{})
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 				defer cancel()
 				if _, err := s.Checkout(ctx, Item{Feature: "cad"}); err == nil {
-					t.Fatal("answered in time")
+					t.Fatal("the first checkout did not time out")
 				}
 				leases, err := s.CheckoutWait(t.Context(), wait, Item{Feature: "cad", Count: 2})
 				if err != nil || !leases[0].Valid() || f.seatsInUse() != 2 {
 					t.Fatalf("%v, %d seats in use", err, f.seatsInUse())
 				}
 				if _, err := s.Checkout(t.Context(), Item{Feature: "cad"}); ReasonOf(err) != lease.Invalid || !leases[0].Valid() {
-					t.Errorf("beside a lease that somebody holds: %v", err)
+					t.Errorf("a different count while the program holds the lease: %v", err)
 				}
 			})
 		})

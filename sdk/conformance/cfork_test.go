@@ -108,7 +108,7 @@ func (w mutedWriter) Write(data []byte) (int, error) {
 	return w.to.Write(data)
 }
 
-// This scenario waits for leases to expire, so its runs share that time instead of following each other.
+// This scenario waits for leases to expire, so its repetitions run concurrently to share the wait.
 func childOutlivesParent(m *machine) {
 	var parents, children []*driver
 	for range *repeat {

@@ -13,10 +13,11 @@ import (
 
 const cPrefix = packages + "/" + native
 
-// cHostScenarios put the C library into hosts that are hard on it. Each one must release all of its seats.
+// cHostScenarios run the C library in host programs that create difficult conditions for it. Each scenario must release
+// all of its seats.
 var cHostScenarios = []struct {
 	name     string
-	repeated bool // false also for a scenario that repeats itself
+	repeated bool // run it -repeat times; false for scenarios that do their own repeating
 	run      func(m *machine)
 }{
 	{"a plug-in exports nothing of the library", false, pluginExportsOnlyItsOwn},
@@ -58,7 +59,8 @@ var cHostScenarios = []struct {
 
 func TestCHosts(t *testing.T) {
 	t.Parallel()
-	// The hosts would inherit that a signal is ignored, but not that it is handled.
+	// Child processes inherit ignored signals but not signal handlers, so installing a handler restores the default for
+	// the hosts.
 	for _, ending := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(ending) {
 			signal.Notify(make(chan os.Signal, 1), ending)

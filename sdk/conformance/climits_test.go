@@ -12,7 +12,7 @@ func limitsNeverAbort(m *machine) {
 		resource string
 		limit    int
 		stackKiB string
-		want     string // empty if the limit is so close to the need that both results are right
+		want     string // empty if the limit is so close to what the library needs that either result is correct
 	}{
 		{"memory", 32 * mib, "8192", "refused"},
 		{"memory", 512 * mib, "8192", "refused"},

@@ -21,12 +21,12 @@ const (
 	binary   = "../../bin/seatkeeper"
 	packages = "../../bin/clients"
 	customer = "Janée & Söhne 李"
-	// patience only ends a hang. It is far below the grace of a seat, so one that comes back
-	// within it was given back.
+	// hangTimeout limits each wait. It is far shorter than the grace period of 30 minutes that most features have, so a
+	// seat that becomes free within this time was released and did not expire.
 	patience = 90 * time.Second
 )
 
-// cluster is the three server processes of "seatkeeper dev", as it describes them.
+// cluster holds the description that "seatkeeper dev" prints for its three server processes.
 type cluster struct {
 	t           *testing.T
 	Addresses   []string
@@ -49,12 +49,12 @@ func eventually(t *testing.T, what string, holds func() bool) {
 		select {
 		case <-tick:
 		case <-over:
-			t.Fatal("waited in vain until ", what)
+			t.Fatal("timed out waiting until ", what)
 		}
 	}
 }
 
-// environment is this process's, with these settings in place of the developer's.
+// environment returns the environment of this process, with the given settings in place of the developer's Seatkeeper settings.
 func environment(settings ...string) []string {
 	return append(slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "SEATKEEPER_") || strings.HasPrefix(v, "LM_A_")
@@ -101,7 +101,7 @@ func (c *cluster) command(args ...string) {
 	}
 }
 
-// view has the fields of several answers of the API.
+// apiResponse combines the fields of several API responses.
 type view struct {
 	Address string
 	Places  []struct{}
@@ -111,7 +111,7 @@ type view struct {
 	}
 }
 
-// fetch returns nil unless the node answers with success.
+// fetch returns the body of a successful GET request to a node, or nil.
 func fetch(address, path string) []byte {
 	answer, err := http.Get("http://" + address + path)
 	if err != nil {
@@ -127,7 +127,7 @@ func fetch(address, path string) []byte {
 
 func (c *cluster) get(path string) (v view) {
 	c.t.Helper()
-	eventually(c.t, "a node answers "+path, func() bool {
+	eventually(c.t, "a node responds to "+path, func() bool {
 		return slices.ContainsFunc(c.Addresses, func(address string) bool {
 			return json.Unmarshal(fetch(address, path), &v) == nil
 		})
@@ -142,10 +142,10 @@ func (c *cluster) awaitLeases(n int) {
 
 func (c *cluster) awaitQueue(n int) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprint(n, " stand in the queue"), func() bool { return len(c.get("/v1/queue").Places) == n })
+	eventually(c.t, fmt.Sprint(n, " requests are queued"), func() bool { return len(c.get("/v1/queue").Places) == n })
 }
 
-// awaitWaitingRequest returns once a client knows its place in the queue, and so can give it up.
+// awaitWaitingRequest returns once a client knows about its queue entry, and can therefore cancel it.
 func (c *cluster) awaitWaitingRequest() {
 	c.t.Helper()
 	eventually(c.t, "a request waits at a node", func() bool {
@@ -155,7 +155,7 @@ func (c *cluster) awaitWaitingRequest() {
 	})
 }
 
-// shown is what a driver must answer to "show", by the cluster's books.
+// wantShowOutput returns the response that a driver must give to "show", based on the cluster's list of leases.
 func (c *cluster) shown(feature string, borrowed bool) string {
 	c.t.Helper()
 	leases := c.get("/v1/leases?feature=" + feature).Leases
@@ -167,7 +167,7 @@ func (c *cluster) shown(feature string, borrowed bool) string {
 
 func (c *cluster) killLeader() {
 	leader := -1
-	eventually(c.t, "a node leads", func() bool {
+	eventually(c.t, "a node is the leader", func() bool {
 		leader = slices.Index(c.Addresses, c.get("/v1/status/leader").Address)
 		return leader >= 0
 	})

@@ -21,11 +21,11 @@ var platforms = flag.String("platforms", native, "the platforms whose libraries 
 type language struct {
 	name, platform string
 	emulator       string   // runs the C driver of another platform
-	holdsNUL       bool     // in its strings
-	strained       bool     // its driver knows "strain"
-	interrupts     bool     // its driver knows "interrupt"
+	holdsNUL       bool     // its strings can contain NUL bytes
+	strained       bool     // its driver implements "strain"
+	interrupts     bool     // its driver implements "interrupt"
 	bundlesLibrary bool     // its package contains and loads libseatkeeper
-	ownTests       []string // programs that install.sh makes
+	ownTests       []string // language-specific test programs that install.sh builds
 }
 
 var languages = []language{
@@ -64,7 +64,7 @@ var scenarios = []struct {
 		d.expect("show draw", before)
 		d.exit()
 	}},
-	{"a seat ends before the cluster frees it, and comes back", seatsOutlastOutages},
+	{"a seat becomes invalid before the cluster frees it, and is recovered", seatsOutlastOutages},
 	{"the proxy option reaches a server that has no direct route", func(m *machine) {
 		away := serverAway(m.t)
 		routes := map[string]string{strings.TrimPrefix(away, "SEATKEEPER_ADDR="): m.Addresses[0]}
@@ -85,21 +85,21 @@ var scenarios = []struct {
 		d = m.start(serverAway(m.t))
 		d.do("take draw")
 		d.expect("show draw", borrowed)
-		d.expect("take plot", "unreachable") // the log says how soon
+		d.expect("take plot", "unreachable") // the test log shows how long this took
 		d.exit()
 		d = m.start()
 		d.do("take draw", "renew draw", "return draw")
 		d.expect("show draw", "closed")
 		d.exit()
 	}},
-	{"a server with a forged licence is refused", func(m *machine) {
+	{"a server with a forged license is refused", func(m *machine) {
 		d := m.startWith(sessionOptions{key: m.newVendor("acme").key}) // the same name as the key that the server trusts
 		d.expect("take draw", "not_genuine")
 		d.exit()
 	}},
 	{"two vendors share a cluster", twoVendors},
-	{"one string connects a workstation to a secured cluster", oneStringConnects},
-	{"refusals have reasons, and waiting can be cancelled", func(m *machine) {
+	{"a connection string connects a workstation to a secured cluster", oneStringConnects},
+	{"denials have reasons, and waiting can be canceled", func(m *machine) {
 		other := filepath.Join(m.t.TempDir(), "other")
 		m.command("checkout", "single", "--state", other)
 		d := m.start()
@@ -133,7 +133,7 @@ var scenarios = []struct {
 		d.exit()
 		m.command("booking", "cancel", "job-1")
 	}},
-	{"the program hears of a seat that is taken back", func(m *machine) {
+	{"the program is notified when its seat is revoked", func(m *machine) {
 		d := m.start()
 		d.do("take draw")
 		if m.strained {
@@ -146,7 +146,7 @@ var scenarios = []struct {
 		d.expect("renew draw", "removed_by_admin")
 		d.exit()
 	}},
-	{"a signal gives seats back", func(m *machine) {
+	{"a termination signal releases the seats", func(m *machine) {
 		if m.emulator == "wine" {
 			m.t.Skip("Windows has no such signals")
 		}
@@ -163,7 +163,7 @@ var scenarios = []struct {
 			m.t.Log(name, "\n", m.run(name))
 		}
 	}},
-	{"two seats outlive the leader", func(m *machine) {
+	{"two seats survive the loss of the leader", func(m *machine) {
 		d := m.start()
 		d.do("take draw", "take plot")
 		draw, plot := m.shown("draw", false), m.shown("plot", false)
@@ -178,7 +178,8 @@ var scenarios = []struct {
 }
 
 func TestConformance(t *testing.T) {
-	// Drivers would inherit that a signal is ignored, as under nohup, but not that it is handled.
+	// Child processes inherit ignored signals, as under nohup, but not signal handlers. Installing a handler therefore
+	// restores the default for the drivers.
 	for _, ending := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(ending) {
 			signal.Notify(make(chan os.Signal, 1), ending)

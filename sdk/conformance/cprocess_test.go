@@ -23,7 +23,8 @@ func (m *machine) startScenario(host, scenario string) *driver {
 	return m.startHost(cmd)
 }
 
-// together starts a host for each repetition, and then finishes each. Runs that must wait then share that time.
+// together starts one host for each repetition before it finishes any of them, so that hosts that have to wait do so
+// concurrently.
 func together(start func() *driver, finish func(host *driver)) {
 	const batch = 10 // the hosts must not run out of seats
 	for left := *repeat; left > 0; left -= batch {

@@ -3,13 +3,13 @@
 //
 // Each language has a driver. Its arguments are the options vendor_key, proxy, variant,
 // vendor_defined and display, of which the last four may be empty. It opens a session, reads lines
-// "COMMAND FEATURE" and answers each with a line: "ok", a value, or "REASON: message".
+// "COMMAND FEATURE" and responds to each with a line: "ok", a value, or "REASON: message".
 //
 //	take, queue        check out, without and with waiting
 //	cancel             queue, read one more line, then cancel as the language does
 //	renew, borrow, return, checkin, valid, remaining
-//	show               lease id, fencing token, borrowed, customer and last year of a valid seat
-//	terms              vendor/variant/last year/attribute "Cores", or "none" in place of the attribute
+//	show               lease id, fencing token, borrowed, customer and expiry year of a valid seat
+//	terms              vendor/variant/expiry year/attribute "Cores", or "none" in place of the attribute
 //	tuned              check out in a second session, which sets booking_optional, the mark file "marks"
 //	                   and the options for heartbeats and retries
 //	keep               check out in a second session, which sets reacquire and the connection file
@@ -19,7 +19,7 @@
 //	interrupt          wait for the seat and then renew it, and interrupt each call as the language does;
 //	                   drivers that know this command give the second session a timeout of an hour
 //	lose               wait until the seat is lost
-//	strain             do what may trouble the language's runtime with the library in it
+//	strain             stress the parts of the language's runtime that the library could interfere with
 //
 // At the end of its input a driver exits without closing anything.
 package conformance_test

@@ -23,7 +23,7 @@ func TestVendorGuide(t *testing.T) {
 	t.Parallel()
 	for _, program := range []struct {
 		name, section string
-		blocks        int // how many of the section's blocks of commands lead to the program
+		blocks        int // how many of the section's command blocks are needed to build and run the program
 	}{{"python", "### Python", 1}, {"pyinstaller", "### Python", 2}, {"c", "### C", 1}} {
 		t.Run(program.name, func(t *testing.T) {
 			if program.name == "pyinstaller" && *repository == "" {

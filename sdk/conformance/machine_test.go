@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// machine is a folder with one language's package, and the cluster that its programs use.
+// machine is a directory in which one language's package is installed, together with the cluster that its programs use.
 type machine struct {
 	*cluster
 	language
@@ -23,7 +23,7 @@ type machine struct {
 
 func install(t *testing.T, l language) (folder string) {
 	folder = t.TempDir()
-	t.Cleanup(func() { _ = exec.Command(filepath.Join(folder, "uninstall")).Run() }) // few have one
+	t.Cleanup(func() { _ = exec.Command(filepath.Join(folder, "uninstall")).Run() }) // only some languages have this script
 	script, err := filepath.Abs("install.sh")
 	must(t, err)
 	log, err := os.Create(filepath.Join(folder, "install.log")) // Wine's server would hold a pipe open
@@ -110,12 +110,12 @@ func (d *driver) send(line string) {
 func (d *driver) read() string {
 	d.t.Helper()
 	if !d.out.Scan() {
-		d.t.Fatal("the driver ended or hung")
+		d.t.Fatal("the driver exited or hung")
 	}
 	return d.out.Text()
 }
 
-// answers reads a value, or a reason with any message.
+// expectResponse reads one line, which must be either want or the error reason want followed by any message.
 func (d *driver) answers(want string) string {
 	d.t.Helper()
 	got := d.read()
@@ -147,7 +147,7 @@ func (d *driver) exit() {
 	must(d.t, d.cmd.Wait())
 }
 
-// endBy also checks that the exit status still names the signal.
+// killWith sends a signal to the driver, and checks that its exit status reports that signal.
 func (d *driver) endBy(signal syscall.Signal) {
 	d.t.Helper()
 	must(d.t, d.cmd.Process.Signal(signal))

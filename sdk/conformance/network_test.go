@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// cable carries connections to one node. While it is cut it swallows all bytes and closes nothing.
+// tcpRelay forwards connections to one node. While cut is set, it drops all data but keeps the connections open.
 type cable struct {
 	address string
 	cut     atomic.Bool
@@ -46,12 +46,13 @@ func (c *cable) carry(from, to net.Conn) {
 			return
 		}
 		if broken = broken || c.cut.Load(); !broken {
-			_, _ = to.Write(buffer[:n]) // the other direction notices the end
+			_, _ = to.Write(buffer[:n]) // the goroutine for the other direction detects a closed connection
 		}
 	}
 }
 
-// serverAway is the setting of an address that refuses connections: bound, but not listening.
+// unreachableServerEnv returns a SEATKEEPER_ADDR setting for a port that refuses connections, because it is bound but
+// not listening.
 func serverAway(t *testing.T) string {
 	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	must(t, err)

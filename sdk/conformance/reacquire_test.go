@@ -2,7 +2,8 @@ package conformance_test
 
 import "syscall"
 
-// seatsOutlastOutages has three programs miss their heartbeats at once, so that it waits for only one expiry.
+// seatsOutlastOutages makes three programs miss their heartbeats at the same time, so that the test waits for lease
+// expiry only once.
 func seatsOutlastOutages(m *machine) {
 	cable := layCable(m.t, m.Addresses[0])
 	overCable := []string{"SEATKEEPER_ADDR=" + cable.address, "SEATKEEPER_FORWARD=1"}

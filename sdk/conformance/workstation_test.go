@@ -105,7 +105,7 @@ func (c *securedCluster) killLeader() {
 	var list struct {
 		Peers []struct{ Name, State string }
 	}
-	eventually(c.t, "a node leads", func() bool {
+	eventually(c.t, "a node is the leader", func() bool {
 		must(c.t, json.Unmarshal([]byte(c.admin("operator", "raft", "list-peers", "--json")), &list))
 		for _, peer := range list.Peers {
 			if peer.State == "leader" {

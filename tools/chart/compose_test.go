@@ -34,7 +34,7 @@ func TestComposeFileIsReadByComposesOwnLoader(t *testing.T) {
 			}
 		}
 		if _, err := loader.LoadWithContext(t.Context(), without); err == nil {
-			t.Errorf("it starts without %s", name)
+			t.Errorf("the file loads without %s", name)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// The config that the chart makes is taken by a node, with the variables of its pod.
+// The configuration that the chart renders must pass "seatkeeper config validate" with the environment variables of its pod.
 func TestChartsConfigIsOneThatANodeTakes(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "seatkeeper")
 	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", binary, "./cmd/seatkeeper")
@@ -31,7 +31,7 @@ func TestChartsConfigIsOneThatANodeTakes(t *testing.T) {
 	if err := os.WriteFile(gossip, []byte(base64.StdEncoding.EncodeToString(key[:])+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	secret := t.TempDir() // as the cluster mounts it
+	secret := t.TempDir() // holds the TLS Secret's files as Kubernetes would mount them
 	for _, args := range [][]string{{"tls", "ca", "create"}, {"tls", "cert", "create", "node", "--host", "node.example"}} {
 		create := exec.Command(binary, args...)
 		create.Dir = secret

@@ -19,20 +19,19 @@ import (
 	"time"
 )
 
-// patience bounds each wait: these tests run beside others on small machines.
+// hangTimeout limits each wait. It is generous because these tests run alongside others on small machines.
 const patience = 90 * time.Second
 
-// host is a machine of its own for containers: a network that nobody else sees, with a
-// bridge, and the image as make image writes it. The test binary is started again in
-// new namespaces for it, so all ports are free and nothing is left behind.
+// host simulates a container host. It has a private network with a bridge, and the image that "make image" builds. The
+// test binary runs again in new namespaces, so all ports are free and nothing is left behind.
 type host struct {
 	t      *testing.T
 	image  imageConfig
 	layers []string
-	names  map[string]string // of containers, to addresses
+	names  map[string]string // maps container names to IP addresses
 }
 
-// imageConfig is what the image says of how it is run.
+// imageConfig holds the image's settings for running a container.
 type imageConfig struct {
 	Config struct {
 		User            string
@@ -42,8 +41,8 @@ type imageConfig struct {
 	} `json:"config"`
 }
 
-// inside starts a test again in namespaces of its own, and says whether this is the second
-// time.
+// reexecInNamespaces runs the current test again in new namespaces. It returns true in that child process, and false in
+// the parent after the child has passed.
 func inside(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv("INSIDE") != "" {
@@ -111,12 +110,12 @@ func readJSON(t *testing.T, name string, into any) {
 	}
 }
 
-// container is the image's program in a root and a network of its own.
+// container runs the image's program with its own root file system and network namespace.
 type container struct {
 	h             *host
 	name, root    string
 	address       string
-	user          string // number:number
+	user          string // UID:GID
 	env           []string
 	cmd           *exec.Cmd
 	log           bytes.Buffer
@@ -124,7 +123,7 @@ type container struct {
 	command, stop []string
 }
 
-// container unpacks the image. What is mounted there is added to its root before it starts.
+// container unpacks the image for a new container. To simulate a mount, copy files into its root before starting it.
 func (h *host) container(name string) *container {
 	h.t.Helper()
 	c := &container{h: h, name: name, root: filepath.Join(h.t.TempDir(), name), user: h.image.Config.User, env: h.image.Config.Env,
@@ -133,7 +132,8 @@ func (h *host) container(name string) *container {
 	for _, l := range h.layers {
 		shell(h.t, `mkdir -p "$1" && tar -C "$1" --numeric-owner -xpf "$2"`, c.root, l)
 	}
-	shell(h.t, `d=$1; while [ "$d" != / ]; do chmod go+x "$d"; d=$(dirname "$d"); done; chmod 0555 "$1/tmp"`, c.root) // read_only
+	// Making /tmp read-only simulates the read_only setting of a container.
+	shell(h.t, `d=$1; while [ "$d" != / ]; do chmod go+x "$d"; d=$(dirname "$d"); done; chmod 0555 "$1/tmp"`, c.root)
 	shell(h.t, `ip netns add "$1"
 ip link add "v$2" type veth peer name eth0 netns "$1"
 ip link set "v$2" master br0 up
@@ -143,12 +143,12 @@ ip -n "$1" link set lo up`, name, strings.ReplaceAll(c.address, ".", ""), c.addr
 	return c
 }
 
-// path is where a path of the container is here.
+// path returns the host path of a path inside the container.
 func (c *container) path(name string) string { return filepath.Join(c.root, name) }
 
-// process is a command as the container's user, with nothing but what is there.
+// process returns a command that runs inside the container as its user, with only the container's files and environment.
 func (c *container) process(args ...string) *exec.Cmd {
-	chroot, err := exec.LookPath("chroot") // env has the image's PATH
+	chroot, err := exec.LookPath("chroot") // the command runs with the image's PATH, which has no chroot
 	if err != nil {
 		c.h.t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func (c *container) start() {
 	})
 }
 
-// healthy waits until a probe has no objection.
+// waitHealthy waits until the probe command succeeds.
 func (c *container) healthy(probe []string) {
 	c.h.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -196,13 +196,13 @@ func (c *container) healthy(probe []string) {
 		}
 		select {
 		case <-c.exited:
-			c.h.t.Fatalf("%s ended", c.name)
+			c.h.t.Fatalf("%s exited", c.name)
 		case <-tick.C:
 		}
 	}
 }
 
-// ends wants a kind stop to be a good one.
+// stopGracefully sends SIGTERM and checks that the container exits with status 0.
 func (c *container) ends() {
 	c.h.t.Helper()
 	_ = c.cmd.Process.Signal(syscall.SIGTERM)
@@ -212,11 +212,11 @@ func (c *container) ends() {
 		c.h.t.Fatalf("%s does not stop", c.name)
 	}
 	if code := c.cmd.ProcessState.ExitCode(); code != 0 {
-		c.h.t.Errorf("%s ends with %d", c.name, code)
+		c.h.t.Errorf("%s exited with status %d", c.name, code)
 	}
 }
 
-// publish has a port of the host lead to one of a container, as engines do.
+// publish forwards a host port to a container's address, as a container engine does.
 func (h *host) publish(port string, to string) {
 	h.t.Helper()
 	l, err := net.Listen("tcp", ":"+port)
@@ -244,7 +244,7 @@ func (h *host) publish(port string, to string) {
 	}()
 }
 
-// page is a section of docs/deploy/containers.md whose commands are run as they stand there.
+// page is a section of docs/deploy/containers.md whose commands the test runs as written.
 type page struct {
 	t      *testing.T
 	dir    string
@@ -275,7 +275,7 @@ func openPage(t *testing.T, title, dir string, moved ...string) *page {
 	return p
 }
 
-// standIn puts a script into the PATH in place of a program that is not here.
+// mockCommand puts a script on the PATH in place of a program that is not available in the test.
 func (p *page) standIn(name, script string) {
 	p.t.Helper()
 	if err := os.WriteFile(filepath.Join(p.bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
@@ -283,7 +283,7 @@ func (p *page) standIn(name, script string) {
 	}
 }
 
-// run runs commands in one shell's surroundings with those before.
+// run runs a block of commands. Variables from earlier blocks stay set, as if all blocks ran in one shell.
 func (p *page) run(block string) string {
 	p.t.Helper()
 	script := "set -eu\nif [ -e " + p.state + " ]; then . " + p.state + "; fi\n" + p.moved.Replace(block) +

@@ -30,8 +30,8 @@ expiry: never
 serial: L-1-1
 `
 
-// vendorOf makes a vendor and its license in a folder, with the image's own program, which
-// it puts where the page finds it. It returns the verifier key.
+// createVendor uses the image's binary to create a vendor key pair and a signed license in dir. It returns the public
+// key, and a directory that contains the binary for use by the documented commands.
 func vendorOf(t *testing.T, h *host, dir string) (key, bin string) {
 	t.Helper()
 	bin = t.TempDir()
@@ -47,9 +47,9 @@ func vendorOf(t *testing.T, h *host, dir string) (key, bin string) {
 	return strings.TrimSpace(string(text)), bin
 }
 
-// The section for compose, followed to the letter on the image as it is built: compose's own
-// code reads the file, and each service is the image's program in a root and a network of
-// its own, as the service's user, with its files, variables, ports and probes.
+// This test follows the Docker Compose section of the manual step by step with the built image. Compose's own loader
+// reads the file. Each service runs the image's program in its own root and network namespace, with the service's user,
+// files, variables, ports and probes.
 func TestInstallationWithComposeIsFollowedOnTheImage(t *testing.T) {
 	if !inside(t) {
 		return
@@ -81,7 +81,7 @@ func TestInstallationWithComposeIsFollowedOnTheImage(t *testing.T) {
 		for k, v := range s.Environment {
 			c.env = append(slices.Clip(c.env), k+"="+*v)
 		}
-		for _, m := range s.Secrets { // as they are, with owner and mode
+		for _, m := range s.Secrets { // secrets keep their owner and mode
 			target := m.Target
 			if target == "" {
 				target = m.Source
@@ -91,9 +91,9 @@ func TestInstallationWithComposeIsFollowedOnTheImage(t *testing.T) {
 		for _, m := range s.Configs {
 			mount(t, project.Configs[m.Source].File, c.path(m.Target))
 		}
-		for _, v := range s.Volumes { // a new one has the image's owner and mode
+		for _, v := range s.Volumes { // a new volume gets its owner and mode from the image
 			if _, there := h.image.Config.Volumes[v.Target]; !there {
-				t.Errorf("%s mounts %s, which is no volume of the image", name, v.Target)
+				t.Errorf("%s mounts %s, which is not a volume of the image", name, v.Target)
 			}
 		}
 		for _, port := range s.Ports {
@@ -111,7 +111,7 @@ func TestInstallationWithComposeIsFollowedOnTheImage(t *testing.T) {
 		c.healthy(test[1:])
 	}
 	if out := p.run(p.blocks[2]); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
-		t.Errorf("the page ends with\n%s", out)
+		t.Errorf("the last documented commands print\n%s", out)
 	}
 	p.run("seatkeeper checkout cad --user ann --host ws1")
 	for _, c := range containers {
@@ -124,9 +124,9 @@ func mount(t *testing.T, from, to string) {
 	shell(t, `mkdir -p "$(dirname "$2")" && chmod 0755 "$(dirname "$2")" && cp -p "$1" "$2"`, from, to)
 }
 
-// The section for Kubernetes, followed to the letter on the image: kubectl keeps what it is
-// told to make, helm renders the chart with the page's values, and each pod of its set is
-// the image's program with the pod's names, files, variables and probes.
+// This test follows the Kubernetes section of the manual step by step with the built image. A mock kubectl saves the
+// Secrets that it is asked to create, and Helm's engine renders the chart with the documented values. Each pod of the
+// StatefulSet runs the image's program with the pod's names, files, variables and probes.
 func TestInstallationOnKubernetesIsFollowedOnTheImage(t *testing.T) {
 	if !inside(t) {
 		return
@@ -151,7 +151,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 	set := r.set.Spec
 	for i := range int(*set.Replicas) {
 		pod := h.container(fmt.Sprintf("%s-%d", r.set.Name, i))
-		// What the headless service makes of its pods.
+		// Add the DNS name that the headless Service gives the pod.
 		h.names[pod.name+"."+set.ServiceName+".licenses.svc.cluster.local"] = pod.address
 		pods = append(pods, pod)
 	}
@@ -176,7 +176,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 	}
 	h.publish("7800", fmt.Sprintf("%s:%d", pods[1].address, portOf(t, main, forwarded.TargetPort.StrVal)))
 	if out := p.run(p.blocks[2]); !strings.Contains(out, "cad") || !strings.Contains(out, "seatkeeper-2") {
-		t.Errorf("the page ends with\n%s", out)
+		t.Errorf("the last documented commands print\n%s", out)
 	}
 	p.run("seatkeeper checkout cad --user ann --host ws1")
 	for _, pod := range pods {
@@ -184,7 +184,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 	}
 }
 
-// podVariables are the variables of a pod, in their order, with earlier ones filled in.
+// podVariables returns a pod's environment variables in order, with references to earlier variables expanded.
 func podVariables(t *testing.T, list []corev1.EnvVar, pod *container) (env []string) {
 	t.Helper()
 	fields := map[string]string{"metadata.name": pod.name, "status.podIP": pod.address}
@@ -230,13 +230,13 @@ func mountVolumes(t *testing.T, r *rendered, pod *container, cluster string) {
 			if err := os.WriteFile(to, []byte(text), 0o644); err != nil {
 				t.Fatal(err)
 			}
-		default: // an empty folder, or the claim's disk
+		default: // an emptyDir or a persistent volume
 			shell(t, `rm -rf "$1" && mkdir -p "$1" && chown "0:$2" "$1" && chmod 2775 "$1"`, to, group)
 		}
 	}
 }
 
-// portOf is the number of a container's port.
+// portOf returns the number of a container's named port.
 func portOf(t *testing.T, c corev1.Container, name string) int32 {
 	t.Helper()
 	i := slices.IndexFunc(c.Ports, func(p corev1.ContainerPort) bool { return p.Name == name })

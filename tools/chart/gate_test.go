@@ -53,7 +53,7 @@ func TestTheGateMayOnlyFollowAndPatchThePodsOfItsNamespaces(t *testing.T) {
 			t.Errorf("roles %v, want %s, for %v", roles, want, gate.Spec)
 		}
 		if label := "app.kubernetes.io/name"; gate.Labels[label] == r.set.Spec.Selector.MatchLabels[label] {
-			t.Error("services would take the gate for a node")
+			t.Error("the Services would select the gate's pods as nodes")
 		}
 		if from := r.policy.Spec.Ingress[1].From; len(from) != 2 || !maps.Equal(from[1].PodSelector.MatchLabels, gate.Labels) {
 			t.Errorf("the gate is not among the clients %v", from)

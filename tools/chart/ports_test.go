@@ -11,14 +11,14 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// nodeConfig is what of a node's config other hosts depend on.
+// nodeConfig holds the parts of a node's configuration that other hosts depend on.
 type nodeConfig struct {
 	API, Raft, Gossip struct{ Bind string }
 	Join              []string
 }
 
-// Each port that a node listens on is one of its container's, which services and policies
-// name rightly; and nodes are told to find each other by names that the headless service has.
+// Every port that a node listens on must be a container port, and the Services and the NetworkPolicy must refer to
+// those ports correctly. The nodes must find each other by the DNS names of the headless Service.
 func TestChartsPortsAndNamesAreThoseOfItsNodes(t *testing.T) {
 	for name, values := range valueSets {
 		t.Run(name, func(t *testing.T) {
@@ -44,8 +44,8 @@ func TestChartsPortsAndNamesAreThoseOfItsNodes(t *testing.T) {
 	}
 }
 
-// portsOf are the ports of the container, "7800 TCP" to the name; those of the services must
-// lead to them under the same number.
+// portsOf returns the names of the container's ports, with keys such as "7800 TCP". It also checks that each Service
+// port targets the container port with the same number.
 func portsOf(t *testing.T, r *rendered) map[string]string {
 	t.Helper()
 	ports := map[string]string{}
@@ -55,7 +55,7 @@ func portsOf(t *testing.T, r *rendered) map[string]string {
 	for name, s := range r.services {
 		for _, p := range s.Spec.Ports {
 			if ports[fmt.Sprintf("%d %s", p.Port, p.Protocol)] != p.TargetPort.StrVal {
-				t.Errorf("service %s leads %d to %s, containers have %v", name, p.Port, p.TargetPort.StrVal, ports)
+				t.Errorf("service %s maps port %d to %s, containers have %v", name, p.Port, p.TargetPort.StrVal, ports)
 			}
 		}
 		if want := map[bool]int{true: len(ports), false: 1}[name == r.set.Spec.ServiceName]; len(s.Spec.Ports) != want {
@@ -65,7 +65,8 @@ func portsOf(t *testing.T, r *rendered) map[string]string {
 	return ports
 }
 
-// policyLetsThrough wants all ports open between nodes, both ways, and one to clients.
+// checkNetworkPolicyPorts checks that all ports are open between nodes in both directions, and that clients can reach
+// only the API port.
 func policyLetsThrough(t *testing.T, policy *networkingv1.NetworkPolicy, ports map[string]string) {
 	t.Helper()
 	if policy == nil {
@@ -80,13 +81,13 @@ func policyLetsThrough(t *testing.T, policy *networkingv1.NetworkPolicy, ports m
 	}
 	want := slices.Sorted(maps.Keys(ports))
 	if in := open(policy.Spec.Ingress[0].Ports); !slices.Equal(in, want) {
-		t.Errorf("from nodes %v is let in, want %v", in, want)
+		t.Errorf("ingress from nodes allows %v, want %v", in, want)
 	}
 	if out := open(policy.Spec.Egress[0].Ports); !slices.Equal(out, want) {
-		t.Errorf("to nodes %v is let out, want %v", out, want)
+		t.Errorf("egress to nodes allows %v, want %v", out, want)
 	}
 	if clients := open(policy.Spec.Ingress[1].Ports); len(clients) != 1 || ports[clients[0]] != "api" {
-		t.Errorf("clients are let in to %v", clients)
+		t.Errorf("ingress from clients allows %v", clients)
 	}
 }
 
@@ -119,7 +120,7 @@ func advertisesItsName(t *testing.T, r *rendered, config nodeConfig) {
 			t.Errorf("a probe runs %v, the node %v", probe, c.Args)
 		}
 	}
-	// The image's user, and its secrets and disk are that group's.
+	// The pod must run as the image's user, and its Secrets and disk must belong to that user's group.
 	if s := spec.SecurityContext; *s.RunAsUser != 65532 || *s.RunAsGroup != 65532 || *s.FSGroup != *s.RunAsGroup {
 		t.Errorf("the pod runs as %d:%d with files of %d", *s.RunAsUser, *s.RunAsGroup, *s.FSGroup)
 	}

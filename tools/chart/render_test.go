@@ -21,21 +21,21 @@ import (
 
 const chartDir = "../../deploy/helm/seatkeeper"
 
-// rendered is the chart with values, as the types of Kubernetes.
+// rendered holds the output of the chart for one set of values, decoded into Kubernetes types.
 type rendered struct {
 	set      *appsv1.StatefulSet
 	config   *corev1.ConfigMap
 	secret   *corev1.Secret // replaces config if the configuration has a secret setting
 	services map[string]*corev1.Service
 	budget   *policyv1.PodDisruptionBudget
-	policy   *networkingv1.NetworkPolicy // nil: none
+	policy   *networkingv1.NetworkPolicy // nil if the chart does not render one
 	account  *corev1.ServiceAccount
-	monitor  *serviceMonitor // nil: none
+	monitor  *serviceMonitor // nil if the chart does not render one
 	notes    string
 	gate     string
 }
 
-// serviceMonitor is what the chart uses of the Prometheus operator's type.
+// serviceMonitor has the fields of the Prometheus Operator's ServiceMonitor that the chart uses.
 type serviceMonitor struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -66,8 +66,8 @@ type serviceMonitor struct {
 	} `json:"spec"`
 }
 
-// render runs Helm's engine with its check of the values, and decodes each document with
-// every unknown or doubled key refused.
+// render validates the values and renders the chart with Helm's engine. It decodes each document strictly, so unknown
+// or duplicate keys are errors.
 func render(values string) (*rendered, error) {
 	chart, err := loader.Load(chartDir)
 	if err != nil {
@@ -143,7 +143,7 @@ func (r *rendered) add(doc string) error {
 		r.monitor = &serviceMonitor{}
 		return decode(r.monitor)
 	}
-	return errors.New("the chart makes what no test knows")
+	return errors.New("the chart renders a kind of object that the tests do not know")
 }
 
 func mustRender(t *testing.T, values string) *rendered {
@@ -155,16 +155,16 @@ func mustRender(t *testing.T, values string) *rendered {
 	return r
 }
 
-// valueSets are ways to use the chart.
+// valueSets holds typical sets of values for the chart, by name.
 var valueSets = map[string]string{
-	"defaults":   ``,
-	"five nodes": "nodes: 5\nstorage: {size: 20Gi, className: local-ssd}\nresources: {requests: {cpu: 1}, limits: {memory: 2Gi}}",
-	"for trying": "nodes: 1\ntls: {enabled: false}\nacl: {required: false}\ninsecure: true\nnetworkPolicy: {enabled: false}",
+	"defaults":                   ``,
+	"five nodes":                 "nodes: 5\nstorage: {size: 20Gi, className: local-ssd}\nresources: {requests: {cpu: 1}, limits: {memory: 2Gi}}",
+	"single node for evaluation": "nodes: 1\ntls: {enabled: false}\nacl: {required: false}\ninsecure: true\nnetworkPolicy: {enabled: false}",
 	"client certificates": "tls: {clientCerts: required, existingSecret: from-cert-manager, peerName: node.example}\nacl: {required: false}\n" +
 		"gossip: {existingSecret: rotated}",
 	"SSO and a webhook": "oidc: {existingSecret: sso}\nnotify: {existingSecret: hook, headersSecret: hook-auth, template: alertmanager}\n" +
 		"config: {oidc: {issuer: 'https://id.example.com', client_id: seats, admins: [it]}}",
-	"all there is": `
+	"many optional values": `
 image: {repository: registry.example.com/seatkeeper, tag: v9.9.9, pullPolicy: Always}
 imagePullSecrets: [{name: pull}]
 clusterName: prod
@@ -221,7 +221,7 @@ func TestServiceMonitorNamesItsClusterAndShowsACertificateWhereOneIsRequired(t *
 	}
 }
 
-// selectsItsPods checks that all selectors fit the labels of the pods.
+// checkSelectors checks that all selectors match the labels of the pods.
 func selectsItsPods(t *testing.T, r *rendered) {
 	t.Helper()
 	selectors := map[string]map[string]string{"stateful set": r.set.Spec.Selector.MatchLabels, "budget": r.budget.Spec.Selector.MatchLabels}
@@ -252,13 +252,13 @@ func selectsItsPods(t *testing.T, r *rendered) {
 			}
 			if fits {
 				found++
-				if job := s.Labels[r.monitor.Spec.JobLabel]; job != "seatkeeper" { // as the alert rules ask
+				if job := s.Labels[r.monitor.Spec.JobLabel]; job != "seatkeeper" { // the alert rules expect this job name
 					t.Errorf("Prometheus would call the nodes job=%q", job)
 				}
 			}
 		}
 		if found != 1 {
-			t.Errorf("%d services fit the service monitor, want one: else pods are scraped twice or never", found)
+			t.Errorf("%d services match the service monitor, want one: otherwise pods are scraped twice or never", found)
 		}
 	}
 }
@@ -275,16 +275,16 @@ func mountsWhatItNames(t *testing.T, r *rendered) {
 	unused := maps.Clone(there)
 	for _, m := range r.set.Spec.Template.Spec.Containers[0].VolumeMounts {
 		if !there[m.Name] {
-			t.Errorf("volume %s is mounted and not there", m.Name)
+			t.Errorf("volume %s is mounted but not defined", m.Name)
 		}
 		delete(unused, m.Name)
 	}
 	for name := range unused {
-		t.Errorf("volume %s is there and not mounted", name)
+		t.Errorf("volume %s is defined but not mounted", name)
 	}
 }
 
-// mayDoLittle checks what the "restricted" level of the pod security standards asks for.
+// checkPodSecurity checks the requirements of the "restricted" level of the Pod Security Standards.
 func mayDoLittle(t *testing.T, r *rendered) {
 	t.Helper()
 	pod := r.set.Spec.Template.Spec
@@ -295,7 +295,7 @@ func mayDoLittle(t *testing.T, r *rendered) {
 	case *c.AllowPrivilegeEscalation, !*c.ReadOnlyRootFilesystem, len(c.Capabilities.Drop) != 1, c.Capabilities.Drop[0] != "ALL":
 		t.Errorf("the container may do more than it needs: %v", c)
 	case pod.AutomountServiceAccountToken == nil || *pod.AutomountServiceAccountToken:
-		t.Error("the pod gets a token of the cluster that it has no use for")
+		t.Error("the pod gets a service account token that it does not need")
 	}
 	for _, e := range pod.Containers[0].Env {
 		if strings.HasSuffix(e.Name, "_KEY") || strings.HasSuffix(e.Name, "_TOKEN") || e.ValueFrom != nil && e.ValueFrom.SecretKeyRef != nil {

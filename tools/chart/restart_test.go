@@ -11,7 +11,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 )
 
-// stopTime is the longest that a node takes to stop, as its program says.
+// stopTime returns the longest time that a node can take to shut down, according to the timeouts in its source code.
 func stopTime(t *testing.T) time.Duration {
 	t.Helper()
 	source, err := os.ReadFile("../../cmd/seatkeeper/internal/localnode/config.go")
@@ -25,7 +25,7 @@ func stopTime(t *testing.T) time.Duration {
 		sum += time.Duration(n) * time.Second
 	}
 	if len(found) != 3 {
-		t.Fatalf("%d of the three bounds of a stop were found", len(found))
+		t.Fatalf("found %d of the three shutdown timeouts", len(found))
 	}
 	return sum
 }
@@ -40,10 +40,10 @@ func TestChartKeepsAMajorityWhileItsPodsAreRestarted(t *testing.T) {
 		if down := r.budget.Spec.MaxUnavailable.IntValue(); down < 1 || down > (nodes-1)/2 {
 			t.Errorf("%d nodes: %d may be drained at once", nodes, down)
 		}
-		// None is ready before a majority is there, so all must be started together; and they
-		// must find each other before they are ready.
+		// No pod is ready until there is a quorum, so all pods must start in parallel and be able to find each other
+		// before they are ready.
 		if spec.PodManagementPolicy != appsv1.ParallelPodManagement {
-			t.Errorf("pods are started %s: the first would wait for ever for the others", spec.PodManagementPolicy)
+			t.Errorf("pods are started %s: the first would wait forever for the others", spec.PodManagementPolicy)
 		}
 		headless := r.services[spec.ServiceName]
 		if headless == nil || headless.Spec.ClusterIP != "None" || !headless.Spec.PublishNotReadyAddresses {
@@ -60,22 +60,22 @@ func TestChartKeepsAMajorityWhileItsPodsAreRestarted(t *testing.T) {
 		pause := time.Duration(c.Lifecycle.PreStop.Sleep.Seconds) * time.Second
 		grace := time.Duration(*pod.TerminationGracePeriodSeconds) * time.Second
 		if need := pause + stopTime(t); grace <= need {
-			t.Errorf("a pod is killed after %s: handing leadership on and stopping takes up to %s", grace, need)
+			t.Errorf("a pod is killed after %s: transferring leadership and stopping takes up to %s", grace, need)
 		}
-		// Ready means that it follows or leads; alive must not depend on others, or one lost
-		// majority would have all pods restarted for nothing.
+		// A node is ready when it is a follower or the leader. Liveness must not depend on other nodes, or a loss of
+		// quorum would needlessly restart all pods.
 		if live := c.LivenessProbe.Exec.Command; !slices.Contains(live, "--live") {
 			t.Errorf("liveness probe %v", live)
 		}
 		if ready := c.ReadinessProbe.Exec.Command; slices.Contains(ready, "--live") {
 			t.Errorf("readiness probe %v", ready)
 		}
-		// A log to replay must not be taken for a hang.
+		// The startup probe must not mistake a long log replay for a hang.
 		if p := c.StartupProbe; time.Duration(p.PeriodSeconds*p.FailureThreshold)*time.Second < 10*time.Minute {
 			t.Errorf("a pod has %d × %d s to start", p.FailureThreshold, p.PeriodSeconds)
 		}
 		if claim := spec.VolumeClaimTemplates[0]; claim.Name != "data" || spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted != appsv1.RetainPersistentVolumeClaimRetentionPolicyType {
-			t.Error("the data of a node goes with its pod")
+			t.Error("a node's data is deleted with its pod")
 		}
 	}
 }
@@ -85,9 +85,9 @@ func TestChartsPodsAreRestartedWhenTheirConfigChanges(t *testing.T) {
 		return mustRender(t, values).set.Spec.Template.Annotations["checksum/config"]
 	}
 	if sum("") == "" || sum("") == sum("config: {log: {level: debug}}") {
-		t.Error("a changed config leaves the pods as they are")
+		t.Error("a configuration change does not restart the pods")
 	}
 	if sum("") != sum("service: {annotations: {a: b}}") {
-		t.Error("what is no config restarts the pods")
+		t.Error("a change outside the configuration restarts the pods")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// documents are the pages that people read, by their path.
+// documents returns the text of the repository's Markdown documentation, by path.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
@@ -30,7 +30,7 @@ func documents(t *testing.T) map[string]string {
 	return pages
 }
 
-// A document that names a test as its proof must name one that there is.
+// A document that cites a test as evidence must cite one that exists.
 func TestDocumentsNameTestsThatExist(t *testing.T) {
 	var there []string
 	for _, s := range sources(t) {
@@ -47,12 +47,12 @@ func TestDocumentsNameTestsThatExist(t *testing.T) {
 			named++
 			name, prefix := m[2], m[1] != ""
 			if !slices.ContainsFunc(there, func(test string) bool { return test == name || prefix && strings.HasPrefix(test, name) }) {
-				t.Errorf("%s names %s, which is no test", page, name)
+				t.Errorf("%s names %s, which is not a test", page, name)
 			}
 		}
 		for _, m := range regexp.MustCompile("`([a-z]+\\.txtar)`").FindAllStringSubmatch(text, -1) {
 			if _, err := os.Stat(filepath.Join("cmd/seatkeeper/e2e/testdata", m[1])); err != nil {
-				t.Errorf("%s names a transcript that is not there: %v", page, err)
+				t.Errorf("%s names a transcript that does not exist: %v", page, err)
 			}
 		}
 	}

@@ -54,7 +54,7 @@ var importRules = []importRule{
 	{from: "fsm/...", except: "fsm/internal/generator", only: "lease lease/access fsm/proto/...",
 		why: "the state machine only applies the rules to log entries"},
 	{from: "fsm/internal/generator", only: "lease lease/access fsm internal/proptest",
-		why: "random programs need nothing but the state machine"},
+		why: "property-based tests need nothing but the state machine"},
 	{from: "cluster/...", only: "lease/... fsm/... cluster/... internal/...",
 		why: "a node replicates commands regardless of how they arrive"},
 	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/... docs",

@@ -35,7 +35,7 @@ func packageFiles(t *testing.T, dir string) []*ast.File {
 	return files
 }
 
-// timeOnly imports what the values of limits need.
+// timeOnly is an importer that provides only a stub of package time, which is all that the values of the limits need.
 type timeOnly struct{}
 
 func (timeOnly) Import(path string) (*types.Package, error) {
@@ -86,7 +86,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 	}
 	check := types.Config{IgnoreFuncBodies: true, Importer: timeOnly{}, Error: func(error) {}}
 	for _, dir := range limitPackages {
-		code, _ := check.Check(dir, fileSet, packageFiles(t, dir), nil) // fails for want of imports
+		code, _ := check.Check(dir, fileSet, packageFiles(t, dir), nil) // errors are expected, because most imports are missing
 		for _, name := range code.Scope().Names() {
 			c, ok := code.Scope().Lookup(name).(*types.Const)
 			if !ok || c.Val().Kind() != constant.Int || filepath.Base(fileSet.Position(c.Pos()).Filename) == "deprecated.go" {

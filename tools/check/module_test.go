@@ -13,19 +13,19 @@ import (
 	"golang.org/x/mod/zip"
 )
 
-// trackedFile is the slash-separated path of a file that git keeps.
+// trackedFile is the slash-separated path of a file that git tracks.
 type trackedFile string
 
 func (f trackedFile) Path() string                 { return string(f) }
 func (f trackedFile) Lstat() (fs.FileInfo, error)  { return os.Lstat(filepath.FromSlash(string(f))) }
 func (f trackedFile) Open() (io.ReadCloser, error) { return os.Open(filepath.FromSlash(string(f))) }
 
-// "go get" and "go install" make an archive of what git keeps, and refuse the whole module
-// for one file that could not be unpacked everywhere: two names that differ in letter case
-// only, a name that Windows reserves, a file that is too large.
+// "go get" and "go install" create a zip archive of the tracked files. They reject the whole module if any file cannot
+// be extracted on every system, for example because two names differ only in case, Windows reserves a name, or a file
+// is too large.
 func TestGoToolsAcceptEveryFileOfTheModule(t *testing.T) {
 	if _, err := os.Stat(".git"); err != nil {
-		t.Skip("not a git checkout: nobody says which files belong to the module")
+		t.Skip("not a git checkout, so the module's files cannot be listed")
 	}
 	out, err := exec.Command("git", "ls-files", "-z").Output()
 	if err != nil {

@@ -16,7 +16,7 @@ var (
 	inlineCode = regexp.MustCompile("`([^`]+)`")
 )
 
-// anchors are the fragments by which links reach a page's headings, made as GitHub makes them.
+// anchors returns the URL fragments of a page's headings, generated as GitHub generates them.
 func anchors(text string) map[string]bool {
 	found := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^#+ +(.+?) *$`).FindAllStringSubmatch(fencedCode.ReplaceAllString(text, ""), -1) {
@@ -40,7 +40,7 @@ func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
 			target, fragment, _ := strings.Cut(m[1]+m[2], "#")
 			if strings.Contains(target, ":") {
-				continue // elsewhere in the world
+				continue // an external URL
 			}
 			checked++
 			file := page
@@ -48,7 +48,7 @@ func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
 				file = path.Join(path.Dir(page), target)
 			}
 			if _, err := os.Stat(file); err != nil {
-				t.Errorf("%s links to %s, which is not there", page, target)
+				t.Errorf("%s links to %s, which does not exist", page, target)
 				continue
 			}
 			if fragment == "" {
@@ -59,7 +59,7 @@ func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !anchors(string(there))[fragment] {
-				t.Errorf("%s links to #%s, which is no heading of %s", page, fragment, file)
+				t.Errorf("%s links to #%s, which is not a heading of %s", page, fragment, file)
 			}
 		}
 	}
@@ -68,7 +68,8 @@ func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
 	}
 }
 
-// Messages, help texts, alert rules, units and scripts point to the manual. Released test data keeps its old pointers.
+// Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual. Test data from released
+// versions is exempt, because it keeps its old references.
 func TestPointersToTheManualLeadSomewhere(t *testing.T) {
 	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
 		"--", ":!*/testdata/released/*", ":!deploy/*_test.go").Output()
@@ -86,8 +87,8 @@ func TestPointersToTheManualLeadSomewhere(t *testing.T) {
 	}
 }
 
-// A path in inline code is one of this repository when it begins with one of its folders, seen
-// from the root or from the page, or ends in .go.
+// Inline code counts as a path in this repository if it ends in .go, or if it begins with a directory that exists
+// relative to the root or to the page.
 func TestDocumentsNameFilesThatExist(t *testing.T) {
 	goFiles := "\n"
 	for _, s := range sources(t) {
@@ -102,7 +103,7 @@ func TestDocumentsNameFilesThatExist(t *testing.T) {
 			case !named.MatchString(name) || first == "bin":
 			case strings.HasSuffix(name, ".go") && !strings.Contains(name, "*"):
 				if !strings.Contains(goFiles, "/"+name+"\n") {
-					t.Errorf("%s names %s, which is not there", page, name)
+					t.Errorf("%s names %s, which does not exist", page, name)
 				}
 			case nested:
 				there, ours := false, false
@@ -115,14 +116,14 @@ func TestDocumentsNameFilesThatExist(t *testing.T) {
 					there, ours = there || len(found) > 0, ours || err == nil && folder.IsDir()
 				}
 				if ours && !there {
-					t.Errorf("%s names %s, which is not there", page, name)
+					t.Errorf("%s names %s, which does not exist", page, name)
 				}
 			}
 		}
 	}
 }
 
-// makeRules is the Makefile with the files that it includes.
+// makeRules returns the text of the Makefile, with its included files expanded.
 func makeRules(t *testing.T) []byte {
 	t.Helper()
 	read := func(line []byte) (all []byte) {
@@ -146,7 +147,7 @@ func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
 			for _, m := range regexp.MustCompile("(?m)(?:^ *|[`;&] *)make[ \n]+([a-z][a-z0-9-]*)").FindAllStringSubmatch(code, -1) {
 				named++
 				if !regexp.MustCompile("(?m)^" + m[1] + ":").Match(makefile) {
-					t.Errorf("%s names make %s, which is no target", page, m[1])
+					t.Errorf("%s names make %s, which is not a target", page, m[1])
 				}
 			}
 		}
@@ -156,10 +157,10 @@ func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
 	}
 }
 
-// The list in docs/reference/metrics.md is compared with what nodes expose.
+// This test uses docs/reference/metrics.md as the list of metrics. Another test compares that page with what the nodes expose.
 func TestDocumentsNameMetricsThatExist(t *testing.T) {
 	pages := documents(t)
-	delete(pages, "docs/integrate/sdks.md") // the names of C begin alike
+	delete(pages, "docs/integrate/sdks.md") // the C API's names have the same prefix as the metrics
 	for page, text := range pages {
 		text = regexp.MustCompile("(?s)```c\n.*?```").ReplaceAllString(text, "")
 		for _, name := range regexp.MustCompile(`\bseatkeeper_[a-z_]+[a-z]\b`).FindAllString(text, -1) {

@@ -15,8 +15,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 )
 
-// inImage is all that the image holds: kind, mode and owner. No shell, no loader, no other
-// program, nothing that a setuid bit could help.
+// inImage lists every file and directory in the image, with its mode and owner. The image has no shell, no dynamic
+// loader, no other program and no setuid file.
 var inImage = map[string]string{
 	"etc/": "0755 0:0", "etc/group": "0644 0:0", "etc/passwd": "0644 0:0", "etc/seatkeeper/": "0755 0:0",
 	"etc/ssl/": "0755 0:0", "etc/ssl/certs/": "0755 0:0", "etc/ssl/certs/ca-certificates.crt": "0644 0:0",
@@ -47,11 +47,11 @@ func TestImageHoldsTheseFilesAndNoOthers(t *testing.T) {
 			name += "/"
 		case tar.TypeReg:
 		default:
-			t.Errorf("%s is neither a file nor a folder", h.Name)
+			t.Errorf("%s is neither a file nor a directory", h.Name)
 		}
 		got[name] = fmt.Sprintf("%04o %d:%d", h.Mode&0o7777, h.Uid, h.Gid)
 		if !h.ModTime.Equal(epoch) {
-			t.Errorf("%s is of %v: builds differ", h.Name, h.ModTime)
+			t.Errorf("%s has the timestamp %v: the build is not reproducible", h.Name, h.ModTime)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(inImage)) {
@@ -61,11 +61,11 @@ func TestImageHoldsTheseFilesAndNoOthers(t *testing.T) {
 		delete(got, name)
 	}
 	if len(got) > 0 {
-		t.Errorf("the image holds more: %v", got)
+		t.Errorf("the image contains unexpected files: %v", got)
 	}
 }
 
-// How the image is run is said in its documents, the chart and the compose file.
+// The documentation, the Helm chart and the Compose file rely on these settings of the image.
 func TestImageIsRunAsItsDocumentsSay(t *testing.T) {
 	img, err := build([]byte("the program"), []byte("its licences"), "arm64", "v1.2.3")
 	if err != nil {
@@ -81,10 +81,10 @@ func TestImageIsRunAsItsDocumentsSay(t *testing.T) {
 	want := "linux arm64 65532:65532 [/usr/bin/seatkeeper] [server --config /etc/seatkeeper/seatkeeper.yaml] [PATH=/usr/bin] " +
 		"[7800/tcp 7801/tcp 7802/tcp 7802/udp] [/var/lib/seatkeeper]SIGTERM [CMD /usr/bin/seatkeeper health --config /etc/seatkeeper/seatkeeper.yaml] v1.2.3"
 	if got != want {
-		t.Errorf("it is run as\n%s\nwant\n%s", got, want)
+		t.Errorf("the image configuration is\n%s\nwant\n%s", got, want)
 	}
 	if !f.Created.Equal(epoch) {
-		t.Errorf("it is of %v: builds differ", f.Created)
+		t.Errorf("the image has the creation time %v: the build is not reproducible", f.Created)
 	}
 }
 

@@ -21,10 +21,10 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// patience bounds each wait: these tests run beside others on small machines.
+// hangTimeout limits each wait. It is generous because these tests run alongside others on small machines.
 const patience = 60 * time.Second
 
-// program builds the binary as make image does, but for the machine at hand.
+// program builds the binary as "make image" does, but only for linux/amd64.
 func program(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "seatkeeper")
@@ -57,7 +57,7 @@ func TestImageIsTheSameEachTimeAndRunsInAnEmptyRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(a, b) {
-		t.Error("the same binary twice gives two images")
+		t.Error("two builds from the same binary give different images")
 	}
 	if other, err := os.ReadFile(image(t, binary, "v1.2.4")); err != nil || bytes.Equal(a, other) {
 		t.Errorf("another version gives the same image (%v)", err)
@@ -68,9 +68,9 @@ func TestImageIsTheSameEachTimeAndRunsInAnEmptyRoot(t *testing.T) {
 func TestImageTakesStaticBinariesOfItsMachineOnly(t *testing.T) {
 	for _, c := range []struct{ name, binary, arch, version, want string }{
 		{"a dynamic binary", "/bin/sh", "amd64", "v1", "not static"},
-		{"another machine", "/bin/sh", "arm64", "v1", "not for arm64"},
-		{"no binary", "main.go", "amd64", "v1", "main.go"},
-		{"no tag", "/bin/sh", "amd64", "a b", "tag"},
+		{"another architecture", "/bin/sh", "arm64", "v1", "not for arm64"},
+		{"not a binary", "main.go", "amd64", "v1", "main.go"},
+		{"an invalid tag", "/bin/sh", "amd64", "a b", "tag"},
 	} {
 		out := filepath.Join(t.TempDir(), "x.tar")
 		err := write(c.binary, os.DevNull, c.arch, c.version, out)
@@ -83,7 +83,7 @@ func TestImageTakesStaticBinariesOfItsMachineOnly(t *testing.T) {
 	}
 }
 
-// unpack lays the image's files out, as a container engine would.
+// unpack extracts the image's files, as a container engine would.
 func unpack(t *testing.T, path string) (root string, c v1.Config) {
 	t.Helper()
 	img, err := tarball.ImageFromPath(path, nil)
@@ -119,7 +119,7 @@ func unpack(t *testing.T, path string) (root string, c v1.Config) {
 				err = os.WriteFile(name, content, 0o600)
 			}
 		default:
-			t.Fatalf("%s is neither a file nor a folder", h.Name)
+			t.Fatalf("%s is neither a file nor a directory", h.Name)
 		}
 		if err == nil {
 			err = errors.Join(os.Lchown(name, h.Uid, h.Gid), os.Chmod(name, mode))
@@ -144,7 +144,7 @@ expiry: never
 serial: L-1-1
 `
 
-// container runs commands in an unpacked image as its own user, with nothing else there.
+// container runs commands in a chroot that contains only the unpacked image, as the image's user.
 type container struct {
 	t    *testing.T
 	root string
@@ -154,7 +154,7 @@ type container struct {
 
 func (k *container) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Err = nil // of looking for it outside
+	cmd.Err = nil // discard the error from looking up the command outside the chroot
 	cmd.Env, cmd.Dir = append(slices.Clone(k.c.Env), k.env...), "/tmp"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: k.root, Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 	return cmd
@@ -181,13 +181,13 @@ func freePort(t *testing.T) string {
 
 func runFromNothing(t *testing.T, path string) {
 	if os.Getuid() != 0 {
-		t.Skip("only root can change the root folder")
+		t.Skip("only root can use chroot")
 	}
 	root, c := unpack(t, path)
 	if want := fmt.Sprintf("%d:%d", uid, uid); c.User != want {
 		t.Errorf("the image runs as %s, want %s", c.User, want)
 	}
-	for dir := root; dir != "/"; dir = filepath.Dir(dir) { // the user of the image has to pass
+	for dir := root; dir != "/"; dir = filepath.Dir(dir) { // the image's user must be able to traverse the parent directories
 		if info, err := os.Stat(dir); err != nil || info.Mode()&0o001 == 0 {
 			if err := os.Chmod(dir, info.Mode()|0o011); err != nil {
 				t.Fatal(err)
@@ -245,7 +245,7 @@ func runFromNothing(t *testing.T, path string) {
 		select {
 		case err := <-ended:
 			stopped = true
-			t.Fatalf("the server ended: %v", err)
+			t.Fatalf("the server exited: %v", err)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -267,9 +267,9 @@ func runFromNothing(t *testing.T, path string) {
 		t.Fatal("the server does not stop")
 	}
 	if err != nil {
-		t.Errorf("the server ends with %v", err)
+		t.Errorf("the server exited with %v", err)
 	}
 	if out, err := k.command(test[1:]...).CombinedOutput(); err == nil {
-		t.Errorf("a stopped node is called healthy: %s", out)
+		t.Errorf("a stopped node is reported as healthy: %s", out)
 	}
 }

@@ -10,7 +10,7 @@ enum { HOUR = 3600000, ARGUMENTS = 5 };
 
 static char settings[ARGUMENTS][256]; /* the arguments as options; the first is vendor_key */
 static seatkeeper_session session;
-static seatkeeper_seat seats[256]; /* by the first letter of the feature */
+static seatkeeper_seat seats[256]; /* indexed by the first letter of the feature */
 
 static bool show(seatkeeper_seat seat) {
     const char *names[] = {"lease_id", "fencing_token", "borrowed", "customer", "expires"};

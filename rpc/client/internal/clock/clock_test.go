@@ -7,12 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// machine is a machine whose clocks a test moves.
+// machine simulates the clocks of a machine, which the test advances.
 type machine struct {
-	awake  time.Duration // what the monotonic clock counts
-	asleep time.Duration // what the clock since boot counts too
-	set    time.Duration // by how much the wall clock was set, beside sleep
-	asked  int           // how often the kernel was asked for the clock since boot
+	awake  time.Duration // time spent running, which all clocks count
+	asleep time.Duration // time spent suspended, which the monotonic clock does not count
+	set    time.Duration // the sum of all adjustments to the wall clock
+	asked  int           // how often the boot clock was read
 }
 
 func (m *machine) read() (mono, wall time.Duration) { return m.awake, m.awake + m.asleep + m.set }
@@ -22,18 +22,18 @@ func (m *machine) boot() time.Duration { m.asked++; return time.Hour + m.awake +
 func TestTheClockCountsWhatTheMachineStoodStill(t *testing.T) {
 	type moves struct {
 		name               string
-		awake, asleep, set time.Duration // how far each moves
+		awake, asleep, set time.Duration // how much to add to each field of the machine
 		want               time.Duration
 	}
 	for system, c := range map[string]struct {
 		boot  bool
 		steps []moves
 	}{
-		"with a clock since boot": {true, []moves{
-			{"asleep, and the wall clock set back by as much", 0, time.Hour, -time.Hour, 0},
-			{"which is seen a moment later", bootEvery, 0, 0, time.Hour + bootEvery},
+		"with a boot clock": {true, []moves{
+			{"suspended, and the wall clock set back by the same time", 0, time.Hour, -time.Hour, 0},
+			{"the next read of the boot clock detects that suspend", bootEvery, 0, 0, time.Hour + bootEvery},
 		}},
-		"without": {false, nil},
+		"without a boot clock": {false, nil},
 	} {
 		t.Run(system, func(t *testing.T) {
 			var m machine
@@ -43,15 +43,15 @@ func TestTheClockCountsWhatTheMachineStoodStill(t *testing.T) {
 			}
 			last := clock.Now()
 			for _, s := range append([]moves{
-				{"at work", time.Millisecond, 0, 0, time.Millisecond},
-				{"asleep", 0, 8 * time.Hour, 0, 8 * time.Hour},
-				{"at work again", time.Millisecond, 0, 0, time.Millisecond},
-				{"a virtual machine was paused, and the wall clock is set right", time.Millisecond, 0, time.Hour, time.Hour + time.Millisecond},
+				{"running", time.Millisecond, 0, 0, time.Millisecond},
+				{"suspended", 0, 8 * time.Hour, 0, 8 * time.Hour},
+				{"running again", time.Millisecond, 0, 0, time.Millisecond},
+				{"a virtual machine was paused, and the wall clock is corrected", time.Millisecond, 0, time.Hour, time.Hour + time.Millisecond},
 				{"wall clock set back", time.Millisecond, 0, -time.Hour, time.Millisecond},
 				{"wall clock set forward again", time.Millisecond, 0, time.Hour, time.Hour + time.Millisecond},
 				{"wall clock corrected by less than a step", time.Millisecond, 0, leastStep * 3 / 5, time.Millisecond},
-				{"and again: together they are one", time.Millisecond, 0, leastStep * 3 / 5, time.Millisecond + leastStep*6/5},
-				{"long at work", time.Minute, 0, 0, time.Minute},
+				{"a second small correction adds up to a step", time.Millisecond, 0, leastStep * 3 / 5, time.Millisecond + leastStep*6/5},
+				{"running for a long time", time.Minute, 0, 0, time.Minute},
 			}, c.steps...) {
 				m.awake, m.asleep, m.set = m.awake+s.awake, m.asleep+s.asleep, m.set+s.set
 				now := clock.Now()
@@ -73,11 +73,12 @@ func TestTheClockSeldomAsksTheKernel(t *testing.T) {
 		m.awake += bootEvery / 100
 	}
 	if m.asked != looks/100 {
-		t.Errorf("%d looks asked the kernel %d times, want one in a hundred", looks, m.asked)
+		t.Errorf("%d calls of Now read the boot clock %d times, want one in a hundred", looks, m.asked)
 	}
 }
 
-// Else a pause would count as a step, and the clock would run ahead a little more with each.
+// If the clock did not repeat its readings, it would mistake each pause between them for a clock jump and run further
+// ahead every time.
 func TestTheClockReadsAgainWhenTheProcessWasStoppedBetweenTheReadings(t *testing.T) {
 	for _, at := range []string{"wall and monotonic clock", "these and the clock since boot"} {
 		t.Run(at, func(t *testing.T) {

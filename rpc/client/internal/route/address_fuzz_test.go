@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzParseAddress: an address that is accepted is host:port in lower case, means itself
-// when it is read again, and may be written as port@host.
+// FuzzParseAddress checks that an accepted address is normalized to host:port, and that parsing the result again,
+// either as host:port or as port@host, gives the same address. An error must be a single line.
 func FuzzParseAddress(f *testing.F) {
 	for _, a := range []string{"https://node-1.example.com:7800/", "http://[::1]:7800", "node-1", "7800@node-1", "@node-1", "[fe80::1%eth0]:7800", "a:b:c", "://", "host:", "7800@@x"} {
 		f.Add(a)

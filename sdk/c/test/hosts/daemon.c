@@ -1,4 +1,6 @@
-/* Hosts that close their standard descriptors, or keep them for themselves. Usage: daemon SCENARIO
+/*
+ * Hosts that close their standard descriptors, or that expect the library not to write to them.
+ * Usage: daemon SCENARIO
  */
 #include "host.h"
 
@@ -35,7 +37,9 @@ static void before_checkout(void) {
     use_stdio(seatkeeper_checkout(session, "steady", 1, 0, NULL));
 }
 
-/* The library must take the numbers out of use without a call, because it can reconnect by itself.
+/*
+ * The library must reserve the closed descriptors without being called, because it can open a new
+ * connection at any time.
  */
 static void after_checkout(void) {
     seatkeeper_seat seat = check_out(NULL);

@@ -60,7 +60,7 @@ int main(int argc, char **argv) {
     struct rlimit before, lowered;
     getrlimit(resource, &before);
     lowered = (struct rlimit){strtoull(argv[2], NULL, 10), before.rlim_max};
-    if (resource == RLIMIT_NPROC && getuid() == 0) /* the limit is per user, and spares root */
+    if (resource == RLIMIT_NPROC && getuid() == 0) /* the limit is per user; root is exempt */
         require(setuid(40000 + getpid() % 20000) == 0, "change the user");
     require(setrlimit(resource, &lowered) == 0, "lower the limit");
 

@@ -21,8 +21,7 @@ static sigset_t block(int number) {
     return set;
 }
 
-/* The library's threads run for this, so they would take a pending signal that they do not block.
- */
+/* Wakes the library's threads, which would receive any pending signal that they do not block. */
 static void work(seatkeeper_seat seat) { require(seatkeeper_renew(seat, NULL), "renew the seat"); }
 
 static void timer(void) {
