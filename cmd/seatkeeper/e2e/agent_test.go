@@ -27,8 +27,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// agentProcess is an agent, and its callers' way to it: plain HTTP and JSON, without any
-// package of ours.
+// agentProcess is a running agent and an HTTP client for it. The tests use plain HTTP and JSON, without any Seatkeeper package.
 type agentProcess struct {
 	*process
 	s           *story
@@ -37,14 +36,14 @@ type agentProcess struct {
 	http        *http.Client
 }
 
-// overSocket speaks HTTP over a unix socket.
+// unixSocketClient returns an HTTP client that connects to a Unix socket.
 func overSocket(socket string) *http.Client {
 	return &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	}}}
 }
 
-// startAgent starts an agent with a state folder of its own.
+// startAgent starts an agent with its own state directory.
 func (s *story) startAgent(t *testing.T, extra ...string) *agentProcess {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "skagent") // a socket's path must be short
@@ -52,7 +51,7 @@ func (s *story) startAgent(t *testing.T, extra ...string) *agentProcess {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	if err := os.Chmod(dir, 0o755); err != nil { // other users get to the socket
+	if err := os.Chmod(dir, 0o755); err != nil { // other users must be able to reach the socket
 		t.Fatal(err)
 	}
 	a := &agentProcess{s: s, dir: dir, socket: filepath.Join(dir, "a.sock"), extra: extra}
@@ -63,12 +62,12 @@ func (s *story) startAgent(t *testing.T, extra ...string) *agentProcess {
 
 func (a *agentProcess) borrowFolder() string { return filepath.Join(a.dir, "borrowed") }
 
-// again starts the agent, also after it was killed.
+// launch starts the agent and waits until it responds. It can be called again after the agent has exited.
 func (a *agentProcess) again(t *testing.T) {
 	t.Helper()
 	args := append([]string{"agent", "--socket", a.socket, "--socket-mode", "0666", "--state-dir", filepath.Join(a.dir, "state"), "--host", "ws1"}, a.extra...)
 	a.process = start(t, []string{"SEATKEEPER_ADDR=" + a.s.Address(), "SEATKEEPER_BORROW_FOLDER=" + a.borrowFolder()}, args...)
-	eventually(t, "the agent to answer", func() error {
+	eventually(t, "the agent to respond", func() error {
 		resp, err := a.http.Get("http://agent/livez")
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, a.stderr.String())
@@ -95,12 +94,12 @@ type agentAnswer struct {
 	Valid        bool
 	Leases, Lost []agentSeat
 	Released     []agentSeat
-	// Of errors.
+	// These fields are set in error responses.
 	Reason, Message, Code string
 	Final                 bool
 }
 
-// ask posts a body, or gets a path when there is none.
+// request sends a POST request to the agent, or a GET request if the body is empty.
 func (a *agentProcess) ask(t *testing.T, path, body string) (int, agentAnswer) {
 	t.Helper()
 	return askOver(t, a.http, path, body)
@@ -125,22 +124,22 @@ func askOver(t *testing.T, c *http.Client, path, body string) (int, agentAnswer)
 	}
 	var got agentAnswer
 	if err := json.Unmarshal(data, &got); err != nil {
-		t.Fatalf("%s answers %s: %v", path, data, err)
+		t.Fatalf("%s returned %s: %v", path, data, err)
 	}
 	return resp.StatusCode, got
 }
 
-// must is ask for what is granted.
+// mustRequest is like request, but fails the test unless the status is 200.
 func (a *agentProcess) must(t *testing.T, path, body string) agentAnswer {
 	t.Helper()
 	status, got := a.ask(t, path, body)
 	if status != http.StatusOK {
-		t.Fatalf("%s %s answers %d %s: %s", path, body, status, got.Reason, got.Message)
+		t.Fatalf("%s %s returned %d %s: %s", path, body, status, got.Reason, got.Message)
 	}
 	return got
 }
 
-// seat is the one seat of a valid answer.
+// onlySeat returns the lease in a response. It fails the test unless the response is valid and has exactly one lease.
 func (g agentAnswer) seat(t *testing.T) agentSeat {
 	t.Helper()
 	if !g.Valid || len(g.Leases) != 1 || len(g.Lost) != 0 {
@@ -149,7 +148,7 @@ func (g agentAnswer) seat(t *testing.T) agentSeat {
 	return g.Leases[0]
 }
 
-// program is a process that does nothing until it is killed.
+// startSleeper starts a process that does nothing until it is killed.
 func program(t *testing.T) *exec.Cmd {
 	t.Helper()
 	p := exec.Command("sleep", "600")
@@ -166,10 +165,9 @@ func forPID(feature string, pid int) string {
 	return fmt.Sprintf(`{"feature":%q,"pid":%d}`, feature, pid)
 }
 
-// Two programs get seats through an agent. One is killed: its seat is free long before its
-// lease is over. The agent is killed, the leader is killed, a third program dies meanwhile;
-// the agent that starts again has the seat of the one that lives, with the same token, and
-// gives back that of the one that does not.
+// Three programs get seats through an agent. When the first is killed, its seat is released long before its lease would
+// expire. Then the agent, the third program and the leader are killed. The restarted agent must keep the seat of the
+// surviving program with the same fencing token, and release the seat of the third program.
 func TestAgentKeepsSeatsOverItsOwnDeathAndFreesThoseOfTheDead(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -184,7 +182,7 @@ func TestAgentKeepsSeatsOverItsOwnDeathAndFreesThoseOfTheDead(t *testing.T) {
 		t.Fatalf("three programs have leases %s, %s, %s and %d seats", one.ID, two.ID, three.ID, s.inUse(t, "cad"))
 	}
 	if again := a.must(t, "/v1/checkout", forPID("cad", second.Process.Pid)).seat(t); again != two || s.inUse(t, "cad") != 3 {
-		t.Errorf("asking again gives %+v, want %+v; %d seats in use", again, two, s.inUse(t, "cad"))
+		t.Errorf("a repeated checkout returned %+v, want %+v; %d seats in use", again, two, s.inUse(t, "cad"))
 	}
 	end(first)
 	s.waitInUse(t, "cad", 2)
@@ -196,7 +194,7 @@ func TestAgentKeepsSeatsOverItsOwnDeathAndFreesThoseOfTheDead(t *testing.T) {
 	a.again(t)
 	kept := a.must(t, "/v1/session?pid="+strconv.Itoa(second.Process.Pid), "").seat(t)
 	if kept.ID != two.ID || kept.FencingToken != two.FencingToken {
-		t.Errorf("after both deaths the program has lease %s token %s, want %s %s", kept.ID, kept.FencingToken, two.ID, two.FencingToken)
+		t.Errorf("after the agent and the leader were killed, the program has lease %s token %s, want %s %s", kept.ID, kept.FencingToken, two.ID, two.FencingToken)
 	}
 	s.waitInUse(t, "cad", 1)
 	s.givenBack(t, "cad", 2)
@@ -207,18 +205,18 @@ func TestAgentKeepsSeatsOverItsOwnDeathAndFreesThoseOfTheDead(t *testing.T) {
 		resp.Body.Close()
 		for _, want := range []string{`resumed_total{outcome="holder gone"} 1`, `resumed_total{outcome="kept"} 1`} {
 			if !strings.Contains(string(text), want) {
-				t.Errorf("of the sessions that it took over its metrics do not say %s", want)
+				t.Errorf("the agent's metrics on resumed sessions lack %s", want)
 			}
 		}
 	}
 	if code, out, _ := s.cli(t, "verify", two.ID, "--token", two.FencingToken); code != 0 {
-		t.Errorf("the cluster does not know the seat: %d %s", code, out)
+		t.Errorf("the cluster does not verify the lease: %d %s", code, out)
 	}
 
-	// A stop keeps the seats, and another run has them.
+	// By default, a graceful stop keeps the seats, and the next agent process resumes them.
 	a.signal(syscall.SIGTERM)
 	if code := a.exitCode(); code != 0 {
-		t.Fatalf("the agent ends with %d: %s", code, a.stderr.String())
+		t.Fatalf("the agent exited with %d: %s", code, a.stderr.String())
 	}
 	a.extra = []string{"--on-exit", "return"}
 	a.again(t)
@@ -227,23 +225,23 @@ func TestAgentKeepsSeatsOverItsOwnDeathAndFreesThoseOfTheDead(t *testing.T) {
 	}
 	a.signal(syscall.SIGTERM)
 	if code := a.exitCode(); code != 0 {
-		t.Fatalf("the agent ends with %d: %s", code, a.stderr.String())
+		t.Fatalf("the agent exited with %d: %s", code, a.stderr.String())
 	}
 	if n := s.inUse(t, "cad"); n != 0 {
-		t.Errorf("an agent that returns on exit left %d seats in use", n)
+		t.Errorf("an agent with --on-exit return left %d seats in use", n)
 	}
 	if left, _ := filepath.Glob(filepath.Join(a.dir, "state", "*.json")); len(left) > 0 {
-		t.Errorf("it left %v", left)
+		t.Errorf("the agent left the state files %v", left)
 	}
 }
 
-// givenBack says whether so many leases of a feature have ended, and none by expiry.
+// assertReleased checks that exactly want leases of a feature have ended, and that none of them expired.
 func (s *story) givenBack(t *testing.T, feature string, want int) {
 	t.Helper()
 	records := s.ended(t, feature)
 	for _, r := range records {
 		if r.Reason == lease.ReleasedMissedHeartbeat.String() {
-			t.Errorf("a seat of %s was free by expiry, and not by the end of its holder", feature)
+			t.Errorf("a seat of %s expired instead of being released", feature)
 		}
 	}
 	if len(records) != want {
@@ -258,13 +256,13 @@ func TestAgentServesCallersOfEachKind(t *testing.T) {
 		unshared("mine", 2, patientProfile), unshared("many", 300, patientProfile), unshared("shell", 1, patientProfile))
 	a := s.startAgent(t)
 	together(t, map[string]func(*testing.T){
-		"a connection":          func(t *testing.T) { agentHold(t, s, a) },
-		"a time to live":        func(t *testing.T) { agentTTL(t, s, a) },
-		"a loss is told":        func(t *testing.T) { agentTellsLoss(t, s, a) },
-		"another user":          func(t *testing.T) { agentAnotherUser(t, s, a) },
-		"garbage":               func(t *testing.T) { agentGarbage(t, a) },
-		"many in one heartbeat": func(t *testing.T) { agentMany(t, s, a) },
-		"a shell with curl":     func(t *testing.T) { agentShell(t, s, a) },
+		"seat held by a connection": func(t *testing.T) { agentHold(t, s, a) },
+		"seat held for a TTL":       func(t *testing.T) { agentTTL(t, s, a) },
+		"lost seat is reported":     func(t *testing.T) { agentTellsLoss(t, s, a) },
+		"users are isolated":        func(t *testing.T) { agentAnotherUser(t, s, a) },
+		"malformed requests":        func(t *testing.T) { agentGarbage(t, a) },
+		"renewals are batched":      func(t *testing.T) { agentMany(t, s, a) },
+		"example shell script":      func(t *testing.T) { agentShell(t, s, a) },
 	})
 }
 
@@ -295,7 +293,7 @@ func agentHold(t *testing.T, s *story, a *agentProcess) {
 func agentTTL(t *testing.T, s *story, a *agentProcess) {
 	long := a.must(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
 	asked := func() agentAnswer { return a.must(t, "/v1/session?session_id="+long.Session.ID, "") }
-	eventually(t, "its time to run", func() error {
+	eventually(t, "the remaining TTL to decrease", func() error {
 		if left := asked().Session.Left; left > 599_000 {
 			return fmt.Errorf("%d ms are left", left)
 		}
@@ -311,18 +309,18 @@ func agentTTL(t *testing.T, s *story, a *agentProcess) {
 	s.waitInUse(t, "timed", 0) // nobody renews it
 	s.givenBack(t, "timed", 2)
 	if status, got := a.ask(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID)); status != http.StatusNotFound || got.Reason != "session_unknown" {
-		t.Errorf("a renewal after the end is answered %d %+v", status, got)
+		t.Errorf("a renewal after the TTL expired returned %d %+v", status, got)
 	}
 	back := a.must(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
-	// Asked for twice it is returned once.
+	// A seat that was requested twice needs only one check-in.
 	if got := a.must(t, "/v1/checkout", fmt.Sprintf(`{"feature":"timed","ttl_ms":700000,"session_id":%q}`, back.Session.ID)); got.Session.TTL != 700000 {
-		t.Errorf("asked again for longer it lives for %d ms", got.Session.TTL)
+		t.Errorf("after a repeated checkout with a longer TTL, the TTL is %d ms", got.Session.TTL)
 	}
 	if got := a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"lease_ids":[%q]}`, back.Session.ID, back.seat(t).ID)); len(got.Released) != 1 {
-		t.Errorf("a return is answered %+v", got)
+		t.Errorf("the check-in returned %+v", got)
 	}
 	if n := s.inUse(t, "timed"); n != 0 {
-		t.Errorf("after the return %d seats are in use", n)
+		t.Errorf("after the check-in, %d seats are in use", n)
 	}
 }
 
@@ -341,20 +339,20 @@ func agentTellsLoss(t *testing.T, s *story, a *agentProcess) {
 	select {
 	case got := <-told:
 		if got.Valid || len(got.Lost) != 1 || got.Lost[0].Reason != "removed_by_admin" {
-			t.Errorf("whoever watches is told %+v", got)
+			t.Errorf("the watch request returned %+v", got)
 		}
 	case <-time.After(patience):
-		t.Fatal("whoever watches is told nothing")
+		t.Fatal("the watch request did not return")
 	}
 	if got := a.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), ""); got.Valid {
-		t.Errorf("the answer calls a lost seat valid: %+v", got)
+		t.Errorf("the response reports a lost seat as valid: %+v", got)
 	}
-	// It may ask for another.
+	// The program can check out a new seat.
 	a.must(t, "/v1/checkout", forPID("told", p.Process.Pid)).seat(t)
 }
 
-// asUser speaks to the agent as another user. The kernel notes who connects, so the thread
-// that connects takes that user's id; it never comes back.
+// clientAsUser returns a client that connects to the agent as another user. The kernel records the user that opens a
+// connection, so the connecting thread switches to that user ID. The thread stays locked and is never reused.
 func asUser(t *testing.T, socket string, uid int) *http.Client {
 	t.Helper()
 	return &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
@@ -379,16 +377,16 @@ func asUser(t *testing.T, socket string, uid int) *http.Client {
 
 func agentAnotherUser(t *testing.T, s *story, a *agentProcess) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root, to be two users")
+		t.Skip("needs root to act as two users")
 	}
 	const ann, bob = 54321, 54322
 	annSays, bobSays := asUser(t, a.socket, ann), asUser(t, a.socket, bob)
 	status, held := askOver(t, annSays, "/v1/checkout", `{"feature":"mine","ttl_ms":60000}`)
 	if status != http.StatusOK || held.Session.User != "uid-54321" || held.Session.Host != "ws1" {
-		t.Fatalf("a user without a name is answered %d %+v", status, held)
+		t.Fatalf("the checkout of a user without a name returned %d %+v", status, held)
 	}
 	if list := s.leases(t, "mine"); len(list) != 1 || list[0].User != "uid-54321" {
-		t.Errorf("the cluster knows it as %v", list)
+		t.Errorf("the cluster lists the lease as %v", list)
 	}
 	for path, body := range map[string]string{
 		"/v1/checkin":  fmt.Sprintf(`{"session_id":%q}`, held.Session.ID),
@@ -399,7 +397,7 @@ func agentAnotherUser(t *testing.T, s *story, a *agentProcess) {
 		"/v1/watch?timeout_ms=0&since=0&session_id=nosuch1": "",
 	} {
 		if status, got := askOver(t, bobSays, path, body); status != http.StatusNotFound || got.Reason != "session_unknown" {
-			t.Errorf("another user's %s is answered %d %+v", path, status, got)
+			t.Errorf("another user's %s returned %d %+v", path, status, got)
 		}
 	}
 	for body, want := range map[string]string{
@@ -413,15 +411,15 @@ func agentAnotherUser(t *testing.T, s *story, a *agentProcess) {
 		`{"feature":"mine","pid":1,"ttl_ms":99999999}`: "forbidden",
 	} {
 		if _, got := askOver(t, bobSays, "/v1/checkout", body); got.Reason != want {
-			t.Errorf("another user's %s is answered %+v, want %s", body, got, want)
+			t.Errorf("another user's %s returned %+v, want %s", body, got, want)
 		}
 	}
 	if status, got := askOver(t, annSays, "/v1/session?session_id="+held.Session.ID, ""); status != http.StatusOK || !got.Valid {
-		t.Errorf("after all that its own user is answered %d %+v", status, got)
+		t.Errorf("after the other user's requests, the session's owner got %d %+v", status, got)
 	}
 	// Root may act for others, as a job scheduler does.
 	if got := a.must(t, "/v1/checkout", `{"feature":"mine","user":"ann","host":"ws7"}`); got.Session.User != "ann" || got.Session.Host != "ws7" {
-		t.Errorf("root asks for ann and gets %+v", got)
+		t.Errorf("root's checkout for ann returned %+v", got)
 	}
 	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID))
 }
@@ -431,54 +429,54 @@ func agentGarbage(t *testing.T, a *agentProcess) {
 		path, body string
 		want       int
 	}{
-		"no JSON":              {"/v1/checkout", "garbage", 400},
-		"two objects":          {"/v1/checkout", `{"feature":"x"}{"feature":"y"}`, 400},
-		"an unknown key":       {"/v1/checkout", `{"feature":"x","secret":"y"}`, 400},
-		"nothing asked":        {"/v1/checkout", `{}`, 400},
-		"a count below zero":   {"/v1/checkout", `{"feature":"x","count":-1}`, 400},
-		"feature and items":    {"/v1/checkout", `{"feature":"x","items":[{"feature":"y"}]}`, 400},
-		"a wait for ever":      {"/v1/checkout", `{"feature":"x","wait_ms":99999999999}`, 400},
-		"a hold with a pid":    {"/v1/hold", `{"feature":"x","pid":1}`, 400},
-		"too large":            {"/v1/checkout", `{"feature":"` + strings.Repeat("x", 1<<20) + `"}`, 400},
-		"deep":                 {"/v1/checkout", strings.Repeat(`{"items":[`, 5000), 400},
-		"no such feature":      {"/v1/checkout", `{"feature":"nosuch"}`, 404},
-		"no such session":      {"/v1/renew", `{"session_id":"0123456789abcdef0123456789abcdef"}`, 404},
-		"no session":           {"/v1/checkin", `{}`, 400},
-		"no such path":         {"/v1/nosuch", `{}`, 400},
-		"a watch without zero": {"/v1/watch?session_id=x", "", 400},
+		"not JSON":              {"/v1/checkout", "garbage", 400},
+		"two objects":           {"/v1/checkout", `{"feature":"x"}{"feature":"y"}`, 400},
+		"an unknown key":        {"/v1/checkout", `{"feature":"x","secret":"y"}`, 400},
+		"no feature":            {"/v1/checkout", `{}`, 400},
+		"a negative count":      {"/v1/checkout", `{"feature":"x","count":-1}`, 400},
+		"feature and items":     {"/v1/checkout", `{"feature":"x","items":[{"feature":"y"}]}`, 400},
+		"an excessive wait_ms":  {"/v1/checkout", `{"feature":"x","wait_ms":99999999999}`, 400},
+		"a hold with a pid":     {"/v1/hold", `{"feature":"x","pid":1}`, 400},
+		"too large":             {"/v1/checkout", `{"feature":"` + strings.Repeat("x", 1<<20) + `"}`, 400},
+		"deep nesting":          {"/v1/checkout", strings.Repeat(`{"items":[`, 5000), 400},
+		"no such feature":       {"/v1/checkout", `{"feature":"nosuch"}`, 404},
+		"no such session":       {"/v1/renew", `{"session_id":"0123456789abcdef0123456789abcdef"}`, 404},
+		"no session":            {"/v1/checkin", `{}`, 400},
+		"no such path":          {"/v1/nosuch", `{}`, 400},
+		"a watch without since": {"/v1/watch?session_id=x", "", 400},
 	} {
 		if status, got := a.ask(t, c.path, c.body); status != c.want || got.Message == "" || got.Code == "" || strings.Contains(got.Message, "\n") ||
 			name == "too large" && !strings.Contains(got.Message, "larger than 65536 bytes") {
-			t.Errorf("%s is answered %d %+v, want %d", name, status, got, c.want)
+			t.Errorf("%s: got %d %+v, want %d", name, status, got, c.want)
 		}
 	}
 	for name, text := range map[string]string{
-		"noise":          strings.Repeat("\x00\xff\x16\x03", 4096),
-		"a huge header":  "GET /livez HTTP/1.1\r\nHost: agent\r\nX: " + strings.Repeat("y", 1<<20) + "\r\n\r\n",
-		"a false length": "POST /v1/checkout HTTP/1.1\r\nHost: agent\r\nContent-Length: 99999999999\r\n\r\n",
+		"noise":                  strings.Repeat("\x00\xff\x16\x03", 4096),
+		"a huge header":          "GET /livez HTTP/1.1\r\nHost: agent\r\nX: " + strings.Repeat("y", 1<<20) + "\r\n\r\n",
+		"a wrong Content-Length": "POST /v1/checkout HTTP/1.1\r\nHost: agent\r\nContent-Length: 99999999999\r\n\r\n",
 	} {
 		conn, err := net.Dial("unix", a.socket)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = conn.SetDeadline(time.Now().Add(patience))
-		// The agent may hang up in the middle of it.
+		// The agent may close the connection before the write completes.
 		_, _ = io.WriteString(conn, text)
 		_ = conn.(*net.UnixConn).CloseWrite()
 		answer, _ := io.ReadAll(conn)
 		conn.Close()
 		if bytes.HasPrefix(answer, []byte("HTTP/1.1 200")) {
-			t.Errorf("%s is answered %.100q", name, answer)
+			t.Errorf("%s: got %.100q", name, answer)
 		}
 	}
 	if resp, err := a.http.Get("http://agent/metrics"); err != nil || resp.StatusCode != http.StatusOK {
-		t.Errorf("after all that it answers %v %v", resp, err)
+		t.Errorf("after the malformed requests, /metrics returned %v %v", resp, err)
 	} else {
 		resp.Body.Close()
 	}
 }
 
-// countOf adds up a counter of all nodes for one method.
+// rpcCount returns the number of successful calls of an RPC method, summed over all nodes.
 func (s *story) countOf(t *testing.T, method string) (n int) {
 	t.Helper()
 	for _, node := range s.Nodes {
@@ -505,8 +503,7 @@ func (s *story) countOf(t *testing.T, method string) (n int) {
 	return n
 }
 
-// A hundred sessions with a heartbeat each second: without messages for many that would
-// be a hundred calls a second.
+// Each of 100 sessions needs one heartbeat per second. Without batching, the agent would make 100 calls per second.
 func agentMany(t *testing.T, s *story, a *agentProcess) {
 	const sessions = 100
 	ids := make([]string, sessions)
@@ -518,7 +515,7 @@ func agentMany(t *testing.T, s *story, a *agentProcess) {
 			defer func() { <-turns }()
 			status, got := askOver(t, a.http, "/v1/checkout", `{"feature":"many","ttl_ms":600000}`)
 			if status != http.StatusOK || !got.Valid {
-				t.Errorf("session %d is answered %d %+v", i, status, got)
+				t.Errorf("the checkout of session %d returned %d %+v", i, status, got)
 			}
 			ids[i] = got.Session.ID
 		})
@@ -533,14 +530,14 @@ func agentMany(t *testing.T, s *story, a *agentProcess) {
 	alone, batches = s.countOf(t, "Renew")-alone, s.countOf(t, "RenewBatch")-batches
 	beats := int(time.Since(began)/storyHeartbeat) * sessions
 	if batches == 0 || alone+batches > beats/4 {
-		t.Errorf("%d messages for many and %d for one in %v: want far fewer than %d", batches, alone, time.Since(began), beats)
+		t.Errorf("%d RenewBatch calls and %d Renew calls in %v: want far fewer than %d", batches, alone, time.Since(began), beats)
 	}
 	for _, id := range ids {
 		a.must(t, "/v1/session?session_id="+id, "").seat(t)
 	}
 }
 
-// The example's script, as it is.
+// testAgentShellExample runs deploy/examples/client.sh unmodified.
 func agentShell(t *testing.T, s *story, a *agentProcess) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
@@ -552,13 +549,13 @@ func agentShell(t *testing.T, s *story, a *agentProcess) {
 		return string(out), err
 	}
 	if out, err := run("shell", "echo", "worked"); err != nil || out != "worked\n" {
-		t.Errorf("the script says %q: %v", out, err)
+		t.Errorf("the script printed %q: %v", out, err)
 	}
 	s.waitInUse(t, "shell", 0)
 	out, err := run("nosuch", "true")
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitNoSeat || !strings.Contains(out, "no_feature") {
-		t.Errorf("without a feature the script says %q: %v", out, err)
+		t.Errorf("for an unknown feature, the script printed %q: %v", out, err)
 	}
 }
 
@@ -574,14 +571,14 @@ func TestAgentSaysWhatIsWrong(t *testing.T) {
 		want string
 		code int
 	}{
-		"a folder for all":    {[]string{"--state-dir", open}, "is accessible to other users", cli.ExitError1},
-		"a file for a socket": {[]string{"--socket", file}, "is not a socket", cli.ExitConfig},
-		"a long path":         {[]string{"--socket", "/tmp/" + strings.Repeat("x", 200)}, "choose a shorter one", cli.ExitConfig},
-		"a mode":              {[]string{"--socket-mode", "0777"}, "0600", cli.ExitConfig},
-		"a group":             {[]string{"--socket-mode", "0660", "--socket-group", "nosuchgroup"}, "no such group", cli.ExitConfig},
-		"an open port":        {[]string{"--listen", "0.0.0.0:7805"}, "reachable from other hosts", cli.ExitConfig},
-		"on exit":             {[]string{"--on-exit", "burn"}, "keep", cli.ExitConfig},
-		"nowhere":             {[]string{"--socket", "none"}, "no address to listen on", cli.ExitConfig},
+		"state directory accessible to others": {[]string{"--state-dir", open}, "is accessible to other users", cli.ExitError1},
+		"socket path is a regular file":        {[]string{"--socket", file}, "is not a socket", cli.ExitConfig},
+		"socket path too long":                 {[]string{"--socket", "/tmp/" + strings.Repeat("x", 200)}, "choose a shorter one", cli.ExitConfig},
+		"invalid socket mode":                  {[]string{"--socket-mode", "0777"}, "0600", cli.ExitConfig},
+		"unknown socket group":                 {[]string{"--socket-mode", "0660", "--socket-group", "nosuchgroup"}, "no such group", cli.ExitConfig},
+		"non-loopback listen address":          {[]string{"--listen", "0.0.0.0:7805"}, "reachable from other hosts", cli.ExitConfig},
+		"invalid on-exit value":                {[]string{"--on-exit", "burn"}, "keep", cli.ExitConfig},
+		"no listen address":                    {[]string{"--socket", "none"}, "no address to listen on", cli.ExitConfig},
 	} {
 		t.Run(name, func(t *testing.T) {
 			state := filepath.Join(t.TempDir(), "s")

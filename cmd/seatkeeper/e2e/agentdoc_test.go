@@ -27,7 +27,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// shell is one shell into which the lines of a page are typed.
+// shell is a bash process that runs commands from the manual.
 type shell struct {
 	t   *testing.T
 	in  io.Writer
@@ -35,7 +35,7 @@ type shell struct {
 	err lockedBuffer
 }
 
-// startShell starts a shell whose processes all go with the test.
+// startShell starts a shell. The shell and its child processes are terminated when the test ends.
 func startShell(t *testing.T, env ...string) *shell {
 	t.Helper()
 	bash, err := exec.LookPath("bash")
@@ -73,7 +73,7 @@ func startShell(t *testing.T, env ...string) *shell {
 	return s
 }
 
-// typed runs some lines and returns what they print.
+// execute runs some lines in the shell and returns their output.
 func (s *shell) typed(lines string) string {
 	s.t.Helper()
 	const mark = "<that was it>"
@@ -93,18 +93,18 @@ func (s *shell) typed(lines string) string {
 	}
 }
 
-// answer is the JSON object among what was printed.
+// executeJSON runs some lines and decodes the agent's JSON response in their output.
 func (s *shell) answer(lines string) (got agentAnswer, keys map[string]any) {
 	s.t.Helper()
 	text := s.typed(lines)
 	object := regexp.MustCompile(`(?m)^\{"(session|released|code)".*\}$`).FindString(text)
 	if json.Unmarshal([]byte(object), &got) != nil || json.Unmarshal([]byte(object), &keys) != nil {
-		s.t.Fatalf("%s prints no answer:\n%s%s", lines, text, s.err.String())
+		s.t.Fatalf("%s printed no JSON response:\n%s%s", lines, text, s.err.String())
 	}
 	return got, keys
 }
 
-// indented are the blocks of a page that are indented by four spaces, as they stand there.
+// indentedBlocks returns the code blocks of a Markdown page that are indented by four spaces, without the indentation.
 func indented(page string) (blocks []string) {
 	for _, m := range regexp.MustCompile(`(?m)(?:^    .*\n)+`).FindAllString(page, -1) {
 		blocks = append(blocks, regexp.MustCompile(`(?m)^    `).ReplaceAllString(m, ""))
@@ -112,7 +112,7 @@ func indented(page string) (blocks []string) {
 	return blocks
 }
 
-// The page's quick start is run as written, except that the test uses its own ports and directories.
+// The test runs the quick start in docs/integrate/agent.md as written, except that it uses its own ports and directories.
 func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -143,12 +143,12 @@ func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 		blocks[i] = replaceAll(blocks[i], ours)
 	}
 	if !strings.Contains(blocks[0], strings.Join(addresses, ",")) {
-		t.Fatalf("the page names other addresses than dev has: %s", blocks[0])
+		t.Fatalf("the page does not use the addresses of seatkeeper dev: %s", blocks[0])
 	}
 	sh := startShell(t, "HOME="+dir)
 	answering := func() {
 		t.Helper()
-		eventually(t, "the agent to answer", func() error {
+		eventually(t, "the agent to respond", func() error {
 			_, err := overSocket(socket).Get("http://agent/livez")
 			if err != nil {
 				return fmt.Errorf("%w\n%s", err, sh.err.String())
@@ -175,10 +175,10 @@ func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 	}
 	sameKeys(t, "", shown, keys)
 	if still, _ := sh.answer(blocks[3]); still.seat(t) != one {
-		t.Errorf("the second call answers %+v, want %+v", still, one)
+		t.Errorf("the second call returned %+v, want %+v", still, one)
 	}
 	if back, _ := sh.answer(blocks[4]); len(back.Released) != 1 || back.Released[0].ID != one.ID {
-		t.Errorf("the third call answers %+v", back)
+		t.Errorf("the third call returned %+v", back)
 	}
 	if n := inUse(statusAt(cluster, t), "cad"); n != 0 {
 		t.Errorf("%d seats in use after the three calls", n)
@@ -189,22 +189,22 @@ func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
 	sh.typed("kill -9 %2; seatkeeper agent --state-dir ~/.seatkeeper-agent &")
 	answering()
 	if status := sh.typed("sleep 2; seatkeeper agent status"); !strings.Contains(status, two.ID+" ") || !strings.Contains(status, " "+two.FencingToken+" ") {
-		t.Errorf("after the agent's death its status has no lease %s with token %s:\n%s%s", two.ID, two.FencingToken, status, sh.err.String())
+		t.Errorf("after the agent was killed and restarted, its status has no lease %s with token %s:\n%s%s", two.ID, two.FencingToken, status, sh.err.String())
 	}
 	runPythonExample(t, socket)
 	if n := inUse(statusAt(cluster, t), "cad"); n != 1 {
-		t.Errorf("%d seats in use after the program in Python, want the shell's", n)
+		t.Errorf("%d seats in use after the Python example, want only the shell's seat", n)
 	}
 }
 
-// sameKeys compares the names of two objects.
+// assertSameKeys recursively checks that two JSON values have the same object keys.
 func sameKeys(t *testing.T, where string, want, got any) {
 	t.Helper()
 	switch want := want.(type) {
 	case map[string]any:
 		got, _ := got.(map[string]any)
 		a, b := slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))
-		b = slices.DeleteFunc(b, func(k string) bool { return k == "cluster_session_id" }) // for operators
+		b = slices.DeleteFunc(b, func(k string) bool { return k == "cluster_session_id" }) // this field is only for operators
 		if !slices.Equal(a, b) {
 			t.Errorf("the page shows %v in %q, but the response has %v", a, where, b)
 		}
@@ -226,7 +226,7 @@ func runPythonExample(t *testing.T, socket string) {
 	}
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Log("python3 is missing: its example is not tried")
+		t.Log("python3 is missing: skipping the Python example")
 		return
 	}
 	for feature, want := range map[string]string{"cad": "seat [", "nosuch": "no seat: "} {
@@ -234,12 +234,12 @@ func runPythonExample(t *testing.T, socket string) {
 		cmd.Env = append(os.Environ(), "SEATKEEPER_AGENT_SOCKET="+socket)
 		out, err := cmd.CombinedOutput()
 		if (err == nil) != (feature == "cad") || !strings.HasPrefix(string(out), want) {
-			t.Errorf("the program in Python says %q: %v, want %q", out, err, want)
+			t.Errorf("the Python example printed %q: %v, want %q", out, err, want)
 		}
 	}
 }
 
-// sidecarPod is what the test needs of deploy/examples/sidecar.yaml.
+// sidecarPod has the fields of deploy/examples/sidecar.yaml that the test needs.
 type sidecarPod struct {
 	Spec struct {
 		InitContainers []struct {
@@ -254,8 +254,8 @@ type sidecarPod struct {
 	}
 }
 
-// The pod's two containers as two groups of processes: the seat goes with the program's
-// container, and with the agent's when the pod ends.
+// The test runs the pod's two containers as local processes. The seat must be released when the program's container is
+// killed, and when the agent's container stops because the pod terminates.
 func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -285,7 +285,7 @@ func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 			key = "agent.host"
 		}
 		if !strings.Contains(known, `"`+key+`"`) {
-			t.Errorf("nothing is set by %s", e.Name)
+			t.Errorf("the variable %s does not match any setting", e.Name)
 		}
 	}
 	agent := start(t, []string{"SEATKEEPER_ADDR=" + s.Address(), "SEATKEEPER_AGENT_HOST=pod-1"}, sidecar.Args...)
@@ -314,16 +314,16 @@ func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 		t.Cleanup(kill)
 		return kill, said
 	}
-	for range 2 { // the second time it starts again in the same pod
+	for range 2 { // the second iteration is a container restart in the same pod
 		kill, said := container()
-		eventually(t, "the program to solve", func() error {
+		eventually(t, "the program to start", func() error {
 			if !strings.Contains(said.String(), "solving") {
 				return errors.New(said.String() + agent.stderr.String())
 			}
 			return nil
 		})
 		if list := s.leases(t, "solver"); len(list) != 1 || list[0].Host != "pod-1" {
-			t.Errorf("while it solves the seats are %v", list)
+			t.Errorf("while the program runs, the leases are %v", list)
 		}
 		kill()
 		s.waitInUse(t, "solver", 0)
@@ -332,9 +332,9 @@ func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 	s.waitInUse(t, "solver", 1)
 	agent.signal(syscall.SIGTERM)
 	if code := agent.exitCode(); code != 0 {
-		t.Errorf("the sidecar ends with %d: %s%s", code, agent.stderr.String(), said.String())
+		t.Errorf("the sidecar exited with %d: %s%s", code, agent.stderr.String(), said.String())
 	}
 	if n := s.inUse(t, "solver"); n != 0 {
-		t.Errorf("after the pod's end %d seats are in use", n)
+		t.Errorf("after the pod terminated, %d seats are in use", n)
 	}
 }

@@ -24,21 +24,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// One host, and agents as people run them: two users' beside each other, one on a TCP port,
-// one whose config changes, one that is stopped while its callers ask.
+// The subtests cover common ways to run agents on a host: two agents side by side, an agent on a TCP port, an agent
+// that reloads its config, and an agent that restarts while callers query it.
 func TestAgentsOfOneHost(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("two", 4, patientProfile), unshared("tcp", 2, patientProfile), unshared("few", 9, patientProfile),
 		unshared("kept", 2, patientProfile), unshared("led", 2, patientProfile), unshared("own", 2, patientProfile))
 	together(t, map[string]func(*testing.T){
-		"several":                       func(t *testing.T) { agentsBesideEachOther(t, s) },
-		"a TCP port":                    func(t *testing.T) { agentOnTCP(t, s) },
-		"a config that changes":         func(t *testing.T) { agentReloads(t, s) },
-		"a stop is no loss":             func(t *testing.T) { agentStopIsNoLoss(t, s) },
-		"a session of the caller's own": func(t *testing.T) { agentSessionOfItsOwn(t, s) },
+		"two agents side by side":     func(t *testing.T) { agentsBesideEachOther(t, s) },
+		"TCP listener":                func(t *testing.T) { agentOnTCP(t, s) },
+		"config reload":               func(t *testing.T) { agentReloads(t, s) },
+		"restart keeps seats":         func(t *testing.T) { agentStopIsNoLoss(t, s) },
+		"caller-generated session ID": func(t *testing.T) { agentSessionOfItsOwn(t, s) },
 	})
-	// A change of leader is nothing to the programs.
+	// A leader change does not affect the programs.
 	a := s.startAgent(t)
 	p := program(t)
 	before := a.must(t, "/v1/checkout", forPID("led", p.Process.Pid)).seat(t)
@@ -50,7 +50,7 @@ func TestAgentsOfOneHost(t *testing.T) {
 		return nil
 	})
 	if after := a.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").seat(t); after.FencingToken != before.FencingToken || after.ID != before.ID {
-		t.Errorf("after a change of leader it has %+v, want %+v", after, before)
+		t.Errorf("after a leader change, the program has %+v, want %+v", after, before)
 	}
 }
 
@@ -60,10 +60,10 @@ func agentsBesideEachOther(t *testing.T, s *story) {
 	one := first.must(t, "/v1/checkout", forPID("two", p.Process.Pid)).seat(t)
 	two := second.must(t, "/v1/checkout", forPID("two", q.Process.Pid)).seat(t)
 	if one.ID == two.ID {
-		t.Fatalf("two agents have one lease: %+v", one)
+		t.Fatalf("both agents got the same lease: %+v", one)
 	}
 	if status, got := first.ask(t, "/v1/session?pid="+strconv.Itoa(q.Process.Pid), ""); status != http.StatusNotFound {
-		t.Errorf("the first knows what the second keeps: %d %+v", status, got)
+		t.Errorf("the first agent knows a session of the second: %d %+v", status, got)
 	}
 	for want, args := range map[string][]string{
 		"another agent is listening on " + first.socket: {"--socket", first.socket, "--state-dir", filepath.Join(t.TempDir(), "s")},
@@ -71,17 +71,17 @@ func agentsBesideEachOther(t *testing.T, s *story) {
 	} {
 		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, append([]string{"agent"}, args...)...)
 		if code != cli.ExitError1 || !strings.Contains(stderr, want) || !strings.Contains(stderr, "--state-dir") {
-			t.Errorf("%v: exit code %d, %q, want %q and what to do", args, code, stderr, want)
+			t.Errorf("%v: exit code %d, %q, want %q and a hint about --state-dir", args, code, stderr, want)
 		}
 	}
 	second.signal(syscall.SIGKILL)
 	<-second.exited
 	if got := first.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").seat(t); got != one {
-		t.Errorf("the death of one agent changes what another keeps: %+v, want %+v", got, one)
+		t.Errorf("killing one agent changed the other agent's seat: %+v, want %+v", got, one)
 	}
 	second.again(t)
 	if got := second.must(t, "/v1/session?pid="+strconv.Itoa(q.Process.Pid), "").seat(t); got.FencingToken != two.FencingToken {
-		t.Errorf("after its death the second has token %s, want %s", got.FencingToken, two.FencingToken)
+		t.Errorf("after its restart, the second agent has fencing token %s, want %s", got.FencingToken, two.FencingToken)
 	}
 	if n := s.inUse(t, "two"); n != 2 {
 		t.Errorf("%d seats in use, want 2", n)
@@ -105,7 +105,7 @@ func agentOnTCP(t *testing.T, s *story) {
 	env := []string{"SEATKEEPER_ADDR=" + s.Address()}
 	p := start(t, env, append([]string{"agent", "--state-dir", filepath.Join(dir, "state")}, args...)...)
 	status := func() (int, string, string) { return run(t, nil, append([]string{"agent", "status"}, args...)...) }
-	eventually(t, "the agent to answer", func() error {
+	eventually(t, "the agent to respond", func() error {
 		if code, _, stderr := status(); code != 0 {
 			return errors.New(stderr + p.stderr.String())
 		}
@@ -146,7 +146,7 @@ func agentOnTCP(t *testing.T, s *story) {
 		"a browser":      {"Authorization", "Bearer " + token, "Origin", "https://evil.example.com"},
 	} {
 		if status, got := ask("/v1/checkout", seat, headers...); status != http.StatusUnauthorized || got.Reason != "unauthenticated" || len(got.Leases) != 0 {
-			t.Errorf("%s is answered %d %+v", name, status, got)
+			t.Errorf("%s: got %d %+v", name, status, got)
 		}
 	}
 	code, got := ask("/v1/checkout", seat, "Authorization", "Bearer "+token)
@@ -161,11 +161,11 @@ func agentOnTCP(t *testing.T, s *story) {
 		t.Fatal(err)
 	}
 	if code, _, stderr := status(); code != cli.ExitConfig || !strings.Contains(stderr, "chmod 600") {
-		t.Errorf("a token that others may read: %d %s", code, stderr)
+		t.Errorf("status with a world-readable token file: %d %s", code, stderr)
 	}
 	p.signal(syscall.SIGTERM)
 	if code := p.exitCode(); code != 0 {
-		t.Errorf("it ends with %d: %s", code, p.stderr.String())
+		t.Errorf("the agent exited with %d: %s", code, p.stderr.String())
 	}
 }
 
@@ -183,7 +183,7 @@ func agentReloads(t *testing.T, s *story) {
 	a.must(t, "/v1/checkout", seat)
 	status, got := a.ask(t, "/v1/checkout", seat)
 	if status != http.StatusTooManyRequests || got.Reason != "overloaded" || got.Final || !strings.Contains(got.Message, "agent.sessions") {
-		t.Errorf("the third of two sessions is answered %d %+v", status, got)
+		t.Errorf("a third session with a limit of two got %d %+v", status, got)
 	}
 	reload := func(want string) {
 		t.Helper()
@@ -207,20 +207,20 @@ func agentReloads(t *testing.T, s *story) {
 	config("sessions: 1, on_exit: return")
 	reload("config reloaded")
 	if again := a.must(t, "/v1/session?session_id="+first.Session.ID, "").seat(t); again.FencingToken != first.Leases[0].FencingToken {
-		t.Errorf("a lower limit changes what is there: %+v", again)
+		t.Errorf("lowering the limit changed an existing session: %+v", again)
 	}
 	if _, got := a.ask(t, "/v1/checkout", seat); got.Reason != "overloaded" {
 		t.Errorf("above the lower limit: %+v", got)
 	}
 	a.signal(syscall.SIGTERM)
 	if code := a.exitCode(); code != 0 {
-		t.Errorf("it ends with %d: %s", code, a.stderr.String())
+		t.Errorf("the agent exited with %d: %s", code, a.stderr.String())
 	}
 	s.waitInUse(t, "few", 0) // on_exit was reloaded, too
 }
 
-// Callers that ask while the agent stops and starts again are told what is so, or nothing;
-// never that a seat is lost which is kept.
+// While the agent restarts, callers get the correct state, an "unreachable" error or no response. They must never be
+// told that a seat is lost while the agent still holds it.
 func agentStopIsNoLoss(t *testing.T, s *story) {
 	a := s.startAgent(t)
 	p := program(t)
@@ -261,7 +261,7 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 				err = json.NewDecoder(resp.Body).Decode(&got)
 				resp.Body.Close()
 				if err == nil && resp.StatusCode == http.StatusOK && !got.Valid || err == nil && resp.StatusCode != http.StatusOK && got.Reason != "unreachable" {
-					t.Errorf("while the agent starts again a caller is told %d %+v", resp.StatusCode, got)
+					t.Errorf("during the agent's restart, a caller got %d %+v", resp.StatusCode, got)
 					return
 				}
 			}
@@ -269,19 +269,19 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 	}
 	a.signal(syscall.SIGTERM)
 	if code := a.exitCode(); code != 0 {
-		t.Errorf("it ends with %d: %s", code, a.stderr.String())
+		t.Errorf("the agent exited with %d: %s", code, a.stderr.String())
 	}
 	if rest, _ := io.ReadAll(lines); strings.Contains(string(rest), `"valid":false`) {
-		t.Errorf("whoever holds by a connection is told of a loss: %s", rest)
+		t.Errorf("the /v1/hold stream reported a lost seat: %s", rest)
 	}
 	a.again(t)
 	after := a.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").seat(t)
 	close(done)
 	asking.Wait()
 	if after.FencingToken != before.FencingToken {
-		t.Errorf("after the stop it has token %s, want %s", after.FencingToken, before.FencingToken)
+		t.Errorf("after the restart, the program has fencing token %s, want %s", after.FencingToken, before.FencingToken)
 	}
-	// The holder by connection comes back with its session, in time.
+	// The /v1/hold caller reconnects with its session ID before the session expires.
 	again, err := overSocket(a.socket).Post("http://agent/v1/hold", "application/json",
 		strings.NewReader(fmt.Sprintf(`{"feature":"kept","session_id":%q}`, first.Session.ID)))
 	if err != nil {
@@ -290,32 +290,32 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 	line, _ = bufio.NewReader(again.Body).ReadBytes('\n')
 	var back agentAnswer
 	if err := json.Unmarshal(line, &back); err != nil || back.seat(t).FencingToken != first.Leases[0].FencingToken {
-		t.Errorf("back with its session it has %s (%v), want token %s", line, err, first.Leases[0].FencingToken)
+		t.Errorf("after reconnecting, the caller got %s (%v), want token %s", line, err, first.Leases[0].FencingToken)
 	}
 	again.Body.Close()
 	s.waitInUse(t, "kept", 1)
 }
 
-// A checkout whose answer was lost is sent again with the session that the caller minted.
+// A caller that generates its own session ID can safely repeat a checkout whose response was lost.
 func agentSessionOfItsOwn(t *testing.T, s *story) {
 	a := s.startAgent(t)
 	own := `{"feature":"own","ttl_ms":60000,"session_id":"` + strings.Repeat("0a", 16) + `"}`
 	one := a.must(t, "/v1/checkout", own)
 	if two := a.must(t, "/v1/checkout", own); two.seat(t) != one.seat(t) {
-		t.Errorf("asking again gives %+v, want %+v", two, one)
+		t.Errorf("a repeated checkout returned %+v, want %+v", two, one)
 	}
 	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, one.Session.ID))
 	if three := a.must(t, "/v1/checkout", own); three.seat(t).FencingToken == one.seat(t).FencingToken {
-		t.Errorf("after its return the same lease is granted again: %+v", three)
+		t.Errorf("after the check-in, the same lease was granted again: %+v", three)
 	}
 	if left, _ := filepath.Glob(filepath.Join(a.dir, "state", "*.json")); len(left) != 1 {
-		t.Errorf("the record of the session that was made again is %v", left)
+		t.Errorf("the recreated session has the state files %v, want one", left)
 	}
 	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, one.Session.ID))
 }
 
-// With TLS and tokens: the agent has what a client has, keeps seats over its death, says
-// plainly when its token is taken away, and shows its secrets to nobody.
+// The cluster requires TLS and access tokens, and the agent uses the normal client settings. The agent must keep its
+// seats across a crash, return a clear error once its access token is revoked, and never expose its secrets.
 func TestAgentOnASecureCluster(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -342,7 +342,7 @@ func TestAgentOnASecureCluster(t *testing.T) {
 	speak := overSocket(socket)
 	begin := func() *process {
 		p := start(t, env, "agent", "--socket", socket, "--state-dir", state, "--host", "ws1")
-		eventually(t, "the agent to answer", func() error {
+		eventually(t, "the agent to respond", func() error {
 			_, err := speak.Get("http://agent/livez")
 			return err
 		})
@@ -372,12 +372,12 @@ func TestAgentOnASecureCluster(t *testing.T) {
 	agent = begin()
 	_, got = askOver(t, speak, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "")
 	if after := got.seat(t); after.FencingToken != before.FencingToken {
-		t.Errorf("after its death it has token %s, want %s", after.FencingToken, before.FencingToken)
+		t.Errorf("after the agent was killed and restarted, the fencing token is %s, want %s", after.FencingToken, before.FencingToken)
 	}
 	s.cli(0, asAdmin, "token", "revoke", made.ID)
 	status, got := askOver(t, speak, "/v1/checkout", `{"feature":"cad","ttl_ms":60000}`)
 	if status != http.StatusUnauthorized || got.Reason != "unauthenticated" || got.Message == "" {
-		t.Errorf("without a token that is good: %d %+v", status, got)
+		t.Errorf("checkout with a revoked access token: %d %+v", status, got)
 	}
 	agent.signal(syscall.SIGTERM)
 	agent.exitCode()
@@ -391,7 +391,7 @@ func TestAgentOnASecureCluster(t *testing.T) {
 	}
 }
 
-// bootstrap makes the first token.
+// bootstrap creates the first admin access token and returns it.
 func (s *secureStory) bootstrap() (secret string) {
 	s.t.Helper()
 	eventually(s.t, "the first token", func() error {

@@ -26,7 +26,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// series is what a scrape has, by name, with the labels that Prometheus adds.
+// scrapedSeries maps each metric name to its samples, including the target labels that Prometheus would add.
 type series map[string][]sample
 
 type sample struct {
@@ -34,7 +34,7 @@ type sample struct {
 	value  float64
 }
 
-// scrape reads the metrics of all nodes; of one that does not answer it notes that.
+// scrape reads the metrics of all nodes. Like Prometheus, it sets "up" to 0 for a node that does not respond.
 func (s *secureStory) scrape() series {
 	s.t.Helper()
 	all := series{}
@@ -91,8 +91,8 @@ func alertRules(t *testing.T) (rules []alertRule) {
 	return rules
 }
 
-// changed is what would have to be otherwise for an alert to fire: values of series that
-// the cluster really tells, in promtool's notation.
+// alertTriggers maps an alert to a function that overrides scraped series so that the alert fires. The function returns
+// values in promtool's notation, or "" to leave a sample unchanged.
 var changed = map[string]func(name string, s sample) string{
 	"SeatkeeperNoLeader":      only("seatkeeper_cluster_is_leader", "0x400"),
 	"SeatkeeperLeaderChanges": only("seatkeeper_cluster_leaderships_total", "0+1x400"),
@@ -133,13 +133,13 @@ func only(name, values string) func(string, sample) string {
 	}
 }
 
-// unseen are alerts on metrics that show up with their first use, which this cluster has
-// no occasion for: their labels are compared with the documented ones.
+// alertsWithoutSeries are the alerts on metrics that appear only on first use, which does not happen in this test.
+// Their labels are compared with the documented labels instead.
 var unseen = []string{"SeatkeeperOverloaded", "SeatkeeperGateDown", "SeatkeeperGateFailing", "SeatkeeperGateUpdatesRefused"}
 
-// The alerts against what a real cluster tells: none fires while it is well; those that it
-// can be made to raise fire when it is so, and the others fire when the values of series that
-// it tells are changed. So each name and each label is one that there is.
+// The test evaluates the shipped alert rules with promtool against the metrics of a real cluster. A healthy cluster
+// must raise only the alert about its expiring license. The test causes real faults for some alerts, and overrides the
+// values of scraped series for the others. This proves that every metric name and label in the rules exists.
 func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -154,7 +154,7 @@ func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 	s.ready(anybody)
 	s.applyEndingLicense(anybody)
 	var well series
-	eventually(t, "a leader that finds all healthy", func() error {
+	eventually(t, "the leader to report a healthy cluster", func() error {
 		if well = s.scrape(); !well.some("seatkeeper_cluster_failure_tolerance", 1) || !well.some("seatkeeper_cluster_healthy", 1) || !well.some("seatkeeper_cluster_voters", 3) {
 			return errors.New("not yet")
 		}
@@ -179,7 +179,7 @@ func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 		t.Fatal(err)
 	}
 	var ill series
-	eventually(t, "metrics of what is wrong", func() error {
+	eventually(t, "the metrics to show the faults", func() error {
 		if ill = s.scrape(); !ill.some("seatkeeper_pool_queued", 1) || ill.some("seatkeeper_cluster_failure_tolerance", 1) || ill.some("seatkeeper_cluster_healthy", 1) ||
 			!ill.some("seatkeeper_cluster_is_leader", 1) || !ill.some("up", 0) || !ill.some("seatkeeper_alarms_raised", 1) {
 			return errors.New("not yet")
@@ -199,13 +199,13 @@ func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 		if slices.Contains(afterADay, r.Alert) {
 			tests = &day
 		}
-		ends := r.Alert == "SeatkeeperLicenceEndsSoon" // it does from the beginning
+		ends := r.Alert == "SeatkeeperLicenceEndsSoon" // the license expires soon, so this alert fires from the start
 		*tests = append(*tests, promCase("well", well, r, ends, nil))
 		change := changed[r.Alert]
 		switch {
 		case slices.Contains(unseen, r.Alert):
 		case !real[r.Alert] && change == nil:
-			t.Errorf("%s: nothing here shows that it can fire", r.Alert)
+			t.Errorf("%s: the test has no case in which this alert fires", r.Alert)
 		default:
 			from := ill
 			if !real[r.Alert] {
@@ -233,12 +233,12 @@ func environment(settings map[string]string) (env []string) {
 	return env
 }
 
-// some says whether a series of this name has the value.
+// hasValue reports whether any sample of the named metric has the given value.
 func (all series) some(name string, value float64) bool {
 	return slices.ContainsFunc(all[name], func(s sample) bool { return s.value == value })
 }
 
-// applyEndingLicense brings one seat of "full", and some of "ends" for five days.
+// applyExpiringLicense installs a license with one seat of "full", and three seats of "ends" that expire in five days.
 func (s *secureStory) applyEndingLicense(env map[string]string) {
 	s.t.Helper()
 	text := string(dev.SampleLicense("L-1", s.Vendor.Name, []dev.SampleFeature{unshared("ends", 3, patientProfile), unshared("full", 1, patientProfile)}, time.Now().AddDate(0, 0, -1)))
@@ -251,7 +251,7 @@ func (s *secureStory) applyEndingLicense(env map[string]string) {
 	s.cli(0, env, "license", "apply", signed)
 }
 
-// labelled compares the labels that a rule names with those of the series.
+// checkRuleLabels checks that every metric and label that a rule refers to exists in the scraped series.
 func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 	t.Helper()
 	doc, err := os.ReadFile("../../../docs/reference/metrics.md")
@@ -280,7 +280,7 @@ func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 				}
 			}
 			if !found {
-				t.Errorf("%s names %s, which no node tells", r.Alert, name)
+				t.Errorf("%s refers to %s, which no node exports", r.Alert, name)
 			}
 			seen++
 		}
@@ -298,18 +298,18 @@ func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 		if by := regexp.MustCompile(`by \(([a-z_, ]+)\)`).FindStringSubmatch(r.Expr); by != nil {
 			for _, m := range regexp.MustCompile(`\$labels\.([a-z_]+)`).FindAllStringSubmatch(text, -1) {
 				if !slices.Contains(strings.Split(by[1], ", "), m[1]) {
-					t.Errorf("%s speaks of the label %q, which its sum has not", r.Alert, m[1])
+					t.Errorf("%s uses the label %q, which its aggregation drops", r.Alert, m[1])
 				}
 			}
 		}
 	}
 }
 
-// afterADay are alerts that take a day.
+// dayLongAlerts are the alerts that need a day to fire.
 var afterADay = []string{"SeatkeeperUpgradeUnfinished", "SeatkeeperBackupOld"}
 
-// promCase is one case for promtool: what was scraped goes on for an hour, or for a day,
-// and the alert fires or does not.
+// promCase returns one promtool test case. It repeats the scraped values for about an hour, or for a day if the alert
+// needs that long, and then checks whether the alert fires.
 func promCase(name string, all series, r alertRule, fires bool, change func(string, sample) string) string {
 	var b strings.Builder
 	step, at := "1m", "50m"
@@ -328,7 +328,7 @@ func promCase(name string, all series, r alertRule, fires bool, change func(stri
 			}
 			value := s.value
 			if strings.HasSuffix(of, "_timestamp_seconds") && value > 0 {
-				value += 100_000 - float64(time.Now().Unix()) // there the time begins with 0
+				value += 100_000 - float64(time.Now().Unix()) // promtool's clock starts at 0
 			}
 			values := strconv.FormatFloat(value, 'f', -1, 64) + "x400"
 			if change != nil {

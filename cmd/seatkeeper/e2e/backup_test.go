@@ -20,9 +20,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// A backup is saved, work goes on, and the backup is restored under it: whoever held a
-// seat then goes on, whoever took one since keeps it alone until it has run out for them,
-// and afterwards all is served.
+// A backup is saved and then restored while clients are running. A client that held a seat at the time of the backup
+// keeps it. A client that checked out after the backup loses its seat, but nobody else gets that seat until the lease
+// has expired on that client. After that, checkouts succeed again.
 func TestBackupIsRestoredUnderClients(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -42,7 +42,7 @@ func TestBackupIsRestoredUnderClients(t *testing.T) {
 	before := s.status(t)
 
 	if code, _, stderr := s.cli(t, "snapshot", "restore", file); code != cli.ExitUsage || !strings.Contains(stderr, "--yes") {
-		t.Errorf("restore without a word of consent: %d, %s", code, stderr)
+		t.Errorf("restore without --yes: %d, %s", code, stderr)
 	}
 	code, stdout, stderr := s.cli(t, "snapshot", "restore", "--yes", file)
 	if code != cli.ExitOK || !strings.Contains(stdout, "1 session, 1 lease,") {
@@ -54,17 +54,17 @@ func TestBackupIsRestoredUnderClients(t *testing.T) {
 		t.Errorf("cluster time %d after %d, epoch %d after %d", after.ClusterTimeMs, before.ClusterTimeMs, after.Epoch, before.Epoch)
 	}
 	if use := s.inUse(t, "cad"); use != 1 {
-		t.Errorf("%d seats in use after the restore, want that of the backup", use)
+		t.Errorf("%d seats in use after the restore, want the one in the backup", use)
 	}
 
-	// The seat of the late one is free now in the ledger, and nobody may get it.
+	// The restored state does not have the late client's lease, but its seat must not be granted to anyone yet.
 	code, _, stderr = s.cli(t, "checkout", "cad", "--user", "third")
 	if code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
-		t.Errorf("checkout within the fence: %d, %s", code, stderr)
+		t.Errorf("checkout during the restore fence: %d, %s", code, stderr)
 	}
 	_, third := s.sdk(t, "third", nil, client.SessionConfig{})
 	var got []*client.Lease
-	eventually(t, "the third is served", func() (err error) {
+	eventually(t, "the third client to get a seat", func() (err error) {
 		got, err = third.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1})
 		return err
 	})
@@ -72,19 +72,20 @@ func TestBackupIsRestoredUnderClients(t *testing.T) {
 		t.Errorf("a seat was given %v after the restore", waited)
 	}
 	if taken[0].Valid() {
-		t.Error("the late one believes in a seat that somebody else has")
+		t.Error("the late client still considers its lease valid, although another client has the seat")
 	}
 	if got[0].Ref().Token <= taken[0].Ref().Token {
 		t.Errorf("token %d after %d", got[0].Ref().Token, taken[0].Ref().Token)
 	}
 	if held := early.Leases(); len(held) != 1 || held[0].State() != lease.Active {
-		t.Errorf("the early one holds %v", held)
+		t.Errorf("the early client holds %v", held)
 	}
 	s.waitInUse(t, "cad", 2)
 	s.allAgree(t)
 }
 
-// save makes a backup and looks at all that shows of it.
+// saveAndCheckBackup saves a backup. It also checks the file, "snapshot inspect", the rejection of damaged files, and
+// the download over HTTP.
 func save(t *testing.T, s *story, file string) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "snapshot", "save", file)

@@ -24,7 +24,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Whatever is thrown at it, the cluster says in one line what is wrong, and goes on.
+// The cluster must reject each kind of bad input with a one-line error, and stay available.
 func TestBadInputIsRefusedAndTheClusterGoesOn(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -37,14 +37,14 @@ func TestBadInputIsRefusedAndTheClusterGoesOn(t *testing.T) {
 		do   func(*testing.T, *story)
 	}{
 		{"requests", badRequests}, {"commands", badCommands}, {"oversized", oversized}, {"garbage on the API port", garbageAPI},
-		{"garbage on the Raft port", garbageRaft}, {"garbage on the gossip port", garbageGossip}, {"licences", badLicenses}, {"servers", badServers},
+		{"garbage on the Raft port", garbageRaft}, {"garbage on the gossip port", garbageGossip}, {"licenses", badLicenses}, {"servers", badServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			part.do(t, s)
-			// The same three processes serve, and nobody else's seat was touched.
+			// The same three processes are still running, and the existing lease is unaffected.
 			for _, n := range s.Nodes {
 				if dev.IsClosed(n.Exited) {
-					t.Fatalf("%s has ended: %s", n.Name, n.LastLog())
+					t.Fatalf("%s has exited: %s", n.Name, n.LastLog())
 				}
 			}
 			after := s.newWeb(t, "after", nil)
@@ -71,33 +71,33 @@ func badRequests(t *testing.T, s *story) {
 		reason           string
 	}{
 		{"unknown feature", "/v1/checkout", checkout(`"feature":"cat"`), 404, "no_feature"},
-		{"version beyond the licence", "/v1/checkout", checkout(`"feature":"cad","version":"99.0"`), 409, "version"},
-		{"version that is none", "/v1/checkout", checkout(`"feature":"cad","version":"new"`), 400, "invalid"},
+		{"version above the licensed one", "/v1/checkout", checkout(`"feature":"cad","version":"99.0"`), 409, "version"},
+		{"invalid version", "/v1/checkout", checkout(`"feature":"cad","version":"new"`), 400, "invalid"},
 		{"no feature", "/v1/checkout", checkout(`"count":1`), 400, "invalid"},
 		{"zero seats", "/v1/checkout", checkout(`"feature":"cad","count":0`), 400, "invalid"},
 		{"negative seats", "/v1/checkout", checkout(`"feature":"cad","count":-1`), 400, "invalid"},
 		{"negative seats in a list", "/v1/checkout", checkout(`"items":[{"feature":"cad","count":-7}]`), 400, "invalid"},
 		{"one seat too many", "/v1/checkout", checkout(`"feature":"cad","count":11`), 422, "too_many_requested"},
 		{"absurdly many", "/v1/checkout", checkout(`"feature":"cad","count":2147483647`), 422, "too_many_requested"},
-		{"more than a number holds", "/v1/checkout", checkout(`"feature":"cad","count":99999999999999999999`), 400, "invalid"},
+		{"count overflows", "/v1/checkout", checkout(`"feature":"cad","count":99999999999999999999`), 400, "invalid"},
 		{"a count in words", "/v1/checkout", checkout(`"feature":"cad","count":"many"`), 400, "invalid"},
-		{"a field that is not there", "/v1/checkout", checkout(`"feature":"cad","cuont":2`), 400, "invalid"},
+		{"unknown field", "/v1/checkout", checkout(`"feature":"cad","cuont":2`), 400, "invalid"},
 		{"65 features", "/v1/checkout", checkout(`"items":[` + strings.Repeat(`{"feature":"cad"},`, 64) + `{"feature":"cad"}]`), 400, "invalid"},
 		{"a feature twice", "/v1/checkout", checkout(`"items":[{"feature":"cad"},{"feature":"cad"}]`), 400, "invalid"},
 		{"a long name", "/v1/checkout", checkout(`"feature":"` + long + `"`), 400, "invalid"},
 		{"a control character", "/v1/checkout", checkout(`"feature":"cad","display":"a\u0000b"`), 400, "invalid"},
-		{"a session id that is none", "/v1/checkout", checkout(`"feature":"cad","session_id":"1","session_secret":"s"`), 400, "invalid"},
-		{"no JSON", "/v1/checkout", "feature=cad&user=u", 400, "invalid"},
-		{"half a JSON", "/v1/checkout", `{"feature":"cad"`, 400, "invalid"},
-		{"nothing", "/v1/checkout", "", 400, "invalid"},
+		{"invalid session ID", "/v1/checkout", checkout(`"feature":"cad","session_id":"1","session_secret":"s"`), 400, "invalid"},
+		{"not JSON", "/v1/checkout", "feature=cad&user=u", 400, "invalid"},
+		{"truncated JSON", "/v1/checkout", `{"feature":"cad"`, 400, "invalid"},
+		{"empty body", "/v1/checkout", "", 400, "invalid"},
 		{"a list", "/v1/checkout", "[]", 400, "invalid"},
 		{"deep nesting", "/v1/checkout", strings.Repeat(`{"items":[`, 50_000), 400, "invalid"},
-		{"another's session", "/v1/renew", `{"session_id":"00000000000000000000000000000001","session_secret":"s"}`, 404, "session_unknown"},
+		{"unknown session", "/v1/renew", `{"session_id":"00000000000000000000000000000001","session_secret":"s"}`, 404, "session_unknown"},
 		{"no secret", "/v1/renew", `{"session_id":"00000000000000000000000000000001"}`, 400, "invalid"},
-		{"a token that is none", "/v1/verify", `{"lease_id":1}`, 400, "invalid"},
-		{"kill of everything", "/v1/kill", `{}`, 400, "invalid"},
+		{"no fencing token", "/v1/verify", `{"lease_id":1}`, 400, "invalid"},
+		{"kill without a filter", "/v1/kill", `{}`, 400, "invalid"},
 		{"no such path", "/v1/chekout", `{}`, 404, "invalid"},
-		{"a path to read", "/v1/status", `{}`, 405, "invalid"},
+		{"POST to a read-only path", "/v1/status", `{}`, 405, "invalid"},
 	} {
 		refusal, err := post(t.Context(), http.DefaultClient, leader, c.path, c.body, &pb.CheckoutResponse{})
 		if err != nil {
@@ -105,7 +105,7 @@ func badRequests(t *testing.T, s *story) {
 			continue
 		}
 		if refusal == nil || refusal.Status != c.status || refusal.Reason != c.reason || strings.ContainsAny(refusal.Message, "\r\n") || len(refusal.Message) > 400 {
-			t.Errorf("%s: answered %+v, want %d %s and one clear line", c.name, refusal, c.status, c.reason)
+			t.Errorf("%s: got %+v, want %d %s and one clear line", c.name, refusal, c.status, c.reason)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func badCommands(t *testing.T, s *story) {
 	} {
 		code, out, stderr := s.cli(t, c.args...)
 		line, _, more := strings.Cut(strings.TrimSuffix(stderr, "\n"), "\n")
-		// A mistake in a config file is shown with its place below the line.
+		// Only an error in a config file has more lines, which show its location.
 		if code != c.want || !strings.HasPrefix(line, "seatkeeper: ") || more && c.want != cli.ExitConfig {
 			t.Errorf("seatkeeper %s: exit code %d, want %d and one line\n%s%s", strings.Join(c.args, " "), code, c.want, out, stderr)
 		}
@@ -159,12 +159,12 @@ func oversized(t *testing.T, s *story) {
 	for _, size := range []int{600 << 10, 1 << 20, len(big)} {
 		file := write(t, "big.lic", big[:size])
 		if code, _, stderr := s.cli(t, "license", "apply", file); code != cli.ExitError1 && code != cli.ExitUsage || strings.Count(stderr, "\n") != 1 {
-			t.Errorf("a licence of %d KiB: exit code %d, %q", size>>10, code, stderr)
+			t.Errorf("a license of %d KiB: exit code %d, %q", size>>10, code, stderr)
 		}
 	}
 }
 
-// throw sends bytes to a port, and closes or leaves the connection when it is done.
+// sendRaw connects to an address and writes data. The connection stays open until the caller closes it or the test ends.
 func throw(t *testing.T, network, address string, data []byte) net.Conn {
 	t.Helper()
 	c, err := net.DialTimeout(network, address, patience)
@@ -172,7 +172,7 @@ func throw(t *testing.T, network, address string, data []byte) net.Conn {
 		t.Fatalf("%s: %v", address, err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // the server may have hung up on us
+	_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // the server may have closed the connection
 	_, _ = c.Write(data)
 	return c
 }
@@ -194,7 +194,7 @@ func garbageAPI(t *testing.T, s *story) {
 		} {
 			throw(t, "tcp", n.API, data).Close()
 		}
-		for range 50 { // and some that never say what they want
+		for range 50 { // these connections never complete a request
 			throw(t, "tcp", n.API, []byte("P"))
 		}
 	}
@@ -204,9 +204,10 @@ func garbageRaft(t *testing.T, s *story) {
 	for _, n := range s.Nodes {
 		throw(t, "tcp", n.Raft, noise(64<<10)).Close()
 		throw(t, "tcp", n.Raft, []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")).Close()
-		for kind := range byte(8) { // each message type there is, and some there are not
+		for kind := range byte(8) { // every valid message type, and some invalid ones
 			throw(t, "tcp", n.Raft, append([]byte{kind}, noise(4096)...)).Close()
-			// A map, a list, a text and bytes that promise to be 4 GiB long.
+			// These are the MessagePack headers of a map, an array, a string and a byte array, each with a declared
+			// length of 2^32-1.
 			for _, head := range []byte{0xdf, 0xdd, 0xdb, 0xc6} {
 				throw(t, "tcp", n.Raft, []byte{kind, head, 0xff, 0xff, 0xff, 0xff, 0xa1, 'x'}).Close()
 			}
@@ -255,7 +256,7 @@ func badLicenses(t *testing.T, s *story) {
 	}
 }
 
-// badServers are processes that must not start beside the cluster.
+// testBadServerConfigs starts additional servers whose configs must be rejected with a one-line error.
 func badServers(t *testing.T, s *story) {
 	configOf := func(change func(*config.Config)) string {
 		port := takePorts(t)
@@ -297,7 +298,7 @@ func badServers(t *testing.T, s *story) {
 		{"gossip port in use", configOf(func(c *config.Config) { c.Gossip.Bind = member.Gossip }), cli.ExitError1, member.Gossip + " is in use"},
 		{"a second process on the same data", configOf(func(c *config.Config) { c.DataDir = member.Dir }), cli.ExitError1, "in use by another seatkeeper process"},
 	}
-	if os.Geteuid() != 0 { // root reads everything
+	if os.Geteuid() != 0 { // root ignores file permissions
 		cases = append(cases, struct {
 			name, config string
 			code         int

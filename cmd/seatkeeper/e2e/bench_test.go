@@ -39,7 +39,7 @@ func benchReport(t *testing.T, args ...string) *load.Report {
 	return r
 }
 
-// Tests never look at how fast it is.
+// The benchmark tests check the contents of the report, and never the measured speed.
 func TestBenchStartsServersMeasuresAndLeavesNothing(t *testing.T) {
 	inFull(t)
 	r := benchReport(t, "cycle", "--nodes", "1", "--clients", "1,4", "--duration", "500ms", "--warmup", "50ms", "--probe", "50ms")
@@ -55,7 +55,7 @@ func TestBenchStartsServersMeasuresAndLeavesNothing(t *testing.T) {
 		}
 	}
 	if _, ok := r.Find(bench.ValueAloneRatio); !ok {
-		t.Error("nothing is said of one checkout alone")
+		t.Error("the report lacks the latency ratio of an uncontended checkout")
 	}
 }
 
@@ -152,19 +152,19 @@ func TestBenchFleetFailsIfAProgramGetsNoSeat(t *testing.T) {
 
 func TestBenchRefusesWhatItCannotDo(t *testing.T) {
 	for name, args := range map[string][]string{
-		"kill somebody else's servers": {"bench", "failover", "--addr", "127.0.0.1:1"},
+		"failover with --addr":         {"bench", "failover", "--addr", "127.0.0.1:1"},
 		"TLS":                          {"bench", "cycle", "--addr", "https://127.0.0.1:1"},
 		"reconnect with --addr":        {"bench", "fleet", "--phases", "reconnect", "--addr", "127.0.0.1:1"},
 		"a server setting with --addr": {"bench", "fleet", "--connections", "5", "--addr", "127.0.0.1:1"},
 		"reconnect with one node":      {"bench", "fleet", "--nodes", "1"},
-		"a freeze beyond the run":      {"bench", "site", "--duration", "1s"},
+		"a freeze longer than the run": {"bench", "site", "--duration", "1s"},
 		"a site with --addr":           {"bench", "site", "--addr", "127.0.0.1:1"},
 		"an unknown phase":             {"bench", "fleet", "--phases", "drizzle"},
 		"an unknown profile":           {"bench", "fleet", "--profile", "moon"},
 		"no programs":                  {"bench", "fleet", "--programs", "0"},
 		"a missing server binary":      {"bench", "fleet", "--server-binary", filepath.Join(t.TempDir(), "missing")},
-		"a benchmark that is none":     {"bench", "sprint"},
-		"a number that is none":        {"bench", "cycle", "--clients", "many"},
+		"an unknown benchmark":         {"bench", "sprint"},
+		"an invalid number":            {"bench", "cycle", "--clients", "many"},
 	} {
 		if code, _, stderr := run(t, nil, args...); code != cli.ExitUsage {
 			t.Errorf("%s: exit code %d, want %d: %s", name, code, cli.ExitUsage, stderr)

@@ -24,7 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// traveller is a machine with a folder of borrowed seats.
+// borrower is a test cluster together with a client machine's directory of borrowed seats.
 type traveller struct {
 	*story
 	folder string
@@ -41,7 +41,7 @@ func (v *traveller) cli(t *testing.T, args ...string) (code int, stdout, stderr 
 	return run(t, map[string]string{"SEATKEEPER_ADDR": v.Address(), "SEATKEEPER_BORROW_FOLDER": v.folder}, args...)
 }
 
-// does runs a command that must succeed and prints JSON.
+// mustRun runs a command that must succeed, and decodes its JSON output unless into is nil.
 func (v *traveller) does(t *testing.T, into any, args ...string) {
 	t.Helper()
 	code, stdout, stderr := v.cli(t, append(args, "-o", "json")...)
@@ -55,7 +55,7 @@ func (v *traveller) does(t *testing.T, into any, args ...string) {
 	}
 }
 
-// refused runs a command that must fail with the code and say the words on stderr.
+// mustFail runs a command that must exit with the given code and print the given words to stderr.
 func (v *traveller) refused(t *testing.T, code int, words string, args ...string) {
 	t.Helper()
 	got, _, stderr := v.cli(t, args...)
@@ -64,7 +64,7 @@ func (v *traveller) refused(t *testing.T, code int, words string, args ...string
 	}
 }
 
-// powerOff ends all servers at once.
+// powerOff kills all servers at once.
 func (v *traveller) powerOff() {
 	for _, n := range v.Nodes {
 		n.Signal(os.Kill)
@@ -74,7 +74,7 @@ func (v *traveller) powerOff() {
 	}
 }
 
-// A borrowed seat outlives its session and the leader, and the key that signs goes on.
+// A borrowed seat outlives its session and a leader failure, and the new leader keeps the key that signs borrow tokens.
 func TestBorrowSurvivesTheLeader(t *testing.T) {
 	inFull(t)
 	v := newTraveller(t, "van", 2)
@@ -123,7 +123,7 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 		t.Errorf("renewed until %s, was %s", renewed.Until, got.Until)
 	}
 	v.does(t, nil, "borrow", "rotate")
-	v.does(t, nil, "borrow", "verify", "van", "--offline") // by the key before
+	v.does(t, nil, "borrow", "verify", "van", "--offline") // the token was signed with the previous key
 	v.does(t, nil, "return", "van")
 	v.waitInUse(t, "van", 1)
 	v.refused(t, cli.ExitError1, "no seat of van is borrowed", "return", "van")
@@ -133,10 +133,10 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 	v.does(t, nil, "borrow", "revoke", "--lease", gone.Lease)
 	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van")
 	v.refused(t, cli.ExitNoSeat, "was revoked or has expired", "run", "van", "--", "true")
-	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline") // known from then on
+	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline") // the client remembers
 	v.does(t, nil, "return", "van")
 
-	// The answer to a borrow was lost, as by Ctrl-C.
+	// Simulate a borrow whose response was lost, for example because the user pressed Ctrl-C.
 	v.does(t, nil, "borrow", "van", "--for", "1h")
 	v.unanswered(t)
 	if _, out, _ := v.cli(t, "borrow", "list"); !strings.Contains(out, "unanswered") {
@@ -145,7 +145,7 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 	v.does(t, nil, "return", "van")
 	v.waitInUse(t, "van", 1)
 
-	// Revoked, the other seat stays in use; only the explicit override frees it.
+	// After a revocation, the other borrowed seat stays in use. Only --now frees it.
 	other := v.leases(t, "van")[0]
 	v.does(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id))
 	if l := v.leases(t, "van"); len(l) != 1 || l[0].State != "quarantined" || v.inUse(t, "van") != 1 {
@@ -154,7 +154,7 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 	v.does(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id), "--now")
 	v.waitInUse(t, "van", 0)
 	if a := v.status(t).Alarms; len(a) != 1 || !strings.Contains(a[0], "van") {
-		t.Errorf("the overdraft is not told: %q", a)
+		t.Errorf("want one alarm about the overdraft: %q", a)
 	}
 	if err := old.Start(); err != nil {
 		t.Fatal(err)
@@ -162,7 +162,8 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 	v.allAgree(t)
 }
 
-// The whole journey: borrow, no network, run on the token, its end, and home again.
+// The test borrows a seat, runs a program on the borrow token while the cluster is down, lets a borrowed seat expire,
+// and returns seats once the cluster is back.
 func TestJourneyWithABorrowedSeat(t *testing.T) {
 	inFull(t)
 	v := newTraveller(t, "van", 1)
@@ -202,13 +203,13 @@ func TestJourneyWithABorrowedSeat(t *testing.T) {
 	v.refused(t, cli.ExitNotAllowed, "the borrowed seat of van expired at", "borrow", "verify", "van", "--offline")
 	v.refused(t, cli.ExitUnreachable, "the borrowed seat of van expired at", "run", "van", "--", "true")
 
-	// Nobody paid for the outage: what was left of the term on the cluster's clock runs on,
-	// and then the seat is free by itself.
+	// The cluster's clock does not advance during an outage. The rest of the borrow period runs after the restart, and
+	// then the seat is freed automatically.
 	if err := v.Start(); err != nil {
 		t.Fatal(err)
 	}
 	v.waitInUse(t, "van", 0)
-	v.does(t, nil, "return", "--all") // what is over is only forgotten
+	v.does(t, nil, "return", "--all") // returning an expired seat only removes the local record
 
 	v.does(t, nil, "borrow", "van", "--for", "1h")
 	if n := v.inUse(t, "van"); n != 1 {
@@ -224,7 +225,7 @@ func TestJourneyWithABorrowedSeat(t *testing.T) {
 	v.allAgree(t)
 }
 
-// unanswered takes the token out of its file.
+// dropToken removes the borrow token from the seat file, as if the response to the borrow had never arrived.
 func (v *traveller) unanswered(t *testing.T) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(v.folder, "*.seat.json"))
@@ -241,7 +242,7 @@ func (v *traveller) unanswered(t *testing.T) {
 	}
 }
 
-// tampered changes the token in its file in some ways; each is refused, and put right.
+// checkTamperedTokens alters the borrow token in the seat file, checks that each forgery is rejected, and restores the file.
 func (v *traveller) tampered(t *testing.T) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(v.folder, "*.seat.json"))
@@ -282,8 +283,8 @@ func (v *traveller) tampered(t *testing.T) {
 	}
 }
 
-// An application with the SDK keeps a borrowed seat: it is renewed while the cluster can be
-// reached, also after the leader is gone, and goes on without it.
+// An application keeps a borrowed seat with the SDK's KeepBorrowed, which must continue to renew the seat after the
+// leader is killed.
 func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 	inFull(t)
 	v := newTraveller(t, "van", 1)
@@ -298,19 +299,19 @@ func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 	kept := make(chan error, 1)
 	go func() { kept <- c.KeepBorrowed(t.Context(), seat) }()
 	v.leader(t).Kill()
-	eventually(t, "a token with a later end", func() error {
+	eventually(t, "a borrow token with a later expiry", func() error {
 		now, err := client.LookForBorrowed(v.folder, cfg.Item, holder)
 		switch {
 		case err != nil:
 			return err
 		case !now.Until().After(first):
-			return errors.New("it is the first one still")
+			return errors.New("the token has not been renewed yet")
 		}
 		return nil
 	})
 	select {
 	case err := <-kept:
-		t.Error("gave up:", err)
+		t.Error("KeepBorrowed returned early:", err)
 	default:
 	}
 }

@@ -21,18 +21,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// browsers are the names of a real Chromium, in the order of preference.
+// browsers are the names of the Chromium binary, in order of preference.
 var browsers = []string{"chromium", "chromium-browser", "google-chrome", "chrome"}
 
-// page is one tab of a real browser. Whatever its console says, a policy violation too,
-// fails the test.
+// page is one tab of a real browser. Any message in its console, including a Content Security Policy violation, fails the test.
 type page struct {
 	t   *testing.T
 	ctx context.Context
 
 	mu   sync.Mutex
 	said []string
-	dead string // the node that does not answer now, and whose silence the browser may tell of
+	dead string // the address of a node that is down; network errors for it are expected
 }
 
 // openBrowser opens a tab, or skips the test where there is no browser.
@@ -94,16 +93,15 @@ func (p *page) hear(event any) {
 	p.said = append(p.said, text)
 }
 
-// expectSilence lets the browser say that the node at an address does not answer, which it
-// does by itself; "" means that all answer again. Nothing else is ever let through.
+// allowNetworkErrors ignores the errors that the browser logs for failed requests to the node at an address. An empty
+// address means that all nodes are up again. All other console messages still fail the test.
 func (p *page) expectSilence(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dead = address
 }
 
-// ofTheDead says whether an entry of the console is the browser's own word for a read that
-// the dead node did not answer.
+// isExpectedNetworkError reports whether a console entry is the browser's own error for a request to the node that is down.
 func (p *page) ofTheDead(e *log.Entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,12 +110,12 @@ func (p *page) ofTheDead(e *log.Entry) bool {
 		e.Source == log.EntrySourceNetwork && strings.HasPrefix(e.Text, "Failed to load resource: net::ERR_")
 }
 
-// leave ends what the page does, before its servers end.
+// leave navigates away, so that the page stops sending requests before its servers stop.
 func (p *page) leave() {
 	_ = chromedp.Do(p.ctx, chromedp.Navigate("about:blank"))
 }
 
-// do runs steps within the patience of these tests.
+// do runs browser actions, and fails the test if they fail or time out.
 func (p *page) do(steps ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
@@ -139,7 +137,7 @@ func eval[T any](p *page, expression string) T {
 	return v
 }
 
-// shown is the text of the page, as far as it can be had.
+// visibleText returns the text of the page, or "" if it cannot be read.
 func (p *page) shown() string {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
@@ -147,13 +145,13 @@ func (p *page) shown() string {
 	return text
 }
 
-// WaitFor waits until an expression is true in the page.
+// waitFor waits until an expression is true in the page.
 func (p *page) waitFor(what, expression string) {
 	p.t.Helper()
 	err := cli.WaitFor(p.t.Context(), what, patience, func(ctx context.Context) error {
 		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](`Boolean(`+expression+`)`))
 		if err == nil && !ok {
-			err = fmt.Errorf("not so: %s", expression)
+			err = fmt.Errorf("expression is false: %s", expression)
 		}
 		return err
 	})
@@ -162,14 +160,14 @@ func (p *page) waitFor(what, expression string) {
 	}
 }
 
-// see waits until an element has a text in it.
+// waitForText waits until an element that matches the selector contains the text.
 func (p *page) see(selector, text string) {
 	p.t.Helper()
 	p.waitFor(fmt.Sprintf("%q in %s", text, selector),
 		fmt.Sprintf(`[...document.querySelectorAll(%q)].some((e) => e.innerText.includes(%q))`, selector, text))
 }
 
-// look sets what the viewer's device is like.
+// setDisplay sets the viewport size and the color scheme.
 func (p *page) look(width, height int64, dark bool) {
 	p.t.Helper()
 	scheme := "light"
@@ -180,7 +178,7 @@ func (p *page) look(width, height int64, dark bool) {
 	p.emulate(emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
 }
 
-// screenshot keeps what the page looks like when SEATKEEPER_SCREENSHOTS names a folder.
+// screenshot saves a screenshot if SEATKEEPER_SCREENSHOTS names a directory.
 func (p *page) screenshot(name string) {
 	p.t.Helper()
 	dir := os.Getenv("SEATKEEPER_SCREENSHOTS")

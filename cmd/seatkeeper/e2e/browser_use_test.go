@@ -26,7 +26,7 @@ func (p *page) script(format string, args ...any) {
 	eval[bool](p, "{"+fmt.Sprintf(format, args...)+"}; true")
 }
 
-// await evaluates an expression that gives a promise of a text.
+// await evaluates an expression that returns a promise of a string, and returns that string.
 func (p *page) await(expression string) string {
 	p.t.Helper()
 	text, err := chromedp.Run(p.ctx, chromedp.Evaluate[string](expression, chromedp.EvalAwaitPromise))
@@ -36,7 +36,7 @@ func (p *page) await(expression string) string {
 	return text
 }
 
-// open shows a section and waits until it has read what it shows.
+// open navigates to a section of the dashboard and waits until its data has loaded.
 func (p *page) open(section string) {
 	p.t.Helper()
 	p.script(`location.hash = %q`, section)
@@ -44,28 +44,29 @@ func (p *page) open(section string) {
 		!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Loading…')`)
 }
 
-// press clicks the first visible button or link whose name begins so; that of a dialog, if one is open.
+// press clicks the first visible button or link whose name starts with the given text. If a dialog is open, press
+// searches only that dialog.
 func (p *page) press(name string) {
 	p.t.Helper()
 	p.waitFor("the button "+name, fmt.Sprintf(`[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button, a, summary')]
 		.some((e) => (e.ariaLabel ?? e.textContent).startsWith(%q) && e.checkVisibility() && !e.disabled && (e.click(), true))`, name))
 }
 
-// fill gives a field a value, as pasting or choosing does.
+// fill sets the value of a form field, as if the user had pasted or selected it.
 func (p *page) fill(id, value string) {
 	p.t.Helper()
 	p.waitFor("the field "+id, fmt.Sprintf(`((f, value) => f?.checkVisibility() && (f.value = value, f.value === value) &&
 		f.dispatchEvent(new Event(f.options ? 'change' : 'input')))(document.getElementById(%q), %s)`, id, quoteJS(value)))
 }
 
-// agree says yes to a dialog and waits for its end; it says yes again after a failure, since on a
-// busy machine nobody may lead for a moment.
+// confirmDialog submits a dialog and waits until it closes. It submits again after a failure, because on a busy machine
+// the cluster can briefly have no leader.
 func (p *page) agree(id string) {
 	p.t.Helper()
-	p.waitFor("the dialog's end", fmt.Sprintf(`((yes) => (yes?.click(), !yes))(document.querySelector('#%s[open] [type=submit]'))`, id))
+	p.waitFor("the dialog to close", fmt.Sprintf(`((yes) => (yes?.click(), !yes))(document.querySelector('#%s[open] [type=submit]'))`, id))
 }
 
-// count waits until so many elements have a text in them, folded or not.
+// waitForCount waits until exactly want elements match the selector and contain the text, including collapsed elements.
 func (p *page) count(selector, text string, want int) {
 	p.t.Helper()
 	p.waitFor(fmt.Sprintf("%d times %q in %s", want, text, selector),
@@ -95,7 +96,7 @@ func (p *page) inZone(name string) {
 	}
 }
 
-// print returns how many sheets the page takes, and keeps them as screenshot does.
+// print returns the number of printed pages. It saves the PDF if SEATKEEPER_SCREENSHOTS names a directory.
 func (p *page) print(name string) int {
 	p.t.Helper()
 	pdf, err := chromedp.Run(p.ctx, chromedp.PrintToPDF())
@@ -108,7 +109,7 @@ func (p *page) print(name string) int {
 	return bytes.Count(pdf, []byte("/MediaBox"))
 }
 
-// accessible fails for each finding of axe-core.
+// checkAccessibility takes a screenshot, runs axe-core on the page, and fails the test if there are violations.
 func (p *page) accessible(name string) {
 	p.screenshot(name)
 	p.run("axe "+name, func(t *testing.T) {

@@ -30,25 +30,25 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The stories are acceptance tests: three server processes with a config file and a
-// disk each, spoken to over sockets as users do. Their license has short profiles, so
-// that nobody waits for minutes to see a heartbeat missed.
+// A test cluster consists of three server processes, each with its own config file and data directory. Tests reach it
+// over sockets, as users do. Its license uses a short lease TTL and grace period, so that a test does not wait minutes
+// for a missed heartbeat.
 const (
 	storyLifespan  = 3 * time.Second
 	storyGrace     = 3 * time.Second
 	storyHeartbeat = storyLifespan / lease.HeartbeatFraction
 )
 
-// reclaimedWithin is the promise for a client that never comes back, by the cluster's clock: so
-// long after its last heartbeat the seat of a lease with profile p is free. That clock moves by
-// MaxStep at most from one entry to the next, whatever a busy machine does: so late the entry may
-// be that finds the lease due, and the one that ends it, and the first of each other term.
+// reclaimedWithin returns the longest time, in cluster time, between a client's last heartbeat and the moment when its
+// seat is free again. Cluster time advances by at most MaxStep from one log entry to the next, even on a busy machine.
+// The bound therefore allows one MaxStep for the entry that finds the lease overdue, one for the entry that ends the
+// lease, and one for the first entry of each additional Raft term.
 func reclaimedWithin(p lease.Profile, terms uint64) time.Duration {
 	return p.Lifespan + p.Grace + time.Duration(2+terms)*cluster.MaxStep
 }
 
-// ended lists the leases of a feature that have ended: for how long they were held by the
-// cluster's clock, and why they ended.
+// endedLeases returns the usage records of a feature. Each record says how long a lease was held, in cluster time, and
+// why it ended.
 func (s *story) ended(t *testing.T, feature string) []*pb.UsageRecord {
 	t.Helper()
 	answer, err := s.conn.Cluster.Usage(t.Context(), &pb.UsageRequest{Feature: feature})
@@ -58,7 +58,7 @@ func (s *story) ended(t *testing.T, feature string) []*pb.UsageRecord {
 	return answer.Records
 }
 
-// endedOnce is ended for the one lease of a feature.
+// onlyEndedLease returns the duration and the end reason of a feature's only usage record.
 func (s *story) endedOnce(t *testing.T, feature string) (held time.Duration, reason string) {
 	t.Helper()
 	records := s.ended(t, feature)
@@ -74,24 +74,24 @@ func profileOf(p lease.Profile) string {
 
 var storyProfile = lease.Profile{Lifespan: storyLifespan, Grace: storyGrace}
 
-// patientProfile has the heartbeat of storyProfile and a grace that outlasts what a
-// loaded machine may need to reconnect or to start a process.
+// longGraceProfile has the same heartbeat interval as shortProfile. Its grace period is long enough for a busy machine
+// to reconnect or to start a process.
 var patientProfile = lease.Profile{Lifespan: storyLifespan, Grace: time.Minute}
 
-// seats is a feature of a story's license.
+// sampleFeature returns a feature for the license of a test cluster.
 func licensed(name string, count int, p lease.Profile) dev.SampleFeature {
 	return dev.SampleFeature{Name: name, Version: "1.0", Count: count, Profile: profileOf(p)}
 }
 
-// unshared are seats that each session is charged for by itself, so that a lease too
-// many shows in the seats in use.
+// unsharedFeature returns a feature whose seats are never shared between sessions, so that any extra lease shows up in
+// the number of seats in use.
 func unshared(name string, count int, p lease.Profile) dev.SampleFeature {
 	f := licensed(name, count, p)
 	f.Profile += "\nshare: none"
 	return f
 }
 
-// story is one cluster of three.
+// story is a test cluster, usually of three nodes, with a client connection to it.
 type story struct {
 	*dev.Cluster
 	t    testing.TB
@@ -103,7 +103,7 @@ var storyPorts struct {
 	taken map[int]bool
 }
 
-// takePorts gives each cluster ports of its own: stories run beside each other.
+// takePorts reserves a range of ports for one cluster and returns the first port, so that tests can run in parallel.
 func takePorts(t testing.TB) int {
 	t.Helper()
 	storyPorts.Lock()
@@ -192,7 +192,7 @@ func (s *story) end() {
 		log, _ := os.ReadFile(n.LogPath())
 		var told []string
 		for line := range strings.Lines(string(log)) {
-			if !strings.Contains(line, "failed to ") { // a dead peer is told of many times
+			if !strings.Contains(line, "failed to ") { // skip the repeated errors about a peer that is down
 				told = append(told, line)
 			}
 		}
@@ -200,7 +200,7 @@ func (s *story) end() {
 	}
 }
 
-// status is what the leader says.
+// status returns the cluster's status from the leader.
 func (s *story) status(t *testing.T) *pb.StatusResponse {
 	t.Helper()
 	st, err := s.conn.Cluster.Status(t.Context(), &pb.StatusRequest{})
@@ -215,7 +215,7 @@ func (s *story) inUse(t *testing.T, feature string) int32 {
 	return inUse(s.status(t), feature)
 }
 
-// waitInUse waits until so many seats are in use.
+// waitInUse waits until exactly want seats of a feature are in use.
 func (s *story) waitInUse(t *testing.T, feature string, want int32) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d seats of %s in use", want, feature), func() error {
@@ -224,13 +224,13 @@ func (s *story) waitInUse(t *testing.T, feature string, want int32) {
 			return err
 		}
 		if got := inUse(st, feature); got != want {
-			return fmt.Errorf("%d are", got)
+			return fmt.Errorf("%d are in use", got)
 		}
 		return nil
 	})
 }
 
-// leases lists who holds a feature.
+// leases returns the current leases of a feature.
 func (s *story) leases(t *testing.T, feature string) []*pb.LeaseEntry {
 	t.Helper()
 	list, err := s.conn.Cluster.Leases(t.Context(), &pb.LeasesRequest{Feature: feature})
@@ -255,7 +255,7 @@ func (s *story) cli(t testing.TB, args ...string) (code int, stdout, stderr stri
 	return code, stdout, stderr
 }
 
-// leader is the node that leads now.
+// leader waits until the cluster has a leader, and returns that node.
 func (s *story) leader(t *testing.T) *dev.Node {
 	t.Helper()
 	var n *dev.Node
@@ -265,14 +265,14 @@ func (s *story) leader(t *testing.T) *dev.Node {
 			return err
 		}
 		if n = s.Node(st.Leader); n == nil {
-			return errors.New("nobody leads")
+			return errors.New("no leader")
 		}
 		return nil
 	})
 	return n
 }
 
-// allAgree waits until all nodes have one state hash at one index.
+// waitForSameState waits until all nodes report the same state hash at the same log index.
 func (s *story) allAgree(t *testing.T) {
 	t.Helper()
 	eventually(t, "the same state on all nodes", func() error {
@@ -285,8 +285,8 @@ func (s *story) allAgree(t *testing.T) {
 	})
 }
 
-// sdk makes a client with one session for a user of its own host. A nil dial is plain
-// TCP to the nodes.
+// newSDKSession creates an SDK client and opens a session for a user on the host "USER-ws". If dial is nil, the client
+// connects directly over TCP.
 func (s *story) sdk(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
 	t.Helper()
 	c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), Dial: dial})
@@ -308,7 +308,7 @@ func (s *story) sdk(t *testing.T, user string, dial func(context.Context, string
 	return c, session
 }
 
-// take checks one feature out.
+// mustCheckout checks out seats of one feature and returns the lease.
 func take(t testing.TB, s *client.Session, feature string, count int) *client.Lease {
 	t.Helper()
 	leases, err := s.Checkout(t.Context(), client.Item{Feature: feature, Count: count})
@@ -318,7 +318,7 @@ func take(t testing.TB, s *client.Session, feature string, count int) *client.Le
 	return leases[0]
 }
 
-// webSession is a client without the SDK: JSON over HTTP, as a script with curl.
+// webSession is a client that sends JSON over HTTP without the SDK, like a script that uses curl.
 type webSession struct {
 	s          *story
 	http       *http.Client
@@ -327,7 +327,7 @@ type webSession struct {
 	user       string
 }
 
-// newWeb makes a session that the cluster does not know yet. A nil dial is plain TCP.
+// newWebSession generates a session that the cluster does not know yet. If dial is nil, the client connects directly over TCP.
 func (s *story) newWeb(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error)) *webSession {
 	t.Helper()
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
@@ -339,7 +339,7 @@ func (s *story) newWeb(t *testing.T, user string, dial func(context.Context, str
 	return w
 }
 
-// reconnect leaves the old connections as they are and uses new ones.
+// reconnect switches to new connections without closing the old ones.
 func (w *webSession) reconnect(t *testing.T, dial func(context.Context, string) (net.Conn, error)) {
 	transport := &http.Transport{}
 	if dial != nil {
@@ -349,7 +349,7 @@ func (w *webSession) reconnect(t *testing.T, dial func(context.Context, string) 
 	w.http = &http.Client{Transport: transport}
 }
 
-// refusalBody is an error as the JSON API words it.
+// errorResponse is an error from the JSON API, together with its HTTP status.
 type refusalBody struct {
 	Status       int
 	Code         string `json:"code"`
@@ -361,8 +361,8 @@ type refusalBody struct {
 	Rule         string `json:"rule"`
 }
 
-// post sends a request once, following redirects as curl -L does. A refusal has all
-// fields of the one error shape.
+// post sends a request once and follows redirects, like curl -L. It returns an error if an error response does not have
+// the API's standard error format.
 func post(ctx context.Context, hc *http.Client, address, path, body string, into proto.Message) (*refusalBody, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+path, strings.NewReader(body))
 	if err != nil {
@@ -385,13 +385,13 @@ func post(ctx context.Context, hc *http.Client, address, path, body string, into
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(r); err != nil || r.Reason == "" || r.Message == "" || r.Code == "" {
-		return nil, fmt.Errorf("%s %s answers %d in no error shape: %s (%v)", address, path, resp.StatusCode, data, err)
+		return nil, fmt.Errorf("%s %s returned %d with a malformed error body: %s (%v)", address, path, resp.StatusCode, data, err)
 	}
 	return r, nil
 }
 
-// call is what a careful script does: any node, the same request again until one
-// answers with yes or no. It may run beside other goroutines of the test.
+// call retries a request on one node after another until it gets a definite success or denial, as a robust script
+// would. It does not use testing.T, so any goroutine can call it.
 func (w *webSession) call(ctx context.Context, path string, req, into proto.Message) (*refusalBody, error) {
 	body, err := protojson.Marshal(req)
 	if err != nil {
@@ -416,7 +416,7 @@ func (w *webSession) call(ctx context.Context, path string, req, into proto.Mess
 	return refusal, err
 }
 
-// do is call for requests that are answered.
+// do is like call, but fails the test if no node gives a definite response.
 func (w *webSession) do(t *testing.T, path string, req, into proto.Message) *refusalBody {
 	t.Helper()
 	refusal, err := w.call(t.Context(), path, req, into)
@@ -426,7 +426,7 @@ func (w *webSession) do(t *testing.T, path string, req, into proto.Message) *ref
 	return refusal
 }
 
-// checkoutRequest is the next numbered checkout.
+// checkoutRequest returns a checkout request with the session's next sequence number.
 func (w *webSession) checkoutRequest(items ...*pb.Item) *pb.CheckoutRequest {
 	w.seq++
 	return &pb.CheckoutRequest{Items: items, User: w.user, Host: w.user + "-ws", SessionId: w.id, SessionSecret: w.secret, Seq: w.seq}
@@ -449,7 +449,7 @@ func (w *webSession) renew(t *testing.T, held ...*pb.LeaseRef) (*pb.RenewRespons
 	return &answer, r
 }
 
-// checkin gives back what refs name, or all.
+// checkin releases the given leases, or all of the session's leases if refs is empty.
 func (w *webSession) checkin(t *testing.T, refs ...*pb.LeaseRef) (*pb.CheckinResponse, *refusalBody) {
 	t.Helper()
 	w.seq++
@@ -458,7 +458,7 @@ func (w *webSession) checkin(t *testing.T, refs ...*pb.LeaseRef) (*pb.CheckinRes
 	return &answer, r
 }
 
-// verify asks whether a token still holds its seat.
+// verify reports whether a lease and its fencing token are still valid.
 func (w *webSession) verify(t *testing.T, id, token uint64) bool {
 	t.Helper()
 	var answer pb.VerifyResponse
@@ -468,8 +468,8 @@ func (w *webSession) verify(t *testing.T, id, token uint64) bool {
 	return answer.Valid
 }
 
-// mostInUse polls the cluster without a pause until stop is called, which returns the
-// most seats ever seen in use, by feature.
+// trackPeakUsage polls the cluster until stop is called. The stop function returns the highest number of seats that
+// were in use for each feature.
 func (s *story) mostInUse(t *testing.T) (stop func() map[string]int32) {
 	t.Helper()
 	c, err := cli.DialCluster(config.Client{Addr: s.Address()}, cli.CallTimeout)
@@ -506,7 +506,7 @@ func (s *story) mostInUse(t *testing.T) (stop func() map[string]int32) {
 	})
 }
 
-// together runs parts of a story beside each other: they mostly wait.
+// runConcurrently runs subtests at the same time, because they spend most of their time waiting.
 func together(t *testing.T, parts map[string]func(t *testing.T)) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -516,7 +516,7 @@ func together(t *testing.T, parts map[string]func(t *testing.T)) {
 	wg.Wait()
 }
 
-// elapse lets real time pass where the span itself is what a test is about.
+// elapse sleeps for d. Use it only if the passing of real time is the subject of the test.
 func elapse(t *testing.T, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

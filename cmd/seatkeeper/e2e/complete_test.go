@@ -14,7 +14,7 @@ func testCompletion(t *testing.T, ready dev.Ready) {
 	for typed, want := range map[string]string{
 		"run ":              "cad mesh solver :4",
 		"run cad,s":         "cad,solver :4",
-		"run cad -- ":       ":0", // the shell's
+		"run cad -- ":       ":0", // the shell's default completion
 		"checkout cad m":    "mesh :4",
 		"preview c":         "cad :4",
 		"leases --feature ": "cad mesh solver :4",

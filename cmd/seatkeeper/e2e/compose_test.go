@@ -23,8 +23,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 )
 
-// composeFile is what deploy/compose/compose.yaml uses of the format; a key that is not
-// here is refused.
+// composeFile is the subset of the Compose format that deploy/compose/compose.yaml uses. Parsing fails on any other key.
 type composeFile struct {
 	Name     string                    `yaml:"name"`
 	Node     composeService            `yaml:"x-node"`
@@ -43,7 +42,7 @@ type composeMount struct {
 	Target string `yaml:"target"`
 }
 
-// UnmarshalYAML takes a name for both, as the format does.
+// UnmarshalYAML also accepts the short syntax, in which one name is both the source and the target.
 func (m *composeMount) UnmarshalYAML(text []byte) error {
 	type plain composeMount
 	if err := yaml.UnmarshalWithOptions(text, (*plain)(m), yaml.Strict()); err == nil {
@@ -101,7 +100,7 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 	}
 	for name, s := range file.Services {
 		if !strings.HasPrefix(s.Image, "seatkeeper:${SEATKEEPER_VERSION:?") {
-			t.Errorf("%s: image %s: the version must be said, and by whoever starts it", name, s.Image)
+			t.Errorf("%s: image %s: the user must be required to set SEATKEEPER_VERSION", name, s.Image)
 		}
 		grace, err := time.ParseDuration(s.StopGracePeriod)
 		if least := localnode.TransferTimeout + localnode.DrainTimeout + localnode.StopTimeout; err != nil || grace <= least {
@@ -111,7 +110,7 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 			t.Errorf("%s: the health check's timeout %s must outlast the command's own, %s", name, s.Healthcheck.Timeout, localnode.HealthTimeout)
 		}
 		if !s.ReadOnly || !slices.Contains(s.CapDrop, "ALL") || len(s.SecurityOpt) == 0 {
-			t.Errorf("%s may do more than it needs", name)
+			t.Errorf("%s has more privileges than it needs", name)
 		}
 		if s.Hostname != name || s.Environment["SEATKEEPER_NAME"] != name {
 			t.Errorf("%s is called %s and %s", name, s.Hostname, s.Environment["SEATKEEPER_NAME"])
@@ -133,13 +132,13 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 	}
 }
 
-// installBlocks are the shell blocks of a section of docs/deploy/install-by-hand.md.
+// installBlocks returns the shell blocks in a section of docs/deploy/install-by-hand.md.
 func installBlocks(t *testing.T, title string) []string {
 	t.Helper()
 	return shellBlocks(sectionOf(t, "docs/deploy/install-by-hand.md", title))
 }
 
-// containerBlocks are the shell blocks of a section of docs/deploy/containers.md.
+// containerBlocks returns the shell blocks in a section of docs/deploy/containers.md.
 func containerBlocks(t *testing.T, title string) []string {
 	t.Helper()
 	return shellBlocks(sectionOf(t, "docs/deploy/containers.md", title))
@@ -162,17 +161,17 @@ func sectionOf(t *testing.T, document, title string) string {
 func shellBlocks(page string) []string {
 	var blocks []string
 	for _, m := range regexp.MustCompile("(?s)\n( *)```sh\n(.*?)\n *```").FindAllStringSubmatch(page, -1) {
-		blocks = append(blocks, strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")) // as it is shown
+		blocks = append(blocks, strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")) // remove the block's indentation
 	}
 	return blocks
 }
 
-// followed runs the blocks of a page as they stand there, in one folder and with what the
-// ones before have exported.
+// docRunner runs shell blocks from the manual as written. All blocks run in the same directory, and each block sees the
+// variables that earlier blocks exported.
 type followed struct {
 	t     *testing.T
 	dir   string
-	bin   string // stand-ins for what is not here
+	bin   string // the directory of mock programs
 	state string
 }
 
@@ -182,7 +181,7 @@ func newFollowed(t *testing.T, dir string) *followed {
 	return f
 }
 
-// standIn puts a script into the PATH in place of a program.
+// mockProgram puts a shell script into the PATH in place of a program.
 func (f *followed) standIn(name, script string) {
 	f.t.Helper()
 	if err := os.WriteFile(filepath.Join(f.bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
@@ -206,8 +205,8 @@ func (f *followed) run(block string) string {
 	return string(out)
 }
 
-// The section of docs/deploy/containers.md is followed to the letter, but that node's addresses are loopback's
-// and that processes stand for the containers, with their command lines and variables.
+// The test runs the Docker Compose section of docs/deploy/containers.md as written, with two exceptions. The nodes use
+// loopback addresses, and each container is replaced by a local process with the same command line and environment.
 func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
 	inFull(t)
 	blocks := containerBlocks(t, "Docker Compose")
@@ -230,7 +229,7 @@ func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
 	page.run(replaceAll(blocks[0], moved))
 	page.run(replaceAll(blocks[1], moved))
 	if told, err := os.ReadFile(filepath.Join(dir, "docker.log")); err != nil || string(told) != "load -i seatkeeper-v0.1.0-linux-amd64.tar\ncompose up -d --wait\n" {
-		t.Errorf("docker was told %q (%v)", told, err)
+		t.Errorf("docker was called with %q (%v)", told, err)
 	}
 	variables := map[string]string{}
 	dotEnv, err := os.ReadFile(filepath.Join(dir, ".env"))
@@ -242,7 +241,7 @@ func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
 		variables[name] = value
 	}
 
-	// docker compose up
+	// Simulate "docker compose up".
 	c := &composed{t: t, file: file, dir: dir, variables: variables, port: port}
 	var nodes []*process
 	names := []string{"node-1", "node-2", "node-3"}
@@ -270,13 +269,13 @@ func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	if out := page.run(replaceAll(blocks[2], moved)); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
-		t.Errorf("the page ends with\n%s", out)
+		t.Errorf("the last block of commands printed\n%s", out)
 	}
 	page.run("seatkeeper checkout cad --user ann --host ws1")
 	for i, n := range nodes {
 		n.signal(syscall.SIGTERM)
 		if code := n.exitCode(); code != 0 {
-			t.Errorf("%s ends with %d: %s", names[i], code, n.stderr.String())
+			t.Errorf("%s exited with %d: %s", names[i], code, n.stderr.String())
 		}
 	}
 }
@@ -289,7 +288,7 @@ func replaceAll(text string, by map[string]string) string {
 	return strings.NewReplacer(list...).Replace(text)
 }
 
-// composed gives what compose would start, moved to loopback.
+// localCompose translates the services of the Compose file into local processes on loopback addresses.
 type composed struct {
 	t         *testing.T
 	file      composeFile
@@ -298,7 +297,7 @@ type composed struct {
 	port      int
 }
 
-// commandLine is what the image's entry point is started with.
+// commandLine returns the arguments and the environment of the image's entry point.
 func (c *composed) commandLine(name string, i int) (args, env []string) {
 	c.t.Helper()
 	for k, v := range c.environment(name, i) {
@@ -307,7 +306,7 @@ func (c *composed) commandLine(name string, i int) (args, env []string) {
 	return c.inside(name, i, c.file.Services[name].Command), env
 }
 
-// environment fills the variables of .env in, and fails where one is missing.
+// environment returns a service's environment with the variables from .env substituted. It fails the test if one is missing.
 func (c *composed) environment(name string, i int) map[string]string {
 	c.t.Helper()
 	env := map[string]string{}
@@ -324,7 +323,7 @@ func (c *composed) environment(name string, i int) map[string]string {
 	return env
 }
 
-// inside turns paths and addresses of a container into those of this host.
+// toHost replaces a container's paths and addresses with their equivalents on this host.
 func (c *composed) inside(name string, i int, texts []string) []string {
 	c.t.Helper()
 	place := filepath.Join(c.dir, "containers", name)
@@ -350,7 +349,7 @@ func (c *composed) inside(name string, i int, texts []string) []string {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// mount puts a container's files where its node finds them.
+// mount copies a container's secrets and configs to the directory in which its node looks for them.
 func (c *composed) mount(name, place string, moved map[string]string) {
 	c.t.Helper()
 	if err := os.MkdirAll(filepath.Join(place, "secrets"), 0o700); err != nil {

@@ -15,10 +15,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// sections are the parts of the dashboard, by their address.
+// sections are the URL fragments of the dashboard's sections.
 var sections = []string{"overview", "leases", "queue", "denials", "usage", "renewal", "user", "licenses", "mirrors", "policy", "cluster", "tokens"}
 
-// An administrator's day in the browser, on a follower of a real cluster.
+// The test performs common administrative tasks in the dashboard, which is served by a follower of a real cluster.
 func TestDashboardChangesTheCluster(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -46,7 +46,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 	p.press("Sign in")
 	p.see("#source", "signed in as admin")
 
-	p.run("licence", func(t *testing.T) { testConsoleLicense(t, p, s) })
+	p.run("license", func(t *testing.T) { testConsoleLicense(t, p, s) })
 	p.run("policy", func(*testing.T) { testConsolePolicy(p) })
 	p.run("every section", func(*testing.T) {
 		for _, section := range sections {
@@ -55,17 +55,17 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 			p.everyLook(section)
 		}
 	})
-	p.run("a finding is put aside", func(*testing.T) { testConsoleAside(p) })
+	p.run("an alert is silenced", func(*testing.T) { testConsoleAside(p) })
 	p.run("denials", func(t *testing.T) { testConsoleDenials(t, p) })
 	p.run("all seats of a user", func(*testing.T) { testConsoleAllSeats(p) })
 	p.run("usage", func(t *testing.T) { testConsoleUsage(t, p) })
-	p.run("a booking is cancelled", func(*testing.T) {
+	p.run("a booking is canceled", func(*testing.T) {
 		p.open("queue")
 		p.press("Cancel booking ci/nightly#7")
 		p.agree("cancel")
 		p.see(".empty", "No bookings")
 	})
-	p.run("a booking that waits is cancelled", func(t *testing.T) {
+	p.run("a queued booking is canceled", func(t *testing.T) {
 		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
 		if code, _, stderr := run(t, env, "checkout", "mesh", "--user", "kim"); code != 0 {
 			t.Fatal(stderr)
@@ -80,7 +80,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 		p.agree("cancel")
 		p.see(".empty", "The queue is empty")
 		if said := <-ended; !strings.Contains(said, "cancelled") {
-			t.Errorf("the job is told: %s", said)
+			t.Errorf("booking create printed: %s", said)
 		}
 	})
 	p.run("another tenant", func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 	p.run("tokens", func(*testing.T) { testConsoleTokens(p) })
 }
 
-// cadLicense is a signed file for ten more seats of cad.
+// cadLicense returns a signed license for ten more seats of cad.
 func (s *story) cadLicense(t *testing.T, id, tenant, dates string) string {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
@@ -124,7 +124,7 @@ func testConsoleLicense(t *testing.T, p *page, s *story) {
 	p.see(".drop .error", "new.lic cannot be applied")
 	for _, answer := range []func(){func() { p.accessible("dialog-licence"); p.press("Cancel") }, func() { p.agree("apply") }} {
 		p.dropFile(file)
-		p.see("#apply[open] [data-label=Before]", "10 seats") // also after a look that was cancelled
+		p.see("#apply[open] [data-label=Before]", "10 seats") // canceling the first preview must not change this
 		p.see("#apply[open] [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
 		answer()
 	}

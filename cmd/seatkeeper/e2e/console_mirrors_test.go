@@ -26,7 +26,7 @@ func dailyLog(vendor, feature, user string, first time.Time, days int) string {
 	return text.String()
 }
 
-// A site starts with its own license, adds a mirror and two logs, and then removes the license.
+// A site starts with its own license, adds a mirror and imports two debug logs, and then removes the license.
 func TestDashboardOfASiteThatMirrors(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -57,7 +57,7 @@ func TestDashboardOfASiteThatMirrors(t *testing.T) {
 			t.Errorf("mirror list prints %s", out)
 		}
 	})
-	p.run("the time after a log is gray", func(*testing.T) {
+	p.run("time not covered by a log is gray", func(*testing.T) {
 		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=fea"))
 		p.see(".coverage", "Not covered by a debug log: no data from "+date(1))
 		p.waitFor("no data in the middle of the other log", `((field) => field &&
@@ -75,7 +75,7 @@ func TestDashboardOfASiteThatMirrors(t *testing.T) {
 		p.press("jürgen")
 		p.see("h1", "jürgen")
 	})
-	p.run("who has booked a feature", func(t *testing.T) {
+	p.run("a feature's page lists its bookings", func(t *testing.T) {
 		runAt(ready, t, 0, "booking", "create", "job-1", "solver=2", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
 		runAt(ready, t, 0, "booking", "create", "job-2", "mesh", "--for", "1h", "--job-user", "bob")
 		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=solver"))
@@ -100,7 +100,7 @@ func TestDashboardOfASiteThatMirrors(t *testing.T) {
 	})
 }
 
-// bothLooks checks a page on a desktop of 1,440 pixels and on a phone.
+// checkDesktopAndPhone checks a page's accessibility at a width of 1,440 pixels, and that the page fits a phone's screen.
 func (p *page) bothLooks(name string) {
 	p.t.Helper()
 	p.accessible(name + "-desktop")

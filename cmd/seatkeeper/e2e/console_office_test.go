@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// office is what the API of a site with a month of use and several troubles answers on 2026-12-21.
+// officeResponses returns the API responses of a site on 2026-12-21. The site has a month of usage and several problems.
 func office() map[string]proto.Message {
 	ends := func(seats int32, day string) []*pb.PoolEnd {
 		return []*pb.PoolEnd{{Seats: seats, At: day + "T00:00:00Z"}}
@@ -52,7 +52,7 @@ func office() map[string]proto.Message {
 	return answers
 }
 
-// officeRecords makes up the past of the pools: each had a peak of five seats more, an hour ago.
+// officeRecords generates usage history for the pools. An hour ago, each pool peaked at five seats above its current use.
 func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 	day, sums, week := &pb.ConcurrencyResponse{}, &pb.UsageSumsResponse{}, &pb.HeatmapResponse{}
 	for _, p := range pools {
@@ -98,11 +98,11 @@ func TestDashboardOfAnOffice(t *testing.T) {
 		p.see(".verdict", "maths: 9 seats keep denials below 1 %; 10 licensed")
 		p.see("td", "−4,000")
 		p.see(".coverage", "Incomplete: no data before 2026-11-21 08:00")
-		p.waitFor("a bar as long as its share", `parseInt(document.querySelector('[data-label="Share denied"] i').style.width) === 15`)
+		p.waitFor("a bar whose width matches the share of denials", `parseInt(document.querySelector('[data-label="Share denied"] i').style.width) === 15`)
 		p.see(".notes", "from 2026-11-21 08:00 to 2026-12-21 08:00")
 		p.everyLook("office-usage")
 	})
-	p.run("a higher version serves, a lower one does not", func(t *testing.T) {
+	p.run("a full pool raises an alert unless a higher version is free", func(t *testing.T) {
 		defer p.leave()
 		p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
 			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1}, {Feature: "cad", Version: "2.0", Total: 8},
@@ -113,7 +113,8 @@ func TestDashboardOfAnOffice(t *testing.T) {
 	})
 }
 
-// everyLook checks what is shown in light on a desk and in dark on a phone.
+// checkLightAndDark checks a page's accessibility in light mode on a desktop and in dark mode on a phone. The page must
+// also fit the phone's screen.
 func (p *page) everyLook(name string) {
 	p.t.Helper()
 	p.accessible(name + "-light")
@@ -131,18 +132,18 @@ func (p *page) everyLook(name string) {
 }
 
 func testOfficeFindings(p *page) {
-	p.run("a lost node stands above licence dates", func(*testing.T) {
+	p.run("an unreachable node ranks above expiring licenses", func(*testing.T) {
 		p.see(".tile", "Node node-3 is unreachable: one more node failure")
 		p.press("3 licenses expiring or expired, 2 critical")
 	})
-	p.run("a part of the seats ends", func(*testing.T) { p.see(".findings", "maths 24.2: 5 of 10 seats expire in 3 days") })
-	p.run("one matter is one finding", func(*testing.T) {
+	p.run("some of a pool's seats expire", func(*testing.T) { p.see(".findings", "maths 24.2: 5 of 10 seats expire in 3 days") })
+	p.run("each problem raises only one alert", func(*testing.T) {
 		p.see(".findings [data-level=warn]", "mesh 1.0: license in grace period until 2027-01-03")
 		p.see(".tile .value", "3 critical, 2 warnings")
 	})
-	p.run("an overdraft still grants", func(*testing.T) { p.see(".findings", "The overdraft allows 1 more seat.") })
+	p.run("the remaining overdraft is shown", func(*testing.T) { p.see(".findings", "The overdraft allows 1 more seat.") })
 	p.everyLook("office-overview")
-	p.run("today is the viewer's", func(*testing.T) {
+	p.run("dates use the browser's time zone", func(*testing.T) {
 		p.inZone("Pacific/Auckland")
 		defer p.inZone("UTC")
 		p.script(`dispatchEvent(new Event('online'))`)
@@ -151,7 +152,7 @@ func testOfficeFindings(p *page) {
 }
 
 func testOfficeOverview(p *page) {
-	p.run("each version has its records, whatever the viewer's clock", func(*testing.T) {
+	p.run("each version shows its own peak even if the browser's clock is wrong", func(*testing.T) {
 		p.script(`const now = Date.now; Date.now = () => now() - 3 * 3600e3; dispatchEvent(new Event('online'))`)
 		p.see("#link", "Live")
 		p.see(".plot .now", "1 of 1, peak 6")
@@ -161,20 +162,20 @@ func testOfficeOverview(p *page) {
 		p.see(".plot .now", "55, peak 60")
 		p.waitFor("a line that rises", `document.querySelector('tr:last-child .spark .line').getBBox().height > 50`)
 	})
-	p.run("the seats begin on a phone's first screen", func(*testing.T) {
+	p.run("the seat table starts on a phone's first screen", func(*testing.T) {
 		p.press("3 licenses expiring") // collapse the list again
 		p.look(390, 844, false)
 		defer p.look(1366, 768, false)
 		p.waitFor("the first row", `document.querySelector('tbody tr').getBoundingClientRect().top + scrollY < innerHeight`)
 	})
-	p.run("colours have their word", func(*testing.T) {
+	p.run("colors have text labels", func(*testing.T) {
 		p.see(".legend", "heartbeat overdue")
 		p.see("td[data-label=Overdue]", "9")
 	})
-	p.run("names are whole", func(*testing.T) {
-		p.waitFor("no cut", `[...document.querySelectorAll('td.first, .scroll')].every((e) => e.scrollWidth <= e.clientWidth)`)
+	p.run("names are not truncated", func(*testing.T) {
+		p.waitFor("no truncated cells", `[...document.querySelectorAll('td.first, .scroll')].every((e) => e.scrollWidth <= e.clientWidth)`)
 	})
-	p.run("copied rows stay rows", func(t *testing.T) {
+	p.run("table rows are copied as tab-separated lines", func(t *testing.T) {
 		p.script(`getSelection().selectAllChildren(document.querySelector('tbody')); window.copied = new DataTransfer();
 			document.dispatchEvent(new ClipboardEvent('copy', { clipboardData: copied })); getSelection().empty()`)
 		rows := strings.Split(eval[string](p, `copied.getData('text/plain')`), "\n")
@@ -189,16 +190,16 @@ func testOfficeOverview(p *page) {
 		p.press("Overview")
 		p.count("tbody tr", "cad", 1)
 	})
-	p.run("high contrast marks one section", func(*testing.T) {
+	p.run("high contrast mode underlines only one section", func(*testing.T) {
 		p.emulate(emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "forced-colors", Value: "active"}}})
 		defer p.look(1366, 768, false)
-		p.waitFor("one line", `[...document.querySelectorAll('nav a')].filter((a) => getComputedStyle(a).borderBottomStyle !== 'none').length === 1`)
+		p.waitFor("one underlined link", `[...document.querySelectorAll('nav a')].filter((a) => getComputedStyle(a).borderBottomStyle !== 'none').length === 1`)
 	})
 }
 
 func testOfficeAllocations(p *page) {
 	p.open("leases")
-	p.run("loans and overdrafts are named", func(*testing.T) {
+	p.run("borrowed and overdraft seats are labeled", func(*testing.T) {
 		p.see("td[data-label=State]", "borrowed until 2020-12-28")
 		p.see("td[data-label=Seats]", "1 overdraft")
 	})

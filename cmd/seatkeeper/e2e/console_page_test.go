@@ -17,7 +17,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// openPage serves the dashboard over an API that gives these answers, and returns its address.
+// serveDashboard serves the dashboard with a mock API that returns the given responses, and returns the dashboard's URL.
 func openPage(t *testing.T, answers map[string]proto.Message) string {
 	t.Helper()
 	server := httptest.NewServer(cannedAPI(t, answers))
@@ -25,7 +25,7 @@ func openPage(t *testing.T, answers map[string]proto.Message) string {
 	return server.URL + console.Path
 }
 
-// cannedAPI serves the dashboard, these answers, and empty ones for what else it asks.
+// cannedAPI serves the dashboard and the given responses. The dashboard's other routine requests get empty responses.
 func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	t.Helper()
 	all := map[string]proto.Message{"/v1/whoami": &pb.WhoAmIResponse{}, "/v1/notes": &pb.NoteListResponse{}, "/v1/tenants": &pb.TenantListResponse{},
@@ -45,7 +45,8 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	return api
 }
 
-// What a kill comes to is said before it: a borrowed seat stays in use, a shared one is taken from all.
+// The revoke dialog explains the effect before the user confirms. A borrowed seat stays in use, and a shared seat is
+// revoked from all sessions that share it.
 func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -68,11 +69,11 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 	p.do(chromedp.Click("//button[text()='Cancel']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.see("#kill", "The seat stays in use until 2126-12-28")
 	p.confirmKill()
-	p.waitFor("no word of a seat taken back", `document.getElementById('said').textContent.startsWith('Revoked cad from kim. The seat stays in use until 2126-12-28')`)
-	p.waitFor("the same for eyes", `document.getElementById('said').offsetWidth > 100`)
+	p.waitFor("a message that the seat stays in use", `document.getElementById('said').textContent.startsWith('Revoked cad from kim. The seat stays in use until 2126-12-28')`)
+	p.waitFor("the message to be visible", `document.getElementById('said').offsetWidth > 100`)
 }
 
-// Two tenants have a feature of the same name. Whose it is stands wherever both are shown.
+// Two tenants have a feature with the same name. Every view that shows both must name the tenant.
 func TestDashboardOfTwoTenants(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -107,7 +108,7 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 
 	p.do(chromedp.Navigate(ui + "#leases"))
 	p.see("td.tenant", "acme")
-	p.waitFor("every column in sight", `(() => { const s = document.querySelector('.scroll'); return s.scrollWidth <= s.clientWidth; })()`)
+	p.waitFor("all columns to be visible", `(() => { const s = document.querySelector('.scroll'); return s.scrollWidth <= s.clientWidth; })()`)
 	p.screenshot("tenants-allocations")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.see("#kill dd", "acme")
@@ -139,14 +140,14 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 		p.press("Edit…")
 		p.see("#said", "older release")
 	})
-	with("a lost spare risks no majority", map[string]proto.Message{
+	with("an unreachable non-voter is only a warning", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}}},
 		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
 	}, func() { p.see(".findings [data-level=warn]", "Node n4 is unreachable") })
 
 	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
-	with("no alarm hides behind another tenant's or a shorter name", map[string]proto.Message{
+	with("alarms are not hidden by another tenant or a shorter feature name", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Alarms: []string{over, over},
 			Raised: []*pb.Alarm{{Kind: "over_use", Subject: "a/cad/pro", Text: over}, {Kind: "over_use", Subject: "b/cad/pro", Text: over}},
 			Pools:  []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
@@ -157,7 +158,7 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 
 	outsider := clitest.LeaseEntry(1, "mesh", "ann", "ws1", 1)
 	outsider.External = &pb.ExternalLease{Mirror: "old", Server: "27000@lic1", StartUnknown: true}
-	with("a mirror, and a booking that waits", map[string]proto.Message{
+	with("a mirrored pool and a queued booking", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
 			{Feature: "cad", Total: 2, Reserved: 2, Queued: 1, External: &pb.ExternalPool{Mirror: "old", Server: "27000@lic1", ExpiryUnknown: true, Headroom: 2}}}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{outsider}},

@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The vendor omega has only an imported log.
+// The vendor omega appears only in an imported debug log, and must still be offered in the vendor filter.
 func TestDashboardShowsTheEvidenceOfEachRenewalRow(t *testing.T) {
 	inFull(t)
 	t.Parallel()

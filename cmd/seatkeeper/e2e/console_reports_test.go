@@ -23,24 +23,24 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// oddName has markup, and the characters that have a meaning in a URL.
+// oddName contains HTML markup and the characters that are special in a URL.
 const oddName = `<b>a&b=c?d#e/f %41+ü</b>`
 
-// cell waits until the first row that starts with the given text has exactly the wanted value in a column.
+// waitForCell waits until the first row that starts with the given text has exactly the wanted value in a column.
 func (p *page) cell(table, row, column, want string) {
 	p.t.Helper()
 	p.waitFor(fmt.Sprintf("%q as %s of %s", want, column, row), fmt.Sprintf(`[...document.querySelectorAll('.scroll[aria-label=%q] tbody tr')]
 		.find((r) => r.textContent.startsWith(%s))?.querySelector('[data-label=%q]')?.textContent === %s`, table, quoteJS(row), column, quoteJS(want)))
 }
 
-// loaded waits until every card has its data, and fails if one has an error.
+// waitForReports waits until every card has its data, and fails if one has an error.
 func (p *page) loaded() {
 	p.t.Helper()
 	p.waitFor("all reports", `!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Loading…')`)
 	p.count(".empty.error", "", 0)
 }
 
-// The renewal report and the pages of features and users, on a follower of a real cluster.
+// The test checks the renewal report and the feature and user pages, served by a follower of a real cluster.
 func TestDashboardReports(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -202,7 +202,7 @@ func testReportRoles(t *testing.T, p *page, s *story) {
 	p.loaded()
 }
 
-// Two vendors license hpc. The history lacks July, and begins with sample data.
+// Two vendors license the feature hpc. The usage history starts with sample data and has no data for July.
 func TestDashboardShowsWhatAReportLacks(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -252,8 +252,8 @@ func TestDashboardShowsWhatAReportLacks(t *testing.T) {
 	p.cell("Cost by month and group", "Total", "Jan 2020", "15.25")
 }
 
-// The API of this test records the requests for charts. It never responds to a renewal report, and has three pages of
-// denials.
+// The mock API records the requests for charts and never responds to a request for the renewal report, so the dashboard
+// has to abort it. The API also has three pages of denials, which the CSV download must combine.
 func TestDashboardRequests(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -16,7 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// firewall is a listener that can forget its connections: they stay open, and no answer passes.
+// firewall is a listener that simulates a firewall that loses its connection state. After generation is incremented,
+// existing connections stay open but their responses are dropped.
 type firewall struct {
 	net.Listener
 	generation atomic.Int32
@@ -40,7 +41,7 @@ func (c firewalled) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// another opens an address in a new tab or window of the same browser, until the test ends.
+// openTab opens a URL in a new tab or window of the same browser. The tab is closed when the test ends.
 func (p *page) another(address string, window bool) *page {
 	ctx, cancel := chromedp.NewContext(p.ctx, chromedp.WithNewWindow(window))
 	p.t.Cleanup(cancel)
@@ -52,7 +53,7 @@ func (p *page) another(address string, window bool) *page {
 	return q
 }
 
-// Over HTTP/1.1, where a browser has six connections for all its tabs.
+// The test uses HTTP/1.1, where all tabs of a browser share six connections to a host.
 func TestDashboardKeepsItsConnection(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -83,7 +84,7 @@ func TestDashboardKeepsItsConnection(t *testing.T) {
 	p.do(chromedp.Navigate(ui))
 	p.see("#link", "Live")
 
-	p.run("twelve tabs hold one stream", func(t *testing.T) {
+	p.run("twelve tabs keep only one event stream open", func(t *testing.T) {
 		for range 11 {
 			p.another(ui, false).see(".empty", "The queue is empty")
 		}
@@ -101,7 +102,7 @@ func TestDashboardKeepsItsConnection(t *testing.T) {
 			w.see(".empty", "The queue is empty")
 		}
 	})
-	p.run("a full node links to the others", func(t *testing.T) {
+	p.run("a node at its stream limit links to other nodes", func(t *testing.T) {
 		p.leave()
 		awaitStreams(t, 0)
 		for range 64 {
@@ -140,7 +141,7 @@ func TestDashboardSpeaksHTTP2OverTLS(t *testing.T) {
 	p.do(chromedp.Navigate("https://" + s.Nodes[0].API + "/ui/"))
 	p.see("#link", "Live")
 	if got := eval[string](p, `performance.getEntriesByType('navigation')[0].nextHopProtocol`); got != "h2" {
-		t.Fatalf("the browser speaks %s", got)
+		t.Fatalf("the browser uses the protocol %s", got)
 	}
 	p.script(`Promise.all(Array.from({ length: 12 }, () => fetch('events', { cache: 'no-store' }))).then((all) => { window.streams = all; })`)
 	p.waitFor("twelve more streams at once", `window.streams?.every((s) => s.ok)`)

@@ -28,16 +28,16 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// hostile are names that would be markup, script or a format if anything took them so.
+// hostileNames would act as markup, script or a format string if they were not escaped.
 var hostile = []string{
 	`<img src=x onerror="window.owned=1">`,
 	`"><script>window.owned=2</script>`,
 	`'-alert(1)-' {{constructor.constructor('window.owned=3')()}}`,
 	`${window.owned=4} %s %c`,
-	"\u202eevil\u2066 أحمد", // text that turns others around
+	"\u202eevil\u2066 أحمد", // bidirectional control characters, which reverse the surrounding text
 }
 
-// checkout takes a seat as curl would, for a user on a host.
+// checkout checks out one seat in a new session, for a user on a host.
 func (s *story) checkout(t *testing.T, feature, user, host string) {
 	t.Helper()
 	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: host, Display: ":0"}); err != nil {
@@ -45,15 +45,15 @@ func (s *story) checkout(t *testing.T, feature, user, host string) {
 	}
 }
 
-// ask sends a request, in a session of its own, until it is answered: that nobody leads for
-// a moment, as on a busy machine at any time, is no answer.
+// tryCheckout sends a checkout request in a new session, and returns the denial if there is one. It retries transient
+// errors, because on a busy machine the cluster can briefly have no leader at any time.
 func (s *story) ask(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
 		return err
 	}
 	req.SessionId, req.SessionSecret, req.Seq = minted.ID, minted.Secret, 1
-	err = cli.WaitFor(ctx, "an answer", patience, func(ctx context.Context) error {
+	err = cli.WaitFor(ctx, "a response", patience, func(ctx context.Context) error {
 		_, refused = s.conn.Seats.Checkout(ctx, req)
 		switch client.ReasonOf(refused) {
 		case client.NotLeader, client.UnknownOutcome, client.Unreachable, lease.Overloaded:
@@ -64,7 +64,7 @@ func (s *story) ask(ctx context.Context, req *pb.CheckoutRequest) (refused error
 	return errors.Join(err, refused)
 }
 
-// follower is a node that does not lead.
+// follower returns a node that is not the leader.
 func (s *story) follower(t *testing.T) *dev.Node {
 	t.Helper()
 	leader := s.leader(t)
@@ -79,7 +79,7 @@ func (s *story) follower(t *testing.T) *dev.Node {
 
 var longProfile = lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute}
 
-// One cluster and one browser for what an operator does; the leader dies at the end.
+// The subtests cover an operator's tasks and share one cluster and one browser. The last subtest kills the leader.
 func TestDashboardInARealBrowser(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -90,14 +90,14 @@ func TestDashboardInARealBrowser(t *testing.T) {
 	ui := "http://" + at.API + "/ui/"
 	p.look(1360, 900, false)
 
-	t.Run("loads and says who leads", func(t *testing.T) {
+	t.Run("loads and shows the leader", func(t *testing.T) {
 		p.t = t
 		resp, err := chromedp.Run(p.ctx, chromedp.NavigateResponse("http://"+at.API+"/"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if resp.URL != ui {
-			t.Errorf("/ leads to %s, want %s", resp.URL, ui)
+			t.Errorf("/ redirects to %s, want %s", resp.URL, ui)
 		}
 		csp := fmt.Sprint(resp.Headers["Content-Security-Policy"])
 		for _, want := range []string{"default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "require-trusted-types-for 'script'"} {
@@ -132,28 +132,28 @@ func TestDashboardInARealBrowser(t *testing.T) {
 		p.screenshot("overview")
 	})
 
-	t.Run("hostile names are text", func(t *testing.T) { p.t = t; testHostileNames(t, p, s) })
+	t.Run("hostile names are escaped", func(t *testing.T) { p.t = t; testHostileNames(t, p, s) })
 	t.Run("search and filters", func(t *testing.T) { p.t = t; testConsoleSearch(t, p) })
-	t.Run("kill by the dialog", func(t *testing.T) { p.t = t; testConsoleKill(t, p, s) })
-	t.Run("keyboard alone", func(t *testing.T) { p.t = t; testConsoleKeyboard(t, p, s, ui) })
+	t.Run("revoke dialog", func(t *testing.T) { p.t = t; testConsoleKill(t, p, s) })
+	t.Run("keyboard navigation", func(t *testing.T) { p.t = t; testConsoleKeyboard(t, p, s, ui) })
 	t.Run("denials and policy", func(t *testing.T) { p.t = t; testConsoleDenialsAndPolicy(t, p, s, ui) })
 	t.Run("plots", func(t *testing.T) { p.t = t; testConsolePlots(t, p, ui) })
-	t.Run("addresses", func(t *testing.T) { p.t = t; testConsoleAddresses(t, p, ui) })
-	t.Run("no motion", func(t *testing.T) { p.t = t; testConsoleMotion(t, p) })
+	t.Run("sort order survives navigation", func(t *testing.T) { p.t = t; testConsoleAddresses(t, p, ui) })
+	t.Run("reduced motion", func(t *testing.T) { p.t = t; testConsoleMotion(t, p) })
 	t.Run("every section", func(t *testing.T) {
 		p.t = t
 		for _, section := range sections {
 			p.open(section)
 			if n := eval[int](p, `document.querySelectorAll('td img, td script, td b, td i:not(.used, .late, .kept, .unpaid)').length`); n != 0 || eval[bool](p, `'owned' in window`) {
-				t.Errorf("%s: %d elements came out of a name", section, n)
+				t.Errorf("%s: %d elements were injected by a name", section, n)
 			}
-			p.namesAll(section, 8) // the links to the sections, at least
+			p.namesAll(section, 8) // every page has at least the navigation links
 			p.look(1100, 800, false)
 			if cut := eval[string](p, `[...document.querySelectorAll('button.kill, .level, td.ends')].filter((e) => e.checkVisibility()).filter((e) => {
 				const r = e.getBoundingClientRect();
 				return r.right > innerWidth || r.height > 48;
 			}).map((e) => e.textContent).join()`); cut != "" {
-				t.Errorf("%s: on a small desk these are out of sight or broken: %s", section, cut)
+				t.Errorf("%s: on a small desktop screen, these elements are cut off or wrapped: %s", section, cut)
 			}
 			p.screenshot(section + "-desk")
 			p.look(360, 740, false)
@@ -172,12 +172,12 @@ func testHostileNames(t *testing.T, p *page, s *story) {
 	}
 	p.do(chromedp.Navigate(eval[string](p, `location.origin + '/ui/#leases'`)))
 	for _, name := range hostile {
-		// Signs that turn text around are shown as what they are.
+		// Bidirectional control characters are displayed as replacement characters.
 		name = strings.NewReplacer("\u202e", "\ufffd", "\u2066", "\ufffd").Replace(name)
 		p.waitFor(name, fmt.Sprintf(`[...document.querySelectorAll('td')].some((e) => e.textContent === %s)`, quoteJS(name)))
 	}
 	if n := eval[int](p, `document.querySelectorAll('td img, td script').length`); n != 0 {
-		t.Errorf("%d elements came out of a name", n)
+		t.Errorf("%d elements were injected by a name", n)
 	}
 	if eval[bool](p, `'owned' in window`) {
 		t.Error("a name ran as a script")
@@ -193,17 +193,17 @@ func testConsoleSearch(t *testing.T, p *page) {
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('search'); s.value = ''; const f = document.getElementById('feature'); f.value = 'mesh'; f.dispatchEvent(new Event('change')) })()`))
 	p.waitFor("two rows of mesh", `document.querySelectorAll('tbody tr').length === 2`)
 	if hash := eval[string](p, `location.hash`); hash != "#leases?feature=mesh" {
-		t.Errorf("the address ends with %s, want the filter in it", hash)
+		t.Errorf("the URL ends with %s, want the filter in it", hash)
 	}
 }
 
-// quoteJS makes a string of JavaScript.
+// quoteJS returns s as a JavaScript string literal.
 func quoteJS(s string) string {
 	text, _ := json.Marshal(s)
 	return string(text)
 }
 
-// typeInto puts text into a field by the keyboard, in place of what is there.
+// typeInto replaces the contents of a field by typing on the keyboard.
 func typeInto(id, text string) chromedp.Action[chromedp.Void] {
 	return func(ctx context.Context, tab *chromedp.Target) (chromedp.Void, error) {
 		if _, err := chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`document.getElementById(%q).select()`, id))(ctx, tab); err != nil {
@@ -219,7 +219,7 @@ func testConsoleKill(t *testing.T, p *page, s *story) {
 	p.see("#kill button.danger", "Revoke from user")
 	p.screenshot("kill")
 	p.do(chromedp.KeyEvent(kb.Escape))
-	p.waitFor("the dialog's end", `!document.getElementById('kill')?.open`)
+	p.waitFor("the dialog to close", `!document.getElementById('kill')?.open`)
 	if n := s.inUse(t, "mesh"); n != 2 {
 		t.Fatalf("after Escape %d seats of mesh are in use, want 2", n)
 	}
@@ -229,25 +229,26 @@ func testConsoleKill(t *testing.T, p *page, s *story) {
 	s.waitInUse(t, "mesh", 1)
 }
 
-// confirmKill says yes to the dialog.
+// confirmKill confirms the revoke dialog and waits until it closes.
 func (p *page) confirmKill() {
 	p.t.Helper()
 	p.do(chromedp.Click(chromedp.CSS(`#kill button.danger`)))
 	p.killed()
 }
 
-// killed waits for the dialog's end; it says yes again where the answer was that nobody leads.
+// waitForKillDialog waits until the revoke dialog closes. It confirms again if the dialog shows an error, because the
+// cluster can briefly have no leader.
 func (p *page) killed() {
 	p.t.Helper()
-	p.waitFor("the dialog's end", `(() => {
+	p.waitFor("the dialog to close", `(() => {
 		const [dialog, yes] = [document.getElementById('kill'), document.querySelector('#kill button.danger')];
 		if (dialog?.open && !yes.disabled && dialog.querySelector('.error').textContent) yes.click();
 		return !dialog?.open;
 	})()`)
 }
 
-// pressSlash is a key as a keyboard sends it: the page takes it, so no letter follows.
-// chromedp.KeyEvent sends one always, into whatever has the focus by then.
+// pressSlash presses "/" like a real keyboard: the page handles the key, so no character is typed. chromedp.KeyEvent
+// would always type the character into whichever element has the focus by then.
 var pressSlash = chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 	for _, kind := range []input.DispatchKeyEventType{input.DispatchKeyEventTypeRawKeyDown, input.DispatchKeyEventTypeKeyUp} {
 		if _, err := cdp.Call(ctx, tab, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: kind, Key: "/", Code: "Slash"}); err != nil {
@@ -257,34 +258,34 @@ var pressSlash = chromedp.Func(func(ctx context.Context, tab *chromedp.Target) e
 	return nil
 })
 
-// testConsoleKeyboard goes from the top of the page to a kill without a mouse.
+// testConsoleKeyboard navigates from the top of the page and revokes a lease, using only the keyboard.
 func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 	s.checkout(t, "solver", "kim", "ws9")
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
 	p.see("#link", "Live")
 	p.do(chromedp.KeyEvent(kb.Tab))
 	if got := eval[string](p, `document.activeElement.textContent`); got != "Skip to main content" {
-		t.Errorf("the first stop is %q, want the skip link", got)
+		t.Errorf("the first tab stop is %q, want the skip link", got)
 	}
 	p.do(pressSlash)
 	p.waitFor("the search field", `document.activeElement?.id === 'search'`)
 	p.do(chromedp.KeyEvent("kim"))
 	p.waitFor("one row", `document.querySelectorAll('tbody tr').length === 1`)
-	for range 24 { // the filters and the columns to sort by lie between
+	for range 24 { // the filters and the sortable column headers come before the button
 		if eval[bool](p, `document.activeElement.matches('button.kill')`) {
 			break
 		}
 		p.do(chromedp.KeyEvent(kb.Tab))
 		if eval[bool](p, `document.activeElement.matches('button, input, select, a, [tabindex]') && getComputedStyle(document.activeElement).outlineStyle === 'none'`) {
-			t.Errorf("no focus is to be seen on %s", eval[string](p, `document.activeElement.outerHTML.slice(0, 80)`))
+			t.Errorf("no focus outline is visible on %s", eval[string](p, `document.activeElement.outerHTML.slice(0, 80)`))
 		}
 	}
 	if name := eval[string](p, `document.activeElement.getAttribute('aria-label')`); !strings.Contains(name, "Revoke solver from kim on ws9") {
-		t.Fatalf("Tab leads to %q, want the button that takes kim's seat back", name)
+		t.Fatalf("Tab leads to %q, want the button that revokes kim's lease", name)
 	}
 	p.do(chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.ID("kill")))
 	if got := eval[string](p, `document.activeElement.textContent`); got != "Cancel" {
-		t.Errorf("the dialog begins at %q, want the harmless button", got)
+		t.Errorf("the dialog's initial focus is on %q, want Cancel", got)
 	}
 	p.do(chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter))
 	p.killed()
@@ -292,7 +293,7 @@ func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 	p.see("#said", "Revoked")
 	p.see(".empty", "No results")
 	if eval[bool](p, `document.activeElement === document.body`) {
-		t.Error("after the kill the focus is nowhere")
+		t.Error("the focus was lost after the revocation")
 	}
 }
 
@@ -300,7 +301,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(9), User: "<b>greedy</b>", Host: "ws7"}); client.ReasonOf(err) != lease.TooManyRequested {
 		t.Fatalf("nine seats of five: %v", err)
 	}
-	// A place in the queue and a booking, both of people with names that nobody should have.
+	// Create a queue entry and a booking, both with hostile names.
 	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "mesh", Count: proto.Int32(2), QueueMs: 600_000, User: hostile[0], Host: hostile[1]}); client.ReasonOf(err) != "queued" {
 		t.Fatal(err)
 	}
@@ -337,7 +338,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 	p.see(".card .head", "since the cluster was created, from usage records")
 }
 
-// denied asks for more than there is.
+// causeDenial requests more seats than are licensed. It returns an error unless the request is denied for that reason.
 func (s *story) denied(ctx context.Context, user string) error {
 	err := s.ask(ctx, &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(99), User: user, Host: user})
 	if client.ReasonOf(err) != lease.TooManyRequested {
@@ -347,7 +348,7 @@ func (s *story) denied(ctx context.Context, user string) error {
 }
 
 func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
-	// Who led when the story began may not lead now: the page comes from a node that stays.
+	// The leader may have changed since the test began, so load the page from a node that is a follower now.
 	old := s.leader(t)
 	serving := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != old })]
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/"))
@@ -366,7 +367,7 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 		t.Error("the page was loaded again")
 	}
 
-	// The node that serves the page dies, too: the page says so and names the others.
+	// When the node that serves the page is also killed, the page reports it and links to the other nodes.
 	p.expectSilence(serving.API)
 	var left string
 	for _, n := range s.Nodes {
@@ -383,7 +384,7 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 	p.see("#banner a", left)
 }
 
-// Ten thousand leases: the server pages and searches, the page stays small.
+// With 10,000 leases, the server does the pagination and the search, so the page stays small.
 func TestDashboardPagesTenThousandLeases(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -412,7 +413,7 @@ func TestDashboardPagesTenThousandLeases(t *testing.T) {
 	p.screenshot("many-overview")
 }
 
-// crowd checks seats out for many users, each with a session of its own.
+// checkoutMany checks out one seat for each of n users, each in its own session.
 func (s *story) crowd(t *testing.T, feature string, n int) {
 	t.Helper()
 	var g errgroup.Group
@@ -434,10 +435,10 @@ func TestForeignPagesChangeNothing(t *testing.T) {
 	s := startStory(t, licensed("cad", 3, longProfile))
 	s.checkout(t, "cad", "ann", "ws1")
 	for name, headers := range map[string][]string{
-		"a form of another site":             {"Sec-Fetch-Site", "cross-site"},
-		"an old browser's, by origin":        {"Origin", "https://evil.example"},
-		"our origin without the page's mark": {"Sec-Fetch-Site", "same-origin"},
-		"with the mark, but foreign":         {"Sec-Fetch-Site", "same-site", "X-Seatkeeper-Console", "1"},
+		"a form on another site":                     {"Sec-Fetch-Site", "cross-site"},
+		"an old browser that sends only Origin":      {"Origin", "https://evil.example"},
+		"same origin without the dashboard's header": {"Sec-Fetch-Site", "same-origin"},
+		"another origin with the dashboard's header": {"Sec-Fetch-Site", "same-site", "X-Seatkeeper-Console", "1"},
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.leader(t).API+"/v1/kill", strings.NewReader(`{"user":"ann"}`))
 		if err != nil {
@@ -452,7 +453,7 @@ func TestForeignPagesChangeNothing(t *testing.T) {
 		}
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%s: answered %d, want 403", name, resp.StatusCode)
+			t.Errorf("%s: got %d, want 403", name, resp.StatusCode)
 		}
 	}
 	if n := s.inUse(t, "cad"); n != 1 {

@@ -17,10 +17,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// spoken are the roles whose elements a screen reader announces by their name.
+// announcedRoles are the ARIA roles whose elements a screen reader announces by name.
 var spoken = []string{"button", "link", "textbox", "searchbox", "combobox", "slider", "region", "dialog", "alertdialog", "navigation", "img", "image"}
 
-// namesAll fails for every element that a screen reader would announce without a name.
+// checkAccessibleNames fails for every element that a screen reader would announce without a name. It also fails if too
+// few elements are announced.
 func (p *page) namesAll(where string, least int) {
 	p.t.Helper()
 	tree, err := chromedp.Call(p.ctx, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
@@ -42,12 +43,12 @@ func (p *page) namesAll(where string, least int) {
 	}
 }
 
-// pointer moves the mouse, pressing nothing.
+// moveMouse moves the mouse without clicking.
 func pointer(x, y float64) chromedp.Action[chromedp.Void] {
 	return chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, x, y)
 }
 
-// testConsolePlots reads a plot by pointer and by arrow keys.
+// testConsolePlots reads values from a chart with the mouse and with the arrow keys.
 func testConsolePlots(t *testing.T, p *page, ui string) {
 	p.do(chromedp.Navigate(ui))
 	p.see(".card .head", "from usage records") // the records add charts, which moves the others
@@ -58,7 +59,7 @@ func testConsolePlots(t *testing.T, p *page, ui string) {
 	p.waitFor("what the plot shows at the pointer", `/^[\d:]+: \d+ of \d+ seats$/.test(document.querySelector('.tip').innerText)`)
 	p.screenshot("plot-pointer")
 	p.do(pointer(1, 1))
-	p.waitFor("no value where no pointer is", `document.querySelector('.tip').hidden`)
+	p.waitFor("the tooltip to disappear after the mouse leaves", `document.querySelector('.tip').hidden`)
 	eval[bool](p, `(document.querySelector('.field').focus(), true)`)
 	p.do(chromedp.KeyEvent(kb.ArrowLeft))
 	p.waitFor("a value by the keyboard", `!document.querySelector('.tip').hidden && document.querySelector('.field').getAttribute('aria-valuetext') === document.querySelector('.tip').innerText`)
@@ -69,7 +70,7 @@ func testConsolePlots(t *testing.T, p *page, ui string) {
 	}
 }
 
-// testConsoleAddresses: order and filter outlive a reload, and Back leads back.
+// testConsoleSortOrder checks that the sort order survives a reload, and that the Back button restores the previous view.
 func testConsoleAddresses(t *testing.T, p *page, ui string) {
 	first := func() string { return eval[string](p, `document.querySelector('tbody tr td a').textContent`) }
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
@@ -90,7 +91,7 @@ func testConsoleAddresses(t *testing.T, p *page, ui string) {
 	p.waitFor("the overview again, as it was", `document.querySelector('nav a[aria-current]')?.text === 'Overview' && document.querySelector('th[aria-sort=descending]')`)
 }
 
-// testConsoleMotion: who wants none gets none.
+// testConsoleMotion checks that nothing is animated if the user prefers reduced motion.
 func testConsoleMotion(t *testing.T, p *page) {
 	emulate := func(value string) {
 		if _, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
@@ -105,8 +106,8 @@ func testConsoleMotion(t *testing.T, p *page) {
 	}
 }
 
-// One cluster with tokens: who may look, who may take seats back, and what is left on the
-// screen when a token ends.
+// The cluster requires access tokens. The test checks which roles can view and revoke leases, and that no data stays on
+// the screen after a token is revoked or the user signs out.
 func TestDashboardByRole(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -131,43 +132,43 @@ func TestDashboardByRole(t *testing.T) {
 	client, _ := cli("token", "create", "--role", "client")
 	signIn := func(token string) {
 		t.Helper()
-		p.waitFor("the door", `document.getElementById('door').open && document.activeElement.id === 'token'`)
+		p.waitFor("the sign-in dialog", `document.getElementById('door').open && document.activeElement.id === 'token'`)
 		p.do(typeInto("token", token), chromedp.KeyEvent(kb.Enter))
 	}
 	signOut := func() {
 		t.Helper()
 		p.do(chromedp.Click(chromedp.ID("leave")))
-		p.waitFor("the door", `document.getElementById('door').open && !localStorage.getItem('seatkeeper-token')`)
+		p.waitFor("the sign-in dialog", `document.getElementById('door').open && !localStorage.getItem('seatkeeper-token')`)
 	}
 
 	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/#leases?search=ann"))
-	p.waitFor("the door", `document.getElementById('door').open`)
+	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.screenshot("door")
-	p.namesAll("the door", 3)
+	p.namesAll("the sign-in dialog", 3)
 	signIn("skt_wrong")
 	p.see("#door", "The access token was rejected")
 	p.screenshot("door-wrong")
 	if eval[bool](p, `document.body.innerText.includes('cad')`) {
-		t.Error("something is shown to nobody")
+		t.Error("the page shows data before sign-in")
 	}
 
 	signIn(viewer)
 	p.see("tbody tr", "ann")
 	p.see("#source", "signed in as viewer")
 	p.see(".card .empty", "requires the operator role. You are signed in as viewer")
-	p.waitFor("no button for what is not allowed", `![...document.querySelectorAll('button.kill')].some((e) => e.checkVisibility())`)
+	p.waitFor("the revoke buttons to be hidden", `![...document.querySelectorAll('button.kill')].some((e) => e.checkVisibility())`)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 1 {
-		t.Errorf("%d rows: the search of the address did not outlive the sign-in", n)
+		t.Errorf("%d rows: the search in the URL was lost during sign-in", n)
 	}
 	p.screenshot("viewer")
 
-	// A token that ends takes the page with it.
+	// Revoking the access token clears the page.
 	if code, _, stderr := run(t, admin, "token", "revoke", viewerID); code != 0 {
 		t.Fatal(stderr)
 	}
-	p.waitFor("the door", `document.getElementById('door').open`)
+	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.see("#door", "The access token was rejected")
-	p.waitFor("nothing left of what the token showed", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
+	p.waitFor("the page to be cleared", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
 
 	signIn(client)
 	p.see(".empty", "The client role cannot view leases")
@@ -180,12 +181,12 @@ func TestDashboardByRole(t *testing.T) {
 	p.see("#said", "Revoked cad from ann")
 	signOut()
 	if eval[bool](p, `document.body.innerText.includes('bob')`) {
-		t.Error("who signed out still sees who holds seats")
+		t.Error("the page still shows leases after sign-out")
 	}
 }
 
-// The leader and a second node go: what is shown is old, and says since when; then all is
-// fresh again.
+// When the cluster loses its quorum or the serving node is down, the dashboard marks its data as stale and shows since
+// when. It recovers once the nodes are back.
 func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -196,7 +197,7 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 	serving := s.follower(t)
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#leases"))
 	p.see("tbody tr", "ann")
-	p.waitFor("colours while all is fresh", `getComputedStyle(document.getElementById('main')).filter === 'none'`)
+	p.waitFor("normal colors while the data is current", `getComputedStyle(document.getElementById('main')).filter === 'none'`)
 	var others []*dev.Node
 	for _, n := range s.Nodes {
 		if n != serving {
@@ -205,9 +206,9 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 		}
 	}
 	p.see("#link", "No leader")
-	p.waitFor("since when", `/has had no leader since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
-	p.waitFor("no colours for what is old", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
-	p.see("tbody tr", "ann") // the node's own state
+	p.waitFor("the time since which there is no leader", `/has had no leader since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
+	p.waitFor("stale data to turn gray", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
+	p.see("tbody tr", "ann") // from the node's local state
 	p.screenshot("no-leader")
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#overview"))
 	p.see(".findings", "No leader")
@@ -220,15 +221,15 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 		}
 	}
 	p.see("#link", "Live")
-	p.waitFor("colours again", `getComputedStyle(document.getElementById('main')).filter === 'none' && document.getElementById('banner').hidden`)
+	p.waitFor("normal colors again", `getComputedStyle(document.getElementById('main')).filter === 'none' && document.getElementById('banner').hidden`)
 
 	p.see(".tile", "all 3 nodes online")
 	p.expectSilence(serving.API)
 	serving.Kill()
 	p.see("#link", "Reconnecting")
-	p.waitFor("as it was when", `/is unreachable\. Last updated at \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText)`)
+	p.waitFor("the time of the last update", `/is unreachable\. Last updated at \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText)`)
 	p.see(".tile .value", "Unknown")
-	p.waitFor("a title that says so", `document.title.startsWith('Disconnected: ')`)
+	p.waitFor("the title to show the disconnection", `document.title.startsWith('Disconnected: ')`)
 	for _, n := range others {
 		p.see("#banner a", n.Name)
 	}
@@ -241,7 +242,7 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 	p.expectSilence("")
 }
 
-// testConsolePages goes through pages of ten thousand leases, and back by the browser.
+// testConsolePagination checks the CSV download, pagination, sorting and the Back button with 10,000 leases.
 func testConsolePages(t *testing.T, p *page) {
 	if rows := strings.Count(p.download(), "user-"); rows != 10_000 {
 		t.Errorf("the CSV file has %d leases, want 10,000", rows)
@@ -254,7 +255,7 @@ func testConsolePages(t *testing.T, p *page) {
 	p.see(".card .head", "1–50 of 10,000")
 	p.do(chromedp.Click("//button[text()='User']"))
 	p.do(chromedp.Click("//button[text()='User']"))
-	p.see("tbody tr:first-child", "user-9999") // of all leases, not of the page
+	p.see("tbody tr:first-child", "user-9999") // the sort covers all leases, not only the current page
 	p.open("leases?page=3")
 	p.see(".card .head", "101–150 of 10,000")
 	p.look(360, 740, false)

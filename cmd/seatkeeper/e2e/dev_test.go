@@ -30,7 +30,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// eventually waits until check has no objection.
+// eventually retries check until it returns nil, and fails the test after a timeout.
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	if err := cli.WaitFor(t.Context(), what, patience, func(context.Context) error { return check() }); err != nil {
@@ -38,7 +38,7 @@ func eventually(t *testing.T, what string, check func() error) {
 	}
 }
 
-// process is a seatkeeper process of its own.
+// process is a seatkeeper child process.
 type process struct {
 	t      *testing.T
 	cmd    *exec.Cmd
@@ -100,7 +100,7 @@ func startProcess(t *testing.T, env []string, cmd *exec.Cmd) *process {
 	w.Close()
 	go func() { _ = p.cmd.Wait(); close(p.exited) }()
 	t.Cleanup(func() {
-		// Kindly first: after a failure, too, a cluster takes its folder along.
+		// Send SIGTERM first, so that a dev cluster removes its data directory even if the test failed.
 		p.signal(syscall.SIGTERM)
 		select {
 		case <-p.exited:
@@ -120,7 +120,7 @@ func (p *process) line() string {
 	if err != nil {
 		p.signal(os.Kill)
 		<-p.exited
-		p.t.Fatalf("%v ended without a line: %s", p.cmd.Args, p.stderr.String())
+		p.t.Fatalf("%v exited without printing a line: %s", p.cmd.Args, p.stderr.String())
 	}
 	return strings.TrimSuffix(line, "\n")
 }
@@ -130,12 +130,12 @@ func (p *process) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 // signalJob sends a signal to the process group of "seatkeeper run", as a shell or a scheduler does.
 func (p *process) signalJob(s syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, s) }
 
-// diedOf returns the signal that terminated the process, or -1. The process must have exited.
+// exitSignal returns the signal that terminated the process, or -1. The process must have exited.
 func (p *process) diedOf() syscall.Signal {
 	return p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
 }
 
-// exitCode waits for the end of the process, and returns its exit code as a shell reports it.
+// exitCode waits until the process exits, and returns its exit code as a shell reports it.
 func (p *process) exitCode() int {
 	p.t.Helper()
 	select {
@@ -145,7 +145,7 @@ func (p *process) exitCode() int {
 		}
 		return p.cmd.ProcessState.ExitCode()
 	case <-time.After(patience):
-		p.t.Fatalf("%v does not end", p.cmd.Args)
+		p.t.Fatalf("%v did not exit", p.cmd.Args)
 		return -1
 	}
 }
@@ -154,7 +154,7 @@ func (p *process) exitCode() int {
 func startDevProcess(t *testing.T) (*process, dev.Ready) {
 	t.Helper()
 	port := takePorts(t)
-	others := []string{"SEATKEEPER_CACERT=another-cluster.pem", "SEATKEEPER_TOKEN=of another cluster"} // as in many a shell
+	others := []string{"SEATKEEPER_CACERT=another-cluster.pem", "SEATKEEPER_TOKEN=of another cluster"} // dev must ignore these
 	p := start(t, others, "dev", "--port", strconv.Itoa(port), "-o", "json")
 	var ready dev.Ready
 	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
@@ -163,7 +163,7 @@ func startDevProcess(t *testing.T) (*process, dev.Ready) {
 	return p, ready
 }
 
-// cli runs a command against the cluster and expects an exit code.
+// runAt runs a command against a dev cluster, checks its exit code, and returns its stdout.
 func runAt(r dev.Ready, t *testing.T, want int, args ...string) string {
 	t.Helper()
 	code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": strings.Join(r.Addresses, ",")}, args...)
@@ -200,24 +200,24 @@ func node(r dev.Ready, id string) dev.ReadyNode {
 	return dev.ReadyNode{}
 }
 
-// One cluster for all that needs no death of a node; the next test kills.
+// The subtests share one dev cluster, because none of them kills a node.
 func TestDevClusterServesCommandsAndCurl(t *testing.T) {
 	cluster, ready := startDevProcess(t)
 	t.Run("curl gets a seat from each node", func(t *testing.T) { testCurl(t, ready) })
-	t.Run("single steps", func(t *testing.T) { testSingleSteps(t, ready) })
-	t.Run("the log of whoever answers", func(t *testing.T) {
+	t.Run("checkout, renew and checkin commands", func(t *testing.T) { testSingleSteps(t, ready) })
+	t.Run("monitor skips an unreachable address", func(t *testing.T) {
 		nobody := ready
 		nobody.Addresses = append([]string{"127.0.0.1:1"}, ready.Addresses...)
 		if lines := runAt(nobody, t, 0, "monitor", "--follow=false"); !strings.Contains(lines, "ready: node=node-1-") {
-			t.Errorf("monitor with a first address where nobody is shows %q", lines)
+			t.Errorf("with an unreachable first address, monitor printed %q", lines)
 		}
 	})
 	t.Run("lists in each format", func(t *testing.T) { testFormats(t, ready) })
 	t.Run("shells complete features", func(t *testing.T) { testCompletion(t, ready) })
 	t.Run("kill", func(t *testing.T) { testKill(t, ready) })
 	t.Run("run", func(t *testing.T) { testRun(t, ready) })
-	t.Run("licences", func(t *testing.T) { testLicenses(t, ready) })
-	t.Run("leadership is handed on", func(t *testing.T) { testTransfer(t, ready) })
+	t.Run("licenses", func(t *testing.T) { testLicenses(t, ready) })
+	t.Run("leadership transfer", func(t *testing.T) { testTransfer(t, ready) })
 	t.Run("a second cluster on these ports", func(t *testing.T) {
 		port := ready.Addresses[0][strings.LastIndexByte(ready.Addresses[0], ':')+1:]
 		code, _, stderr := run(t, nil, "dev", "--port", port)
@@ -225,12 +225,12 @@ func TestDevClusterServesCommandsAndCurl(t *testing.T) {
 			t.Errorf("exit code %d, stderr %q", code, stderr)
 		}
 	})
-	t.Run("metrics are those of the list", func(t *testing.T) { testMetrics(t, ready) })
+	t.Run("metrics match the documented list", func(t *testing.T) { testMetrics(t, ready) })
 	t.Run("garbage on every port", func(t *testing.T) { testGarbage(t, ready) })
 
 	cluster.signal(syscall.SIGINT)
 	if code := cluster.exitCode(); code != 0 {
-		t.Errorf("dev ends with %d: %s", code, cluster.stderr.String())
+		t.Errorf("dev exited with %d: %s", code, cluster.stderr.String())
 	}
 	assertGone(t, ready)
 }
@@ -260,7 +260,7 @@ func testCurl(t *testing.T, ready dev.Ready) {
 		resp.Body.Close()
 		var answer pb.CheckoutResponse
 		if err := protojson.Unmarshal(data, &answer); err != nil || resp.StatusCode != http.StatusOK || len(answer.Leases) != 1 || answer.Session.Secret == "" {
-			t.Fatalf("%s answers %d %s (%v)", address, resp.StatusCode, data, err)
+			t.Fatalf("%s returned %d %s (%v)", address, resp.StatusCode, data, err)
 		}
 		renew := fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, answer.Session.Id, answer.Session.Secret)
 		if resp, err = http.Post("http://"+address+"/v1/checkin", "", strings.NewReader(renew)); err != nil || resp.StatusCode != http.StatusOK {
@@ -276,7 +276,7 @@ func testCurl(t *testing.T, ready dev.Ready) {
 		}
 		resp.Body.Close()
 		if want := "http://" + leader.Address + "/v1/checkout"; resp.StatusCode != http.StatusTemporaryRedirect || resp.Header.Get("Location") != want {
-			t.Errorf("follower %s answers %d to %q, want 307 to %q", address, resp.StatusCode, resp.Header.Get("Location"), want)
+			t.Errorf("follower %s returned %d to %q, want 307 to %q", address, resp.StatusCode, resp.Header.Get("Location"), want)
 		}
 	}
 	if n := inUse(statusAt(ready, t), "cad"); n != 0 {
@@ -284,7 +284,7 @@ func testCurl(t *testing.T, ready dev.Ready) {
 	}
 }
 
-// A script may take its seats in parallel: each step gets what it asked for.
+// A script can run several checkouts with the same state file in parallel. Each one must get the feature that it requested.
 func testStepsAtOnce(t *testing.T, ready dev.Ready, state string) {
 	var steps sync.WaitGroup
 	for range 3 {
@@ -293,7 +293,7 @@ func testStepsAtOnce(t *testing.T, ready dev.Ready, state string) {
 				var got pb.CheckoutResponse
 				code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": strings.Join(ready.Addresses, ",")}, "checkout", feature, "--state", state, "-o", "json")
 				if err := protojson.Unmarshal([]byte(out), &got); code != 0 || err != nil || len(got.Leases) != 1 || got.Leases[0].Feature != feature {
-					t.Errorf("checkout %s beside others: exit code %d, %v %s", feature, code, got.Leases, stderr)
+					t.Errorf("concurrent checkout of %s: exit code %d, %v %s", feature, code, got.Leases, stderr)
 				}
 			})
 		}
@@ -307,16 +307,16 @@ func testStepsAtOnce(t *testing.T, ready dev.Ready, state string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept = bytes.Replace(kept, []byte(`"opened": true`), []byte(`"opened": false`), 1) // as if that answer had never come
+	kept = bytes.Replace(kept, []byte(`"opened": true`), []byte(`"opened": false`), 1) // as if the response had been lost
 	if err := os.WriteFile(state, kept, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if out := runAt(ready, t, 0, "checkout", "mesh", "--state", state); !strings.Contains(out, "mesh") {
-		t.Errorf("after a checkout without an answer the next one gets its lease: %s", out)
+		t.Errorf("after a lost response, the next checkout returned the wrong lease: %s", out)
 	}
 	runAt(ready, t, 0, "checkin", "--state", state)
 	if st := statusAt(ready, t); inUse(st, "cad")+inUse(st, "mesh")+inUse(st, "solver") != 0 {
-		t.Errorf("after all was returned: %v", st.Pools)
+		t.Errorf("after all seats were checked in: %v", st.Pools)
 	}
 }
 
@@ -332,7 +332,7 @@ func testSingleSteps(t *testing.T, ready dev.Ready) {
 	}
 	mustJSON(t, runAt(ready, t, 0, "checkout", "cad:2026.0", "mesh", "-n", "2", "--state", state, "-o", "json"), &again)
 	if len(again.Leases) != 2 || again.Leases[0].Id != first.Leases[0].Id || again.Leases[0].FencingToken != first.Leases[0].FencingToken {
-		t.Errorf("asking again gave %v, want the leases %v", again.Leases, first.Leases)
+		t.Errorf("a repeated checkout returned %v, want the leases %v", again.Leases, first.Leases)
 	}
 	if out := runAt(ready, t, 0, "renew", "--state", state); !strings.Contains(out, "active") {
 		t.Errorf("renew says %s", out)
@@ -356,7 +356,7 @@ func testSingleSteps(t *testing.T, ready dev.Ready) {
 	if n := inUse(statusAt(ready, t), "mesh"); n != 0 {
 		t.Errorf("%d mesh seats in use, want 0", n)
 	}
-	// Without a state file the secret goes by the environment.
+	// Without a state file, the session secret is passed in an environment variable.
 	var loose pb.CheckoutResponse
 	mustJSON(t, runAt(ready, t, 0, "checkout", "cad", "-o", "json"), &loose)
 	env := map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0], "SEATKEEPER_SESSION_SECRET": loose.Session.Secret}
@@ -385,7 +385,7 @@ func testFormats(t *testing.T, ready dev.Ready) {
 		}
 		runAt(ready, t, 0, append(args, "-o", "yaml")...)
 	}
-	// The API's own names and forms.
+	// The CLI's JSON output must have the same field names and types as the API's response.
 	resp, err := http.Get("http://" + ready.Addresses[0] + "/v1/status?stale=true")
 	if err != nil {
 		t.Fatal(err)
@@ -400,7 +400,7 @@ func testFormats(t *testing.T, ready dev.Ready) {
 	}
 	for name, value := range api {
 		if fmt.Sprintf("%T", cli[name]) != fmt.Sprintf("%T", value) {
-			t.Errorf("field %s: the API answers %T, the command prints %T", name, value, cli[name])
+			t.Errorf("field %s: the API returns %T, the command prints %T", name, value, cli[name])
 		}
 	}
 	if head := strings.Fields(runAt(ready, t, 0, "operator", "raft", "list-peers")); head[0] != "Node" || head[1] != "ID" || head[2] != "Address" {
@@ -423,11 +423,11 @@ func testKill(t *testing.T, ready dev.Ready) {
 		t.Errorf("after the kill %d seats are in use, want 1", n)
 	}
 	if out := runAt(ready, t, 1, "renew", "--state", state); !strings.Contains(out, "removed_by_admin") {
-		t.Errorf("the holder learns: %s", out)
+		t.Errorf("renew after the revocation printed: %s", out)
 	}
 	runAt(ready, t, 0, "kill", "--feature", "solver")
 
-	for range 4 { // one seat
+	for range 4 { // the four sessions share one seat
 		runAt(ready, t, 0, "checkout", "solver", "--user", "ann", "--host", "h1")
 	}
 	leases := func() []*pb.LeaseEntry {
@@ -475,9 +475,9 @@ func testRun(t *testing.T, ready dev.Ready) {
 		}
 	}
 	if st := statusAt(ready, t); inUse(st, "cad") != 0 || inUse(st, "solver") != 0 {
-		t.Errorf("after all ended: cad %d, solver %d in use", inUse(st, "cad"), inUse(st, "solver"))
+		t.Errorf("after all commands exited: cad %d, solver %d in use", inUse(st, "cad"), inUse(st, "solver"))
 	}
-	// The next run takes over the seats of one that crashed, and gives back what it did not ask for.
+	// The next run takes over the session of a run that crashed, and releases the seats that it did not request.
 	state := filepath.Join(t.TempDir(), "run")
 	start(t, env, "run", "cad,solver", "--state", state, "--", "sh", "-c", "kill -9 $PPID").exitCode()
 	runAt(ready, t, 1, "checkout", "mesh", "--state", state)
@@ -490,17 +490,17 @@ func testRun(t *testing.T, ready dev.Ready) {
 	next.exitCode()
 	runAt(ready, t, 0, "checkout", "cad", "--state", state)
 	if p := start(t, env, "run", "solver", "--state", state, "--", "true"); p.exitCode() != 1 || !strings.Contains(p.stderr.String(), "checkin --state") {
-		t.Errorf("run takes the state file of single steps: exit code %d, %s", p.exitCode(), p.stderr.String())
+		t.Errorf("run must reject a state file from checkout: exit code %d, %s", p.exitCode(), p.stderr.String())
 	}
 	runAt(ready, t, 0, "checkin", "--state", state)
 	killed := start(t, env, "run", "solver", "--on-lost", "term", "--", "sh", "-c", `trap "echo ended; exit" TERM; echo up; for i in $(seq 300); do sleep 0.02; done; echo "goes on"`)
 	killed.line()
 	killed.signal(syscall.SIGKILL)
 	if line := killed.line(); line != "ended" {
-		t.Errorf("without anybody who keeps its seats the command %s", line)
+		t.Errorf("the command was not terminated after run was killed, and printed: %s", line)
 	}
 	runAt(ready, t, 0, "kill", "--feature", "solver")
-	// All taken: refused at once, or served as soon as a seat is free.
+	// If all seats are in use, run fails immediately. With --wait, it starts as soon as a seat is free.
 	runAt(ready, t, 0, "checkout", "solver", "-n", "5", "--user", "hog", "--host", "h")
 	busy := start(t, env, "run", "solver", "--", "true")
 	if got := busy.exitCode(); got != 75 || strings.Count(busy.stderr.String(), "\n") != 1 {
@@ -509,7 +509,7 @@ func testRun(t *testing.T, ready dev.Ready) {
 	waiting := start(t, env, "run", "solver", "--wait", "1m", "--", "sh", "-c", "echo got it")
 	runAt(ready, t, 0, "kill", "--user", "hog")
 	if line := waiting.line(); line != "got it" || waiting.exitCode() != 0 {
-		t.Errorf("the one that waited says %q, exit code %d", line, waiting.exitCode())
+		t.Errorf("run with --wait printed %q, exit code %d", line, waiting.exitCode())
 	}
 }
 
@@ -519,7 +519,7 @@ func testLicenses(t *testing.T, ready dev.Ready) {
 	runAt(ready, t, 0, "license", "sign", doc, "--key", ready.SignerFile, "--out", signed)
 	runAt(ready, t, 0, "license", "apply", signed)
 	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "license", "apply", signed); code != 0 || !strings.Contains(stderr, "already installed") {
-		t.Errorf("the same licence twice: exit code %d, stderr %q", code, stderr)
+		t.Errorf("the same license twice: exit code %d, stderr %q", code, stderr)
 	}
 	runAt(ready, t, 77, "license", "apply", doc) // not signed
 	if out := runAt(ready, t, 0, "license", "list", "more-1", "--text"); !strings.Contains(out, "feature: extra") {
@@ -591,7 +591,8 @@ func TestLeaderKilledAndBackKeepsLeasesAndState(t *testing.T) {
 	})
 	runAt(ready, t, 0, "checkin", "--state", state)
 
-	// Two of three gone: no leader. Status says so from what is left, and exits 2.
+	// With two of three nodes down, there is no leader. The status command says so, shows the remaining node's state,
+	// and exits with code 2.
 	back.signal(syscall.SIGKILL)
 	left := node(ready, statusAt(ready, t).Leader)
 	for _, n := range ready.Nodes {
@@ -609,7 +610,7 @@ func TestLeaderKilledAndBackKeepsLeasesAndState(t *testing.T) {
 	runAt(ready, t, 69, "checkout", "cad")
 	cluster.signal(syscall.SIGTERM)
 	if code := cluster.exitCode(); code != 0 {
-		t.Errorf("dev ends with %d: %s", code, cluster.stderr.String())
+		t.Errorf("dev exited with %d: %s", code, cluster.stderr.String())
 	}
 }
 
@@ -618,9 +619,9 @@ func TestServersDieWithTheirParent(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(ready.DataDir) })
 	cluster.signal(os.Kill)
 	<-cluster.exited
-	eventually(t, "the end of all servers", func() error {
+	eventually(t, "all servers to exit", func() error {
 		for _, pid := range ready.PIDs {
-			// A killed orphan may stay as a zombie where nobody collects it.
+			// A killed orphan can remain as a zombie if no process reaps it.
 			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 			if err == nil && !bytes.Contains(stat, []byte(") Z ")) {
 				return fmt.Errorf("%d still runs", pid)
@@ -664,7 +665,7 @@ func TestServerSaysInOneLineWhyItDoesNotStart(t *testing.T) {
 		{"data in use", config(filepath.Join(dir, "n1"), port+dev.PortsPerNode), "in use"},
 		{"no parent directory", config(filepath.Join(dir, "no", "such"), port+dev.PortsPerNode), filepath.Join(dir, "no")},
 		{"data directory is a file", config(notADir, port+dev.PortsPerNode), notADir},
-		{"data of no use, and the API port in use", spent, "its cluster went on; data directory " + old + " can no longer be used: move it away"},
+		{"invalidated data directory and API port in use", spent, "its cluster went on; data directory " + old + " can no longer be used: move it away"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := start(t, nil, "server", "--config", c.config)
@@ -680,7 +681,7 @@ func TestServerSaysInOneLineWhyItDoesNotStart(t *testing.T) {
 	}
 	server.signal(syscall.SIGTERM)
 	if code := server.exitCode(); code != 0 {
-		t.Errorf("the server ends with %d: %s", code, server.stderr.String())
+		t.Errorf("the server exited with %d: %s", code, server.stderr.String())
 	}
 }
 

@@ -24,8 +24,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/proxytest"
 )
 
-// balancer starts a load balancer that terminates TLS and sends each request to the next of the first live nodes. It
-// returns its host:port.
+// startLoadBalancer starts a load balancer that terminates TLS and distributes requests round-robin. It uses as many
+// nodes as live specifies, starting with the first. It returns the load balancer's host:port.
 func (s *secureStory) balancer(live *atomic.Int32) string {
 	base := filepath.Join(s.pki, s.Nodes[0].Name)
 	settings, err := cli.ClientTLS(config.Client{CACert: filepath.Join(s.pki, "ca.pem"), ClientCert: base + ".pem", ClientKey: base + "-key.pem"})

@@ -32,7 +32,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// edit changes the config file of a node.
+// editNodeConfig changes the config file of a node.
 func edit(n *dev.Node, t *testing.T, change func(c *config.Config)) {
 	t.Helper()
 	l, err := config.Load(n.Config, clitest.NoEnv, nil)
@@ -49,8 +49,8 @@ func edit(n *dev.Node, t *testing.T, change func(c *config.Config)) {
 	}
 }
 
-// Three real processes: the Raft port of one is not reached by the others, another one is
-// started again with another gossip key, and then two of three die.
+// The test causes three faults in a cluster of real processes. First one node's Raft port is unreachable from the others. Then
+// another node restarts with a different gossip key and Raft timeout. Finally, two of the three nodes are killed.
 func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -66,18 +66,18 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 	first, second, third := d.Nodes[0], d.Nodes[1], d.Nodes[2]
 	_, raft, _ := net.SplitHostPort(first.Raft)
 	port, _ := strconv.Atoi(raft)
-	nobody := net.JoinHostPort("127.0.0.1", strconv.Itoa(port+4)) // of this cluster's ports, and not used
+	nobody := net.JoinHostPort("127.0.0.1", strconv.Itoa(port+4)) // an unused port in this cluster's range
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
 	env := map[string]string{"SEATKEEPER_ADDR": d.Address()}
-	eventually(t, "all to be members", func() error {
+	eventually(t, "all nodes to join", func() error {
 		if _, r := clitest.RunDoctor(t, env); r.Failed > 0 || !clitest.HasFinding(r, doctor.LevelOK, "quorum", "all voters (3) are reachable", "") {
 			return errors.New(r.String())
 		}
 		return nil
 	})
-	// Who is no member yet cannot be taken in at all without its Raft port.
+	// The fault is introduced only now, because a node cannot join the cluster while its Raft port is unreachable.
 	first.Kill()
 	edit(first, t, func(c *config.Config) { c.Raft.Advertise = nobody })
 	if err := first.Start(); err != nil {
@@ -100,12 +100,12 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 		}
 		return r
 	}
-	r := wait("doctor to see the one direction",
+	r := wait("doctor to report the one-way Raft block",
 		[4]string{doctor.LevelFail, "reach/raft", "node-2 cannot reach node-1 at Raft " + nobody, "one direction is blocked"},
 		[4]string{doctor.LevelFail, "reach/raft", "node-3 cannot reach node-1 at Raft " + nobody, "node-3"},
 		[4]string{doctor.LevelOK, "reach", "node-1 reaches node-2: API, Raft", ""})
 	if r.Findings[0].Check != "bind" || r.Findings[0].Level != doctor.LevelWarn {
-		t.Errorf("loopback is not said first:\n%s", r)
+		t.Errorf("the loopback warning is not the first finding:\n%s", r)
 	}
 
 	third.Kill()
@@ -124,7 +124,7 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 
 	second.Kill()
 	third.Kill()
-	wait("doctor to see that nobody leads",
+	wait("doctor to report that there is no leader",
 		[4]string{doctor.LevelFail, "quorum", "no leader: 1 of 3 voters reachable, but a quorum is 2", "start the missing nodes"},
 		[4]string{doctor.LevelFail, "api", second.API, "systemctl status seatkeeper"},
 		[4]string{doctor.LevelFail, "reach", "is unreachable from all other nodes on all ports", "start the node"})
@@ -153,12 +153,12 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	var held pb.CheckoutResponse
 	mustJSON(t, out, &held)
 
-	// Who may ask.
+	// Check which credentials doctor and monitor require.
 	if code, r := clitest.RunDoctor(t, s.settings("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
 		t.Errorf("without a token: %d\n%s", code, r)
 	}
 	if code, r := clitest.RunDoctor(t, viewer); code != 0 || !clitest.HasFinding(r, doctor.LevelSkip, "cluster", "role operator", "") {
-		t.Errorf("with a viewer's: %d\n%s", code, r)
+		t.Errorf("with a viewer token: %d\n%s", code, r)
 	}
 	if code, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": s.Nodes[0].API}); code != cli.ExitUnreachable || !clitest.HasFinding(r, doctor.LevelFail, "tls", "requires TLS", "https://") {
 		t.Errorf("in plain text: %d\n%s", code, r)
@@ -175,7 +175,7 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 		t.Errorf("the log of node-2 is\n%s", lines)
 	}
 
-	// The bundle, and none of the secrets in it.
+	// The debug bundle must be complete and contain no secrets.
 	t.Setenv("SOMEBODYS_NOTE", "of-who-makes-the-bundle")
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
 	s.cli(0, operator, "debug", "bundle", "--output", file, "--duration", "1s")
@@ -207,17 +207,17 @@ func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
 	secrets["session secret"], secrets["environment"] = held.Session.Secret, os.Getenv("SOMEBODYS_NOTE")
 	searchFor(t, files, secrets)
 	searchFor(t, s.exposed(tokens), secrets)
-	// A second one does not overwrite the first.
+	// A second bundle must not overwrite the first.
 	if _, stderr := s.cli(1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
-		t.Errorf("it says %q", stderr)
+		t.Errorf("debug bundle printed %q", stderr)
 	}
 	other := filepath.Join(t.TempDir(), "c.tar.gz")
 	if _, stderr := s.cli(cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
-		t.Errorf("a node that there is not: %q", stderr)
+		t.Errorf("an unknown node: %q", stderr)
 	}
 }
 
-// secrets are those of the cluster that are in files.
+// secrets returns the secrets in the cluster's key files, by description.
 func (s *secureStory) secrets() map[string]string {
 	s.t.Helper()
 	list := map[string]string{}
@@ -248,13 +248,13 @@ func (s *secureStory) secrets() map[string]string {
 		s.t.Fatal(err)
 	}
 	list["gossip key, raw"], list["gossip key, hexadecimal"] = string(raw), hex.EncodeToString(raw)
-	// PRIVATE+KEY+name+hash+key, and the key may have a "+" in it.
+	// The format is PRIVATE+KEY+name+hash+key, and the key itself can contain "+".
 	parts := strings.SplitN(list["vendor.signer.key"], "+", 5)
 	list["signer key alone"] = parts[4]
 	return list
 }
 
-// readBundle unpacks a bundle, compressed profiles too, and checks it against its manifest.
+// readBundle unpacks a debug bundle, including its compressed profiles, and checks the files against the manifest.
 func readBundle(t *testing.T, file string) map[string][]byte {
 	t.Helper()
 	f, err := os.Open(file)
@@ -305,8 +305,8 @@ func readBundle(t *testing.T, file string) map[string][]byte {
 	return files
 }
 
-// exposed is what others on a node's host, or whoever reads its log, may see of it, after
-// callers were careless with their tokens.
+// exposedData sends access tokens to each node in the wrong places, such as the URL. It then returns what other users
+// of the host could read: each node's command line, environment and log.
 func (s *secureStory) exposed(tokens map[string]string) map[string][]byte {
 	s.t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(s.pki, "ann.pem"), filepath.Join(s.pki, "ann-key.pem"))
@@ -339,14 +339,14 @@ func (s *secureStory) exposed(tokens map[string]string) map[string][]byte {
 		}
 		log, err := os.ReadFile(n.LogPath())
 		if err != nil || !bytes.Contains(log, []byte("[DEBUG]")) {
-			s.t.Errorf("the log of %s proves nothing: %v", n.Name, err)
+			s.t.Errorf("the log of %s has no debug messages: %v", n.Name, err)
 		}
 		places["log of "+n.Name] = log
 	}
 	return places
 }
 
-// searchFor looks for secrets where there must be none.
+// assertNoSecrets fails the test if any of the files contains any of the secrets.
 func searchFor(t *testing.T, files map[string][]byte, secrets map[string]string) {
 	t.Helper()
 	if len(secrets) < 12 {

@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// The dashboard of a cluster with tokens: who has a wrong one is told what to do.
+// The cluster requires access tokens. If a user enters an invalid or expired token, the sign-in dialog says what to do.
 func TestDashboardDoorSaysWhatToDo(t *testing.T) {
 	inFull(t)
 	t.Parallel()

@@ -29,23 +29,22 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// drillProfile outlives the minute in which the drill's cluster is gone.
+// drillProfile has a grace period that outlasts the minute during which the drill's cluster is down.
 var drillProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 2 * time.Minute}
 
-// drillHolders hold a seat all the time.
+// drillHolders is the number of clients that hold a seat throughout the drill.
 const drillHolders = 4
 
-// drill is a cluster with TLS and tokens on which the operating procedures are tested.
+// drill is a cluster with TLS and access tokens on which the operating procedures are tested.
 type drill struct {
 	*secureStory
 	admin map[string]string // the settings of the operator
 }
 
-// This test runs the operating procedures of the manual on one cluster under client load: a node is
-// lost and replaced, certificates and the gossip key are rotated, a backup is taken,
-// everything is destroyed and restored, and the nodes are upgraded one by one to a build
-// that knows a command more. Who holds a seat holds the same one at the end, no seat has two
-// holders, and no client hears anything but that no seat is free, or when to come back.
+// This test runs the manual's operating procedures on one cluster under client load. It replaces a failed node, rotates
+// the certificates and the gossip key, takes a backup, destroys and restores the cluster, and upgrades the nodes one by
+// one to a build with an additional log command. Long-running clients must keep their leases, and no seat may have two
+// holders. The only errors that clients may see are that no seat is free or that they should retry later.
 func TestRunbookDrill(t *testing.T) {
 	if os.Getenv("SEATKEEPER_DRILL") == "" {
 		t.Skip("takes a minute and a second build: make test-runbook")
@@ -68,7 +67,7 @@ func TestRunbookDrill(t *testing.T) {
 	passing := &crowd{t: t, stop: make(chan struct{}), holder: held.holder, held: map[string]*client.Lease{}}
 	stopPassers := sync.OnceFunc(func() { close(passing.stop); passers.Wait() })
 	defer stopPassers()
-	for i := range 4 { // they share the seat plan with those who stay
+	for i := range 4 { // short-lived clients, which record their seats in the same map as the holders
 		d.work(&passers, passing, fmt.Sprintf("passer%d", i), func(user string, s *client.Session) { passing.guest(held, user, s) })
 	}
 	passing.waitActs(t, 50)
@@ -79,14 +78,14 @@ func TestRunbookDrill(t *testing.T) {
 	d.rotateGossipKey()
 	passing.waitActs(t, 50)
 
-	// What passers do after the backup nobody would know of afterwards.
+	// Stop the short-lived clients, because the restored cluster would not know about their checkouts after the backup.
 	stopPassers()
 	backup := filepath.Join(t.TempDir(), "cluster.snap")
 	d.cli(cli.ExitOK, d.admin, "snapshot", "save", backup)
 	d.destroyAndRestore(backup)
 	d.renews(held)
 	if code, _, stderr := run(t, d.admin, "checkout", "crowd", "--user", "early"); code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
-		t.Errorf("a checkout behind the fence: %d %s", code, stderr)
+		t.Errorf("a checkout during the restore fence: %d %s", code, stderr)
 	}
 
 	for _, n := range slices.Clone(d.Nodes) {
@@ -109,11 +108,11 @@ func TestRunbookDrill(t *testing.T) {
 	if st, err := d.status(); err != nil || int(inUse(st, "crowd")) != len(held.held) || len(held.held) != drillHolders {
 		t.Errorf("%d seats in use, %d held, %v", inUse(st, "crowd"), len(held.held), err)
 	}
-	t.Logf("%d checkouts and check-ins of those who came and went", passing.acts.Load())
+	t.Logf("%d checkouts and check-ins by short-lived clients", passing.acts.Load())
 }
 
-// startDrill starts the cluster; SEATKEEPER_DRILL_BINARY is what stands for the program of
-// its nodes, for one that was installed from a package.
+// startDrill starts the cluster. If SEATKEEPER_DRILL_BINARY is set, the nodes run that program, for example one that
+// was installed from a package.
 func startDrill(t *testing.T) *drill {
 	t.Helper()
 	s := startSecureOf(t, os.Getenv("SEATKEEPER_DRILL_BINARY"), func(c *config.Config) { c.ACL.Required = true })
@@ -122,10 +121,10 @@ func startDrill(t *testing.T) *drill {
 	return d
 }
 
-// bootstrap makes the first admin token of a cluster that has none.
+// bootstrap creates the first admin token of a cluster that has none.
 func (d *drill) bootstrap() {
 	d.t.Helper()
-	eventually(d.t, "a leader that asks for tokens", func() error {
+	eventually(d.t, "a leader that requires access tokens", func() error {
 		if code, _, stderr := run(d.t, d.settings("ann", ""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
 			return fmt.Errorf("%d %s", code, stderr)
 		}
@@ -136,7 +135,7 @@ func (d *drill) bootstrap() {
 	d.ready(d.admin)
 }
 
-// status is what the leader says.
+// status returns the cluster's status from the leader.
 func (d *drill) status() (*pb.StatusResponse, error) {
 	code, out, stderr := run(d.t, d.admin, "status", "-o", "json")
 	if code != cli.ExitOK {
@@ -147,11 +146,11 @@ func (d *drill) status() (*pb.StatusResponse, error) {
 	return st, nil
 }
 
-// renews waits until the cluster has heard from everybody who holds a seat, and wants it to
-// list the leases that they believe in.
+// waitForActiveLeases waits until the cluster lists an active lease for every holder, with the lease ID and the fencing
+// token that the client has.
 func (d *drill) renews(c *crowd) {
 	d.t.Helper()
-	eventually(d.t, "heartbeats of all who hold a seat", func() error {
+	eventually(d.t, "heartbeats from all holders", func() error {
 		code, out, stderr := run(d.t, d.admin, "leases", "-o", "json")
 		if code != cli.ExitOK {
 			return errors.New(stderr)
@@ -169,14 +168,14 @@ func (d *drill) renews(c *crowd) {
 				return fmt.Errorf("%s is not active: %v", user, list.Leases)
 			}
 			if x := list.Leases[at]; x.Id != uint64(l.Ref().ID) || x.FencingToken != uint64(l.Ref().Token) || !l.Valid() {
-				return fmt.Errorf("%s believes in %v: %v", user, l.Ref(), x)
+				return fmt.Errorf("%s holds %v, but the cluster lists %v", user, l.Ref(), x)
 			}
 		}
 		return nil
 	})
 }
 
-// work runs a client with a token of its own.
+// startClient creates a client with its own access token, and runs act in a goroutine.
 func (d *drill) work(wg *sync.WaitGroup, c *crowd, user string, act func(string, *client.Session)) {
 	d.t.Helper()
 	token, _ := d.cli(cli.ExitOK, d.admin, "token", "create", "--role", "client", "--description", user)
@@ -198,8 +197,8 @@ func (d *drill) work(wg *sync.WaitGroup, c *crowd, user string, act func(string,
 	wg.Go(func() { act(user, session) })
 }
 
-// guest comes and goes like others, under the seat plan and the lock of those who stay; in
-// the end it has nothing.
+// cycleAsGuest repeatedly checks a seat out and in, and holds no seat when it returns. It records its seats in host,
+// under host's lock, so that a seat that is also granted to one of host's clients is detected.
 func (c *crowd) guest(host *crowd, user string, s *client.Session) {
 	c.each(func() {
 		l := host.take(user, s, 1)
@@ -213,7 +212,7 @@ func (c *crowd) guest(host *crowd, user string, s *client.Session) {
 	})
 }
 
-// configOf reads the config of a node, and writes it back changed.
+// changeConfig reads the config of the node from, changes it, and writes it as the config of the node n.
 func (d *drill) changeConfig(n, from *dev.Node, change func(*config.Config)) {
 	d.t.Helper()
 	l, err := config.Load(from.Config, clitest.NoEnv, nil)
@@ -252,7 +251,7 @@ func (d *drill) loseAndReplace() {
 		d.t.Fatal(err)
 	}
 	d.Nodes = append(d.Nodes, fresh)
-	eventually(d.t, "the new node to be ready, as systemctl waits for", func() error {
+	eventually(d.t, "the new node to be ready", func() error {
 		if !strings.Contains(d.logOf(fresh), "ready") {
 			return errors.New(fresh.LastLog())
 		}
@@ -260,7 +259,7 @@ func (d *drill) loseAndReplace() {
 	})
 	d.cli(cli.ExitOK, d.admin, "operator", "raft", "replace-peer", lost.Name, fresh.Name)
 	d.Nodes = without(d.Nodes, lost)
-	for _, n := range d.Nodes { // who starts again finds those who are there
+	for _, n := range d.Nodes { // update the join lists, so that a restarted node finds the current members
 		d.changeConfig(n, n, func(c *config.Config) {
 			c.Join = nil
 			for _, other := range without(d.Nodes, n) {
@@ -272,7 +271,7 @@ func (d *drill) loseAndReplace() {
 	d.ready(d.admin)
 }
 
-// rotateCertificates gives every node a new one.
+// rotateCertificates gives every node a new certificate.
 func (d *drill) rotateCertificates() {
 	d.t.Helper()
 	for _, n := range d.Nodes {
@@ -289,7 +288,7 @@ func (d *drill) rotateCertificates() {
 	}
 }
 
-// rotateGossipKey adds a key, makes it the first, and takes the old one out.
+// rotateGossipKey adds a new key, makes it the primary key, and removes the old key.
 func (d *drill) rotateGossipKey() {
 	d.t.Helper()
 	l, err := config.Load(d.Nodes[0].Config, clitest.NoEnv, nil)
@@ -306,15 +305,15 @@ func (d *drill) rotateGossipKey() {
 			d.changeConfig(n, n, func(c *config.Config) { c.Gossip.Key, c.Gossip.Keys = "", keys })
 			heard := strings.Count(d.logOf(n), "config reloaded")
 			n.Signal(syscall.SIGHUP)
-			eventually(d.t, n.Name+" to take up the keys", func() error {
+			eventually(d.t, n.Name+" to reload the keys", func() error {
 				if strings.Count(d.logOf(n), "config reloaded") == heard {
-					return errors.New("its log does not say so")
+					return errors.New("its log shows no reload")
 				}
 				return nil
 			})
 		}
 	}
-	eventually(d.t, "gossip to find all with the new key alone", func() error {
+	eventually(d.t, "the cluster to be healthy with only the new key", func() error {
 		code, out, stderr := run(d.t, d.admin, "operator", "autopilot", "state", "-o", "json")
 		var state pb.AutopilotStateResponse
 		if code != cli.ExitOK {
@@ -336,8 +335,7 @@ func (d *drill) logOf(n *dev.Node) string {
 	return string(text)
 }
 
-// destroyAndRestore loses every node with its disk, and brings a new cluster to where the
-// backup was.
+// destroyAndRestore kills every node and deletes its data, then starts a new cluster and restores the backup into it.
 func (d *drill) destroyAndRestore(backup string) {
 	d.t.Helper()
 	for _, n := range d.Nodes {
@@ -356,10 +354,10 @@ func (d *drill) destroyAndRestore(backup string) {
 	before := d.admin
 	d.bootstrap()
 	d.cli(cli.ExitOK, d.admin, "snapshot", "restore", "--yes", "--force-cluster-id", backup)
-	d.cli(cli.ExitOK, before, "token", "list") // the tokens of the backup work again
+	d.cli(cli.ExitOK, before, "token", "list") // the access tokens in the backup are valid again
 }
 
-// upgrade puts the next build in the place of a node's.
+// upgrade restarts a node with the next build and waits until it has caught up.
 func (d *drill) upgrade(n *dev.Node, next string) {
 	d.t.Helper()
 	d.install(n, next)

@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// pool is one pool as the leader shows it.
+// pool returns the leader's status of a feature's pool.
 func (s *story) pool(t *testing.T, feature string) *pb.PoolStatus {
 	t.Helper()
 	for _, p := range s.status(t).Pools {
@@ -27,7 +27,7 @@ func (s *story) pool(t *testing.T, feature string) *pb.PoolStatus {
 	return nil
 }
 
-// sign writes the document's lines as a license of the sample vendor, and gives its file.
+// signFeatures signs a license from the sample vendor with the given feature entries, and returns the file's path.
 func (s *story) sign(t *testing.T, id, features string) string {
 	t.Helper()
 	document := filepath.Join(t.TempDir(), id+".txt")
@@ -81,8 +81,8 @@ profile: wan
 share: none
 `
 
-// A suite's seat and tokens are charged before and after the leader dies, and a smaller
-// license takes nothing away: what is in use beyond it is shown until it comes back.
+// A suite's seat and the tokens of a token-based feature stay in use across a leader failure. Installing a smaller
+// license revokes nothing, and the status shows the excess use until those seats are checked in.
 func TestTokensAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -113,7 +113,7 @@ func TestTokensAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	}
 	s.apply(t, "--replace", s.sign(t, "tokens-1", strings.Replace(tokenFeatures, "count: 20", "count: 8", 1)))
 	if p := s.pool(t, "units"); p.OverUse != 7 || p.Total != 8 || p.Drawn != 15 {
-		t.Errorf("units after the smaller licence: %v", p)
+		t.Errorf("units after the smaller license: %v", p)
 	}
 	code, table, _ := s.cli(t, "status")
 	if code != 0 || !strings.Contains(table, "7 over") || !strings.Contains(table, "5 of units a seat") {
@@ -142,8 +142,8 @@ INCREMENT shop sample 1.0 permanent 1 SIGN="03"
 WHATEVER this is
 `
 
-// A FlexNet file is imported, signed with an own key, applied and used, by the commands
-// that the help names.
+// The test imports a FlexNet license file, signs it with the site's own key, applies it and checks out its features,
+// using the commands that the help text names.
 func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -155,10 +155,10 @@ func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 	}
 	code, _, account := s.cli(t, "license", "import", file, "--id", "site-1", "--out", document)
 	if code != 0 || !strings.Contains(account, "license.dat:8:1: WHATEVER this: unknown") || !strings.Contains(account, "7 lines: 4 imported, 2 not needed, 0 replaced by others, 0 rejected, 1 unknown") {
-		t.Errorf("account (%d):\n%s", code, account)
+		t.Errorf("import report (exit code %d):\n%s", code, account)
 	}
 	if code, _, _ := s.cli(t, "license", "import", file, "--id", "site-1", "--strict", "--out", document+"2"); code != 1 {
-		t.Errorf("--strict ends with %d", code)
+		t.Errorf("--strict exited with %d", code)
 	}
 	s.apply(t, s.signed(t, document))
 	if p := s.pool(t, "drill"); p.Total != 6 || p.BorrowHours != 48 {

@@ -11,7 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// secureFarm requires TLS and access tokens. Its scripts have the role scheduler, and know only a follower.
+// secureFarm is a farm whose cluster requires TLS and access tokens. Its scripts use the scheduler role, and know only
+// the address of a follower.
 type secureFarm struct {
 	*farm
 	secure      *secureStory
@@ -41,15 +42,15 @@ func (f *secureFarm) applyPolicy(t *testing.T, policy string) {
 	f.secure.cli(0, f.admin, "policy", "apply", write(t, "policy.yaml", policy))
 }
 
-// realScheduler holds the shell lines that operate a scheduler. They can use $SEATS and $JOB.
+// realScheduler holds the shell commands that operate a job scheduler. They can use $SEATS and $JOB.
 type realScheduler struct {
 	// submit submits the script "job" for the project wing, and prints the job's ID.
 	submit string
-	// cycle tells the scheduler the free seats, and hurry removes a job's postponement.
+	// cycle reports the free seats to the scheduler. hurry lets a postponed job start now.
 	cycle, hurry string
 	// held succeeds if the job waits because the scheduler sees one free seat.
 	held string
-	// postponed succeeds if the job's start time has been moved, and ended if the job will not run.
+	// postponed succeeds if the job's start time has been moved. ended succeeds if the job will never run.
 	postponed, ended string
 	// reason prints the text in which the job's owner finds the reason for a refusal.
 	reason string

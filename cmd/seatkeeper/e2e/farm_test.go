@@ -20,8 +20,9 @@ import (
 
 const farmSeats = 5
 
-// farm is a cluster with farmSeats of solver, and the schedulers' files installed in a folder.
-// "solve COMMAND…" runs a command on a seat, and fails at once without one.
+// farm is the fixture for the job scheduler tests: a test cluster with farmSeats seats of solver, and a directory with
+// the scheduler integration scripts. The mock program "solve COMMAND…" runs a command with a seat, and fails
+// immediately if none is free.
 type farm struct {
 	*story
 	dir      string
@@ -30,7 +31,8 @@ type farm struct {
 	scriptEnv, userEnv []string
 }
 
-// foreignSolve takes its seat from a foreign server, whose seats are files, and knows nothing of bookings.
+// thirdPartySolve is the version of "solve" that simulates a third-party license server. Each seat is a file, and
+// bookings are ignored.
 const foreignSolve = `for seat in 1 2 3 4 5; do
 	if (set -C; echo "$(id -un) $(uname -n) solver 1" >"$FARM/seats/$seat") 2>/dev/null; then
 		"$@"; status=$?
@@ -40,7 +42,7 @@ const foreignSolve = `for seat in 1 2 3 4 5; do
 done
 exit 75`
 
-// onBothFarms runs a test with the cluster's own seats, and with the mirrored ones of a foreign server.
+// onBothFarms runs a test twice: with the cluster's own seats, and with seats mirrored from a third-party license server.
 func onBothFarms(t *testing.T, test func(*testing.T, *farm)) {
 	for _, pool := range []string{"own", "mirrored"} {
 		t.Run(pool, func(t *testing.T) { test(t, startFarm(t, pool == "mirrored")) })
@@ -86,7 +88,7 @@ func (f *farm) install(t *testing.T) {
 	f.standIn("logger", `echo "$@" >>"$FARM/syslog"`)
 }
 
-// put writes a file that can be run.
+// writeScript writes an executable file in the farm's directory.
 func (f *farm) put(name, text string) {
 	path := filepath.Join(f.dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -97,18 +99,18 @@ func (f *farm) put(name, text string) {
 	}
 }
 
-// standIn puts a shell script first in the PATH.
+// mockProgram puts a shell script first in the PATH.
 func (f *farm) standIn(name, script string) {
 	f.put("bin/"+name, "#!/bin/sh\nFARM="+f.dir+"\n"+script+"\n")
 }
 
-// settings writes the settings of the schedulers' files; more overrides them.
+// writeSettings writes the settings file of the scheduler scripts. The lines in more override the defaults.
 func (f *farm) settings(more string) {
 	f.put("settings", fmt.Sprintf("%s\nFEATURES='solver mesh'\nPATH='%s/bin:%s'\nGORACE='%s'\nWAIT=2m\n%s\n",
 		strings.Join(f.scriptEnv, "\n"), f.dir, os.Getenv("PATH"), os.Getenv("GORACE"), more))
 }
 
-// shell prepares a line for the shell of a user, in the farm's folder.
+// shell returns a command that runs a shell line in the farm's directory, with a user's environment.
 func (f *farm) shell(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
 	cmd.Dir, cmd.WaitDelay = f.dir, patience
@@ -117,7 +119,7 @@ func (f *farm) shell(ctx context.Context, line string) *exec.Cmd {
 	return cmd
 }
 
-// sh runs a line, expects an exit code, and returns the output.
+// sh runs a shell line, checks its exit code, and returns its stdout.
 func (f *farm) sh(t *testing.T, want int, line string) string {
 	t.Helper()
 	var stderr strings.Builder
@@ -130,11 +132,11 @@ func (f *farm) sh(t *testing.T, want int, line string) string {
 	return string(out)
 }
 
-// daemon runs a line until the test is over, and waits until the line ready succeeds.
+// startDaemon runs a shell line in the background until the test ends, and waits until the command ready succeeds.
 func (f *farm) daemon(t *testing.T, line, ready string) {
 	cmd := f.shell(t.Context(), "exec "+line)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = 5 * time.Second // slurmd waits for the jobs of a test that failed
+	cmd.WaitDelay = 5 * time.Second // after a failed test, slurmd would wait for the remaining jobs
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +149,7 @@ func (f *farm) daemon(t *testing.T, line, ready string) {
 	f.until(t, ready)
 }
 
-// until runs a line until it succeeds.
+// until retries a shell line until it succeeds.
 func (f *farm) until(t *testing.T, line string) {
 	t.Helper()
 	pace := time.NewTicker(200 * time.Millisecond) // each try starts processes
@@ -171,7 +173,8 @@ func (f *farm) waitFree(t *testing.T, want int) {
 	})
 }
 
-// occupy has a person outside the scheduler take n seats of an idle farm, until leave is called.
+// occupy waits until all seats are free, and then checks out n seats for a user outside the scheduler. The returned
+// function releases them.
 func (f *farm) occupy(t *testing.T, n int) (leave func()) {
 	t.Helper()
 	f.waitFree(t, farmSeats)

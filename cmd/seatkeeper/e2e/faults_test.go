@@ -24,23 +24,24 @@ const (
 	reloadNode  = "\nsystemctl reload seatkeeper"
 	restartNode = "\nsystemctl restart seatkeeper"
 	goodFiles   = "\ncp -a /root/good/* /etc/seatkeeper"
-	// doctorOnNode runs it on node 3, with that node's config.
+	// doctorOnNode runs doctor on node 3, with that node's config.
 	doctorOnNode = `ssh node-3 "SEATKEEPER_TOKEN=$SEATKEEPER_TOKEN seatkeeper doctor -q --config ` + nodeConfig + `"`
 )
 
-// siteFault is a fault on real machines, as commands of the administrator's shell.
+// siteFault describes a fault on real machines, and the shell commands that cause it and fix it.
 type siteFault struct {
 	name        string
 	plant, mend string
-	doctor      string // if it is not seatkeeper doctor -q
+	doctor      string // the doctor command, if it is not "seatkeeper doctor -q"
 	finding     string // a pattern for the finding and its remedy
 	not         string // a pattern for advice that would mislead
-	alarm       string // in status
+	alarm       string // the expected alarm in the output of "seatkeeper status"
 }
 
 func addConfig(line string) string { return "echo '" + line + "' >>" + nodeConfig }
 
-// applyLines installs a license with five seats of a feature for each text of further attributes.
+// applyLicenseCommands returns shell commands that install a license. For each element of lines, the license has one
+// entry with five seats of the feature and those additional attributes.
 func applyLines(id, feature string, lines ...string) string {
 	document := "seatkeeper-license/1\nlicense: " + id + "\nvendor: " + dev.DevVendorName + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
 	for i, line := range lines {
@@ -51,7 +52,7 @@ func applyLines(id, feature string, lines ...string) string {
 
 func dayFromNow(days int) string { return time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly) }
 
-// fourthNode starts one with the config of node 1, changed by a script of sed.
+// startFourthNode returns shell commands that start a fourth node with the config of node 1, modified by a sed script.
 func fourthNode(change string) string {
 	return `test -e pki/node-4.pem || seatkeeper tls cert create node-4 --dir pki --host node-4.example.com
 		sed '/^join/!s/node-1/node-4/g; ` + change + `' node-1.yaml >node-4.yaml
@@ -62,16 +63,16 @@ var removeFourthNode = on("systemctl stop seatkeeper; rm -r /var/lib/seatkeeper"
 	id=$(seatkeeper operator raft list-peers | grep node-4.example | grep -oE 'node-.-[0-9a-f]{8}')
 	until seatkeeper operator raft remove-peer $id; do sleep 1; done`
 
-// siteFaults are planted one after the other. A fault without a mend is the last.
+// siteFaults are injected in order. A fault that changes the site and has no fix must come last.
 var siteFaults = []siteFault{
 	{name: "rotation without chown", plant: `seatkeeper tls cert renew node-3 --dir pki
 		scp pki/node-3-key.pem node-3:/etc/seatkeeper/node-key.pem; scp pki/node-3.pem node-3:/etc/seatkeeper/node.pem;` + on(reloadNode, 3),
 		finding: `FAIL  tls/reload: node node-3.*permission denied.*chown`, alarm: "certificate on disk cannot be loaded", mend: on("chown seatkeeper: /etc/seatkeeper/*", 3)},
-	{name: "MTU hole", plant: on("ip link set eth0 gso_max_segs 1", 1, 2, 3) + "\nip link set node-3 mtu 1000",
+	{name: "MTU mismatch", plant: on("ip link set eth0 gso_max_segs 1", 1, 2, 3) + "\nip link set node-3 mtu 1000",
 		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*the same MTU`, not: "firewall|hung|closed the connection", alarm: "(MTU mismatch)", mend: "ip link set node-3 mtu 1500"},
 	{name: "data directory gone", plant: on("mv /var/lib/seatkeeper /var/lib/moved", 3),
 		finding: `FAIL  disk/gone: node node-3.*move it back`, not: "disk has failed", alarm: "data directory is missing", mend: on("mv /var/lib/moved /var/lib/seatkeeper", 3)},
-	{name: "half of the seats end", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,
+	{name: "half of the seats expire", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,
 		finding: `WARN  licence: the license for 5 of 10 seats of mesh 1.0 expires in . days.*ask the vendor`, mend: applyLines("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
 	{name: "Raft port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7801", finding: `FAIL  api: \S+ is a Raft port.*7800`, not: "hung|closed the connection|tls"},
 
@@ -80,14 +81,14 @@ var siteFaults = []siteFault{
 	{name: "name that is not in the certificate", doctor: "seatkeeper doctor -q --addr https://10.9.0.1:7800", finding: `FAIL  tls/name: .*not valid for 10.9.0.1.*--host`},
 	{name: "another CA", doctor: "test -d other || seatkeeper tls ca create --dir other; seatkeeper doctor -q --cacert other/ca.pem", finding: `FAIL  tls/chain: .*does not trust.*SEATKEEPER_CACERT`},
 	{name: "no token", doctor: "SEATKEEPER_TOKEN= seatkeeper doctor -q", finding: `FAIL  token: .*SEATKEEPER_TOKEN`},
-	{name: "key of another pair", plant: "scp pki/node-1-key.pem node-3:/etc/seatkeeper/node-key.pem\n" + on("chown seatkeeper: /etc/seatkeeper/*", 3),
+	{name: "key does not match the certificate", plant: "scp pki/node-1-key.pem node-3:/etc/seatkeeper/node-key.pem\n" + on("chown seatkeeper: /etc/seatkeeper/*", 3),
 		finding: `FAIL  tls/reload: node node-3.*does not match.*matching certificate and key`, mend: on(goodFiles, 3)},
-	{name: "key that all may read", plant: on("chmod 644 /etc/seatkeeper/node-key.pem", 3), doctor: doctorOnNode, finding: `FAIL  tls/mode: .*chmod 600`, mend: on(goodFiles, 3)},
+	{name: "world-readable key", plant: on("chmod 644 /etc/seatkeeper/node-key.pem", 3), doctor: doctorOnNode, finding: `FAIL  tls/mode: .*chmod 600`, mend: on(goodFiles, 3)},
 	{name: "reload of a bad config", plant: on(addConfig("lgo: {}")+reloadNode, 3),
 		finding: `FAIL  config/reload: node node-3.*lgo.*config validate`, alarm: "config file is invalid", mend: on(goodFiles+reloadNode, 3)},
 	{name: "trusted_keys missing", plant: on(editConfig("/trusted_keys/d")+reloadNode, 3),
 		finding: `FAIL  config/trusted_keys: .*none on node-3.*same trusted_keys`, alarm: "trusted_keys differ on node-3", mend: on(goodFiles+reloadNode, 3)},
-	{name: "no folder for backups", plant: on(editConfig("s|^backups: .*|backups: {dir: /var/backups}|")+restartNode, 3),
+	{name: "backup directory missing", plant: on(editConfig("s|^backups: .*|backups: {dir: /var/backups}|")+restartNode, 3),
 		finding: `FAIL  backup: node node-3.*/var/backups.*make sure that backups.dir exists`, alarm: "cannot write backups", mend: on("install -d -o seatkeeper /var/backups", 3)},
 	{name: "another gossip key", plant: on(editConfig("/^gossip/s|key: .*|key: $(head -c 32 /dev/urandom | base64)}|")+reloadNode, 3),
 		finding: `FAIL  gossip/key: .*on node-3.*same gossip.key`, mend: on(goodFiles+restartNode, 3)},
@@ -95,7 +96,7 @@ var siteFaults = []siteFault{
 		finding: `WARN  raft/timeout: .*900ms on node-3.*same raft.timeout`, mend: on(goodFiles+restartNode, 3)},
 	{name: "dead join address", plant: on(editConfig("/^join/s/node-3/node-5/")+restartNode, 3),
 		finding: `WARN  reach/join: .*node-5.*remove the address from join`, mend: on(goodFiles+restartNode, 3)},
-	{name: "few open files", plant: on("ulimit -n 1024"+restartNode, 3), finding: `WARN  limits: node-3 can open 102.*LimitNOFILE`, mend: on(restartNode, 3)},
+	{name: "low open file limit", plant: on("ulimit -n 1024"+restartNode, 3), finding: `WARN  limits: node-3 can open 102.*LimitNOFILE`, mend: on(restartNode, 3)},
 	{name: "API on loopback", plant: on(editConfig("s/0.0.0.0:7800/127.0.0.1:7800/")+restartNode, 3), doctor: doctorOnNode,
 		finding: `FAIL  bind: bound to loopback only: node-3.*0.0.0.0`, mend: on(goodFiles+restartNode, 3)},
 	{name: "Raft blocked one way", plant: on("ip rule add to 10.9.0.3 dport 7801 prohibit", 2),
@@ -103,18 +104,18 @@ var siteFaults = []siteFault{
 	{name: "gossip under an old address", plant: on(editConfig("/^gossip/s/node-3.example.com/10.9.0.33/")+restartNode, 3),
 		finding: `FAIL  reach/moved: node-3 is now at .*10.9.0.33`, not: "firewall", mend: on(goodFiles+restartNode, 3)},
 	{name: "node down", plant: on("systemctl power-cut", 3), finding: `FAIL  reach: node-3\S* is unreachable from all other nodes.*start the node`, mend: on(restartNode, 3)},
-	{name: "no majority", plant: on("systemctl power-cut", 2, 3), finding: `FAIL  quorum: no leader: 1 of 3.*start the missing`, mend: on(restartNode, 2, 3)},
+	{name: "no quorum", plant: on("systemctl power-cut", 2, 3), finding: `FAIL  quorum: no leader: 1 of 3.*start the missing`, mend: on(restartNode, 2, 3)},
 	{name: "disk nearly full", plant: on("mount -o remount,size=200m /var/lib; fallocate -l $(($(df --output=avail /var/lib | tail -1) - 10000))K /var/lib/other", 3),
 		finding: `FAIL  disk/space: node-3.*free space`, alarm: "nearly full", mend: on("rm /var/lib/other; mount -o remount,size=20g /var/lib", 3)},
-	{name: "no vote", plant: fourthNode(""), finding: `WARN  quorum/vote: node node-4.*bootstrap_expect.*restart it`, mend: removeFourthNode},
-	{name: "two nodes of one name", plant: fourthNode("s/^name: .*/name: node-3/"),
+	{name: "non-voting node", plant: fourthNode(""), finding: `WARN  quorum/vote: node node-4.*bootstrap_expect.*restart it`, mend: removeFourthNode},
+	{name: "duplicate node name", plant: fourthNode("s/^name: .*/name: node-3/"),
 		finding: `FAIL  cluster/name: two nodes are named node-3.*unique name`, alarm: "two nodes are named", mend: removeFourthNode},
 	{name: "all seats taken", plant: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*no seats available \(5 licensed.*seatkeeper leases`, mend: "seatkeeper kill --user bob"},
 	{name: "missed heartbeats", plant: applyLines("L-4", "brief", "expiry: never\nprofile: lifespan 1s grace 1s") + strings.Repeat("seatkeeper checkout brief --user eve --host laptop\n", 2),
 		finding: `WARN  clients: .*eve@laptop \(2\).*sleep`},
 }
 
-// newQuietSite has disks in memory, so that doctor finds nothing wrong with the machine that tests.
+// newTmpfsSite starts a site whose disks are in memory, so that doctor does not report problems with the test machine's disk.
 func newQuietSite(t *testing.T, changes ...string) *site {
 	s := newSite(t)
 	s.sh(on("mount -t tmpfs -o size=20g disk /var/lib", 1, 2, 3, 4, 5))
@@ -140,14 +141,14 @@ func TestDoctorNamesTheFaultsOfASite(t *testing.T) {
 			here.tryFault(f)
 		})
 		if !passed {
-			return // it may not be mended
+			return // the fault may still be present, and would affect the next cases
 		}
 	}
 }
 
 func (s *site) tryFault(f siteFault) {
 	s.sh(f.plant)
-	eventually(s.t, "doctor to name it", func() error {
+	eventually(s.t, "doctor to report the fault", func() error {
 		out, _ := s.try(cmp.Or(f.doctor, "seatkeeper doctor -q"))
 		s.t.Log(out)
 		out = strings.ReplaceAll(out, "\n      do:", " do:")
@@ -170,7 +171,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 	sites := []struct {
 		name    string
 		nodes   int
-		changes []string // of the installation
+		changes []string // text replacements in the installation steps
 		past    func(*site)
 	}{
 		{name: "as installed", nodes: 3},
@@ -189,7 +190,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 		{name: "a small MTU everywhere", nodes: 3, past: func(s *site) {
 			s.sh(on("ip link set eth0 mtu 1280 gso_max_segs 1", 1, 2, 3) + "\nfor i in 1 2 3; do ip link set node-$i mtu 1280; done")
 		}},
-		{name: "renewed licences", nodes: 3, past: func(s *site) {
+		{name: "renewed licenses", nodes: 3, past: func(s *site) {
 			s.sh(applyLines("L-2", "mesh", "expiry: "+dayFromNow(-365), "start: "+dayFromNow(-364)+"\nexpiry: "+dayFromNow(3), "expiry: never\nstart: "+dayFromNow(4)))
 			s.sh(applyLines("L-3", "solver", "expiry: "+dayFromNow(3), "expiry: never\nstart: "+dayFromNow(-10)))
 		}},
@@ -209,8 +210,8 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 				c.past(s)
 			}
 			s.healthy(c.nodes)
-			// Four at once, one of which knows a node by two addresses. A busy machine may make a node
-			// lag or miss a probe, so the log has each look.
+			// Run doctor four times concurrently. One run knows a node by two addresses. On a busy machine, a node can
+			// lag or miss a probe, so the test retries and logs every attempt.
 			doctors := strings.Repeat("seatkeeper doctor -q & ", 3) + strings.Replace(doctorOnNode, "node-3", "node-1", 1) + " & wait"
 			if c.nodes == 1 {
 				s.sh("SEATKEEPER_ADDR=${SEATKEEPER_ADDR%%,*}")
@@ -227,7 +228,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 	}
 }
 
-// Ports that are not the usual ones are known by what they answer.
+// The node uses non-default ports, so doctor must identify each port by its response.
 func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -242,13 +243,15 @@ func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
 	for address, want := range map[string]string{d.Nodes[0].Raft: "is a Raft port", "https://" + d.Nodes[0].API: "does not use TLS, but its address has https://"} {
 		eventually(t, want, func() error {
 			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
-				return fmt.Errorf("it says %s", r)
+				return fmt.Errorf("doctor reports %s", r)
 			}
 			return nil
 		})
 	}
 }
 
+// A notification cannot be delivered at first. It must be delivered later with the same ID, even though the leader has
+// failed and the license that caused it has been removed.
 func TestANoticeOutlivesItsLeaderAndItsCause(t *testing.T) {
 	s := newQuietSite(t)
 	s.healthy(3)
@@ -261,7 +264,7 @@ func TestANoticeOutlivesItsLeaderAndItsCause(t *testing.T) {
 	s.until("grep -m1 licence_ends /mnt/hook/up/got", "5 of 10 seats of mesh", 1)
 	var notice notify.Notice
 	if out := s.sh("grep licence_ends /mnt/hook/tried | sort -u"); json.Unmarshal([]byte(out), &notice) != nil || notice.ID == "" {
-		t.Errorf("the tries are not of one notice:\n%s", out)
+		t.Errorf("the delivery attempts are not all for the same notification:\n%s", out)
 	}
 	s.until(on("seatkeeper config test-notify "+nodeConfig, 2)+"\ncat /mnt/hook/up/got", "test notification from node node-2", 1)
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// The installation of packages is followed to the letter, but that three machines are
-// three folders and their addresses loopback's.
+// The test runs the manual's package installation steps as written, except that three directories and loopback
+// addresses replace the three machines.
 func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	inFull(t)
 	blocks := installBlocks(t, "Three hosts: Debian, Ubuntu, Red Hat")
@@ -47,7 +47,7 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	for i := range 3 {
 		place := filepath.Join(machines, fmt.Sprintf("node-%d.example.com", i+1))
 		if done, err := os.ReadFile(filepath.Join(place, "done")); err != nil || !strings.Contains(string(done), "systemctl enable --now seatkeeper") {
-			t.Errorf("the machine was told %q (%v)", done, err)
+			t.Errorf("the command sent over ssh was %q (%v)", done, err)
 		}
 		here := map[string]string{"/etc/seatkeeper/": place + "/", "/var/lib/seatkeeper": place + "/data"}
 		for k := range 3 {
@@ -77,7 +77,7 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	if out := page.run(replaceAll(blocks[2], moved)); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
-		t.Errorf("the page ends with\n%s", out)
+		t.Errorf("the last block of commands printed\n%s", out)
 	}
 	for _, next := range []struct{ page, section, want string }{
 		{"docs/deploy/authentication.md", "Manage access tokens", " ann "},
@@ -88,15 +88,15 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 			t.Errorf("%s, %q: the output lacks %q:\n%s", next.page, next.section, next.want, out)
 		}
 	}
-	// What the Kubernetes section says of a forwarded port: one address, and whoever is there
-	// asks the leader.
+	// The manual's Kubernetes section relies on a single forwarded port. A client with only one address must work with
+	// any node, because that node forwards the request to the leader.
 	for i := range 3 {
 		page.run(fmt.Sprintf("export SEATKEEPER_ADDR=https://localhost:%d\nseatkeeper checkout cad --user ann --host ws1", port+dev.PortsPerNode*i))
 	}
 	for _, n := range nodes {
 		n.signal(syscall.SIGTERM)
 		if code := n.exitCode(); code != 0 {
-			t.Errorf("a node ends with %d: %s", code, n.stderr.String())
+			t.Errorf("a node exited with %d: %s", code, n.stderr.String())
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// says runs a command and wants its exit code and these pieces in what it prints.
+// expectOutput runs a command, checks its exit code and that its output contains each of the pieces, and returns its stdout.
 func (s *story) says(t *testing.T, line string, wantCode int, pieces ...string) string {
 	t.Helper()
 	code, out, stderr := s.cli(t, strings.Fields(line)...)
@@ -26,7 +26,8 @@ func (s *story) says(t *testing.T, line string, wantCode int, pieces ...string) 
 	return out
 }
 
-// A site takes over its files and keeps its monitoring, also while nodes are down.
+// A site that migrates from FlexNet imports its license and options files. Its lmutil monitoring scripts must keep
+// working, even while nodes are down.
 func TestASiteKeepsItsFlexNetFilesAndTools(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -127,7 +128,7 @@ func flexNetWithNodesDown(t *testing.T, s *story) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the same servers, from nodes that have not met the third since they started", func() error {
+	eventually(t, "the same server list from nodes that restarted while the third was down", func() error {
 		_, out, _ := s.cli(t, "lmutil", "lmstat")
 		if !strings.Contains(out, servers) || !strings.Contains(out, "MASTER") {
 			return fmt.Errorf("want %s%s", servers, out)

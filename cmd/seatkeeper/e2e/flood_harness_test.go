@@ -25,7 +25,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// What attackers do. Each ends by itself, or is ended.
+// This file has helpers that simulate abusive clients. Each one either finishes by itself or returns a function that stops it.
 
 func attack(addr string) (net.Conn, error) {
 	conn, err := net.DialTimeout("tcp", addr, patience)
@@ -35,14 +35,13 @@ func attack(addr string) (net.Conn, error) {
 	return conn, err
 }
 
-// malformedJSON are requests to paths that exist, in every wrong way.
+// malformedJSON are request bodies that are each invalid in a different way.
 var malformedJSON = []string{
 	`{"feature":`, `[]`, `nul`, `{"feature":{"a":1}}`, `{"count":"many","feature":"cad"}`, `{"unknown":1}`, "\xff\xfe\x00", `{"feature":"a\u0000b"}`,
 	`{"items":[{"feature":1e400}]}`, strings.Repeat("[", 2000), `{"session_id":"../../x","session_secret":[],"seq":-1}`, `{"seq":18446744073709551616}`,
 }
 
-// floodJSON sends n malformed requests on one connection after the other, pipelined; every
-// answer must refuse.
+// floodJSON sends n malformed requests, pipelined over a series of connections. Every response must have a 4xx status.
 func floodJSON(addr string, n int, sent *atomic.Int64) error {
 	paths := []string{"/v1/checkout", "/v1/renew", "/v1/checkin", "/v1/kill", "/v1/policy", "/v1/nowhere"}
 	for n > 0 {
@@ -64,12 +63,12 @@ func floodJSON(addr string, n int, sent *atomic.Int64) error {
 		for i := range part {
 			resp, err := http.ReadResponse(r, nil)
 			if err != nil {
-				return fmt.Errorf("answer %d: %w", i, err)
+				return fmt.Errorf("response %d: %w", i, err)
 			}
 			_, _ = io.Copy(io.Discard, resp.Body)
 			sent.Add(1)
 			if resp.StatusCode < 400 || resp.StatusCode >= 500 {
-				return fmt.Errorf("%q to %s is answered %s", malformedJSON[i%len(malformedJSON)], paths[i%len(paths)], resp.Status)
+				return fmt.Errorf("%q to %s returned %s", malformedJSON[i%len(malformedJSON)], paths[i%len(paths)], resp.Status)
 			}
 		}
 		conn.Close()
@@ -77,14 +76,14 @@ func floodJSON(addr string, n int, sent *atomic.Int64) error {
 	return nil
 }
 
-// junk is a codec that sends bytes as they are.
+// rawCodec is a gRPC codec that sends bytes without encoding them.
 type junk struct{}
 
 func (junk) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
 func (junk) Unmarshal([]byte, any) error   { return nil }
 func (junk) Name() string                  { return "proto" }
 
-// floodGRPC calls methods with bytes that are no message of theirs.
+// floodGRPC calls gRPC methods with bytes that are not valid protobuf messages.
 func floodGRPC(addr string, n int, sent *atomic.Int64) error {
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(junk{})))
 	if err != nil {
@@ -115,7 +114,7 @@ func floodGRPC(addr string, n int, sent *atomic.Int64) error {
 	return g.Wait()
 }
 
-// floodRaw connects and sends random bytes, some of them behind a beginning that is right.
+// floodRaw opens n connections and sends random bytes, on most of them after a valid protocol prefix.
 func floodRaw(addr string, n int, sent *atomic.Int64) error {
 	beginnings := []string{"", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "GET / HTTP/1.1\r\n", "\x16\x03\x01\x02\x00", "seatkeeper-raft 1 ", "\xf4\x15seatkeeper/seatkeeper"}
 	r := rand.NewChaCha8([32]byte{byte(n)})
@@ -134,7 +133,7 @@ func floodRaw(addr string, n int, sent *atomic.Int64) error {
 	return nil
 }
 
-// floodPackets sends random packets to gossip.
+// floodPackets sends random UDP packets to a gossip port.
 func floodPackets(addr string, n int, sent *atomic.Int64) error {
 	conn, err := net.Dial("udp", addr)
 	if err != nil {
@@ -154,7 +153,7 @@ func floodPackets(addr string, n int, sent *atomic.Int64) error {
 	return nil
 }
 
-// frame is one HTTP/2 frame.
+// http2Frame encodes one HTTP/2 frame.
 func frame(kind, flags byte, stream uint32, payload []byte) []byte {
 	head := binary.BigEndian.AppendUint32(nil, uint32(len(payload))<<8|uint32(kind))
 	head = append(head, flags)
@@ -163,7 +162,7 @@ func frame(kind, flags byte, stream uint32, payload []byte) []byte {
 
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// callHeaders begins a checkout by gRPC: all names are in HPACK's static table, or literal.
+// checkoutHeaders is the HPACK header block that starts a gRPC checkout. It uses only the static table and literals.
 var callHeaders = func() []byte {
 	path := pb.Seats_Checkout_FullMethodName
 	block := append([]byte{0x83, 0x86, 0x04, byte(len(path))}, path...)
@@ -172,8 +171,8 @@ var callHeaders = func() []byte {
 	return append(block, "\x00\x02te\x08trailers"...)
 }()
 
-// floodFrames sends the frames that next makes until the server hangs up or time is over,
-// and reads nothing.
+// floodFrames sends the HTTP/2 frames that next returns, until the server closes the connection or a deadline passes.
+// It never reads from the connection.
 func floodFrames(addr string, next func(i int) []byte) error {
 	conn, err := attack(addr)
 	if err != nil {
@@ -186,14 +185,14 @@ func floodFrames(addr string, next func(i int) []byte) error {
 	_, _ = w.Write(frame(4, 0, 0, nil))
 	for i := range 50_000 {
 		if _, err := w.Write(next(i)); err != nil {
-			return nil // cut off, as it should be, or not taken any more
+			return nil // as expected, the server closed the connection or stopped reading
 		}
 	}
 	return nil
 }
 
-// slow opens n connections that begin a request and send its rest drop by drop, and gives
-// what ends them.
+// startSlowSenders opens n connections that send the start of a request and then one byte at a time. The returned
+// function closes them.
 func slow(t *testing.T, addr string, n int, begin string) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -222,7 +221,7 @@ func slow(t *testing.T, addr string, n int, begin string) (stop func()) {
 	return func() { cancel(); _ = g.Wait() }
 }
 
-// gigabyte is a body of 1 GiB that counts how much of it was taken.
+// gigabyteBody is a request body of 1 GiB that counts how many bytes were read from it.
 type gigabyte struct{ taken atomic.Int64 }
 
 func (g *gigabyte) Read(p []byte) (int, error) {

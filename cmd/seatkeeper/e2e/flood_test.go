@@ -19,8 +19,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// memory is what a node has taken of the system for itself, in MiB: it never shrinks, and what
-// the race detector takes beside it does not count.
+// memoryMiB returns the memory that a node's Go runtime has obtained from the operating system. The value never
+// decreases, and does not include the race detector's overhead.
 func memory(t *testing.T, n *dev.Node) int {
 	t.Helper()
 	resp, err := http.Get("http://" + n.API + "/metrics")
@@ -39,13 +39,12 @@ func memory(t *testing.T, n *dev.Node) int {
 	return int(taken) >> 20
 }
 
-// floodMemory bounds the memory that all floods together may cost a node: what its caps
-// allow (128 strangers and 64 gossip streams of 256 KiB, the buffers of some 2,000 API connections at
-// 50 KiB with a request of theirs, 16 bodies of 1 MiB) and as much again for the garbage
-// collector, in MiB.
+// floodMemory is the most memory, in MiB, that all floods together may cost a node. The node's limits allow 128 Raft
+// connections that have not completed the handshake, 64 gossip streams of 256 KiB, about 2,000 API connections with 50
+// KiB of buffers and one request each, and 16 bodies of 1 MiB. The total is doubled for the garbage collector.
 const floodMemory = 256
 
-// quiet is a client that goes on all the while; whoever refuses it, fails the test.
+// startNormalClient starts a well-behaved client that checks a seat out and in until stop is called. A denial fails the test.
 func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Duration)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -58,22 +57,22 @@ func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Durat
 		for try := 0; ctx.Err() == nil; {
 			begun := time.Now()
 			var held pb.CheckoutResponse
-			ask := fmt.Sprintf(`{"feature":"cad","user":"quiet","host":"ws-%d"}`, cycles+try) // whose answer was lost, holds a seat still
+			ask := fmt.Sprintf(`{"feature":"cad","user":"quiet","host":"ws-%d"}`, cycles+try) // a lost response still holds a seat
 			refusal, err := post(ctx, w.http, s.Nodes[try%3].API, "/v1/checkout", ask, &held)
 			if ctx.Err() != nil {
 				return
 			}
 			if err != nil || refusal != nil && (refusal.Reason == "not_leader" || refusal.Reason == "unknown_outcome") {
-				try++ // a busy machine changes its leader
+				try++ // on a busy machine, the leader can change
 				continue
 			}
 			if refusal != nil {
-				t.Errorf("the quiet client is refused: %+v", refusal)
+				t.Errorf("the normal client's checkout was denied: %+v", refusal)
 				return
 			}
 			body := fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, held.Session.Id, held.Session.Secret)
 			if refusal, err := post(ctx, w.http, s.Nodes[try%3].API, "/v1/checkin", body, &pb.CheckinResponse{}); refusal != nil && refusal.Reason == "overloaded" {
-				t.Errorf("the quiet client may not give back: %+v %v", refusal, err)
+				t.Errorf("the normal client's check-in was denied: %+v %v", refusal, err)
 			}
 			cycles++
 			slowest = max(slowest, time.Since(begun))
@@ -86,8 +85,8 @@ func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Durat
 	}
 }
 
-// Everything at once at the node that leads: a hundred thousand malformed requests, floods of
-// connections, frames and packets, slow senders and bodies of a gigabyte.
+// The test sends the leader 100,000 malformed requests, floods of connections, frames and packets, slow requests and
+// gigabyte bodies, all at once. The leader's memory must stay bounded, and a normal client must still be served.
 func TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn(t *testing.T) {
 	inFull(t)
 	s := startStory(t, licensed("cad", 100, longProfile))
@@ -131,8 +130,8 @@ func TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn(t *testing.T) {
 			reset[5], reset[6], reset[7], reset[8] = byte(id>>24), byte(id>>16), byte(id>>8), byte(id)
 			return append(frame(1, 4, id, callHeaders), reset...)
 		},
-		"streams without end": func(i int) []byte { return frame(1, 4, uint32(2*i+1), callHeaders) },
-		"headers without end": func(i int) []byte { return frame(9, 0, 1, make([]byte, 1000)) },
+		"unfinished streams": func(i int) []byte { return frame(1, 4, uint32(2*i+1), callHeaders) },
+		"endless headers":    func(i int) []byte { return frame(9, 0, 1, make([]byte, 1000)) },
 	} {
 		for range 3 {
 			flood(what, func() error { return floodFrames(target.API, next) })
@@ -150,15 +149,15 @@ func TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn(t *testing.T) {
 	cycles, slowest := stop()
 	lasted := time.Since(began)
 	peak := memory(t, target)
-	t.Logf("%d malformed requests; %d MiB before, %d MiB at most; the quiet client made %d rounds in %s, the slowest took %s", sent.Load(), before, peak, cycles, lasted, slowest)
+	t.Logf("%d malformed requests; %d MiB before, %d MiB at most; the normal client made %d rounds in %s, the slowest took %s", sent.Load(), before, peak, cycles, lasted, slowest)
 	if n := sent.Load(); n < 100_000 {
 		t.Errorf("%d malformed requests were sent, want 100,000", n)
 	}
 	if peak-before > floodMemory {
 		t.Errorf("the floods cost %d MiB, want at most %d", peak-before, floodMemory)
 	}
-	if cycles < 5 || slowest > lasted/2 { // it need not wait for the end of the floods
-		t.Errorf("the quiet client made %d rounds in %s, the slowest took %s", cycles, lasted, slowest)
+	if cycles < 5 || slowest > lasted/2 { // the client must not have to wait until the floods end
+		t.Errorf("the normal client made %d rounds in %s, the slowest took %s", cycles, lasted, slowest)
 	}
 	s.checkout(t, "cad", "after", "ws1")
 	s.allAgree(t)
@@ -175,11 +174,11 @@ func sendGigabyte(ctx context.Context, addr string) error {
 	if err == nil {
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusRequestEntityTooLarge {
-			return fmt.Errorf("answered %s", resp.Status)
+			return fmt.Errorf("got status %s", resp.Status)
 		}
 	}
 	if n := body.taken.Load(); n > 64<<20 {
-		return fmt.Errorf("%d bytes were taken (%v)", n, err)
+		return fmt.Errorf("%d bytes were read (%v)", n, err)
 	}
 	return nil
 }

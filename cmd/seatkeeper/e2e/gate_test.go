@@ -27,7 +27,8 @@ var (
 	kubernetes = flag.String("kubernetes", "", "directory with the Kubernetes server programs and etcd, in place of the fake")
 )
 
-// The pool is a mirrored one: of 23 foreign seats, outsiders have three.
+// The pool mirrors a third-party license server with 23 seats. External checkouts hold three of them, which leaves 20
+// for the pods.
 func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	inFull(t)
 	const seats, killEvery, seed = 20, 20, 1
@@ -44,7 +45,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		kube.Create(fmt.Sprintf("job-%04d", i), "flow=1")
 	}
 
-	var running []kubetest.Pod // by the order of the server's events
+	var running []kubetest.Pod // in the order of the API server's events
 	ungated := 0
 	awaitRunning := func(ended int) {
 		for ungated < min(ended+seats, *gatePods) || len(running) > ungated-ended {
@@ -56,7 +57,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 					running, ungated = append(running, p), ungated+1
 				}
 				if len(running) > seats {
-					t.Fatalf("%d pods are ungated", len(running))
+					t.Fatalf("%d pods were admitted at the same time", len(running))
 				}
 			case <-time.After(patience):
 				t.Fatalf("%d pods run after %d have ended: %s", len(running), ended, gate.stderr.String())
@@ -96,7 +97,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		}
 		killed := ended%killEvery == 0
 		if killed {
-			elapse(t, time.Duration(random.Int64N(int64(gap)))) // kill it at a random step of the handover
+			elapse(t, time.Duration(random.Int64N(int64(gap)))) // kill the gate at a random point during the handover of a seat
 			gate.signal(os.Kill)
 			gate = start(t, nil, flags...)
 		}
@@ -108,7 +109,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		slices.Sort(list)
 		t.Logf("seed %d, %d pods, gate killed %v; between two users of a seat: median %v, longest %v", seed, len(list), killed, list[len(list)/2], list[len(list)-1])
 	}
-	runAt(ready, t, 0, "run", "flow", "-n", fmt.Sprint(seats), "--wait", patience.String(), "--", "true") // nothing is kept
+	runAt(ready, t, 0, "run", "flow", "-n", fmt.Sprint(seats), "--wait", patience.String(), "--", "true") // no booking is left
 	foreign.awaitInUse(ready, 3)
 }
 

@@ -20,8 +20,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// A server that is told to reload while it starts must not end by it. Its config is a pipe
-// here: who can write to it knows that the server has begun, and has read nothing yet.
+// SIGHUP must not terminate a server that is still starting. The config file is a named pipe, so once the test can open
+// it for writing, the server has started but has not read its config yet.
 func TestAServerThatStartsOutlivesHangups(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "pipe.yaml")
@@ -33,7 +33,7 @@ func TestAServerThatStartsOutlivesHangups(t *testing.T) {
 	eventually(t, "the server to read its config", func() (err error) {
 		select {
 		case <-p.exited:
-			t.Fatalf("it has ended: %v %s", p.cmd.ProcessState, p.stderr.String())
+			t.Fatalf("the server has exited: %v %s", p.cmd.ProcessState, p.stderr.String())
 		default:
 		}
 		pipe, err = os.OpenFile(config, os.O_WRONLY|syscall.O_NONBLOCK, 0)
@@ -45,17 +45,16 @@ func TestAServerThatStartsOutlivesHangups(t *testing.T) {
 	fmt.Fprintln(pipe, "no_such_key: 1")
 	pipe.Close()
 	if code := p.exitCode(); code != cli.ExitConfig {
-		t.Errorf("it ends with %d (%v), want %d for its config: %s", code, p.cmd.ProcessState, cli.ExitConfig, p.stderr.String())
+		t.Errorf("the server exited with %d (%v), want %d for its invalid config: %s", code, p.cmd.ProcessState, cli.ExitConfig, p.stderr.String())
 	}
 }
 
-// Who starts a server may have it ignore hangups (nohup): then none ends it, however early
-// it comes.
+// If a server is started with SIGHUP ignored, as nohup does, then no SIGHUP may terminate it, however early the signal arrives.
 func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
 	t.Parallel()
 	config := write(t, "wrong.yaml", "no_such_key: 1\n")
 	sent, servers := 0, 20
-	if testing.Short() { // make test-e2e tries all
+	if testing.Short() { // make test-e2e runs all 20
 		servers = 5
 	}
 	for range servers {
@@ -68,7 +67,7 @@ func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := out.Read(make([]byte, 1)); err != nil { // now they are ignored
+		if _, err := out.Read(make([]byte, 1)); err != nil { // the shell now ignores SIGHUP
 			t.Fatal(err)
 		}
 		ended := make(chan error, 1)
@@ -85,15 +84,15 @@ func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
 		}
 		tick.Stop()
 		if code := cmd.ProcessState.ExitCode(); code != cli.ExitConfig {
-			t.Fatalf("after %d hangups it ends with %v, want %d for its config", sent, cmd.ProcessState, cli.ExitConfig)
+			t.Fatalf("after %d SIGHUP signals, the server exited with %v, want %d for its invalid config", sent, cmd.ProcessState, cli.ExitConfig)
 		}
 	}
 	if sent < 5*servers {
-		t.Errorf("only %d hangups were sent", sent)
+		t.Errorf("only %d SIGHUP signals were sent", sent)
 	}
 }
 
-// readiness is where a process tells that it is ready, as systemd listens.
+// listenForReadiness opens a notification socket, as systemd does. The returned function waits for the message READY=1.
 func readiness(t *testing.T) (socket string, ready func() error) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "notify")
@@ -109,13 +108,13 @@ func readiness(t *testing.T) (socket string, ready func() error) {
 		}
 		n, err := l.Read(told)
 		if err == nil && string(told[:n]) != "READY=1" {
-			err = fmt.Errorf("told %q", told[:n])
+			err = fmt.Errorf("received %q", told[:n])
 		}
 		return err
 	}
 }
 
-// systemd sends no reload before a service has said that it is ready; from then on each counts.
+// systemd does not send a reload before a service has reported that it is ready. From then on, every reload must take effect.
 func TestServerAndAgentSayWhenTheyAreReadyAndReloadFromThenOn(t *testing.T) {
 	t.Parallel()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
@@ -140,7 +139,7 @@ func TestServerAndAgentSayWhenTheyAreReadyAndReloadFromThenOn(t *testing.T) {
 		})
 		p.signal(syscall.SIGTERM)
 		if code := p.exitCode(); code != cli.ExitOK {
-			t.Errorf("%s ends with %d", name, code)
+			t.Errorf("%s exited with %d", name, code)
 		}
 	}
 }
@@ -174,7 +173,7 @@ func TestReloadTakesOtherCertificateFilesAndNamesWhatWaitsForARestart(t *testing
 		return nil
 	})
 	if log := p.stderr.String(); !strings.Contains(log, "restart of this node: keys=limits.connections\n") {
-		t.Errorf("it does not name what waits, and that alone: %s", log)
+		t.Errorf("the log must name only limits.connections as requiring a restart: %s", log)
 	}
 	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
@@ -182,6 +181,6 @@ func TestReloadTakesOtherCertificateFilesAndNamesWhatWaitsForARestart(t *testing
 	}
 	defer conn.Close()
 	if shown, want := conn.ConnectionState().PeerCertificates[0], certs.ReadCertificates(dir + "/new.pem")[0]; !shown.Equal(want) {
-		t.Errorf("it shows the certificate of %s", shown.Subject)
+		t.Errorf("the server presents the certificate of %s", shown.Subject)
 	}
 }

@@ -20,7 +20,7 @@ import (
 func TestHealthSaysWhetherThisHostsNodeIsReady(t *testing.T) {
 	port := takePorts(t)
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
-	// It joins a cluster that is not there: alive, and not ready.
+	// The node tries to join a cluster that does not exist, so it is live but not ready.
 	config := write(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: 0.0.0.0:%d, advertise: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\nbootstrap_expect: 0\njoin: [%s]\ninsecure: true\n",
 		filepath.Join(t.TempDir(), "n1"), port, address(port), address(port+1), address(port+2), address(port+dev.PortsPerNode)))
 	health := func(args ...string) (int, string, string) {
@@ -30,7 +30,7 @@ func TestHealthSaysWhetherThisHostsNodeIsReady(t *testing.T) {
 		t.Errorf("without a node: exit code %d, %q", code, stderr)
 	}
 	node := start(t, nil, "server", "--config", config)
-	eventually(t, "the node to answer", func() error {
+	eventually(t, "the node to respond", func() error {
 		if code, out, stderr := health("--live"); code != 0 || out != "ok\n" {
 			return fmt.Errorf("exit code %d, %s%s", code, out, stderr)
 		}
@@ -41,7 +41,7 @@ func TestHealthSaysWhetherThisHostsNodeIsReady(t *testing.T) {
 	}
 	node.signal(syscall.SIGTERM)
 	if code := node.exitCode(); code != 0 {
-		t.Errorf("the server ends with %d: %s", code, node.stderr.String())
+		t.Errorf("the server exited with %d: %s", code, node.stderr.String())
 	}
 	if code, _, _ := run(t, nil, "health"); code != cli.ExitUsage {
 		t.Errorf("without a config: exit code %d, want %d", code, cli.ExitUsage)

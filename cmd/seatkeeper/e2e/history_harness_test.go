@@ -38,7 +38,7 @@ type historyCluster struct {
 	denied   int // how many users have been denied
 }
 
-// closedPeriod is a period in which the test knows every checkout, and the reports on it when it ended.
+// closedPeriod is a finished period in which the test knows every checkout, together with the reports taken at its end.
 type closedPeriod struct {
 	from, to time.Time
 	reports  *historyReports
@@ -102,7 +102,7 @@ func (h *historyCluster) try(t *testing.T, nodes []*dev.Node, args ...string) (c
 	return run(t, env, args...)
 }
 
-// must is like try for a command that must succeed. It returns stdout followed by stderr.
+// mustRun is like try for a command that must succeed. It returns stdout followed by stderr.
 func (h *historyCluster) must(t *testing.T, nodes []*dev.Node, args ...string) string {
 	t.Helper()
 	code, stdout, stderr := h.try(t, nodes, args...)
@@ -130,17 +130,17 @@ func startNode(t *testing.T, n *dev.Node) {
 	}
 }
 
-// heldSeat is a lease in a session of its own.
+// heldSeat is a lease in its own session.
 type heldSeat struct {
 	id              uint64
 	user            string
 	count           int32
 	session, secret string
-	// The lease began, and later ended, between the two times of each pair.
+	// Each pair is a lower and an upper bound on the time at which the lease began or ended.
 	began, ended [2]time.Time
 }
 
-// seatSeconds returns the least and the most seat time that the leases can have taken.
+// seatSeconds returns a lower and an upper bound on the seat time that the leases used.
 func seatSeconds(leases ...heldSeat) (bounds [2]float64) {
 	for _, x := range leases {
 		bounds[0] += float64(x.count) * x.ended[0].Sub(x.began[1]).Seconds()
@@ -182,7 +182,7 @@ func (h *historyCluster) hold(t *testing.T, user, feature string, count int32) h
 	return seat
 }
 
-// release checks a lease in, and returns the times between which it ended.
+// release checks a lease in, and returns a lower and an upper bound on the time at which it ended.
 func (h *historyCluster) release(t *testing.T, seat heldSeat) [2]time.Time {
 	t.Helper()
 	before := time.Now()
@@ -193,7 +193,7 @@ func (h *historyCluster) release(t *testing.T, seat heldSeat) [2]time.Time {
 	return [2]time.Time{before, time.Now()}
 }
 
-// stillHolds checks that a seat is the only lease of solver.
+// assertStillHeld checks that seat is active and is the only lease of solver.
 func (h *historyCluster) stillHolds(t *testing.T, seat heldSeat) {
 	t.Helper()
 	if got := h.leases(t, "solver"); len(got) != 1 || got[0].Id != seat.id || got[0].State != "active" {
@@ -260,7 +260,7 @@ func awaitSnapshots(t *testing.T, index uint64, nodes []*dev.Node, write func())
 	}
 }
 
-// useAllSeats takes all four seats of cad, has two more users denied, and checks the seats in again.
+// useAllSeats checks out all four seats of cad, causes denials for two more users, and checks the seats in again.
 func (h *historyCluster) useAllSeats(t *testing.T) (used []heldSeat, denied []string) {
 	t.Helper()
 	used = []heldSeat{h.hold(t, "ann", "cad", 2), h.hold(t, "bob", "cad", 1), h.hold(t, "cy", "cad", 1)}
@@ -278,8 +278,8 @@ func (h *historyCluster) useAllSeats(t *testing.T) (used []heldSeat, denied []st
 	return used, denied
 }
 
-// work uses the cluster for a new period, and checks the leader's reports on that period against what it did. The
-// argument is the number of seats of solver that the user "keeper" holds throughout.
+// recordPeriod generates usage in a new period, and checks that the leader's reports on that period match it. The
+// argument kept is the number of seats of solver that the user "keeper" holds throughout the period.
 func (h *historyCluster) work(t *testing.T, kept int32) *closedPeriod {
 	t.Helper()
 	p := &closedPeriod{from: h.nextSecond(t)}

@@ -21,8 +21,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// One cluster goes through each failure that its leases survive, while one lease stays live. The first step compacts the
-// log, so that no node can rebuild the first periods by replaying it.
+// The test puts one cluster through each kind of failure that leases survive, while one lease stays active. The first
+// step compacts the log, so that no node can rebuild the first periods of its history by replaying the log.
 func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -120,7 +120,7 @@ func (h *historyCluster) damageDatabase(t *testing.T, part func(size int64) (fro
 	h.awaitHistoryAlarm(t, n, false)
 }
 
-// fillHistoryDisk gives a node's history a disk of its own, and fills that disk for one period.
+// fillHistoryDisk moves a node's history to a small file system, and keeps that file system full for one period.
 func (h *historyCluster) fillHistoryDisk(t *testing.T) {
 	const size = 16 << 20
 	n := h.followers(t)[0]
@@ -149,7 +149,7 @@ func (h *historyCluster) fillHistoryDisk(t *testing.T) {
 	}
 }
 
-// replaceEveryNode stops each old node as soon as the command has replaced the previous one.
+// replaceEveryNode replaces the nodes one by one, and stops each old node as soon as the previous replace-peer has returned.
 func (h *historyCluster) replaceEveryNode(t *testing.T) {
 	for i, old := range slices.Clone(h.Nodes) {
 		id := idOf(h.autopilot(t), old.Name)
@@ -234,7 +234,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 			id := idOf(h.autopilot(t), last.Name)
 			stopNode(last)
 			h.destroyHistory(t, others...)
-			if command == "remove-peer" { // the knowledge must survive a restart
+			if command == "remove-peer" { // the nodes must remember this across a restart
 				for _, n := range others {
 					stopNode(n)
 					startNode(t, n)

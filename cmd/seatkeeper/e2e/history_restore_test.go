@@ -115,7 +115,7 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 	if len(whole.usage.Records) != 3*len(h.periods)+1 {
 		t.Errorf("want 3 records for each of %d periods and one for the lease in the backup, got %v", len(h.periods), whole.usage.Records)
 	}
-	// The lease counts until its check-in, but not during the missing period.
+	// The lease's seat time counts until its check-in, except during the missing period.
 	gap := missingIn(whole.byUser)[0]
 	second := func(text string) [2]time.Time { // the report rounds the ends of a gap
 		return [2]time.Time{parseTime(t, text).Add(-time.Second), parseTime(t, text).Add(time.Second)}
