@@ -19,11 +19,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// forgetful is a server that does what it is asked for and loses the answers it is told to.
+// lossyServer is a mock server that records every request and fails the responses that a test selects.
 type forgetful struct {
 	pb.UnimplementedSeatsServer
 	mu    sync.Mutex
-	lose  []codes.Code // of the next answers; OK: not lost
+	lose  []codes.Code // status codes of the next responses; OK delivers the response
 	asked []string
 }
 
@@ -50,7 +50,8 @@ func (f *forgetful) Checkin(_ context.Context, r *pb.CheckinRequest) (*pb.Checki
 	return &pb.CheckinResponse{}, f.next("checkin", r.Seq, r.SessionId)
 }
 
-// Or every answer that a kill swallows leaves a seat behind, until nobody gets one.
+// A prober must retry with the same sequence number. Otherwise each response that is lost when a node is killed would leak
+// a seat, until no seats are left.
 func TestAProberAsksAgainWithTheSameNumber(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

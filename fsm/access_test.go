@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// tokenLog is a state machine with a leader and a way to give it commands.
+// tokenLog is a state machine with a leader. Tests apply commands to it with the add method.
 type tokenLog struct {
 	t *testing.T
 	*fsm.FSM
@@ -100,12 +100,12 @@ func TestTokensSurviveASnapshotAndOnlyTheirDigestsAreInIt(t *testing.T) {
 	if len(got.List()) != 3 || got.List()[1] != want.List()[1] {
 		t.Errorf("got %+v, want %+v", got.List(), want.List())
 	}
-	// An older snapshot takes the tokens away again: the log has what came since.
+	// Restoring an older snapshot removes the tokens again. Later changes would be replayed from the log.
 	if err := again.Restore(io.NopCloser(bytes.NewReader(open.Bytes()))); err != nil {
 		t.Fatal(err)
 	}
 	if again.accepts(text) {
-		t.Error("a token outlives the state it was of")
+		t.Error("a token is still accepted after the restore of a snapshot that does not contain it")
 	}
 }
 
@@ -120,11 +120,11 @@ func TestRestoreOfABackupBringsNoRevokedTokenBack(t *testing.T) {
 	if l.accepts(leakedText) || !l.accepts(adminText) {
 		t.Errorf("revoked token accepted: %v, admin's accepted: %v", l.accepts(leakedText), l.accepts(adminText))
 	}
-	// In a new cluster, which takes the place of the lost one, they are all there.
+	// A new cluster that replaces a lost one gets all tokens in the backup.
 	fresh := newTokenLog(t, "c2")
 	fresh.goBackTo(file, b)
 	if !fresh.accepts(leakedText) || !fresh.accepts(adminText) {
-		t.Error("the tokens of the lost cluster are lost too")
+		t.Error("the new cluster does not accept the tokens in the backup")
 	}
 }
 
@@ -147,7 +147,7 @@ func TestOnlyAVendorTokenCanBeBoundToAVendor(t *testing.T) {
 	}
 }
 
-// An earlier build skips the vendor field, so it must never get as far as accepting a bound token.
+// An earlier build ignores a token's vendor field, so it must never accept a token that is scoped to a vendor.
 func TestAnEarlierBuildCannotAcceptABoundToken(t *testing.T) {
 	const earlier = 4
 	l := newTokenLog(t, "c1")

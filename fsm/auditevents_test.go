@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A judge of the log has to know who was served from the queue by which command, and what a
-// policy says. What a result says already is not told twice.
+// A checker that reads the audit log must know which command served which waiter from the queue, and what a policy
+// contains. The audit log does not repeat as an event what a command's result already shows.
 func TestAuditTellsWhatACommandDidForOthers(t *testing.T) {
 	var told fsm.AuditEntry
 	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
@@ -28,11 +28,10 @@ func TestAuditTellsWhatACommandDidForOthers(t *testing.T) {
 		{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectGroup, Name: "g"}, Seats: 1}}}, Expected: lease.AnyVersion})
 	if p := told.Commands[0].Policy; told.Commands[0].Kind != "apply_policy" || p == nil || len(p.Rules) != 1 || p.Groups[0].Priority != 3 ||
 		p.Rules[0] != (fsm.AuditPolicyRule{Kind: "max", Feature: "cad", WhoType: "group", Who: "g", Seats: 1}) {
-		t.Errorf("policy told as %+v", told.Commands[0])
+		t.Errorf("the policy is recorded as %+v", told.Commands[0])
 	}
 
-	// One entry: a seat is taken, another session waits for it, and gets it when it comes
-	// back.
+	// In one entry, a session takes the only seat, and a second session waits for it and gets it when it is checked in.
 	waits := take(2, "cad")
 	waits.Wait, waits.Principal = time.Minute, lease.Principal{User: "ann"}
 	st := n.f.Status()
@@ -51,11 +50,11 @@ func TestAuditTellsWhatACommandDidForOthers(t *testing.T) {
 	}
 	place := told.Commands[1].Result.Place
 	if place == nil || *place != (fsm.AuditPlace{Ticket: 1, Position: 1, Priority: 3}) || told.Commands[1].Events[0].Ticket != 1 {
-		t.Errorf("place told as %+v, %+v", place, told.Commands[1].Events)
+		t.Errorf("the queue entry is recorded as %+v, %+v", place, told.Commands[1].Events)
 	}
 	granted := o.Replies[3].Leases[0]
 	got := told.Commands[2].Events[1]
 	if got.ID != uint64(granted.ID) || got.User != "ann" || got.Session != granted.Session.String() || !slices.Equal(got.Seats, []int{1}) {
-		t.Errorf("the grant is told as %+v, want %+v", got, granted)
+		t.Errorf("the grant is recorded as %+v, want %+v", got, granted)
 	}
 }

@@ -25,8 +25,7 @@ func backupOf(t testing.TB, f *fsm.FSM) ([]byte, *fsm.Backup) {
 	return file.Bytes(), b
 }
 
-// restoring is a log that goes back to an earlier state of its own in small pieces, and
-// on from there.
+// logWithRestore returns a log that restores a backup of its own earlier state in small parts, and then continues.
 func restoring(t testing.TB, seed uint64) []*raft.Log {
 	t.Helper()
 	logs := logOf(t, seed, 120)
@@ -60,7 +59,7 @@ func restoring(t testing.TB, seed uint64) []*raft.Log {
 	}
 	for ref := range leasesOf(f) {
 		if !before[ref] || !leasesOf(early)[ref] {
-			t.Fatalf("lease %+v is there after the restore", ref)
+			t.Fatalf("lease %+v exists after the restore, but was not both in the backup and live before it", ref)
 		}
 	}
 	for n := range 12 {
@@ -69,11 +68,11 @@ func restoring(t testing.TB, seed uint64) []*raft.Log {
 	return logs
 }
 
-// A restore is an entry like any other: a replica that was itself restored from a raft
-// snapshot between two pieces, or after it, comes to the same bytes.
+// The restore of a backup consists of ordinary log entries. A replica that loads a Raft snapshot between two parts of the
+// backup, or after the restore, must reach the same state as one that applies the whole log.
 func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 	seeds := uint64(4)
-	if testing.Short() { // make test-e2e tries all
+	if testing.Short() { // make test-e2e runs all seeds
 		seeds = 2
 	}
 	for seed := range seeds {
@@ -81,8 +80,8 @@ func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 	}
 }
 
-// leasesOf are the live leases, without those in quarantine: what was borrowed since a
-// backup comes back as such.
+// leasesOf returns the live leases. It omits quarantined leases, because a restore quarantines the seats that were borrowed
+// after the backup.
 func leasesOf(f *fsm.FSM) map[lease.Ref]bool {
 	held := map[lease.Ref]bool{}
 	f.Read(func(b *lease.Ledger) {
@@ -112,7 +111,7 @@ func sameWhereverRestored(t *testing.T, logs []*raft.Log) {
 			f.Apply(l)
 		}
 		if !bytes.Equal(bytesOf(t, f), bytesOf(t, want)) || f.Status() != want.Status() {
-			t.Fatalf("restored from a snapshot before entry %d it is another replica", at)
+			t.Fatalf("a replica that loaded a snapshot before entry %d has a different state", at)
 		}
 	}
 }
@@ -126,12 +125,12 @@ func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
 	half := len(file) / 2
 	good := fsm.Restore{Sum: b.Sum, Size: uint64(len(file)), ClusterID: "c1"}
 	for name, cmds := range map[string][]lease.Command{
-		"nothing staged": {good},
-		"half":           {fsm.RestorePart{Sum: b.Sum, Data: file[:half]}, good},
-		"a hole":         {fsm.RestorePart{Sum: b.Sum, Data: file[:half]}, fsm.RestorePart{Sum: b.Sum, Offset: uint64(half + 1), Data: file[half+1:]}, good},
-		"dropped":        {fsm.RestorePart{Sum: b.Sum, Data: file}, fsm.RestorePart{}, good},
-		"another":        {fsm.RestorePart{Sum: [32]byte{1}, Data: file}, good},
-		"wrong chunks":   {fsm.RestorePart{Sum: b.Sum, Data: file[half:]}, fsm.RestorePart{Sum: b.Sum, Offset: uint64(len(file) - half), Data: file[:half]}, good},
+		"nothing staged":   {good},
+		"half of the file": {fsm.RestorePart{Sum: b.Sum, Data: file[:half]}, good},
+		"a hole":           {fsm.RestorePart{Sum: b.Sum, Data: file[:half]}, fsm.RestorePart{Sum: b.Sum, Offset: uint64(half + 1), Data: file[half+1:]}, good},
+		"upload discarded": {fsm.RestorePart{Sum: b.Sum, Data: file}, fsm.RestorePart{}, good},
+		"wrong checksum":   {fsm.RestorePart{Sum: [32]byte{1}, Data: file}, good},
+		"parts swapped":    {fsm.RestorePart{Sum: b.Sum, Data: file[half:]}, fsm.RestorePart{Sum: b.Sum, Offset: uint64(len(file) - half), Data: file[:half]}, good},
 	} {
 		before, st := f.Status(), f.Status()
 		data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now, st.Calendar, cmds)
@@ -143,15 +142,15 @@ func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
 			t.Errorf("%s: %v", name, r)
 		}
 		if name == "a hole" && o.Replies[1].Refusal == nil {
-			t.Errorf("%s: staged", name)
+			t.Errorf("%s: the part after the gap was accepted", name)
 		}
 		if f.Status().Epoch != before.Epoch || f.Fence() != 0 {
-			t.Errorf("%s: it was restored", name)
+			t.Errorf("%s: the backup was restored", name)
 		}
 	}
 }
 
-// Whatever byte of a backup changes, it is not read.
+// A backup must be rejected if any one of its bytes has changed, or if it is truncated.
 func TestEveryByteOfABackupCounts(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	for _, l := range logOf(t, 3, 30) {
@@ -165,7 +164,7 @@ func TestEveryByteOfABackupCounts(t *testing.T) {
 		bad := bytes.Clone(file)
 		bad[i] ^= 1
 		if _, err := fsm.CheckBackup(bytes.NewReader(bad)); err == nil {
-			t.Fatalf("byte %d changed, and nobody noticed", i)
+			t.Fatalf("the backup was accepted although byte %d was changed", i)
 		}
 	}
 	for _, n := range []int{0, 5, 11, 12, 40, len(file) / 2, len(file) - 33, len(file) - 1} {

@@ -16,11 +16,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// crowded is a node with n live leases, one a session.
+// nodeWithLeases returns a node with n live leases, each in its own session.
 func crowded(b *testing.B, n int) *node {
 	e := license().Entitlements[1]
 	e.Count = lease.MaxCount
-	more := e // one entitlement cannot count more
+	more := e // a single entitlement is limited to MaxCount seats
 	more.Serial = "more"
 	x := newNode(b, e, more)
 	for i := 0; i < n; i += fsm.MaxBatch {
@@ -37,14 +37,14 @@ func crowded(b *testing.B, n int) *node {
 	return x
 }
 
-// sessionOf tells a million sessions apart.
+// sessionOf is like session, but returns distinct IDs for more than a million values of n.
 func sessionOf(n int) lease.SessionRef {
 	s := session(n, 0)
 	s.ID[3] = byte(n >> 16)
 	return s
 }
 
-// cycle is one full batch: half checkouts, half check-ins.
+// cycle returns one full batch in which half of the commands are checkouts and half are check-ins.
 func cycle() (batch []lease.Command) {
 	for i := range fsm.MaxBatch / 2 {
 		s := session(i, 0)
@@ -60,10 +60,10 @@ func cycle() (batch []lease.Command) {
 	return batch
 }
 
-// live is how many leases are there; -live 1000000 takes a minute to set up.
+// live is the number of live leases in the benchmarks. With -live 1000000, the setup takes a minute.
 var live = flag.Int("live", 100_000, "live leases in the benchmarks")
 
-// part is the checkouts of a cycle, or its check-ins.
+// cycleCommands returns only the checkouts or only the check-ins of the batch that cycle returns.
 func part[T lease.Command]() (batch []lease.Command) {
 	for _, c := range cycle() {
 		if _, is := c.(T); is {
@@ -73,7 +73,7 @@ func part[T lease.Command]() (batch []lease.Command) {
 	return batch
 }
 
-// renewals are of sessions all over the memory.
+// renewals returns one full batch of renewals for sessions that are scattered across memory.
 func renewals() (batch []lease.Command) {
 	for i := range fsm.MaxBatch {
 		batch = append(batch, lease.Renew{Session: sessionOf(i * 7919 % *live)})
@@ -120,8 +120,8 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// How much longer an entry with one checkout of a new session takes among -live leases
-// than among 1,000: medians of both, measured in turn.
+// BenchmarkGrowth measures how much slower a new session's checkout is with -live leases than with 1,000. It alternates
+// between the two nodes and reports the ratio of their median times.
 func BenchmarkGrowth(b *testing.B) {
 	nodes := []*node{crowded(b, 1_000), crowded(b, *live)}
 	took := make([][]time.Duration, len(nodes))
@@ -158,8 +158,8 @@ func encoded(b *testing.B, batch []lease.Command) []byte {
 	return data
 }
 
-// All leases fall due together, and are reclaimed in entries as the leader proposes them.
-// What others wait for is the longest that one entry, or one look at what is due, takes.
+// BenchmarkExpireTogether lets 100,000 leases expire at the same time, and reclaims them in batches as the leader does. It
+// reports how long one entry and one call to Due take, because other requests have to wait for that long.
 func BenchmarkExpireTogether(b *testing.B) {
 	const together, entry = 100_000, fsm.MaxBatch / 2
 	b.ReportAllocs()
@@ -171,7 +171,7 @@ func BenchmarkExpireTogether(b *testing.B) {
 			return n.log(fsm.EncodeBatch(1, lease.Time(t), launch, batch))
 		}
 		at(25*time.Second, lease.Tick{})
-		for i := together; i < *live; i += fsm.MaxBatch { // these will only look due
+		for i := together; i < *live; i += fsm.MaxBatch { // renew the other leases, so that they only appear to be due
 			var batch []lease.Command
 			for j := i; j < min(*live, i+fsm.MaxBatch); j++ {
 				batch = append(batch, lease.Renew{Session: sessionOf(j)})
@@ -222,8 +222,8 @@ func BenchmarkDecodeBatch(b *testing.B) {
 	}
 }
 
-// How long applies wait for a snapshot: until the view is taken, and how much longer the
-// first entry takes after it, which copies what it writes to.
+// BenchmarkSnapshotStall measures how long a snapshot delays Apply. It reports the time to take the copy-on-write view, and
+// the extra time that the next entry needs to copy the pages that it modifies.
 func BenchmarkSnapshotStall(b *testing.B) {
 	n := crowded(b, *live)
 	data := encoded(b, renewals())

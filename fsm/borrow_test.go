@@ -17,7 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// borrowing makes a command of borrowing that fits what is there.
+// randomBorrowCommand returns a random borrowing command. Commands that need a borrowed lease use one from the current state.
 func borrowing(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 	var some lease.Lease
 	f.Read(func(b *lease.Ledger) {
@@ -41,7 +41,7 @@ func borrowing(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 		Item: lease.Item{Feature: "cam", Count: 1}, For: term}
 }
 
-// The histories of this room's tests come to all that borrowing has to keep.
+// The random logs that this package's tests use must produce every kind of snapshot record that borrowing needs.
 func TestHistoriesHaveBorrowedSeats(t *testing.T) {
 	found := map[string]int{}
 	for seed := range uint64(5) {
@@ -71,7 +71,7 @@ func TestHistoriesHaveBorrowedSeats(t *testing.T) {
 	}
 }
 
-// What is said of an entry, or of the whole state, does not show the private half of a key.
+// Neither the audit record of an entry nor a dump of the whole state may contain a private key.
 func TestAuditShowsNoPrivateHalf(t *testing.T) {
 	cmd := lease.RotateBorrowKey{Kid: "k1", By: "root"}
 	for i := range cmd.Seed {
@@ -109,7 +109,7 @@ func TestAuditShowsNoPrivateHalf(t *testing.T) {
 	for _, line := range said {
 		for _, enc := range []string{hex.EncodeToString(cmd.Seed[:]), base64.StdEncoding.EncodeToString(cmd.Seed[:]), base64.RawURLEncoding.EncodeToString(cmd.Seed[:]), "192 193 194"} {
 			if strings.Contains(line, enc) {
-				t.Errorf("shown in %s", line)
+				t.Errorf("the private key appears in %s", line)
 			}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 func TestEveryFieldOfEveryCommandSurvivesTheLog(t *testing.T) {
 	cmds := fsm.EveryCommand()
 	if kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields().Len(); kinds != len(cmds) {
-		t.Fatalf("the log knows %d kinds of commands, this test %d", kinds, len(cmds))
+		t.Fatalf("the log format has %d kinds of commands, but EveryCommand returns %d", kinds, len(cmds))
 	}
 	data, err := fsm.EncodeBatch(3, 4, 5, cmds)
 	if err != nil {
@@ -44,7 +44,7 @@ func TestEveryFieldOfEveryCommandSurvivesTheLog(t *testing.T) {
 	}
 	joined, err := fsm.JoinBatch(3, 4, 5, encoded)
 	if err != nil || !bytes.Equal(joined, data) {
-		t.Errorf("joined of encoded commands: %x, %v\nthe whole at once: %x", joined, err, data)
+		t.Errorf("JoinBatch returned %x, %v\nEncodeBatch returned %x", joined, err, data)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestWhatIsNoEntryIsRefused(t *testing.T) {
 		data    []byte
 		corrupt bool
 	}{
-		"nothing": {nil, true}, "cut short": {good[:4], true}, "not protobuf": {fsm.Sealed([]byte{0xff}), true},
+		"empty": {nil, true}, "truncated": {good[:4], true}, "not protobuf": {fsm.Sealed([]byte{0xff}), true},
 		"a newer version": {newer, false},
 	} {
 		if _, err := fsm.Decode(c.data); err == nil || errors.Is(err, fsm.ErrCorrupt) != c.corrupt {
@@ -112,7 +112,7 @@ func TestEntriesAreBounded(t *testing.T) {
 		cmds[i] = lease.Tick{}
 	}
 	if _, err := fsm.EncodeBatch(1, 1, 1, cmds); err == nil {
-		t.Error("more than MaxBatch commands in an entry")
+		t.Error("an entry with more than MaxBatch commands was encoded")
 	}
 	if _, err := fsm.EncodeBatch(1, 1, 1, cmds[:fsm.MaxBatch]); err != nil {
 		t.Error(err)
@@ -122,10 +122,10 @@ func TestEntriesAreBounded(t *testing.T) {
 		l.Text = []byte(strings.Repeat("x", size))
 		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: l}})
 		if (err == nil) != ok || len(data) > fsm.MaxEntryBytes {
-			t.Errorf("licence of %d bytes: entry of %d, %v", size, len(data), err)
+			t.Errorf("license of %d bytes: entry of %d bytes, %v", size, len(data), err)
 		}
 	}
-	// A license with as many features as one may have fits too.
+	// A license with the maximum number of entitlements also fits into an entry.
 	l.Text = nil
 	for len(l.Entitlements) < lease.MaxEntitlements {
 		e := l.Entitlements[0]
@@ -138,8 +138,8 @@ func TestEntriesAreBounded(t *testing.T) {
 	}
 }
 
-// Whatever the log holds, it never panics: neither its decoding nor, behind a right
-// checksum, its apply.
+// FuzzDecode checks that arbitrary data never causes a panic, either when it is decoded or when it is applied with a valid
+// checksum.
 func FuzzDecode(f *testing.F) {
 	for _, l := range logOf(f, 1, 30) {
 		f.Add(l.Data)

@@ -14,12 +14,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Whatever a node has lived through, it says of an entry what the others say.
+// A node that was restored from a snapshot must report the same state hash for each entry as a node that applied the whole log.
 func TestNodesSayTheSameOfEachEntry(t *testing.T) {
 	logs := logOf(t, 5, 300)
 	all, want := fsm.New(fsm.Options{}), map[uint64]fsm.Digest{}
 	if d := all.Digest(1); d != (fsm.Digest{}) {
-		t.Errorf("%+v of nothing", d)
+		t.Errorf("an empty state machine has the digest %+v", d)
 	}
 	for _, l := range logs {
 		want[l.Index] = fsm.Digest{Index: l.Index, Hash: all.Apply(l).(fsm.Outcome).StateHash}
@@ -33,16 +33,16 @@ func TestNodesSayTheSameOfEachEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := restored.Digest(at / 2); d.Index <= at/2 || d != want[d.Index] {
-		t.Errorf("%+v of what it has only as a snapshot", d)
+		t.Errorf("got the digest %+v for an entry that the snapshot covers", d)
 	}
 	for _, l := range logs[at:] {
 		restored.Apply(l)
 		if d := restored.Digest(l.Index); d != want[l.Index] || d != all.Digest(l.Index) {
-			t.Fatalf("%+v of entry %d, want %+v", d, l.Index, want[l.Index])
+			t.Fatalf("got the digest %+v for entry %d, want %+v", d, l.Index, want[l.Index])
 		}
 	}
 	if d := restored.Digest(math.MaxUint64); d != want[logs[len(logs)-1].Index] {
-		t.Errorf("%+v of the whole log", d)
+		t.Errorf("got the digest %+v for an index beyond the log, want that of the last entry", d)
 	}
 }
 
@@ -54,12 +54,12 @@ func TestDigestsAreKeptForAWhile(t *testing.T) {
 	}
 	const entries = 10_000
 	hashes := map[uint64][32]byte{}
-	for i := uint64(2); i <= entries; i += 2 { // raft has entries of its own in between
+	for i := uint64(2); i <= entries; i += 2 { // the odd indexes stand for Raft's internal entries
 		hashes[i] = f.Apply(&raft.Log{Index: i, Term: i, Data: lead}).(fsm.Outcome).StateHash
 	}
 	oldest := f.Digest(1).Index
 	if oldest == 0 || oldest > entries-4096 {
-		t.Errorf("the oldest of %d entries that it tells of is %d", entries, oldest)
+		t.Errorf("after %d entries, the oldest state hash is that of entry %d", entries, oldest)
 	}
 	for i := uint64(1); i <= entries+10; i++ {
 		want := max(oldest, min(i/2*2, entries))

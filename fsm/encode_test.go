@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The packed columns of a RenewMany as they were released.
+// The packed encoding of RenewMany has been released and must not change.
 func TestPackedSessionsKeepTheirForm(t *testing.T) {
 	const golden = "2a546a520a50" + // field 5 of the entry, field 13 of the command, field 1
 		"01000000000000000000000000000000" + "02000000000000000000000000000000" + "0000000000000003" +
@@ -37,15 +37,15 @@ func TestPackedSessionsKeepTheirForm(t *testing.T) {
 		t.Fatal(err)
 	}
 	if back := fsm.FromCommand(e.Commands[0]); !reflect.DeepEqual(back, many) {
-		t.Errorf("came back as %+v", back)
+		t.Errorf("decoded as %+v", back)
 	}
 	e.Commands[0].GetRenewMany().Sessions = e.Commands[0].GetRenewMany().Sessions[1:]
 	if back := fsm.FromCommand(e.Commands[0]); back != nil {
-		t.Errorf("half a session came back as %+v", back)
+		t.Errorf("a truncated session was decoded as %+v", back)
 	}
 }
 
-// The packed columns of a RenewAt as they are released.
+// The packed encoding of RenewAt has been released and must not change.
 func TestPackedPlacesKeepTheirForm(t *testing.T) {
 	const golden = "2a1f721d0a1b" + // field 5 of the entry, field 14 of the command, field 1
 		"00000001" + "0000000000000002" + "ac02" + "00000004" + "0000000000000005" + "00"
@@ -63,21 +63,21 @@ func TestPackedPlacesKeepTheirForm(t *testing.T) {
 		t.Fatal(err)
 	}
 	if back := fsm.FromCommand(e.Commands[0]); !reflect.DeepEqual(back, at) {
-		t.Errorf("came back as %+v", back)
+		t.Errorf("decoded as %+v", back)
 	}
 	whole := e.Commands[0].GetRenewAt().Sessions
 	for cut := 1; cut < len(whole); cut++ {
 		if e.Commands[0].GetRenewAt().Sessions = whole[:cut]; cut == 14 {
-			continue // one session
+			continue // 14 bytes are exactly one session, which is valid
 		}
 		if back := fsm.FromCommand(e.Commands[0]); back != nil {
-			t.Errorf("%d bytes came back as %+v", cut, back)
+			t.Errorf("%d bytes were decoded as %+v", cut, back)
 		}
 	}
 }
 
-// A leader proposes the heartbeat of many without their names when it finds them all. Whoever
-// follows the log from outside sees the names all the same.
+// If the leader finds all sessions of a RenewMany, it proposes a RenewAt, which has slot numbers instead of session IDs.
+// Observers of the log must still see the session IDs.
 func TestHeartbeatsOfManyAreProposedByPlaceAndToldByName(t *testing.T) {
 	var told fsm.AuditEntry
 	stepped := false
@@ -102,20 +102,20 @@ func TestHeartbeatsOfManyAreProposedByPlaceAndToldByName(t *testing.T) {
 	n.apply(at)
 	c := told.Commands[0]
 	if c.Kind != "renew_many" || len(c.Renewals) != 1 || c.Renewals[0].Session != mine.ID.String() || c.Renewals[0].Reason != "" || c.Renewals[0].Leases != 1 {
-		t.Errorf("told as %+v", c)
+		t.Errorf("the audit record is %+v", c)
 	}
 	if !stepped {
-		t.Error("a step was not told by name")
+		t.Error("the Step callback did not receive a RenewMany")
 	}
 	st := n.f.Status()
 	data, err = fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, []lease.Command{lease.CheckIn{Session: mine, Close: true}, at})
 	n.log(data, err)
 	if c := told.Commands[1]; c.Renewals[0].Session != mine.ID.String() || c.Renewals[0].Reason != string(lease.SessionUnknown) {
-		t.Errorf("behind the end of its session told as %+v", c)
+		t.Errorf("after the session was closed, the audit record is %+v", c)
 	}
 	stranger := lease.RenewMany{Sessions: append(many.Sessions, lease.Heartbeat{ID: lease.SessionID{77}})}
 	if got := n.f.Located(stranger); !reflect.DeepEqual(got, stranger) {
-		t.Errorf("with a stranger proposed as %+v", got)
+		t.Errorf("a batch with an unknown session is proposed as %+v", got)
 	}
 }
 
@@ -136,17 +136,17 @@ func TestOnlyAWholeBatchIsJoined(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := fsm.JoinBatch(1, 1, 1, []fsm.Encoded{big}); err == nil {
-		t.Error("an entry over the limit is made")
+		t.Error("an entry larger than MaxEntryBytes was accepted")
 	}
 }
 
-// Strings out of files are no words of the API: what is not UTF-8 is refused before the log has it.
+// Strings that come from files have not been validated by the API, so the encoder must keep invalid UTF-8 out of the log.
 func TestWhatComesOutOfFilesIsUTF8(t *testing.T) {
 	for name, cmd := range map[string]lease.Command{
-		"a license":  lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
-		"its number": lease.RemoveLicense{Tenant: "default", ID: "a\xffb"},
-		"a policy":   lease.ApplyPolicy{Policy: lease.Policy{Tenant: "a\xffb"}},
-		"a kill":     lease.Kill{By: "a\xffb"},
+		"a license":         lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
+		"a license removal": lease.RemoveLicense{Tenant: "default", ID: "a\xffb"},
+		"a policy":          lease.ApplyPolicy{Policy: lease.Policy{Tenant: "a\xffb"}},
+		"a kill":            lease.Kill{By: "a\xffb"},
 	} {
 		if _, err := fsm.EncodeCommand(cmd); err == nil || !strings.Contains(err.Error(), "UTF-8") {
 			t.Errorf("%s: %v", name, err)
@@ -154,13 +154,13 @@ func TestWhatComesOutOfFilesIsUTF8(t *testing.T) {
 	}
 }
 
-// What a command is encoded from goes to a pool. Were it not taken from there, the pool would keep
-// every command until the second collection after, and each collection would look at all of them.
+// EncodeCommand returns its protobuf messages to a memory pool, so it must also take them from that pool. Otherwise the
+// pool would keep every message for two garbage collections, and each collection would scan all of them.
 func TestEncodedCommandsDoNotGatherInMemory(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	objects := func() uint64 {
 		var m runtime.MemStats
-		runtime.GC() // one: what a pool has outlives it
+		runtime.GC() // only once, because pooled objects survive one collection
 		runtime.ReadMemStats(&m)
 		return m.HeapObjects
 	}
@@ -173,6 +173,6 @@ func TestEncodedCommandsDoNotGatherInMemory(t *testing.T) {
 		}
 	}
 	if after := objects(); after > before+commands/2 {
-		t.Errorf("%d objects are left of %d commands", after-before, commands)
+		t.Errorf("%d objects remain on the heap after encoding %d commands", after-before, commands)
 	}
 }

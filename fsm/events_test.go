@@ -66,7 +66,7 @@ func woken(c <-chan struct{}) bool {
 	}
 }
 
-// queueUp makes sessions wait for a seat that is taken and give up, one entry for all.
+// joinAndLeaveQueue applies one entry in which several sessions wait for a seat that is in use, and then leave the queue.
 func (n *node) queueUp(from, count int) {
 	n.t.Helper()
 	var batch []lease.Command
@@ -91,11 +91,11 @@ func TestAReaderOfEndedWaitsMissesNoneUnknowingly(t *testing.T) {
 	_, mark, whole, more := n.f.DequeuedSince(n.f.Mark())
 	n.apply(take(1, "cad"))
 	if !whole || woken(more) {
-		t.Fatal("woken, though no wait ended")
+		t.Fatal("the reader was woken or saw a gap, although no request left the queue")
 	}
 	n.queueUp(2, 2)
 	if !woken(more) {
-		t.Fatal("two waits ended and nobody was woken")
+		t.Fatal("two requests left the queue, but the reader was not woken")
 	}
 	events, mark, whole, more := n.f.DequeuedSince(mark)
 	if len(events) != 2 || events[1].Session != session(3, 0).ID || !whole || woken(more) {
@@ -105,10 +105,10 @@ func TestAReaderOfEndedWaitsMissesNoneUnknowingly(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !woken(more) {
-		t.Fatal("a restore woke nobody")
+		t.Fatal("a restore did not wake the reader")
 	}
 	if _, _, whole, _ = n.f.DequeuedSince(mark); whole {
-		t.Fatal("a restore missed nothing")
+		t.Fatal("no gap was reported after a restore")
 	}
 	mark = n.f.Mark()
 	const each = fsm.MaxBatch / 2

@@ -15,28 +15,28 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// KeepEvents is how many ended waits the ring holds.
+// KeepEvents is the number of Dequeued events that a node keeps.
 const KeepEvents = keepEvents
 
 // FromCommand decodes one command of an entry.
 func FromCommand(pb *logv1.Command) lease.Command { return fromCommand(pb) }
 
-// RoomForMany is what CommandIn needs.
+// RenewBuffers is the reusable memory into which CommandIn decodes batched heartbeats.
 type RoomForMany = renewBuffers
 
-// Beats is for how many heartbeats there is room.
+// Beats returns the number of heartbeats that fit into the buffers.
 func (r *renewBuffers) Beats() int { return cap(r.beats) }
 
-// CommandIn decodes one command of an entry whose sessions stand in room.
+// CommandIn decodes one command of an entry, and stores the sessions of a batched heartbeat in the given buffers.
 func CommandIn(room *RoomForMany, pb *logv1.Command) lease.Command { return commandIn(room, pb) }
 
-// DecodeInto decodes into an entry that may have been another's.
+// DecodeInto decodes data into an existing message, which may have held another entry before.
 func DecodeInto(data []byte, into *logv1.Entry) error { return decode(data, into) }
 
-// Envelope is what stands before the payload of an entry, in bytes.
+// Envelope is the size in bytes of the header that precedes an entry's payload.
 const Envelope = envelope
 
-// Sealed puts a payload into an envelope whose checksum is right.
+// Sealed returns the payload with an entry header that has a valid checksum.
 func Sealed(payload []byte) []byte {
 	buf := append([]byte{entryVersion, 0, 0, 0, 0}, payload...)
 	sum := crc32.Checksum(payload, CRCTable)
@@ -46,8 +46,7 @@ func Sealed(payload []byte) []byte {
 	return buf
 }
 
-// EveryCommand has one command of each kind with no field left zero, so that a field
-// without an encoding is seen.
+// EveryCommand returns one command of each kind with all fields set, so that tests detect a field that is not encoded.
 func EveryCommand() []lease.Command {
 	n := 0
 	var out []lease.Command
@@ -64,10 +63,10 @@ func EveryCommand() []lease.Command {
 		v := reflect.ValueOf(c).Elem()
 		Fill(v, &n)
 		if raise, ok := c.(*RaiseVersion); ok {
-			raise.Version = FirstVersion // a higher one would stop whoever applies it
+			raise.Version = FirstVersion // a higher version could stop the node that applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
-		if install, ok := c.(*lease.InstallLicense); ok { // and as before log version 5
+		if install, ok := c.(*lease.InstallLicense); ok { // also add the form from before log version 5
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
 			for i := range install.Licence.Entitlements {
 				e := &install.Licence.Entitlements[i]
@@ -76,7 +75,7 @@ func EveryCommand() []lease.Command {
 			install.Licence.Final, install.Licence.Revoked, install.Licence.Partition = false, false, 0
 			out = append(out, *install)
 		}
-		if prices, ok := c.(*lease.SetPrices); ok { // and as before log version 6
+		if prices, ok := c.(*lease.SetPrices); ok { // also add the form from before log version 6
 			prices.From = 0
 			prices.Changes = slices.Clone(prices.Changes)
 			for i := range prices.Changes {
@@ -84,16 +83,16 @@ func EveryCommand() []lease.Command {
 			}
 			out = append(out, *prices)
 		}
-		if apply, ok := c.(*lease.ApplyPolicy); ok { // and as before log version 6
+		if apply, ok := c.(*lease.ApplyPolicy); ok { // also add the form from before log version 6
 			apply.Policy.Text = ""
 			out = append(out, *apply)
 		}
-		if checkout, ok := c.(*lease.Checkout); ok { // and as before log version 6
+		if checkout, ok := c.(*lease.Checkout); ok { // also add the form from before log version 6
 			checkout.UserVerified = false
 			out = append(out, *checkout)
 		}
 		switch c.(type) {
-		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking: // and as before AcceptVersion
+		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking: // also add the form from before AcceptVersion
 			items := slices.Clone(v.FieldByName("Items").Interface().([]lease.Item))
 			for i := range items {
 				items[i].Accept = lease.Accept{}
@@ -117,11 +116,11 @@ func EveryCommand() []lease.Command {
 			out = append(out, *create)
 		}
 		switch c.(type) {
-		case *lease.InstallLicense, *lease.RemoveLicense, *lease.ApplyPolicy: // and as before AuthorsVersion
+		case *lease.InstallLicense, *lease.RemoveLicense, *lease.ApplyPolicy: // also add the form from before AuthorsVersion
 			v.FieldByName("By").SetZero()
 			out = append(out, beforeVersion4(v.Interface().(lease.Command)))
 		}
-		if install, ok := out[len(out)-1].(lease.InstallLicense); ok { // and those that older builds read
+		if install, ok := out[len(out)-1].(lease.InstallLicense); ok { // also add the forms that older builds can read
 			install.Licence.Customer = ""
 			out = append(out, install)
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
@@ -152,7 +151,7 @@ func beforeVersion4(cmd lease.Command) lease.Command {
 	return cmd
 }
 
-// Fill sets every field to a value of its own that is not zero.
+// Fill sets every field to a distinct nonzero value.
 func Fill(v reflect.Value, n *int) {
 	*n++
 	switch v.Kind() {
@@ -187,7 +186,7 @@ func Fill(v reflect.Value, n *int) {
 	}
 }
 
-// Records are the snapshot records of the ledger's records, there and back.
+// Records returns a sample of each ledger record, paired with its value after conversion to a snapshot record and back.
 func Records() map[string][2]any {
 	n := 0
 	var h lease.Header
@@ -209,7 +208,7 @@ func Records() map[string][2]any {
 	}
 	g.N, s.Last.Kind = uint8(len(g.Members)), lease.DoneCheckIn
 	st2, h2 := fromHeader(headerRecord(st, h).GetHeader())
-	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion // they are the ledger's
+	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion // these fields are read from the ledger
 	g2, _ := fromGroup(groupRecord(1, &g).GetGroup())
 	return map[string][2]any{
 		"header": {h, h2}, "status": {st, st2}, "pool": {p, fromPool(poolRecord(1, &p).GetPool())},
@@ -223,7 +222,7 @@ func Records() map[string][2]any {
 	}
 }
 
-// OpenSnapshot gives the records of a snapshot without the last one.
+// OpenSnapshot returns the records of a snapshot, except for the end record.
 func OpenSnapshot(snap []byte) (out []*logv1.SnapshotRecord, err error) {
 	r := &recordReader{r: bufio.NewReader(bytes.NewReader(snap)), crc: crc32.New(CRCTable)}
 	if err := r.full(make([]byte, len(snapshotMagic))); err != nil {
@@ -238,7 +237,7 @@ func OpenSnapshot(snap []byte) (out []*logv1.SnapshotRecord, err error) {
 	}
 }
 
-// CloseSnapshot makes a snapshot of records, whatever they say, with a right checksum.
+// CloseSnapshot builds a snapshot with a valid checksum from the given records, without validating them.
 func CloseSnapshot(recs []*logv1.SnapshotRecord) []byte {
 	var buf bytes.Buffer
 	w := newRecordWriter(&buf)
@@ -252,5 +251,5 @@ func CloseSnapshot(recs []*logv1.SnapshotRecord) []byte {
 	return buf.Bytes()
 }
 
-// Since is the table of what each kind of command needs.
+// Since returns the first log version in which each kind of command may be proposed.
 func Since() map[protowire.Number]uint32 { return since }

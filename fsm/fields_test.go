@@ -15,14 +15,14 @@ import (
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 )
 
-// fieldsFile lists the fields of log entries that came with one log version. Once that version is
-// released, the file never changes.
+// fieldsFile returns the file that lists the log entry fields that one log version added. Once that version is released,
+// the file never changes.
 func fieldsFile(version uint32) string { return fmt.Sprintf("testdata/fields/%d.txt", version) }
 
 // fieldPath leads from an Entry to one field.
 type fieldPath []protoreflect.FieldDescriptor
 
-// String is the line of the last field in a fieldsFile.
+// String returns the line that describes the path's last field in a fieldsFile.
 func (p fieldPath) String() string {
 	fd := p[len(p)-1]
 	kind := fd.Kind().String()
@@ -46,7 +46,7 @@ func fieldsBelow(m protoreflect.MessageDescriptor, above fieldPath) (paths []fie
 	return paths
 }
 
-// proposedFrom is the log version from which this build proposes an entry with the field set.
+// proposedFrom returns the first log version in which this build proposes an entry with the field set.
 func (p fieldPath) proposedFrom(t *testing.T) uint32 {
 	entry := &logv1.Entry{}
 	m := entry.ProtoReflect()
@@ -68,9 +68,9 @@ func (p fieldPath) proposedFrom(t *testing.T) uint32 {
 	return encoded.Needs()
 }
 
-// An old build skips fields that it does not know, and would decide otherwise during a rolling
-// upgrade. So a command that uses a new field must be encoded as a new kind, which may share the old
-// message, as install_licence_v2 does.
+// An old build skips fields that it does not know, so it would get a different result during a rolling upgrade. A command
+// that uses a new field must therefore be encoded as a new kind. The new kind may share the old message, as
+// install_licence_v2 does.
 func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
 	cameWith, next := map[string]uint32{}, uint32(fsm.FirstVersion)
 	for ; ; next++ {
@@ -96,11 +96,11 @@ func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
 			kind, since = path[1], fsm.Since()[path[1].Number()]
 		}
 		if version > since && path.proposedFrom(t) < version {
-			t.Errorf("builds before log version %d would skip %q in %s: encode what uses it as a new kind of command of that version (fsm/DESIGN.md)", version, path, kind.Name())
+			t.Errorf("builds before log version %d would skip %q in %s: encode commands that use it as a new kind of command of that version (fsm/DESIGN.md)", version, path, kind.Name())
 		}
 	}
 	for line := range gone {
-		t.Errorf("%q was changed or removed, and stored logs have it", line)
+		t.Errorf("%q was changed or removed, but stored logs contain it", line)
 	}
 	if len(unlisted) > 0 && !t.Failed() {
 		t.Errorf("put the fields of log version %d into %s:\n%s", next, fieldsFile(next), strings.Join(slices.Sorted(maps.Keys(unlisted)), "\n"))

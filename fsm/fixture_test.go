@@ -16,12 +16,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// What was once released stays in testdata for ever: testdata/vN has a log (log.hex: index,
-// term and entry in a line), the snapshot after it and the state hash.
-var update = flag.Bool("update", false, "write the fixtures of fixtureVersion; never writes over existing ones")
+// Fixtures of released formats stay in testdata permanently. Each directory testdata/vN has a log (log.hex, with an index,
+// a term and an entry on each line), the snapshot after that log, and the state hash.
+var update = flag.Bool("update", false, "write the fixtures of fixtureVersion; existing fixtures are never overwritten")
 
-// fixtureVersion is the version that -update writes. Raise it when an entry or a snapshot
-// gets a new form.
+// fixtureVersion is the version that -update writes. Increase it when the format of entries or snapshots changes.
 const fixtureVersion = "v5"
 
 func TestWriteFixtures(t *testing.T) {
@@ -61,7 +60,7 @@ func TestWriteFixtures(t *testing.T) {
 	}
 }
 
-// F2: every command and snapshot version ever released still decodes, to the same state.
+// Every released format of commands and snapshots must still decode to the same state.
 func TestReleasedFormsStillDecode(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/v*")
 	if err != nil || len(dirs) == 0 {
@@ -87,17 +86,17 @@ func TestReleasedFormsStillDecode(t *testing.T) {
 			restored := restore(t, snap)
 			for name, f := range map[string]*fsm.FSM{"log": applied, "snapshot": restored} {
 				if hash := f.Status().StateHash; hex.EncodeToString(hash[:]) != want {
-					t.Errorf("%s gives state %x, released was %s", name, hash, want)
+					t.Errorf("the %s gives the state hash %x, but the released hash is %s", name, hash, want)
 				}
 			}
 			if !bytes.Equal(withoutMessages(t, bytesOf(t, applied)), withoutMessages(t, bytesOf(t, restored))) {
 				t.Error("log and snapshot give different states")
 			}
 			if filepath.Base(dir) == fixtureVersion && !bytes.Equal(bytesOf(t, applied), snap) {
-				t.Error("the snapshot of this version has other bytes than the released one")
+				t.Error("the snapshot of this version differs from the released one")
 			}
 			if sessions, leases := counts(restored); sessions == 0 || leases == 0 {
-				t.Errorf("%d sessions and %d leases prove little", sessions, leases)
+				t.Errorf("the fixture has only %d sessions and %d leases", sessions, leases)
 			}
 		})
 	}

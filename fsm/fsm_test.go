@@ -34,7 +34,7 @@ func license() lease.License {
 	}}
 }
 
-// richLicense has what is paid in tokens, by a suite's seat, or not at all.
+// richLicense returns a license with a pool of license tokens, an uncounted feature that is paid in those tokens, and a suite.
 func richLicense() lease.License {
 	share := lease.ShareRule{By: lease.MaskUser, MaxSessions: 4}
 	return lease.License{ID: "L-2", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{
@@ -46,8 +46,8 @@ func richLicense() lease.License {
 	}}
 }
 
-// logOf makes the entries of a random, plausible history: checkouts, renewals, check-ins,
-// expirations, leader changes and entries of deposed leaders, and an upgrade if it is long.
+// randomLog returns the entries of a random but plausible history. It has checkouts, renewals, check-ins, expirations,
+// leader changes and entries from deposed leaders. A long log also has an upgrade.
 func logOf(t testing.TB, seed uint64, n int) []*raft.Log {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	f := fsm.New(fsm.Options{})
@@ -133,10 +133,10 @@ func restore(t testing.TB, snap []byte) *fsm.FSM {
 	return f
 }
 
-// F1: the same log gives byte-equal snapshots, with a restore at any prefix too.
+// The same log must produce byte-identical snapshots, even if a replica is restored from a snapshot at any point.
 func TestSameLogGivesEqualSnapshotsAcrossRestores(t *testing.T) {
 	compared, seeds := 0, uint64(5)
-	if testing.Short() { // make test-e2e tries all
+	if testing.Short() { // make test-e2e runs all seeds
 		seeds = 2
 	}
 	for seed := range seeds {
@@ -169,7 +169,7 @@ func counts(f *fsm.FSM) (sessions, leases int) {
 	return sessions, leases
 }
 
-// C5: an entry of another epoch or term leaves the snapshot bytes unchanged.
+// An entry from another epoch or Raft term is stale, and must leave the snapshot unchanged.
 func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
 	logs := logOf(t, 7, 50)
 	f := fsm.New(fsm.Options{})
@@ -240,7 +240,6 @@ func TestFlippedBitInAnEntryIsFatal(t *testing.T) {
 	}
 }
 
-// F3: a failed restore leaves the old state whole.
 func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	for _, l := range logOf(t, 11, 60) {
@@ -271,7 +270,7 @@ func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 	}
 }
 
-// A snapshot is taken at one instant; applies go on while it is written.
+// A snapshot captures the state at one instant, even if more entries are applied before it is written.
 func TestSnapshotIsFrozenWhileAppliesGoOn(t *testing.T) {
 	logs := logOf(t, 21, 300)
 	f := fsm.New(fsm.Options{})

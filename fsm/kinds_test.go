@@ -17,11 +17,11 @@ import (
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 )
 
-// kindsDir has one of each kind of command and of snapshot record with all its fields set, a
-// line each: "command checkout 0a…". A file is never changed; a new kind goes into a new one.
+// kindsDir has a fixture for each kind of command and snapshot record, with all fields set. Each fixture is one line, such
+// as "command checkout 0a…". Existing files never change, so a new kind goes into a new file.
 const kindsDir = "testdata/kinds"
 
-// kindFixtures reads all files: the lines by kind.
+// kindFixtures reads all files in kindsDir and returns the fixtures by kind.
 func kindFixtures(t *testing.T) map[string][][]byte {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(kindsDir, "*.txt"))
@@ -55,7 +55,7 @@ func kindsOf(what string, m proto.Message) (names []string) {
 	return names
 }
 
-// kindOf names what is set.
+// kindOf returns the name of the oneof field that is set in a message.
 func kindOf(what string, m proto.Message) string {
 	if fd := m.ProtoReflect().WhichOneof(m.ProtoReflect().Descriptor().Oneofs().Get(0)); fd != nil {
 		return what + " " + string(fd.Name())
@@ -63,8 +63,8 @@ func kindOf(what string, m proto.Message) string {
 	return what
 }
 
-// F2: there is a fixture of every kind of command and of snapshot record, and each still is
-// read in full: nothing in it is unknown, and it is written again with the same bytes.
+// Every kind of command and snapshot record must have a fixture. Each fixture must decode without unknown fields, and
+// encode to the same bytes again.
 func TestEveryKindHasAFixture(t *testing.T) {
 	found := kindFixtures(t)
 	for _, kind := range append(kindsOf("command", &logv1.Command{}), kindsOf("record", &logv1.SnapshotRecord{})...) {
@@ -98,13 +98,13 @@ func TestEveryKindHasAFixture(t *testing.T) {
 				t.Errorf("%s: %v, read as %v", kind, err, m)
 			}
 			if unknown := m.ProtoReflect().GetUnknown(); len(unknown) > 0 {
-				t.Errorf("%s has what is not known: %x", kind, unknown)
+				t.Errorf("%s has unknown fields: %x", kind, unknown)
 			}
 		}
 	}
 }
 
-// commandBytes drops what an entry puts in front of a command.
+// commandBytes removes the protobuf tag and length that precede a command in an entry.
 func commandBytes(e fsm.Encoded, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func mustMarshalAlike(t *testing.T, m proto.Message) []byte {
 	return data
 }
 
-// setAll sets a field, and all below it, to values that are not zero.
+// setAll sets a field and all of its nested fields to nonzero values.
 func setAll(m protoreflect.Message, fd protoreflect.FieldDescriptor, n *int64, depth int) {
 	if depth > 6 {
 		return
@@ -209,8 +209,8 @@ func setAll(m protoreflect.Message, fd protoreflect.FieldDescriptor, n *int64, d
 	}
 }
 
-// Replicas compare their snapshots by their bytes, also those of two versions during an upgrade: the
-// generated code has to write what the library writes.
+// Replicas compare their snapshots byte by byte, even if they run different builds during an upgrade. The generated
+// marshaling code must therefore produce the same bytes as the protobuf library.
 func TestGeneratedCodeWritesWhatTheLibraryWrites(t *testing.T) {
 	type generated interface {
 		proto.Message
@@ -242,6 +242,6 @@ func TestGeneratedCodeWritesWhatTheLibraryWrites(t *testing.T) {
 		}
 	}
 	if tried < 40 {
-		t.Errorf("%d kinds were tried", tried)
+		t.Errorf("only %d fixtures were compared", tried)
 	}
 }

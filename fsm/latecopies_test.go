@@ -12,9 +12,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Two clients compete for one seat, in every order of their requests. After each request the state
-// goes through a snapshot and a change of leader, and all earlier requests and expirations arrive
-// again. None of these copies may grant or end a lease.
+// Two clients compete for one seat, in every order of their requests. After each request, the state goes through a snapshot
+// and a change of leader, and all earlier requests and expirations arrive again. None of these duplicates may grant or end
+// a lease.
 func TestLateCopiesChangeNothingInAnyInterleaving(t *testing.T) {
 	script := func(n int) []lease.Command {
 		seat := []lease.Item{{Feature: "cad", Count: 1}}
@@ -61,7 +61,7 @@ func TestLateCopiesChangeNothingInAnyInterleaving(t *testing.T) {
 	}
 }
 
-// applyAfterRestore has a new leader that begins from a snapshot apply one entry, a second later.
+// applyAfterRestore restores a state machine from a snapshot, elects a new leader, and applies one entry a second later.
 func applyAfterRestore(t *testing.T, snap []byte, cmds ...lease.Command) (f *fsm.FSM, events []lease.Event) {
 	t.Helper()
 	f = fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, e []lease.Event) { events = e }})

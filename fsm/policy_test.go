@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A policy, the profiles it gave to leases and what lingers by it are in the snapshot: a
-// restored state machine writes the same one, and judges alike.
+// A snapshot contains the policy, the profiles that the policy gave to leases, and the seats that linger because of it. A
+// restored state machine must write the same snapshot and make the same decisions.
 func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	index := uint64(1)
@@ -60,7 +60,7 @@ func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(bytesOf(t, g), saved) {
-		t.Error("the restored state machine writes another snapshot")
+		t.Error("the restored state machine writes a different snapshot")
 	}
 	at := index
 	for _, x := range []*fsm.FSM{f, g} {
@@ -73,10 +73,10 @@ func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 			t.Errorf("ann: %+v", r)
 		}
 		if r := do(x, take(5, "eve")); r.Refusal != nil {
-			t.Errorf("eve's seat lingers for her: %v", r.Refusal)
+			t.Errorf("eve could not reuse her lingering seat: %v", r.Refusal)
 		}
 	}
 	if !bytes.Equal(bytesOf(t, f), bytesOf(t, g)) {
-		t.Error("the two went different ways")
+		t.Error("the original and the restored state machine have diverged")
 	}
 }

@@ -119,7 +119,7 @@ func (c *recorder) Recover() {
 	c.Elect()
 }
 
-// recordedRecovery returns the recovery for which a line "recover INDEX TERM" stands.
+// recordedRecovery returns the recovery that a line "recover INDEX TERM" describes.
 func recordedRecovery(index, term uint64) fsm.Recovery {
 	return fsm.Recovery{Index: index, Term: term, Lineage: "l", Fence: time.Second}
 }

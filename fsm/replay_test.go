@@ -70,7 +70,8 @@ func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
 	}
 }
 
-// A subject counts only if a command for it succeeded at the log version under test.
+// The recordings of each log version must exercise the licensing features of that version. A feature counts only if a
+// command that uses it succeeded at that version.
 func TestRecordingsCoverTheSubjectsOfEachVersion(t *testing.T) {
 	firstVersion := map[string]uint32{
 		"variant": 1, "superseding entry": 1, "signed license": 1, "hidden rules": 1, "booking": 1,

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// replica reads a log of its own.
+// replica is a state machine at the latest log version, to which a test applies its own log.
 type replica struct {
 	t *testing.T
 	*fsm.FSM
@@ -33,7 +33,7 @@ func newReplica(t *testing.T, cluster string) *replica {
 	return r
 }
 
-// next makes the entry of some commands that comes next.
+// next returns the next log entry, which contains the given commands.
 func (r *replica) next(cmds ...lease.Command) *raft.Log {
 	r.t.Helper()
 	st := r.Status()
@@ -54,12 +54,12 @@ func (r *replica) must(cmds ...lease.Command) {
 	}
 }
 
-// reloaded is a replica that was restored from this one's snapshot.
+// reloaded returns a new state machine that was restored from this replica's snapshot.
 func (r *replica) reloaded() *fsm.FSM {
 	r.t.Helper()
 	f := fsm.New(fsm.Options{})
 	if err := f.Restore(io.NopCloser(bytes.NewReader(bytesOf(r.t, r.FSM)))); err != nil {
-		r.t.Fatalf("its own snapshot: %v", err)
+		r.t.Fatalf("failed to restore the replica's own snapshot: %v", err)
 	}
 	return f
 }
@@ -77,8 +77,9 @@ func rules(list ...lease.Rule) lease.Command {
 	return lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: list}}
 }
 
-// A suite and a single feature of one name change places in the table of pools. A replica that
-// was there all the time and one that was restored judge the next request alike.
+// A suite and a plain feature with the same name are stored in the pool table in the reverse order of their installation. A
+// replica that applied the whole log and one that was restored from a snapshot must decide the next request in the same
+// way.
 func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 	reserved := rules(lease.Rule{Kind: lease.RuleReserve, Feature: "a", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1})
 	above := func(e lease.Entitlement) lease.Entitlement { e.Overdraft = 1; return e }
@@ -109,13 +110,14 @@ func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 			restored, l := whole.reloaded(), whole.next(program[last])
 			one, two := whole.Apply(l).(fsm.Outcome), restored.Apply(l).(fsm.Outcome)
 			if one.StateHash != two.StateHash {
-				t.Errorf("read the log: %+v\nfrom a snapshot: %+v", one.Replies[0], two.Replies[0])
+				t.Errorf("after applying the whole log: %+v\nafter restoring a snapshot: %+v", one.Replies[0], two.Replies[0])
 			}
 		})
 	}
 }
 
-// A cluster that takes the place of another one has the access tokens of both.
+// A cluster that restores another cluster's backup has the access tokens of both. Its snapshot must load even if the total
+// exceeds MaxTokens.
 func TestTheTokensOfTwoFullClustersLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes thousands of tokens; make test-e2e runs it")
@@ -144,10 +146,10 @@ func TestTheTokensOfTwoFullClustersLoad(t *testing.T) {
 	}
 }
 
-// A pool has MaxSeats at most, and an overdraft on top of them.
+// A pool has at most MaxSeats licensed seats, but an overdraft can add more. A snapshot with that many seats in use must load.
 func TestSeatsAboveTheLargestCountLoad(t *testing.T) {
 	if testing.Short() {
-		t.Skip("needs some 400 MB")
+		t.Skip("needs about 400 MB of memory")
 	}
 	r := newReplica(t, "c")
 	l := lease.License{ID: "L", Vendor: "v", Tenant: "default"}

@@ -14,11 +14,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// What an entry is decoded into, and what a command is encoded from, has been another's
-// before. Nothing of that may be seen: full commands and empty ones follow each other here.
+// Encoding and decoding reuse protobuf messages from a memory pool, and no data from an earlier use may show through. The
+// test alternates randomly between commands with all fields set and empty commands.
 func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
 	every := fsm.EveryCommand()
-	first := make([][2]fsm.Encoded, len(every)) // of each kind: full, empty; made before anything is used again
+	first := make([][2]fsm.Encoded, len(every)) // the first encoding of each kind, full and empty
 	kinds := make([][2]lease.Command, len(every))
 	for i, c := range every {
 		kinds[i] = [2]lease.Command{c, reflect.Zero(reflect.TypeOf(c)).Interface().(lease.Command)}
@@ -38,7 +38,7 @@ func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
 		var list []fsm.Encoded
 		var want []lease.Command
 		for range 1 + rnd.IntN(8) {
-			kind, empty := rnd.IntN(5), rnd.IntN(2) // those that are used again are among the first
+			kind, empty := rnd.IntN(5), rnd.IntN(2) // the kinds that use pooled messages are among the first
 			if rnd.IntN(10) == 0 {
 				kind = rnd.IntN(len(every))
 			}
@@ -61,7 +61,7 @@ func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !proto.Equal(e, fresh) {
-			t.Fatalf("round %d: read as\n%v\nwhere a new one is\n%v", round, e, fresh)
+			t.Fatalf("round %d: a pooled message decodes as\n%v\nbut a new message decodes as\n%v", round, e, fresh)
 		}
 		for i, c := range e.Commands {
 			if got := fsm.FromCommand(c); !reflect.DeepEqual(got, want[i]) {
@@ -72,7 +72,7 @@ func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
 	}
 }
 
-// What a command keeps must be its own: the entry it was read from becomes another's.
+// A decoded command must not share memory with its entry, because that memory is reused for later entries.
 func TestACommandOutlivesItsEntry(t *testing.T) {
 	for _, want := range fsm.EveryCommand() {
 		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{want})
@@ -86,12 +86,12 @@ func TestACommandOutlivesItsEntry(t *testing.T) {
 		got := fsm.FromCommand(e.Commands[0])
 		scribble(e.ProtoReflect())
 		if !reflect.DeepEqual(got, want) {
-			t.Errorf("after its entry was used again: %+v\nwant %+v", got, want)
+			t.Errorf("after its entry was overwritten: %+v\nwant %+v", got, want)
 		}
 	}
 }
 
-// The heartbeats of an entry are read one after the other into the same memory.
+// Consecutive RenewMany commands are decoded into the same buffer, which grows only if it is too small.
 func TestHeartbeatsShareTheirRoom(t *testing.T) {
 	var room fsm.RoomForMany
 	for n, length := range []int{3, 1, 0, 2, 40, 2} {
@@ -109,16 +109,16 @@ func TestHeartbeatsShareTheirRoom(t *testing.T) {
 		}
 		before := room.Beats()
 		if got := fsm.CommandIn(&room, e.Commands[0]); !reflect.DeepEqual(got, want) {
-			t.Errorf("%d sessions came back as %+v", length, got)
+			t.Errorf("%d sessions were decoded as %+v", length, got)
 		}
 		if length > 0 && length <= before && room.Beats() != before {
-			t.Errorf("%d sessions got new room, and there was some for %d", length, before)
+			t.Errorf("a new buffer was allocated for %d sessions, although the old one holds %d", length, before)
 		}
 	}
 }
 
-// scribble writes over everything of a message that its next owner may write over: bytes and
-// lists, at any depth of what is used again.
+// scribble overwrites the parts of a message that its next user may overwrite. These are the byte slices in the message, in
+// the elements of its lists, and in its pooled submessages at any depth.
 func scribble(m protoreflect.Message) {
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
@@ -140,5 +140,5 @@ func scribble(m protoreflect.Message) {
 	})
 }
 
-// again are the messages that are used again; fsm/proto/buf.gen.yaml names them.
+// pooledMessages lists the messages that are reused from memory pools, as configured in fsm/proto/buf.gen.yaml.
 var again = map[protoreflect.Name]bool{"Entry": true, "Command": true, "Checkout": true, "Renew": true, "CheckIn": true, "RenewMany": true, "RenewAt": true, "SessionRef": true, "Principal": true}

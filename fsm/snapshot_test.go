@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// busy is a snapshot with share groups, several leases a session, and lost ones.
+// busySnapshot returns a snapshot with shared seats, sessions that hold several leases, and lost leases.
 func busy(t testing.TB) []byte {
 	f := fsm.New(fsm.Options{})
 	for _, l := range logOf(t, 4, 120) {
@@ -38,8 +38,8 @@ func busy(t testing.TB) []byte {
 	return bytesOf(t, f)
 }
 
-// A snapshot whose records contradict each other is refused, or is a state the rules
-// allow; behind a right checksum too it never panics, neither at once nor when used.
+// A snapshot with a valid checksum and contradictory records must either be rejected or load as a state that the rules
+// allow. It must never cause a panic, either during the restore or when the state is used.
 func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 	snap := busy(t)
 	good, err := fsm.OpenSnapshot(snap)
@@ -47,11 +47,11 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(fsm.CloseSnapshot(good), snap) {
-		t.Fatal("taking a snapshot apart and together again changed it")
+		t.Fatal("splitting a snapshot into records and joining them again changed it")
 	}
 	refused := 0
 	trials := 800
-	if testing.Short() { // make test-e2e tries all
+	if testing.Short() { // make test-e2e runs all trials
 		trials = 200
 	}
 	for seed := range uint64(trials) {
@@ -80,7 +80,7 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 	}
 }
 
-// use lets every session act and everything expire.
+// exerciseState sends requests for every session and lets all leases expire.
 func use(t *testing.T, f *fsm.FSM) {
 	st := f.Status()
 	f.Read(func(b *lease.Ledger) {
@@ -89,7 +89,7 @@ func use(t *testing.T, f *fsm.FSM) {
 		b.Alarms("")
 	})
 	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{Licence: license()}, lease.Fence{}}
-	for n := range 60 { // the sessions of busy are among them
+	for n := range 60 { // these include the sessions in busySnapshot
 		cmds = append(cmds, lease.Renew{Session: session(n, 0)}, lease.Checkout{Session: session(n, 0), Items: []lease.Item{{Feature: "cad", Count: 1}}}, lease.CheckIn{Session: session(n, 0)})
 	}
 	for i, at := range []lease.Time{st.Now, st.Now.Add(time.Minute), st.Now.Add(72 * time.Hour)} {
@@ -101,7 +101,7 @@ func use(t *testing.T, f *fsm.FSM) {
 	}
 }
 
-// damage changes one thing.
+// damage makes one random change to the records and returns a description of it.
 func damage(rnd *rand.Rand, recs *[]*logv1.SnapshotRecord) string {
 	i := rnd.IntN(len(*recs))
 	r := (*recs)[i]
@@ -124,7 +124,7 @@ func damage(rnd *rand.Rand, recs *[]*logv1.SnapshotRecord) string {
 	return fmt.Sprintf("record %d was %s and is %v", i, before, r)
 }
 
-// scramble gives one field another value.
+// scramble sets one random field to a random value.
 func scramble(rnd *rand.Rand, m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
 	fd := fields.Get(rnd.IntN(fields.Len()))
@@ -153,7 +153,7 @@ func value(rnd *rand.Rand, fd protoreflect.FieldDescriptor, old protoreflect.Val
 	n := []int64{0, 1, 2, 3, 5, 9, 70, 1 << 31, -1, 1 << 62}[rnd.IntN(10)]
 	switch fd.Kind() {
 	case protoreflect.Uint32Kind:
-		if n > 100 { // slots far away only cost memory here
+		if n > 100 { // a large valid slot number would only waste memory
 			n = lease.MaxLeases + 1
 		}
 		return protoreflect.ValueOfUint32(uint32(n))

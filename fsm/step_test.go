@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Who looks at each command sees the ledger as that command left it, with what it brought,
-// and changes nothing by looking.
+// The Step callback sees the ledger as each command left it, together with that command's response and events. Setting the
+// callback must not change any result.
 func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
 	live, several := 0, 0
 	var replies []lease.Reply
@@ -30,15 +30,15 @@ func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
 				}
 			}
 			if _, leases := b.Counts(); leases != live {
-				t.Fatalf("entry %d: %d leases after a command that left %d", l.Index, leases, live)
+				t.Fatalf("entry %d: the ledger has %d leases, but the events imply %d", l.Index, leases, live)
 			}
 		},
 		Observe: func(l *raft.Log, _ *logv1.Entry, o fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 			if len(replies) != len(o.Replies) || len(replies) > 0 && !reflect.DeepEqual(replies, o.Replies) {
-				t.Fatalf("entry %d: %d commands were told of %d", l.Index, len(replies), len(o.Replies))
+				t.Fatalf("entry %d: Step saw %d of %d responses, or different ones", l.Index, len(replies), len(o.Replies))
 			}
 			if len(told)+len(events) > 0 && !reflect.DeepEqual(told, events) {
-				t.Fatalf("entry %d: %d events were told of %d", l.Index, len(told), len(events))
+				t.Fatalf("entry %d: Step saw %d of %d events, or different ones", l.Index, len(told), len(events))
 			}
 			if len(replies) > 1 {
 				several++
@@ -58,6 +58,6 @@ func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
 		t.Fatalf("%d entries of several commands, %d events: too little happened", several, len(all))
 	}
 	if !reflect.DeepEqual(all, alone) || !bytes.Equal(bytesOf(t, looked), bytesOf(t, plain)) {
-		t.Error("looking at each command changed what happened")
+		t.Error("the Step callback changed the events or the state")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// What only the next version knows is encoded whole, says what it needs, and is read again.
+// A command that exists only in the next log version must require that version, and must survive encoding and decoding.
 func TestCommandOfTheNextVersionIsEncodedWhole(t *testing.T) {
 	note := fsm.Note{Text: "hello"}
 	e, err := fsm.EncodeCommand(note)

@@ -19,10 +19,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// Who adds a command says from which log version on it may be proposed.
+// Every kind of command needs a row in the table in version.go, which gives the first log version that may propose it.
 func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 	kinds, since := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields(), fsm.Since()
-	known := map[protowire.Number]bool{139: true} // of the build with the tag nextversion
+	known := map[protowire.Number]bool{139: true} // the extra command of builds with the nextversion tag
 	for i := range kinds.Len() {
 		k := kinds.Get(i)
 		known[k.Number()] = true
@@ -32,7 +32,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 	}
 	for n := range since {
 		if !known[n] {
-			t.Errorf("the table of version.go has a row for %d, which is no command", n)
+			t.Errorf("the table of version.go has a row for %d, which is not a kind of command", n)
 		}
 	}
 	for _, cmd := range fsm.EveryCommand() {
@@ -46,7 +46,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			want = 4
 		case lease.SetClusterKey:
 			want = 3
-		case lease.InstallLicense: // by what earlier builds would skip
+		case lease.InstallLicense: // the version depends on the fields that earlier builds would skip
 			if c.Licence.Customer != "" {
 				want = 3
 			} else if c.Licence.Entitlements[0].Share.Total > 0 {
@@ -91,7 +91,8 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 	}
 }
 
-// A command without a row is never proposed, nor is what is no command.
+// Malformed data, or a command without a row in the table in version.go, must never be proposed. Both therefore require a
+// log version that no cluster can have.
 func TestWhatHasNoRowNeedsMoreThanAnyClusterHas(t *testing.T) {
 	unknown := protowire.AppendBytes(protowire.AppendTag(nil, 5, protowire.BytesType), protowire.AppendBytes(protowire.AppendTag(nil, 138, protowire.BytesType), nil))
 	for name, e := range map[string]fsm.Encoded{"a kind without a row": unknown, "nothing": nil, "cut short": unknown[:1], "no kind": unknown[:2]} {
@@ -101,7 +102,8 @@ func TestWhatHasNoRowNeedsMoreThanAnyClusterHas(t *testing.T) {
 	}
 }
 
-// raised is a machine that understands so much, after a log that raises the version to 2.
+// fsmRaisedToVersion2 returns a state machine that supports log versions up to the given one, and that has applied a log
+// which raises the version to 2. The second result receives any fatal error.
 func raised(t *testing.T, understands uint32) (f *fsm.FSM, fatal *error) {
 	t.Helper()
 	fatal = new(error)
@@ -137,12 +139,12 @@ func TestRaisedVersionStopsANodeThatDoesNotUnderstandIt(t *testing.T) {
 		t.Errorf("a node that understands 1 stops with %v", *fatal)
 	}
 	if got := f.Status().LogVersion; got != 1 {
-		t.Errorf("and believes in %d", got)
+		t.Errorf("the stopped node reports log version %d, want 1", got)
 	}
 }
 
-// It never falls, and it is in every snapshot and backup: who cannot understand what may
-// come cannot take part, however it gets there.
+// The log version never decreases, and every snapshot and backup records it. A node that does not support the version
+// therefore cannot join by loading a snapshot either.
 func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 	f, _ := raised(t, 2)
 	raise(t, f, 1)
@@ -166,11 +168,11 @@ func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 		t.Errorf("a snapshot of log version 2 on a node that understands 1: %v, stopped by %v", err, fatal)
 	}
 	if !bytes.Equal(bytesOf(t, old), before) {
-		t.Error("and the old state is gone")
+		t.Error("the rejected snapshot changed the old state")
 	}
 
 	if fsm.LatestVersion > 1 {
-		return // this build reads it
+		return // this build can read a backup of log version 2
 	}
 	var file bytes.Buffer
 	if _, err := f.Backup("n1", "next", time.Unix(0, 0)).WriteTo(&file); err != nil {
@@ -184,7 +186,7 @@ func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 	}
 }
 
-// Older builds cannot parse the text of such a license.
+// Older builds cannot parse a license file that has a plus sign in a feature name.
 func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 	for _, e := range []lease.Entitlement{
 		{Feature: "c++"},
@@ -199,6 +201,8 @@ func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 	}
 }
 
+// During a rolling upgrade, a cluster below AcceptVersion may ignore only those restrictions of a request that the SDK
+// verifies itself. A request with any other restriction still needs AcceptVersion.
 func TestAnUpgradingClusterIgnoresOnlyWhatTheProgramVerifies(t *testing.T) {
 	for accept, want := range map[lease.Accept]uint32{
 		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// scripted is a system whose program i behaves as the i-th word says.
+// scripted is a mock system. Element i names the behavior of program i.
 type scripted []string
 
 func (s scripted) Start(_ context.Context, i int) (Program, error) {

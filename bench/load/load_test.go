@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// worker sleeps as it is told.
+// worker is a Worker that runs the given function and counts the calls to Close.
 type worker struct {
 	do     func(ctx context.Context, m *Meter) error
 	closed *atomic.Int64
@@ -40,9 +40,9 @@ func TestClosedLoopSendsWhenAnswered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// 4 clients, ten a second each; one at either end may fall on the border.
+	// Four clients do ten operations per second each. An operation at either end may fall on the boundary of the measurement.
 	if n := rows[0].Count; n < 396 || n > 404 {
-		t.Errorf("%d operations counted, want about 400: the second of warm-up must not be in them", n)
+		t.Errorf("%d operations counted, want about 400: the warm-up must not be counted", n)
 	}
 	if p := rows[0].Latency.P50; p < 99_900 || p > 100_100 {
 		t.Errorf("median %v µs, want 100000", p)
@@ -53,8 +53,8 @@ func TestClosedLoopSendsWhenAnswered(t *testing.T) {
 }
 
 func TestOpenLoopCountsFromWhenAnOperationShouldHaveBegun(t *testing.T) {
-	// One stall of two seconds in a load of 100 a second: in truth two hundred
-	// operations waited for it, one second on average.
+	// At 100 operations per second, one stall of two seconds delays 200 operations
+	// by one second on average.
 	var stalled bool
 	do := func(_ context.Context, m *Meter) error {
 		if !stalled && time.Since(m.Start()) == 0 && m.Start().Nanosecond() > 0 {
@@ -70,7 +70,7 @@ func TestOpenLoopCountsFromWhenAnOperationShouldHaveBegun(t *testing.T) {
 	}
 	l := rows[0].Latency
 	if l.P50 > 2_000 || l.P90 < 500_000 || l.Max < 2_000_000 {
-		t.Errorf("p50 %v, p90 %v, max %v µs: the stall must be felt by all that should have begun in it", l.P50, l.P90, l.Max)
+		t.Errorf("p50 %v, p90 %v, max %v µs: the stall must delay all operations that were scheduled during it", l.P50, l.P90, l.Max)
 	}
 	if n := rows[0].Count + rows[0].Unsent; n != 1000 {
 		t.Errorf("%d done and %d unsent, want 1000 in all", rows[0].Count, rows[0].Unsent)
@@ -79,13 +79,13 @@ func TestOpenLoopCountsFromWhenAnOperationShouldHaveBegun(t *testing.T) {
 
 func TestOpenLoopCountsWhatItNeverSent(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "x", Clients: 2, Duration: 10 * time.Second, Rate: 20}, func(context.Context, *Meter) error {
-		time.Sleep(time.Second) // a tenth of what is asked for
+		time.Sleep(time.Second) // achieves a tenth of the requested rate
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	// 200 should begin; each of the two clients begins ten, the last answers too late.
+	// The schedule has 200 operations. Each of the two clients starts ten, and its last one may finish too late to be counted.
 	if r := rows[0]; r.Unsent != 180 || r.Count < 18 || r.Count > 20 {
 		t.Errorf("%d done and %d unsent, want about 20 and 180", r.Count, r.Unsent)
 	}
@@ -144,11 +144,11 @@ func TestWorkersThatCannotBeMadeAreAnError(t *testing.T) {
 
 func TestStepsThatMakeNoSenseAreRefused(t *testing.T) {
 	for name, s := range map[string]Step{
-		"no clients":   {Duration: time.Second},
-		"too many":     {Clients: MaxClients + 1, Duration: time.Second},
-		"no time":      {Clients: 1},
-		"negative":     {Clients: 1, Duration: time.Second, Rate: -1},
-		"beyond rates": {Clients: 1, Duration: time.Second, Rate: MaxRate + 1},
+		"no clients":       {Duration: time.Second},
+		"too many clients": {Clients: MaxClients + 1, Duration: time.Second},
+		"no duration":      {Clients: 1},
+		"negative rate":    {Clients: 1, Duration: time.Second, Rate: -1},
+		"rate too high":    {Clients: 1, Duration: time.Second, Rate: MaxRate + 1},
 	} {
 		if _, err := Run(t.Context(), s, nil); err == nil {
 			t.Errorf("%s: no error", name)
@@ -227,7 +227,7 @@ func TestMachineIsMeasured(t *testing.T) {
 	}
 	disk.Close()
 	if disk.Write() == nil {
-		t.Error("what is closed works on")
+		t.Error("a write succeeded after the disk probe was closed")
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)

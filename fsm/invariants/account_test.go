@@ -10,22 +10,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// An account is the tests' own record of who holds what. It is built from commands, responses
-// and events only.
+// An account is the tests' own record of which client holds which seats. It is built only from commands, responses and events.
 type account struct {
 	configuration
 	run *run
 	now lease.Time
-	// terms has the last line that was installed for each product. The generators change counts,
-	// dates and versions, but not the price, share rule or vendor terms of a product.
+	// terms has the last license entry that was installed for each product. The generators change counts, dates and
+	// versions, but not the price, share rule or vendor terms of a product.
 	terms map[product]lease.Entitlement
 	held  []*holding // oldest first
 	// forgotten are leases that a restore dropped. Their holders do not know yet.
 	forgotten []*holding
 	grants    int
-	// bookings are those from just before a restore.
+	// bookings holds the bookings that existed just before a restore.
 	bookings []lease.Booking
-	// pools lists the kinds of lines that each family has ever had. Lines of one kind share a pool.
+	// pools lists the kinds of license entries that each family has ever had. Entries of one kind share a pool.
 	pools map[family][]lineKind
 	// era counts the changes after which the ledger may choose other excess seats. It was last updated at eraDate.
 	era     int
@@ -36,13 +35,13 @@ type account struct {
 type holding struct {
 	lease.Ref
 	family
-	number  int // counts the grants
+	number  int // the position of this grant among all grants
 	version string
 	license string // the ID that the holder is shown
 	count   int
 	client  int
 	who     lease.Principal
-	// charge is equal for leases that share seats. Forgotten leases have negative ones.
+	// charge has the same value for leases that share seats. It is negative for leases that a restore dropped.
 	charge int
 	// drawn identifies the license tokens or suite seats that pay for the lease.
 	drawn lease.Drawn
@@ -99,7 +98,7 @@ func (a *account) borrowed() []*holding {
 	return a.where(func(h *holding) bool { return h.borrowedUntil > a.now })
 }
 
-// payers returns the family and, if there is one, the tokens or suite that pay for it. Those have no variants.
+// payers returns the family itself and the license tokens or suite that pay for it, if any. Tokens and suites have no variants.
 func (a *account) payers(f family) []family {
 	if of := a.terms[f.product].Draw.Of; of != "" {
 		return []family{f, {product: product{f.tenant, f.vendor, of}}}
@@ -367,7 +366,7 @@ func (a *account) restored(listed []lease.Lease) {
 		require(charges[h.Ref] != 0, "a restore invalidated the borrow token of lease %v", h.ID)
 		a.run.Note("restore with borrowed seats", true)
 	}
-	kept := map[int]int{} // new charges by old ones
+	kept := map[int]int{} // maps old charge numbers to new ones
 	for _, h := range a.held {
 		if charge := charges[h.Ref]; charge != 0 {
 			kept[h.charge] = charge

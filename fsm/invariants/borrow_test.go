@@ -13,8 +13,8 @@ var borrowCases = []string{
 	"borrowed", "renewed", "refused because seats expire", "renewal refused", "refused at the low-water mark", "check-in of a borrowed seat",
 }
 
-// borrowing borrows and renews seats of lines that start and expire at different dates. The account
-// checks that every term fits the licenses. In addition, a borrow that clearly fits must be granted.
+// borrowing borrows and renews seats of license entries that start and expire at different dates. The account checks that
+// every borrow period fits the licenses. In addition, a borrow that clearly fits must be granted.
 func borrowing(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	counted, lowWater := acme(f.counted()), pick(r, 0, 0, 1, 2)

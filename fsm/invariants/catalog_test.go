@@ -30,12 +30,12 @@ var (
 	bookableForms = []form{plain, bundle, tokens}
 )
 
-// counted returns the feature whose seats run out. Rules about numbers of seats name it.
+// counted returns the feature whose seats are limited in this form. Policy rules about numbers of seats must name that feature.
 func (f form) counted() string {
 	return map[form]string{plain: "cad", bundle: "cad", suite: "studio", tokens: "units"}[f]
 }
 
-// sell rewrites lines of the plain feature "cad" in this form.
+// sell converts license entries for the plain feature "cad" to this form.
 func (f form) sell(lines ...lease.Entitlement) []lease.Entitlement {
 	lines = slices.Clone(lines)
 	priced := lines[0]
@@ -60,7 +60,7 @@ func pricedInTokens(e lease.Entitlement, cost int) lease.Entitlement {
 	return e
 }
 
-// seats returns a license line whose leases need no heartbeat for a day.
+// seats returns a license entry whose leases need no heartbeat for a day.
 func seats(feature string, count int) lease.Entitlement {
 	return lease.Entitlement{Feature: feature, Version: "1", Count: count, Profile: lease.Profile{Lifespan: day}, Terms: lease.Terms{BorrowHours: 30 * 24}}
 }

@@ -15,7 +15,7 @@ type client struct {
 	who    lease.Principal
 }
 
-// session returns the reference for an unnumbered request.
+// session returns a session reference for a request without a sequence number.
 func (c client) session() lease.SessionRef { return generator.Session(c.number) }
 
 func (c client) checkout(items ...lease.Item) lease.Checkout {

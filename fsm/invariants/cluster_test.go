@@ -54,7 +54,7 @@ type cluster struct {
 	// These fields describe the entry that is being applied.
 	commands []lease.Command
 	results  []result
-	id       string // of the cluster before the entry
+	id       string // the cluster ID before the entry
 }
 
 // A result is one command with its response and events.
@@ -237,7 +237,7 @@ func (c *cluster) ExpireAll() {
 		}
 	}
 	if c.listings != nil {
-		c.finishQueueWork() // the listings are checked for servable waiters only then
+		c.finishQueueWork() // the listings are checked for servable waiters only when no work is deferred
 		c.listings.last.checkNothingOverdue()
 	}
 }
@@ -299,8 +299,8 @@ func (c *cluster) Backup() generator.Backup {
 	return b
 }
 
-// restore makes a backup the state and gives the cluster an ID. A backup that was taken under an ID other than the
-// current one is another cluster's.
+// restore replaces the state with a backup and gives the cluster an ID. A backup counts as another cluster's if it was
+// taken under an ID other than the current one.
 func (c *cluster) restore(b generator.Backup, id string) {
 	for _, cmd := range b.Commands(id) {
 		s := c.commit(cmd)

@@ -15,7 +15,7 @@ import (
 // A product is a feature of one vendor in one tenant, in any variant and version.
 type product struct{ tenant, vendor, feature string }
 
-// A family is one variant of a product. Its seats never stand in for those of another family.
+// A family is one variant of a product. Its seats can never be used in place of another family's.
 type family struct {
 	product
 	variant string
@@ -27,7 +27,7 @@ func acme(feature string) family { return family{product: product{tenant, "acme"
 // A configuration is the licenses and policy rules that a cluster has accepted.
 type configuration struct {
 	licenses map[[2]string]*licenseFile // by tenant and id
-	// finals lists the final files, which stay in effect after they are replaced or removed.
+	// finals lists the license files that are marked final. They stay in effect after they are replaced or removed.
 	finals []*licenseFile
 	rules  map[string][]lease.Rule // by tenant
 }
@@ -41,7 +41,7 @@ type licenseFile struct {
 	lines []line
 }
 
-// A line provides seats of one feature.
+// A line is a license entry that provides seats of one feature.
 type line struct {
 	lease.Entitlement
 	file *licenseFile
@@ -82,7 +82,7 @@ func (c *configuration) install(x lease.License) {
 	}
 }
 
-// expand lists the features that a line sells. The component of a suite draws on the suite.
+// expand returns one entry for each feature that a license entry provides. The components of a suite use the suite's seats.
 func expand(e lease.Entitlement) (lines []lease.Entitlement) {
 	if len(e.Package.Components) == 0 || e.Package.Suite {
 		lines = append(lines, e)

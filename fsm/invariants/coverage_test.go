@@ -69,7 +69,7 @@ func TestGeneratorCoversEveryInput(t *testing.T) {
 	}
 }
 
-// A coverage says for each input whether a successful command has had it. An input is a message of the log format, a
+// A coverage records for each input whether a successful command has used it. An input is a message of the log format, a
 // field of a command with a value other than zero, a kind of rule or a type of subject.
 type coverage map[string]bool
 

@@ -15,7 +15,7 @@ import (
 // notCompared are the fields of a ledger that are not part of its state, or that snapshots already compare.
 var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
 
-// ownOrder are the types whose layout depends on a random seed or on earlier queries. Ledger.Check verifies them.
+// unstableLayoutTypes have a layout that depends on a random seed or on earlier queries. Ledger.Check verifies them.
 var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher", "tenantQueue", "waitlist"}
 
 // lazyBound is a field that may be earlier than the time at which the next mirror report becomes stale.

@@ -12,13 +12,13 @@ import (
 // The account does not repeat that choice. It checks that a license can cover the seats that the ledger treats as covered,
 // and that no license could cover a seat whose lease the ledger ends.
 
-// updateEra starts a new era if the ledger may choose other excess seats.
+// updateEra starts a new era if a command or a date may make the ledger choose different seats as the excess.
 func (a *account) updateEra(s result) {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.RemoveLicense:
 		a.era++
 	case lease.Borrow:
-		if len(s.Leases) > 0 && a.find(s.Leases[0].ID) != nil { // a running lease is borrowed, and is kept from now on
+		if len(s.Leases) > 0 && a.find(s.Leases[0].ID) != nil { // an existing lease becomes borrowed, so it cannot be excess any more
 			a.era++
 		}
 	}
@@ -34,7 +34,7 @@ func (a *account) updateEra(s result) {
 	a.eraDate = today
 }
 
-// A lineKind has the properties by which the lines of one family can be in different pools.
+// A lineKind has the properties that can put the license entries of one family into different pools.
 type lineKind struct {
 	version, cluster, keys string
 	terms                  lease.Terms
@@ -83,8 +83,8 @@ func (a *account) checkHeartbeat(s result) {
 	}
 }
 
-// checkEndIsNeeded verifies that a program loses its seats to a license change only if the vendor has asked for that, and if
-// no assignment of the licensed seats could keep it together with the other running programs.
+// checkEndIsNeeded verifies that a license change ends a program's lease only if the vendor's terms require it, and only if
+// no assignment of the licensed seats could cover it together with the other running programs.
 func (a *account) checkEndIsNeeded(h *holding, held []*holding) {
 	require(a.endsAtExpiry(h), "lease %v ended with its license, which does not have the term EndAtExpiry", h.ID)
 	// A seat of a running program is as large as its largest lease, even if that lease only lingers.

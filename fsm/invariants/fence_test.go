@@ -10,7 +10,7 @@ import (
 
 var fenceCases = []string{"same cluster", "other cluster", "recovery", "lost grants", "fence lifted", "fences differ", "license installed later"}
 
-// unknownFence is the minimum fence when nobody knows what was granted after the backup.
+// unknownFence is the minimum time for which checkouts are refused if the cluster cannot know what was granted after the backup.
 const unknownFence = 4 * time.Minute
 
 // fencedFeatures lists features in groups that compete for the same seats.

@@ -17,7 +17,7 @@ type history []historyItem
 type historyItem struct {
 	note string
 	result
-	sameEntry  bool // as the previous command
+	sameEntry  bool // true if the command is in the same log entry as the previous one
 	clockError time.Duration
 }
 

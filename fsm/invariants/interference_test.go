@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// interference does to a cluster's state machine what a node does besides applying entries. None of it may change
-// a result, so the replica, which is left alone, must still agree.
+// interference performs the work that a node does besides applying entries, such as queries and snapshots, on a cluster's
+// state machine. None of it may change a result, so the replica, which is left alone, must still agree.
 type interference struct {
 	// unbatched is a third state machine, which gets each command in an entry of its own.
 	unbatched *fsm.FSM

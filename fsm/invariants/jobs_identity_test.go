@@ -79,8 +79,8 @@ var mirroredJobCases = []string{"job is listed under another name", "job is list
 // A party uses one seat of a third-party server, or has booked one.
 type party struct {
 	client              // has the names that the program reports
-	books, wrapped bool // it has a booking, and it checks out here before it checks out on the server
-	leased, listed bool // it has done so
+	books, wrapped bool // it has a booking; it checks out from Seatkeeper before it checks out on the server
+	leased, listed bool // it has checked out from Seatkeeper; a report of the server lists it
 }
 
 // mirroredJobs checks that each job and each external checkout is counted exactly once, whatever name its program reports.

@@ -155,7 +155,7 @@ func (j *job) item() lease.Item {
 	return cad(j.seats)
 }
 
-// shrink gives up one booked seat if the job has no leases, which would keep their seats booked.
+// shrink gives up one booked seat. It does nothing if the job has leases, because those would keep their seats booked.
 func (j *job) shrink(c *cluster, jobOf map[int]*job) {
 	if j.seats == 1 || c.run.version < 5 || slices.ContainsFunc(c.held, func(h *holding) bool { return jobOf[h.client] == j }) {
 		return

@@ -82,7 +82,7 @@ func someRules(r *run, rules ...lease.Rule) (chosen []lease.Rule) {
 	return chosen
 }
 
-// changedLines returns lines with the given terms, usually for all variants. The seats may move to other pools.
+// changedLines returns license entries with the given terms, usually for all variants. The seats may move to other pools.
 func changedLines(c *cluster, terms lease.Entitlement, variants []string, moves bool) (lines []lease.Entitlement) {
 	r := c.run
 	if r.OneIn(4) {

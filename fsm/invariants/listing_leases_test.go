@@ -73,8 +73,8 @@ func (c *change) grantedSomething() bool {
 	return slices.ContainsFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Granted })
 }
 
-// replaced reports whether another session took the place of a silent one on a shared seat. A lingering lease must
-// then keep the seats for as long as the silent session may use them.
+// replaced reports whether another session replaced one that missed its heartbeats on a shared seat. A lingering lease must
+// then keep the seats for as long as the replaced session may use them.
 func (c *change) replaced(l *listedLease) bool {
 	silent := l.Deadline <= c.at || l.State == lease.Lingering
 	return silent && slices.ContainsFunc(c.after.leases, func(other *listedLease) bool {

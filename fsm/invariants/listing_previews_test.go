@@ -11,12 +11,12 @@ type previewChecker struct {
 	run *run
 	// next is the preview of the next command, or nil if it has none.
 	next *preview
-	// cancelled has the sessions whose queue entries an operator has cancelled. A preview does not know of that.
+	// canceled has the sessions whose queue entries an operator has canceled. A preview does not take that into account.
 	cancelled map[lease.SessionID]bool
 }
 
-// ask previews a checkout if the result must hold. A preview reclaims nothing, does not serve the queue and ignores
-// sequence numbers.
+// ask previews a checkout if the preview is expected to be exact. A preview reclaims nothing, does not serve the queue and
+// ignores sequence numbers.
 func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Command) {
 	checkout, ok := cmd.(lease.Checkout)
 	if !ok || checkout.Session.Seq != 0 || checkout.Partial || checkout.Wait > 0 && k.cancelled[checkout.Session.ID] {
@@ -78,8 +78,8 @@ func (c *change) checkNoServableWaiter() {
 	}
 }
 
-// mayReplaceSharer reports whether a silent session may share seats with a waiter. The waiter replaces it only when
-// it repeats its request.
+// mayReplaceSharer reports whether a session that missed its heartbeats may share seats with a waiter. The waiter replaces
+// that session only when it repeats its request.
 func (v *listing) mayReplaceSharer(entry lease.QueueEntry) bool {
 	return slices.ContainsFunc(v.leases, func(l *listedLease) bool {
 		return l.State == lease.Expiring && l.Tenant == entry.Tenant && mayShare(l.pool.Share, l.Principal, entry.Principal)

@@ -183,7 +183,7 @@ func (k seatChecker) followRenames(c *change) {
 	}
 }
 
-// sharedWith reports whether a lease is on its seats together with a principal, or in its place.
+// sharedWith reports whether a lease shares its seats with a principal, or has replaced that principal on them.
 func (v *listing) sharedWith(l *listedLease, who lease.Principal) bool {
 	return mayShare(l.pool.Share, l.Principal, who) || slices.ContainsFunc(v.leases, func(other *listedLease) bool {
 		return other != l && other.Charge == l.Charge && other.Principal == who
@@ -192,7 +192,7 @@ func (v *listing) sharedWith(l *listedLease, who lease.Principal) bool {
 
 func (k seatChecker) updateBeliefs(c *change) {
 	maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool { return b.until <= c.at })
-	if c.foreign { // a borrowed lease gets other seat numbers if a lease of the backup has its own
+	if c.foreign { // a borrowed lease gets new seat numbers if a lease in the backup has the same ones
 		maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool {
 			taken := slices.ContainsFunc(c.after.leases, func(l *listedLease) bool { return b.overlaps(l) && !c.has(lease.Granted, l.Session) })
 			return b.borrowed && taken

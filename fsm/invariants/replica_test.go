@@ -15,8 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A replica is a cluster's second state machine. It is restored from snapshots again and again, and is not queried
-// in between. Its results must equal those of the original, which applies the whole log and answers all queries.
+// A replica is a cluster's second state machine. It is repeatedly restored from snapshots, and is not queried in between.
+// Its results must equal those of the original, which applies the whole log and serves all queries.
 type replica struct {
 	fsm     *fsm.FSM
 	events  []lease.Event // of the last entry

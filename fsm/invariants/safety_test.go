@@ -11,8 +11,8 @@ import (
 
 // The account checks the invariants in this file after every command.
 
-// checkCapacity verifies that a grant does not raise the use of a family or its payer above the
-// license. Use may already be higher, because a smaller license takes no seat away.
+// checkCapacity verifies that a grant does not raise the use of a family, or of the tokens or suite that pay for it, above
+// the licensed count. Use may already be higher, because installing a smaller license revokes no seats.
 func (a *account) checkCapacity(h *holding, before []*holding) {
 	for _, p := range a.payers(h.family) {
 		if a.usage(p, a.held) <= a.usage(p, before) {
@@ -80,7 +80,7 @@ func (a *account) checkSharing(h *holding) {
 // checkEnd verifies that a lease does not end while its holder may use it or the vendor charges for it.
 func (a *account) checkEnd(h *holding, granted []*holding) {
 	require(h.borrowedUntil <= a.now, "borrowed lease %v was freed while its borrow token is valid", h.ID)
-	// Another session of the same user may replace a silent one on a shared seat, which then stays in use.
+	// On a shared seat, another session of the same user may replace one that missed its heartbeats. The seat then stays in use.
 	silent := h.usableUntil.Sub(a.now) <= h.grace
 	replaced := silent && a.terms[h.product].Share.By != 0 && slices.ContainsFunc(granted, func(x *holding) bool { return x.sharesSeatWith(h) && x.who == h.who })
 	require(h.released || replaced || h.usableUntil <= a.now, "lease %v ended while its holder may use it", h.ID)
@@ -112,9 +112,9 @@ func (a *account) checkBorrow(h *holding, from lease.Time) {
 	}
 }
 
-// overLent looks for a time in [from, until) at which borrowed leases leave fewer than lowWater
-// seats of the lines that are valid today. Borrowed seats only decrease over time, so it is enough to
-// look at the start and at each date on which licenses change.
+// overLent looks for a time in [from, until) at which borrowed leases leave fewer than lowWater seats of the license
+// entries that are valid today. Borrowed seats only decrease over time, so it is enough to look at the start and at each
+// date on which licenses change.
 func (a *account) overLent(p family, borrowed []*holding, lowWater int, from, until lease.Time) (at lease.Time, found bool) {
 	times := []lease.Time{from}
 	for date := range a.dates {

@@ -34,7 +34,8 @@ func tenantIsolation(r *run) {
 		generators[i] = generator.New(r.Run, c, scope, tenant)
 	})
 	neighborActs = true
-	// The generated lease times are similar in both tenants. This one would show if it delayed the first after a restore.
+	// The generated lease times are similar in both tenants. This license has a much longer TTL, so the test would notice
+	// if it lengthened the first tenant's fence after a restore.
 	r.clusters[1].must(install("lab", "acme", "archive", seats("archive", 1)))
 	neighbor := generator.New(r.Run, r.clusters[1], scope, "lab")
 	for range r.Steps(200) {

@@ -9,9 +9,9 @@ import (
 
 var termCases = []string{"killed seat stays in use", "killed seat granted again", "idle timeout", "early return", "reclaim refused", "lease time bounded", "lingering seat reused"}
 
-// vendorTerms plays a customer who uses its policy and the operator's commands to free seats early.
-// The account checks the signed linger, minimum checkout, lease time and reclaim terms. This program
-// adds that a kill is immediate without such terms, and that the resulting overuse raises an alarm.
+// vendorTerms simulates a customer who uses its policy and the operator's commands to free seats early. The account checks
+// the signed linger, minimum checkout, lease time and reclaim terms. This program also checks that a kill is immediate
+// without such terms, and that the resulting overuse raises an alarm.
 func vendorTerms(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	line := seats("cad", r.Between(1, 3))

@@ -59,8 +59,8 @@ func TestAGoodRunIsValid(t *testing.T) {
 	}
 }
 
-// A leader whose clock a fault makes run fast reclaims early. That is held against nobody
-// while the fault lasts, and for one term after it.
+// If a clock fault makes the leader's clock run fast, the leader reclaims leases early. The checkers must not report that
+// while the fault lasts, or for one TTL plus grace period after it.
 func TestAFastClockIsExcusedByItsFault(t *testing.T) {
 	for seed := range uint64(6) {
 		_, rep := validate(t, newMini(seed, "fast", "clock fault"))
@@ -71,9 +71,8 @@ func TestAFastClockIsExcusedByItsFault(t *testing.T) {
 	}
 }
 
-// Nodes need not tell everything: secrets, the license calendar and what was reclaimed may
-// be missing, a node that was started again tells entries twice, one that caught up by a
-// snapshot starts late, and a log may end with what was never committed.
+// Audit logs may be incomplete. They may lack secrets, the license calendar and the reclaimed leases. A restarted node
+// reports entries twice, a node that caught up from a snapshot starts late, and a log may end with an uncommitted entry.
 func TestAGoodRunIsValidWhateverNodesTell(t *testing.T) {
 	for seed := range uint64(4) {
 		test, ops, audits := newMini(20 + seed).run()
@@ -95,7 +94,7 @@ func TestAGoodRunIsValidWhateverNodesTell(t *testing.T) {
 				marker.Snapshot, marker.Commands = true, nil
 				a.Entries = slices.Insert(slices.Clone(a.Entries[251:]), 0, marker)
 			case 2:
-				a.Entries = slices.Delete(a.Entries, 100, 180) // lost when it was killed, and then in a snapshot
+				a.Entries = slices.Delete(a.Entries, 100, 180) // lost when the node was killed, and later covered by a snapshot
 				a.Entries = append(a.Entries, history.Entry{Index: last.Index + 1, Term: 9, NowNS: last.NowNS + 100*sec, Hash: "?", Uncertain: true})
 			}
 		}
@@ -116,14 +115,14 @@ func TestARunThatDoesNothingIsNotConclusive(t *testing.T) {
 		empty func(tp *tape)
 	}{
 		{"no operation at all", func(tp *tape) { tp.ops, tp.audits = nil, nil }},
-		{"no fault was made", func(tp *tape) {
-			for i := range tp.ops { // they stay in the history as facts of another kind
+		{"no fault was injected", func(tp *tape) {
+			for i := range tp.ops { // the faults stay in the history as plain notes
 				if _, ok := tp.ops[i].Value.(*history.Fault); ok {
 					tp.ops[i].F, tp.ops[i].Value = "note", nil
 				}
 			}
 		}},
-		{"no fault bit", func(tp *tape) {
+		{"no fault took effect", func(tp *tape) {
 			for i := range tp.ops {
 				if v, ok := tp.ops[i].Value.(*history.Fault); ok {
 					v.Bit = false
@@ -131,7 +130,7 @@ func TestARunThatDoesNothingIsNotConclusive(t *testing.T) {
 			}
 		}},
 		{"the workload was throttled to nothing", func(tp *tape) { tp.test, tp.ops, tp.audits = newMini(3, "throttled").run() }},
-		{"nobody was at work in the fault", func(tp *tape) { tp.test.Require.PerFault = 100000 }},
+		{"too few operations during the fault", func(tp *tape) { tp.test.Require.PerFault = 100000 }},
 		{"the nodes' logs are missing", func(tp *tape) { tp.audits = nil }},
 		{"one node's log is missing", func(tp *tape) { tp.audits = tp.audits[:2] }},
 		{"every node's log begins in a snapshot", func(tp *tape) {
@@ -140,7 +139,7 @@ func TestARunThatDoesNothingIsNotConclusive(t *testing.T) {
 				a.Entries[0].Snapshot = true
 			}
 		}},
-		{"it ended before anything healed", func(tp *tape) {
+		{"the run stopped before any fault was healed", func(tp *tape) {
 			tp.ops = slices.DeleteFunc(tp.ops, func(op history.Op) bool { return op.Time > 39*sec })
 			for _, a := range tp.audits {
 				a.Entries = slices.DeleteFunc(a.Entries, func(e history.Entry) bool { return e.NowNS > 39*sec })
@@ -166,8 +165,8 @@ func TestARunThatDoesNothingIsNotConclusive(t *testing.T) {
 func TestARunSaysWhatItLacks(t *testing.T) {
 	for _, c := range []struct {
 		bug  string
-		want int // at least; 0: nothing
-	}{{"none", 0}, {"throttled", 4}} { // of solver, for which nobody is at work
+		want int // the minimum number of items, or 0 if the list must be empty
+	}{{"none", 0}, {"throttled", 4}} { // in the throttled run, no client uses the solver pool
 		test, ops, _ := newMini(3, c.bug).run()
 		r, err := NewRun(test, ops, nil)
 		if err != nil {
@@ -181,7 +180,7 @@ func TestARunSaysWhatItLacks(t *testing.T) {
 
 func TestJudgingIsDeterministic(t *testing.T) {
 	times := 3
-	if testing.Short() { // make test-e2e does it all
+	if testing.Short() { // make test-e2e runs all repetitions
 		times = 1
 	}
 	for _, bug := range []string{"none", "capacity", "forget", "early"} {
@@ -195,7 +194,7 @@ func TestJudgingIsDeterministic(t *testing.T) {
 	}
 }
 
-// A stored run is judged as the one in memory.
+// A run that is written to files and read back must get the same report as the run in memory.
 func TestARunSurvivesItsFiles(t *testing.T) {
 	test, ops, audits := newMini(4).run()
 	var file bytes.Buffer
@@ -243,7 +242,7 @@ func TestARunSurvivesItsFiles(t *testing.T) {
 	}
 }
 
-// timesOf is a clock that tells the times the operations have already.
+// replayClock returns a clock that yields the existing timestamps of the operations, one per call.
 func timesOf(ops []history.Op) func() time.Duration {
 	next := 0
 	return func() time.Duration { next++; return time.Duration(ops[next-1].Time) }

@@ -8,7 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// A run is cut off at many points. Whenever a check would be inconclusive for want of load, the run must say so.
+// The test truncates a run at many points. Whenever a check is inconclusive because of too little load, the run must list
+// the missing evidence.
 func TestARunListsTheEvidenceThatItsChecksLack(t *testing.T) {
 	test, ops, audits := newMini(3, "none").run()
 	listed := map[string]bool{}

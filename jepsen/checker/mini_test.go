@@ -10,13 +10,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// mini is a toy license service on simulated time, with toy clients and one leader change.
-// It writes what a run of the harness would: a history and three audits. With a bug
-// switched on it does one thing wrong. It shares nothing with the real service.
+// mini is a toy license service that runs on simulated time, with toy clients and one leader change. It produces the same
+// output as a run of the harness: a history and three audit logs. Each bug that is enabled makes it misbehave in one way.
+// It shares no code with the real service.
 type mini struct {
 	rnd    *rand.Rand
 	bugs   map[string]bool
-	queue  []event // by time
+	queue  []event // sorted by time
 	serial int
 
 	ops       []history.Op
@@ -24,8 +24,8 @@ type mini struct {
 	index     uint64
 	term      uint64
 	epoch     uint64
-	base      int64 // cluster time at the Lead
-	anchor    int64 // real time of the Lead
+	base      int64 // cluster time when the current leader took over
+	anchor    int64 // real time when the current leader took over
 	now       int64
 	downUntil int64
 	hash      uint64
@@ -35,7 +35,7 @@ type mini struct {
 	lastTok  map[string]uint64
 	ids      uint64
 	process  history.Process
-	resource uint64 // highest token the toy resource saw
+	resource uint64 // the highest fencing token that the toy resource has seen
 	writes   uint64
 }
 
@@ -59,8 +59,8 @@ type miniLease struct {
 	count     int
 	seats     []int
 	s         *miniSession
-	instead   *miniLease // whose place it takes
-	over      int64      // when it ends that was not heard and whose place another has; 0: none has
+	instead   *miniLease // the lease that this one replaces on a shared seat
+	over      int64      // when the lease expires if another one has replaced it, or 0
 }
 
 const sec = int64(1e9)
@@ -90,7 +90,7 @@ func newMini(seed uint64, bugs ...string) *mini {
 	return m
 }
 
-// at plans something.
+// at schedules a function to run at a simulated time.
 func (m *mini) at(t int64, do func(t int64)) {
 	m.serial++
 	e := event{t, int64(m.serial), do}
@@ -112,7 +112,7 @@ func (m *mini) fact(t int64, f history.F, client, session string, v any) {
 	m.note(history.Op{Process: p, Type: history.Info, F: f, Client: client, Session: session, Value: v}, t)
 }
 
-// run plays the whole story: 40 s of load, a leader change, 40 s of load, closing.
+// run simulates 40 s of load, a leader change and another 40 s of load, and then closes all sessions.
 func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 	m.at(0, func(t int64) { m.phase(t, history.PhaseWarm); m.lead(t); m.install(t) })
 	for i := range 7 {
@@ -123,8 +123,8 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 		m.at(sec/10*int64(i+1), c.begin)
 	}
 	if m.bugs["dedupe"] || m.bugs["new request"] {
-		// They show in a retry: somebody comes first, gets no answer and asks again. It shares
-		// its seat with itself, so that there is one for the second try.
+		// These bugs appear only in a retry, so one client starts first, loses its response and asks again. Its feature is
+		// shared between the sessions of a user, so a seat is available for the second attempt.
 		c := &miniClient{m: m, name: "retry", user: "retry", feature: "solver", process: m.fresh(), loses: 1}
 		m.at(sec/50, c.begin)
 	}
@@ -182,7 +182,7 @@ func (m *mini) phase(t int64, name string) {
 
 func (m *mini) fresh() history.Process { m.process++; return m.process - 1 }
 
-// clock is cluster time at real time t.
+// clock returns the cluster time at real time t.
 func (m *mini) clock(t int64) int64 {
 	elapsed := t - m.anchor
 	if m.bugs["fast"] && t > 55*sec {
@@ -197,7 +197,7 @@ func (m *mini) clock(t int64) int64 {
 func (m *mini) entry(t int64, e history.Entry) *history.Entry {
 	m.index++
 	if m.rnd.IntN(5) == 0 {
-		m.index++ // one of raft's own
+		m.index++ // skip an index, as for one of Raft's internal entries
 	}
 	e.Index, e.Term, e.NowNS = m.index, m.term, m.now
 	e.CalendarMS, e.HasEnded = 1000+t/1e6, true
@@ -226,7 +226,7 @@ func (m *mini) install(t int64) {
 	m.commit(t, history.Command{Kind: history.KindInstall, License: x})
 }
 
-// commit carries one command out and writes it to the log.
+// commit applies one command and writes it to the log.
 func (m *mini) commit(t int64, c history.Command) *history.Entry {
 	stamp := m.clock(t)
 	m.now = stamp
@@ -284,7 +284,7 @@ func (m *mini) end(l *miniLease, why string) history.AuditEnded {
 	return x
 }
 
-// group says who shares seats in a pool.
+// group returns the key of the sessions with which a session shares seats in a pool.
 func (m *mini) group(p *Pool, s *miniSession) string { return p.group(s.user, s.host, s.id) }
 
 func (m *mini) apply(index uint64, c *history.Command) (ended []history.AuditEnded) {
@@ -420,8 +420,8 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 	return ended
 }
 
-// place finds seats; nil if there are none. Who shares sits down where there is room, or in the place of who was not
-// heard for longest.
+// findSeats returns a lease with seats for a session, or nil if no seats are available. In a shared pool, the session joins
+// a seat of its group that has capacity, or else replaces the session whose heartbeat is most overdue.
 func (m *mini) place(p *Pool, s *miniSession, count int) *miniLease {
 	total := p.Total
 	if m.bugs["capacity"] {
@@ -467,8 +467,8 @@ func (m *mini) place(p *Pool, s *miniSession, count int) *miniLease {
 	return &miniLease{feature: p.Feature, count: count, seats: seats, s: s}
 }
 
-// replace takes its place from a lease whose session was not heard. Its seat stays taken until its time is over; of
-// several on one seat one stands for all.
+// replace removes a lease that missed its heartbeats from a shared seat. The seat stays in use until the lease expires. If
+// several leases on one seat have been replaced, one of them is kept to represent all.
 func (m *mini) replace(l *miniLease) (ended []history.AuditEnded) {
 	end := m.due(l)
 	for _, x := range m.leases {

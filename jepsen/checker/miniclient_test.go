@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// miniClient is one worker: it takes a seat, renews it, writes with its token, gives it
-// back; sometimes it crashes and starts anew.
+// miniClient is one worker. It checks out a seat, renews it, writes to a resource with its fencing token, and checks the
+// seat in. Sometimes it crashes and restarts.
 type miniClient struct {
 	m                   *mini
 	name, user, feature string
@@ -19,13 +19,13 @@ type miniClient struct {
 	seq                 uint64
 	beats               int
 	held                *history.Lease
-	believed            []uint64 // leases
-	// loses is how many of its checkouts are carried out and not answered.
+	believed            []uint64 // IDs of the leases that the client believes it holds
+	// responsesToLose is the number of checkouts that are applied, but whose response is lost.
 	loses int
 }
 
-// call plays one operation: the request is carried out a little after it was sent, and
-// answered a little later; while the leader is down it is lost, or its answer is.
+// call simulates one operation. The request is applied shortly after it is sent, and the response arrives shortly after
+// that. Around the leader's outage, the request or its response is lost.
 func (c *miniClient) call(t int64, op history.Op, carry func(t int64, done *history.Op) (ok bool), then func(t int64, done *history.Op)) {
 	m := c.m
 	op.Process, op.Type, op.Client, op.Node = c.process, history.Invoke, c.name, "n1"
@@ -54,7 +54,7 @@ func (c *miniClient) call(t int64, op history.Op, carry func(t int64, done *hist
 	})
 }
 
-// gaveUp ends an operation that was not answered: nobody knows, and the process is over.
+// gaveUp completes an operation that got no response. Its outcome is unknown, so the client continues as a new process.
 func (c *miniClient) gaveUp(t int64, done history.Op, then func(t int64, done *history.Op)) {
 	done.Type, done.RaftIndex, done.Term, done.Error = history.Info, 0, 0, "timeout"
 	switch v := done.Value.(type) {
@@ -105,7 +105,7 @@ func (c *miniClient) checkout(t int64) {
 		done.Value, done.RaftIndex = v, e.Index
 		return true
 	}, func(at int64, done *history.Op) {
-		if done == nil { // ask again for the same thing
+		if done == nil { // no response, so retry the same request
 			if c.m.bugs["new request"] {
 				c.runs++
 				c.session = fmt.Sprintf("%s-%d", c.name, c.runs)
@@ -158,7 +158,7 @@ func (c *miniClient) renew(t int64) {
 	c.beats--
 	crash := c.m.rnd.IntN(12) == 0 && t < 70*sec
 	if c.m.bugs["late deadline"] || c.m.bugs["stuck"] || c.m.bugs["fast"] {
-		// They show when somebody crashes: all do, when nobody comes any more.
+		// These bugs appear only when a client crashes, so all clients crash once no new sessions start.
 		crash = crash || t > 70*sec && t < 72*sec
 	}
 	switch {
@@ -225,7 +225,7 @@ func (c *miniClient) checkin(t int64) {
 	}, func(at int64, done *history.Op) { c.m.at(at+sec/2, c.begin) })
 }
 
-// write goes to the toy resource, which is no part of the service.
+// write sends the lease's fencing token to the toy resource, which is not part of the service.
 func (c *miniClient) write(t int64) {
 	m, x := c.m, c.held
 	v := &history.Write{Resource: "plotter", ID: x.ID, Token: x.Token}
@@ -242,7 +242,7 @@ func (c *miniClient) write(t int64) {
 	m.note(op, t)
 }
 
-// watch reads the pools, verifies leases and kills one now and then.
+// watch reads the pool status, verifies leases, and occasionally kills a lease.
 func (c *miniClient) watch(t int64) {
 	m := c.m
 	next := func(at int64, _ *history.Op) { m.at(at+sec/5, c.watch) }

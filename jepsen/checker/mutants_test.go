@@ -8,15 +8,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// tape is a recorded run that a mutation may change.
+// recordedRun is the record of a run, which a mutation may change.
 type tape struct {
 	test   Test
 	ops    []history.Op
 	audits []*history.Audit
 }
 
-// completion finds the first answered operation of a kind at or after a time for which
-// pick says yes.
+// completion returns the first completed operation of a kind, at or after a time, for which pick returns true.
 func (tp *tape) completion(f history.F, from int64, pick func(op *history.Op) bool) *history.Op {
 	for i := range tp.ops {
 		op := &tp.ops[i]
@@ -50,7 +49,7 @@ func (tp *tape) command(kind string, pick func(e *history.Entry, c *history.Comm
 	return found
 }
 
-// entry finds the first entry from an index on for which pick says yes.
+// entry returns the first log entry, at or after an index, for which pick returns true.
 func (tp *tape) entry(from uint64, pick func(e *history.Entry) bool) *history.Entry {
 	for i := range tp.audits[0].Entries {
 		if e := &tp.audits[0].Entries[i]; e.Index >= from && pick(e) {
@@ -60,7 +59,7 @@ func (tp *tape) entry(from uint64, pick func(e *history.Entry) bool) *history.En
 	panic("the recorded run has no such entry")
 }
 
-// reason is why a lease ended.
+// reason returns the reason for which a lease ended.
 func (tp *tape) reason(id uint64) (why string) {
 	tp.entry(0, func(e *history.Entry) bool {
 		return slices.ContainsFunc(e.Ended, func(x history.AuditEnded) bool { why = x.Reason; return x.ID == id })
@@ -72,7 +71,7 @@ func any1(*history.Op) bool { return true }
 
 func isGrant(op *history.Op) bool { return op.Value.(*history.Checkout).Result == history.Granted }
 
-// append adds an operation at the end, where nobody else is at work.
+// append adds an operation at the end of the history, where no other operation is in progress.
 func (tp *tape) append(op history.Op) {
 	last := tp.ops[len(tp.ops)-1]
 	op.Index, op.Time = last.Index+1, last.Time+1e6
@@ -81,30 +80,29 @@ func (tp *tape) append(op history.Op) {
 
 var mutations = []struct {
 	name   string
-	bugs   []string // of the service or the client
+	bugs   []string // bugs to enable in the toy service or client
 	mutate func(tp *tape)
-	red    string // exactly these are not valid
-	// may are those that are red too where the run happens to show it to them.
+	red    string // the checks that must fail
+	// may lists the checks that may also fail, depending on the run. All other checks must pass.
 	may string
 }{
-	{"an answer shows another token than the log", nil, func(tp *tape) {
+	{"a response has a different fencing token than the log", nil, func(tp *tape) {
 		v := tp.completion(history.FRenew, 5*sec, func(op *history.Op) bool { return len(op.Value.(*history.Renew).Leases) > 0 }).Value.(*history.Renew)
 		v.Leases[0].Token++
 	}, "C1", ""},
-	{"an answer says that it repeats another, and the log that it does not", nil, func(tp *tape) {
+	{"a response is marked as replayed, but the log says that it is not", nil, func(tp *tape) {
 		tp.completion(history.FCheckout, 5*sec, isGrant).Value.(*history.Checkout).Replayed = true
 	}, "C1", "C2"},
-	{"a renewal gives a longer deadline than it may", nil, func(tp *tape) {
+	{"a renewal extends the deadline too far", nil, func(tp *tape) {
 		for _, c := range tp.command(history.KindRenew, func(_ *history.Entry, c *history.Command) bool { return len(c.Result.Leases) > 0 }) {
 			leases := slices.Clone(c.Result.Leases)
 			leases[0].DeadlineNS += sec
 			c.Result.Leases = leases
 		}
 	}, "C1", ""},
-	// C2 sees it too, if the lease of that answer is over by then.
+	// C2 also detects this if the lease in that response has ended by the later index.
 	{"the log has an order that real time contradicts", nil, func(tp *tape) {
-		// One answer says it was applied where a tick stands that came much later; between the
-		// two a lease runs out.
+		// One response claims the log index of a much later tick. A lease expires between the real index and the claimed one.
 		ranOut := tp.entry(0, func(e *history.Entry) bool {
 			return slices.ContainsFunc(e.Ended, func(x history.AuditEnded) bool { return x.Reason == missed })
 		})
@@ -114,12 +112,12 @@ var mutations = []struct {
 		}).Index
 	}, "C1 C10 C11 C12", "C2"},
 
-	{"a status shows one seat less", nil, func(tp *tape) {
+	{"a status shows one seat too few in use", nil, func(tp *tape) {
 		op := tp.completion(history.FStatus, 10*sec, func(op *history.Op) bool { return op.Value.(*history.Status).Pools[0].InUse == 3 })
 		op.Value.(*history.Status).Pools[0].InUse = 2
 	}, "C1 C2", ""},
 	{"a denial while seats are free", nil, func(tp *tape) {
-		for _, typ := range []history.Type{history.Invoke, history.OK} { // all is over, and the pools are empty
+		for _, typ := range []history.Type{history.Invoke, history.OK} { // the run is over, so no seats are in use
 			v := history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}}
 			if typ == history.OK {
 				v.Result = "no_seats"
@@ -128,8 +126,8 @@ var mutations = []struct {
 		}
 	}, "C2", ""},
 
-	{"a client believes too long", nil, func(tp *tape) {
-		// Its release is forgotten, and somebody else gets the seat before its deadline.
+	{"a client believes that it holds a seat for too long", nil, func(tp *tape) {
+		// The client's release is dropped from the history, and another client gets the seat before the first one's deadline.
 		until := map[uint64]*history.Believe{}
 		lost := tp.completion(history.FLost, 10*sec, func(op *history.Op) bool {
 			for i := range tp.ops[:op.Index] {
@@ -145,15 +143,15 @@ var mutations = []struct {
 		})
 		lost.Value = &history.Lost{ID: 1, At: lost.Time}
 	}, "C3", ""},
-	{"a client believes in a seat beyond the licence", nil, func(tp *tape) {
+	{"a client believes that it holds a seat beyond the licensed count", nil, func(tp *tape) {
 		id := tp.completion(history.FBelieve, 10*sec, any1).Value.(*history.Believe).Lease.ID
-		for i := range tp.ops { // as often as it is confirmed
+		for i := range tp.ops { // change every record that confirms the lease
 			if b, ok := tp.ops[i].Value.(*history.Believe); ok && b.Lease.ID == id {
 				b.Lease.Seats = []int{4}
 			}
 		}
 	}, "C3", ""},
-	{"a client counts its deadline from the answer and adds some", []string{"late deadline"}, nil, "C3 C5", ""},
+	{"a client measures its deadline from the response and extends it", []string{"late deadline"}, nil, "C3 C5", ""},
 
 	{"a guarded resource accepts an old token", nil, func(tp *tape) {
 		for _, token := range []uint64{1000, 999} {
@@ -168,15 +166,15 @@ var mutations = []struct {
 		op := tp.completion(history.FWrite, 5*sec, func(op *history.Op) bool { return op.Value.(*history.Write).Result == history.Accepted })
 		op.Value.(*history.Write).Result = history.Rejected
 	}, "C4", ""},
-	// C2 takes the higher token of a seat for the later one, where nobody gave it back between.
-	{"tokens from a local counter", []string{"token"}, nil, "C1 C4", "C2"},
+	// C2 assumes that a seat's higher fencing token is the later one, unless the seat was released in between.
+	{"fencing tokens come from a local counter", []string{"token"}, nil, "C1 C4", "C2"},
 
-	{"a seat that clients believe in is not charged", nil, func(tp *tape) {
+	{"a seat that a client holds is not counted as in use", nil, func(tp *tape) {
 		at := tp.ops[len(tp.ops)-1].Time - 2*sec
 		tp.append(history.Op{Process: history.Observer, Type: history.Info, F: history.FBelieve, Client: "x", Session: "x",
 			Value: &history.Believe{Lease: history.Lease{ID: 5000, Feature: "cad", Version: "2.0", Seats: []int{1}}, At: at, Until: at + 10*sec}})
 	}, "C5", ""},
-	{"a seat stays charged after all was closed", nil, func(tp *tape) {
+	{"a seat stays in use after all sessions have closed", nil, func(tp *tape) {
 		for i := range tp.ops {
 			if v, ok := tp.ops[i].Value.(*history.Status); ok && v.Result == history.Done && tp.ops[i].Time > 96*sec {
 				v.Pools[1].InUse = 1
@@ -186,17 +184,17 @@ var mutations = []struct {
 
 	{"a retry has a second effect", []string{"dedupe"}, nil, "C1 C2 C6", ""},
 	{"a retry has a new identity", []string{"new request"}, nil, "C6", ""},
-	{"two answers to one request name two leases", nil, func(tp *tape) {
+	{"two responses to one request have different leases", nil, func(tp *tape) {
 		a := tp.completion(history.FCheckout, 5*sec, func(op *history.Op) bool {
-			return isGrant(op) && tp.reason(op.Value.(*history.Checkout).Leases[0].ID) == "normal" // nothing excuses a second one
+			return isGrant(op) && tp.reason(op.Value.(*history.Checkout).Leases[0].ID) == "normal" // a normal release does not justify a second lease
 		})
 		b := tp.completion(history.FCheckout, a.Time+1, func(op *history.Op) bool { return op.Client == a.Client && isGrant(op) })
 		tp.invocation(b).Request = a.Request
 	}, "C6", ""},
 
-	{"one node has another hash", nil, func(tp *tape) { tp.audits[1].Entries[200].Hash = "ffff" }, "C7", ""},
-	{"one node told another hash than its log gives", nil, func(tp *tape) { tp.audits[1].Entries[200].Told = "ffff" }, "C7", ""},
-	{"a running node showed another hash", nil, func(tp *tape) {
+	{"one node has a different state hash", nil, func(tp *tape) { tp.audits[1].Entries[200].Hash = "ffff" }, "C7", ""},
+	{"one node reported a state hash that differs from its log", nil, func(tp *tape) { tp.audits[1].Entries[200].Told = "ffff" }, "C7", ""},
+	{"a status response has a different state hash", nil, func(tp *tape) {
 		tp.completion(history.FStatus, 20*sec, any1).Value.(*history.Status).Nodes[0].Hash = "eeee"
 	}, "C7", ""},
 	{"one node applied a command differently", nil, func(tp *tape) {
@@ -209,15 +207,15 @@ var mutations = []struct {
 			a.Entries = a.Entries[:len(a.Entries)-60]
 		}
 	}, "C8", ""},
-	{"an answer of another term", nil, func(tp *tape) {
+	{"a response has the wrong Raft term", nil, func(tp *tape) {
 		tp.completion(history.FRenew, 60*sec, any1).Term = 9
 	}, "C8", ""},
 
 	{"an outage of twelve seconds", []string{"outage"}, nil, "C9", ""},
-	{"a gap above the limit of its fault", nil, func(tp *tape) { tp.test.Limits.GapsNS = map[string]int64{"kill": sec} }, "C9", ""},
+	{"an outage exceeds the limit for its fault", nil, func(tp *tape) { tp.test.Limits.GapsNS = map[string]int64{"kill": sec} }, "C9", ""},
 
 	{"leases are reclaimed early", []string{"early"}, nil, "C1 C2 C10", ""},
-	{"a client is told too early that its lease ran out", nil, func(tp *tape) {
+	{"a client is told too early that its lease expired", nil, func(tp *tape) {
 		op := tp.completion(history.FRenew, 5*sec, func(op *history.Op) bool { return len(op.Value.(*history.Renew).Leases) > 0 })
 		id := op.Value.(*history.Renew).Leases[0].ID
 		next := tp.completion(history.FRenew, op.Time+1, any1)
@@ -225,7 +223,7 @@ var mutations = []struct {
 		v.Lost = append(v.Lost, history.Ended{ID: id, Reason: missed})
 	}, "C10", ""},
 
-	// C2 misses what ran out by the wrong time, if it is asked for.
+	// C2 may also fail if a client asks for a seat whose lease should have expired by then.
 	{"time runs backwards with a new leader", []string{"backwards"}, nil, "C1 C11", "C2"},
 	{"cluster time runs fast", []string{"fast"}, nil, "C2 C10 C11", ""},
 	{"cluster time stands still", []string{"stuck"}, nil, "C5 C11", ""},
@@ -233,8 +231,8 @@ var mutations = []struct {
 		tp.completion(history.FStatus, 30*sec, any1).Value.(*history.Status).ClusterTimeMS -= 2000
 	}, "C11", ""},
 
-	{"a status from the past", nil, func(tp *tape) {
-		older := func(op *history.Op) *history.Op { // that shows the same pools
+	{"a status response is stale", nil, func(tp *tape) {
+		older := func(op *history.Op) *history.Op { // finds an earlier status with the same pools
 			for i := range tp.ops[:op.Index] {
 				o := &tp.ops[i]
 				if v, ok := o.Value.(*history.Status); ok && o.Type == history.OK && o.Time > op.Time-4*sec && o.Time < op.Time-2*sec &&
@@ -247,8 +245,8 @@ var mutations = []struct {
 		op := tp.completion(history.FStatus, 30*sec, func(op *history.Op) bool { return older(op) != nil })
 		op.RaftIndex, op.Value.(*history.Status).ClusterTimeMS = older(op).RaftIndex, 0
 	}, "C12", ""},
-	{"a verification from the past", nil, func(tp *tape) {
-		// The lease was there already.
+	{"a verification response is stale", nil, func(tp *tape) {
+		// Find an earlier operation at which the lease already existed.
 		older := func(op *history.Op) *history.Op {
 			v := op.Value.(*history.Verify)
 			for i := range tp.ops[:op.Index] {
@@ -263,17 +261,17 @@ var mutations = []struct {
 	}, "C12", ""},
 
 	{"one seat too many is granted", []string{"capacity"}, nil, "C0 C1 C2 C3", ""},
-	{"a check-in forgets its seats", []string{"forget"}, nil, "C1 C2", ""},
-	{"nobody reclaims what a crashed client held", []string{"leak"}, nil, "C0 C1 C5 C10", ""},
+	{"a check-in does not release its seats", []string{"forget"}, nil, "C1 C2", ""},
+	{"the leases of a crashed client are never reclaimed", []string{"leak"}, nil, "C0 C1 C5 C10", ""},
 }
 
-// mutationSeeds are the runs that a mutation is tried on. It must show in each: one could be
-// lucky, and what shows in three does not hang on what their clients happen to do.
+// mutationSeeds is the number of runs on which each mutation is tried. It must be detected in all of them. A single run
+// could succeed by luck, whereas three show that detection does not depend on what the clients happen to do.
 const mutationSeeds = 3
 
 func TestEveryMutationTurnsItsCheckersRed(t *testing.T) {
 	seeds := uint64(mutationSeeds)
-	if testing.Short() { // the rest goes with the long stories
+	if testing.Short() { // make test-e2e runs all seeds
 		seeds = 1
 	}
 	for _, mu := range mutations {
@@ -306,7 +304,7 @@ func TestEveryMutationTurnsItsCheckersRed(t *testing.T) {
 	}
 }
 
-// A bug is found whatever else the run happened to do, not in one lucky run only.
+// Each bug in the toy service must also be detected with other seeds, so that detection does not depend on one lucky run.
 func TestServiceBugsAreFoundInOtherRunsToo(t *testing.T) {
 	for _, c := range []struct {
 		bug, name string
@@ -318,7 +316,7 @@ func TestServiceBugsAreFoundInOtherRunsToo(t *testing.T) {
 		t.Run(c.bug, func(t *testing.T) {
 			t.Parallel()
 			seeds := uint64(4)
-			if testing.Short() { // make test-e2e tries all
+			if testing.Short() { // make test-e2e runs all seeds
 				seeds = 1
 			}
 			for seed := range seeds {

@@ -7,14 +7,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// ruledTest has three seats of cad, whose leases live for seven seconds.
+// rulesTest returns the parameters of a "rules" workload with three seats of cad, whose leases last seven seconds.
 func ruledTest() Test {
 	t := miniTest()
 	t.Ruled, t.Pools = true, []Pool{{Feature: "cad", Total: 3, LifespanNS: 4 * sec, GraceNS: 3 * sec}}
 	return t
 }
 
-// Commands of a small log. Users are their own sessions.
+// The following functions build the commands of a small log. Each user has one session, whose ID is the user's name.
 
 func took(id uint64, user string, seats ...int) history.Command {
 	return history.Command{Kind: history.KindCheckout, Session: user, User: user, Items: []history.Item{{Feature: "cad", Count: len(seats)}},
@@ -27,7 +27,7 @@ func waits(ticket uint64, user string, n, priority int) history.Command {
 		Events: []history.AuditEvent{{Kind: history.EventQueued, Ticket: ticket, Session: user, User: user, Feature: "cad", Count: n}}}
 }
 
-// back is a check-in, and what comes of it for those who wait.
+// checkinCmd returns a check-in, together with the events that it causes for waiters.
 func back(id uint64, user string, then ...history.AuditEvent) history.Command {
 	c := history.Command{Kind: history.KindCheckin, Session: user, Result: history.CommandResult{Released: []history.AuditEnded{{ID: id, Feature: "cad", Reason: "normal"}}}}
 	if len(then) > 0 {
@@ -47,7 +47,7 @@ func books(id string, n int, of int64) history.Command {
 	return history.Command{Kind: history.KindBook, Booking: id, User: "job", ForNS: of, Items: []history.Item{{Feature: "cad", Count: n}}}
 }
 
-// uses is a job's checkout; it is refused for a reason, or gets seats.
+// jobCheckoutCmd returns a job's checkout from a booking. It is denied if a reason is given, and gets the seats otherwise.
 func uses(id uint64, booking, reason string, seats ...int) history.Command {
 	c := took(id, "job", seats...)
 	if c.Booking = booking; reason != "" {
@@ -67,7 +67,7 @@ func revokes(id uint64) history.Command {
 		Result: history.CommandResult{Leases: []history.AuditLease{{ID: id, Feature: "cad", State: "quarantined"}}}}
 }
 
-// frees is a command that names a lease and ends it.
+// releaseCmd returns a command of the given kind that ends a lease.
 func frees(kind string, id uint64) history.Command {
 	return history.Command{Kind: kind, ID: id, Refs: []history.Ref{{ID: id}},
 		Result: history.CommandResult{Released: []history.AuditEnded{{ID: id, Feature: "cad"}}}}
@@ -82,7 +82,7 @@ func policy(rules ...history.PolicyRule) history.Command {
 		Groups: []history.PolicyGroup{{Name: "fast", Members: []string{"fay"}, Priority: 5}}}}
 }
 
-// ruledRun makes a log of commands, one an entry; a number of seconds passes time.
+// rulesRun returns a run whose log has one entry for each command in steps. An integer step advances time by that many seconds.
 func ruledRun(t *testing.T, ops []history.Op, steps ...any) *Run {
 	t.Helper()
 	a := &history.Audit{Node: "n1"}
@@ -113,66 +113,66 @@ func TestSmallRuledRuns(t *testing.T) {
 		violation bool
 	}{
 		{"all seats are taken", []any{took(1, "ann", 1, 2), took(2, "bob", 3)}, CheckPromised, false},
-		{"one more is taken", []any{took(1, "ann", 1, 2), took(2, "bob", 3), took(3, "cid", 4)}, CheckPromised, true},
-		{"a lease beside a booking", []any{books("j", 2, 9*sec), took(1, "ann", 1)}, CheckPromised, false},
-		{"a lease of what is booked", []any{books("j", 2, 9*sec), took(1, "ann", 1, 2)}, CheckPromised, true},
-		{"the job's own lease", []any{books("j", 2, 9*sec), took(1, "ann", 1), uses(2, "j", "", 2, 3)}, CheckPromised, false},
-		{"a lease after the booking is over", []any{books("j", 2, 2*sec), 3, took(1, "ann", 1, 2, 3)}, CheckPromised, false},
-		{"a booking of what is taken", []any{took(1, "ann", 1, 2), books("j", 2, 9*sec)}, CheckPromised, true},
-		{"a booking of what a cancelled one had", []any{books("i", 2, 9*sec), history.Command{Kind: history.KindCancel, Booking: "i"}, books("j", 2, 9*sec)}, CheckPromised, false},
-		{"the job's lease came back to its booking", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2), back(2, "job"), took(1, "ann", 1, 2)}, CheckPromised, true},
-		{"a seat beside the reserved ones", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1)}, CheckPromised, false},
-		{"a reserved seat for somebody else", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1, 2)}, CheckPromised, true},
-		{"a reserved seat for its own", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1), took(2, "vip", 2, 3)}, CheckPromised, false},
-		{"a reservation that came too late", []any{took(1, "ann", 1, 2), policy(rule("reserve", "vip", 2)), took(2, "vip", 3)}, CheckPromised, false},
-		{"what a cancelled booking kept goes to who waits", []any{books("j", 3, 9*sec), waits(1, "bob", 1, 0),
+		{"one seat too many is granted", []any{took(1, "ann", 1, 2), took(2, "bob", 3), took(3, "cid", 4)}, CheckPromised, true},
+		{"a lease fits next to a booking", []any{books("j", 2, 9*sec), took(1, "ann", 1)}, CheckPromised, false},
+		{"a lease takes booked seats", []any{books("j", 2, 9*sec), took(1, "ann", 1, 2)}, CheckPromised, true},
+		{"a job takes its own booked seats", []any{books("j", 2, 9*sec), took(1, "ann", 1), uses(2, "j", "", 2, 3)}, CheckPromised, false},
+		{"a lease takes the seats of an expired booking", []any{books("j", 2, 2*sec), 3, took(1, "ann", 1, 2, 3)}, CheckPromised, false},
+		{"a booking takes seats that are in use", []any{took(1, "ann", 1, 2), books("j", 2, 9*sec)}, CheckPromised, true},
+		{"a booking takes the seats of a canceled booking", []any{books("i", 2, 9*sec), history.Command{Kind: history.KindCancel, Booking: "i"}, books("j", 2, 9*sec)}, CheckPromised, false},
+		{"a lease takes seats that a job returned to its booking", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2), back(2, "job"), took(1, "ann", 1, 2)}, CheckPromised, true},
+		{"a lease fits next to a reservation", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1)}, CheckPromised, false},
+		{"a reserved seat goes to another user", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1, 2)}, CheckPromised, true},
+		{"a reserved seat goes to its owner", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1), took(2, "vip", 2, 3)}, CheckPromised, false},
+		{"a reservation is added after the seats were taken", []any{took(1, "ann", 1, 2), policy(rule("reserve", "vip", 2)), took(2, "vip", 3)}, CheckPromised, false},
+		{"the seats of a canceled booking go to a waiter", []any{books("j", 3, 9*sec), waits(1, "bob", 1, 0),
 			history.Command{Kind: history.KindCancel, Booking: "j", Events: served(2, 1, "bob", 1)}}, CheckPromised, false},
-		{"what a policy keeps no more goes to who waits", []any{policy(rule("reserve", "vip", 3)), waits(1, "bob", 1, 0), func() history.Command {
+		{"the seats of a removed reservation go to a waiter", []any{policy(rule("reserve", "vip", 3)), waits(1, "bob", 1, 0), func() history.Command {
 			c := policy()
 			c.Events = served(2, 1, "bob", 1)
 			return c
 		}()}, CheckPromised, false},
-		{"a borrowed seat counts", []any{borrows(1, "ann", 99*sec, 1, 2), took(2, "bob", 3), took(3, "cid", 1)}, CheckPromised, true},
+		{"borrowed seats count as in use", []any{borrows(1, "ann", 99*sec, 1, 2), took(2, "bob", 3), took(3, "cid", 1)}, CheckPromised, true},
 
 		{"served in order", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), waits(2, "cid", 1, 0), back(1, "ann", slices.Concat(served(2, 1, "bob", 1), served(3, 2, "cid", 2))...)}, CheckQueue, false},
 		{"served out of order", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 2, 0), waits(2, "cid", 2, 0), back(1, "ann", served(3, 2, "cid", 1, 2)...)}, CheckQueue, true},
-		{"a newcomer takes what others wait for", []any{took(1, "ann", 1, 2), took(4, "dan", 3), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...), back(4, "dan"),
+		{"a new request takes seats that a waiter needs", []any{took(1, "ann", 1, 2), took(4, "dan", 3), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...), back(4, "dan"),
 			waits(2, "eve", 2, 0), took(5, "cid", 3)}, CheckQueue, true},
-		{"a newcomer takes what nobody waits for", []any{took(1, "ann", 1, 2), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...), took(5, "cid", 3)}, CheckQueue, false},
-		{"a large request is passed by a small one", []any{took(1, "ann", 1, 2), waits(1, "bob", 3, 0), took(2, "cid", 3)}, CheckQueue, true},
-		{"a large request waits until there is enough", []any{took(1, "ann", 1, 2), waits(1, "bob", 3, 0), back(1, "ann", served(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, false},
+		{"a new request takes seats that no waiter needs", []any{took(1, "ann", 1, 2), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...), took(5, "cid", 3)}, CheckQueue, false},
+		{"a small request overtakes a large one", []any{took(1, "ann", 1, 2), waits(1, "bob", 3, 0), took(2, "cid", 3)}, CheckQueue, true},
+		{"a large request waits until enough seats are free", []any{took(1, "ann", 1, 2), waits(1, "bob", 3, 0), back(1, "ann", served(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, false},
 		{"nobody is served although seats came free", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), back(1, "ann")}, CheckQueue, true},
-		{"what came free is reserved", []any{took(1, "ann", 1, 2, 3), policy(rule("reserve", "vip", 3)), waits(1, "bob", 1, 0), back(1, "ann")}, CheckQueue, false},
+		{"the freed seats are reserved for another user", []any{took(1, "ann", 1, 2, 3), policy(rule("reserve", "vip", 3)), waits(1, "bob", 1, 0), back(1, "ann")}, CheckQueue, false},
 		{"a higher priority goes first", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), waits(2, "fay", 3, 5), back(1, "ann", served(2, 2, "fay", 1, 2, 3)...)}, CheckQueue, false},
-		{"a higher priority is passed", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), waits(2, "fay", 3, 5), back(1, "ann", served(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, true},
-		{"a priority that nobody gave", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 5)}, CheckQueue, true},
-		{"who does not come back is passed", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), 8, waits(2, "cid", 1, 0), back(1, "ann", served(2, 2, "cid", 1)...)}, CheckQueue, false},
-		{"who is capped is passed", []any{policy(rule("max", "bob", 1)), took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), waits(2, "cid", 3, 0), back(1, "ann", served(2, 2, "cid", 1, 2, 3)...)}, CheckQueue, false},
-		{"a booking takes what others wait for", []any{took(1, "ann", 1, 2), waits(1, "bob", 2, 0), books("j", 1, 9*sec)}, CheckQueue, true},
+		{"a waiter with a higher priority is overtaken", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), waits(2, "fay", 3, 5), back(1, "ann", served(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, true},
+		{"a waiter has a priority that the policy does not give it", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 5)}, CheckQueue, true},
+		{"a waiter that stopped polling is overtaken", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), 8, waits(2, "cid", 1, 0), back(1, "ann", served(2, 2, "cid", 1)...)}, CheckQueue, false},
+		{"a waiter with a cap is overtaken", []any{policy(rule("max", "bob", 1)), took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), waits(2, "cid", 3, 0), back(1, "ann", served(2, 2, "cid", 1, 2, 3)...)}, CheckQueue, false},
+		{"a booking takes seats that a waiter needs", []any{took(1, "ann", 1, 2), waits(1, "bob", 2, 0), books("j", 1, 9*sec)}, CheckQueue, true},
 
-		{"a borrowed seat runs out", []any{borrows(1, "ann", 5*sec, 1), 9, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, false},
-		{"a borrowed seat is taken back early", []any{borrows(1, "ann", 5*sec, 1), 1, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, true},
+		{"a borrowed seat expires", []any{borrows(1, "ann", 5*sec, 1), 9, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, false},
+		{"a borrowed seat is reclaimed early", []any{borrows(1, "ann", 5*sec, 1), 1, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, true},
 		{"a borrowed seat is returned", []any{borrows(1, "ann", 5*sec, 1), frees(history.KindReturn, 1), took(2, "bob", 1)}, CheckBorrowed, false},
-		{"its session's end takes a borrowed seat", []any{borrows(1, "ann", 5*sec, 1), back(1, "ann")}, CheckBorrowed, true},
-		{"a borrowed seat is given to another", []any{borrows(1, "ann", 5*sec, 1), took(2, "bob", 1)}, CheckBorrowed, true},
-		{"a revoked seat waits for its end", []any{borrows(1, "ann", 5*sec, 1), revokes(1), 9, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, false},
-		{"a revoked seat comes free at once", []any{borrows(1, "ann", 5*sec, 1), frees(history.KindRevoke, 1), took(2, "bob", 1)}, CheckBorrowed, true},
-		{"a revoked seat comes free before its end", []any{borrows(1, "ann", 5*sec, 1), revokes(1), 1, frees(history.KindExpire, 1)}, CheckBorrowed, true},
+		{"a session's check-in releases a borrowed seat", []any{borrows(1, "ann", 5*sec, 1), back(1, "ann")}, CheckBorrowed, true},
+		{"a borrowed seat is granted to another user", []any{borrows(1, "ann", 5*sec, 1), took(2, "bob", 1)}, CheckBorrowed, true},
+		{"a revoked seat stays in use until it expires", []any{borrows(1, "ann", 5*sec, 1), revokes(1), 9, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, false},
+		{"a revoked seat is freed immediately", []any{borrows(1, "ann", 5*sec, 1), frees(history.KindRevoke, 1), took(2, "bob", 1)}, CheckBorrowed, true},
+		{"a revoked seat is freed before it expires", []any{borrows(1, "ann", 5*sec, 1), revokes(1), 1, frees(history.KindExpire, 1)}, CheckBorrowed, true},
 
-		{"a job gets what is booked", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2)}, CheckBooked, false},
-		{"a job is refused what is booked", []any{books("j", 2, 9*sec), uses(2, "j", "no_seats", 1, 2)}, CheckBooked, true},
-		{"a job has to wait for what is booked", []any{books("j", 2, 9*sec), uses(2, "j", "queued", 1, 2)}, CheckBooked, true},
+		{"a job gets its booked seats", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2)}, CheckBooked, false},
+		{"a job is denied its booked seats", []any{books("j", 2, 9*sec), uses(2, "j", "no_seats", 1, 2)}, CheckBooked, true},
+		{"a job has to wait for its booked seats", []any{books("j", 2, 9*sec), uses(2, "j", "queued", 1, 2)}, CheckBooked, true},
 		{"a booking is forgotten", []any{books("j", 2, 9*sec), uses(2, "j", "booking_unknown", 1, 2)}, CheckBooked, true},
-		{"a job comes too late", []any{books("j", 2, 2*sec), 3, uses(2, "j", "booking_unknown", 1, 2)}, CheckBooked, false},
+		{"a job starts after its booking expired", []any{books("j", 2, 2*sec), 3, uses(2, "j", "booking_unknown", 1, 2)}, CheckBooked, false},
 		{"a job wants more than is booked", []any{books("j", 1, 9*sec), uses(2, "j", "no_seats", 1, 2)}, CheckBooked, false},
-		{"a job is refused what came back to its booking", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2), back(2, "job"), uses(3, "j", "no_seats", 1)}, CheckBooked, true},
+		{"a job is denied seats that it returned to its booking", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2), back(2, "job"), uses(3, "j", "no_seats", 1)}, CheckBooked, true},
 
 		{"a cap is filled", []any{policy(rule("max", "ann", 2)), took(1, "ann", 1, 2)}, CheckPolicy, false},
 		{"a cap is exceeded", []any{policy(rule("max", "ann", 1)), took(1, "ann", 1, 2)}, CheckPolicy, true},
-		{"a cap is exceeded by one who waited", []any{policy(rule("max", "bob", 1)), took(1, "ann", 1, 2), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...)}, CheckPolicy, true},
-		{"a cap came later", []any{took(1, "ann", 1, 2), policy(rule("max", "ann", 1))}, CheckPolicy, false},
-		{"a cap was lifted before", []any{policy(rule("max", "ann", 1)), policy(), took(1, "ann", 1, 2)}, CheckPolicy, false},
-		{"a cap does not stop what is reserved", []any{policy(rule("max", "ann", 1), rule("reserve", "ann", 2)), took(1, "ann", 1, 2)}, CheckPolicy, false},
+		{"a grant from the queue exceeds a cap", []any{policy(rule("max", "bob", 1)), took(1, "ann", 1, 2), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...)}, CheckPolicy, true},
+		{"a cap is added after the grant", []any{took(1, "ann", 1, 2), policy(rule("max", "ann", 1))}, CheckPolicy, false},
+		{"a cap is removed before the grant", []any{policy(rule("max", "ann", 1)), policy(), took(1, "ann", 1, 2)}, CheckPolicy, false},
+		{"a cap does not limit reserved seats", []any{policy(rule("max", "ann", 1), rule("reserve", "ann", 2)), took(1, "ann", 1, 2)}, CheckPolicy, false},
 		{"somebody excluded is served", []any{policy(rule("exclude", "ann", 0)), took(1, "ann", 1)}, CheckPolicy, true},
 		{"somebody else is excluded", []any{policy(rule("exclude", "bob", 0)), took(1, "ann", 1)}, CheckPolicy, false},
 		{"somebody not included is served", []any{policy(rule("include", "bob", 0)), took(1, "ann", 1)}, CheckPolicy, true},
@@ -185,7 +185,7 @@ func TestSmallRuledRuns(t *testing.T) {
 	}
 }
 
-// What clients saw is judged without the log, too.
+// CheckQueue must also detect an unfair queue from the responses that clients received, without the log.
 func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 	ask := func(at, done int64, p history.Process, client string, result history.Result) []history.Op {
 		v := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, QueueMS: 20_000}
@@ -200,7 +200,8 @@ func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 		return ops
 	}
 	bob := shows(1, ask(0, 1, 1, "bob", "granted"))
-	// kills is an operator's, answered or not, of lease 7, which a listing shows as a session's.
+	// kills returns a listing that shows lease 7 as held by a session, followed by an operator's kill of that lease. The
+	// type determines whether the kill gets a response.
 	kills := func(session string, typ history.Type) []history.Op {
 		lease := []history.Lease{{ID: 7, Token: 7, Feature: "cad", Session: session}}
 		op := history.Op{Time: 2 * sec, Process: 2, Type: history.Invoke, F: history.FLeases, Value: &history.Leases{}}
@@ -224,20 +225,20 @@ func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 		violation bool
 	}{
 		{"in order", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 0, "ann", "granted"), ask(5, 6, 1, "bob", "granted")}, nil, false},
-		{"passed while it waits", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, nil, true},
-		{"served beside each other", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "granted")}, nil, false},
-		{"its place was lost by silence", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(10, 11, 1, "bob", "granted"), ask(20, 21, 0, "ann", "queued")}, nil, false},
-		{"what it got ended unheard", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(7, 8, 0, "ann", "queued")}, nil, false},
-		{"passed by a higher priority", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "fay", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy()}, false},
-		{"its place is older than its wish", [][]history.Op{ask(0, 1, 1, "bob", "max_reached"), ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, nil, false},
-		{"its place was lost by an exclusion", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy(rule("exclude", "ann", 0))}, false},
-		{"somebody else is shown what it has", [][]history.Op{bob, ask(1, 2, 0, "ann", "queued"), shows(1, ask(3, 4, 1, "bob", "granted")), ask(5, 6, 0, "ann", "queued")}, nil, false},
-		{"somebody else is served a second time", [][]history.Op{bob, ask(1, 2, 0, "ann", "queued"), shows(2, ask(3, 4, 1, "bob", "granted")), ask(5, 6, 0, "ann", "queued")}, nil, true},
-		{"what it got was taken back unheard", [][]history.Op{ofAnn(ask(1, 2, 0, "ann", "queued")), kills("ann", history.OK), ask(3, 4, 1, "bob", "granted"), ofAnn(ask(5, 6, 0, "ann", "queued"))}, nil, false},
-		{"what it got may have been taken back unheard", [][]history.Op{ofAnn(ask(1, 2, 0, "ann", "queued")), kills("ann", history.Info), ask(3, 4, 1, "bob", "granted"), ofAnn(ask(5, 6, 0, "ann", "queued"))}, nil, false},
-		{"what another got was taken back", [][]history.Op{ofAnn(ask(1, 2, 0, "ann", "queued")), kills("cid", history.OK), ask(3, 4, 1, "bob", "granted"), ofAnn(ask(5, 6, 0, "ann", "queued"))}, nil, true},
-		{"passed after something was taken back", [][]history.Op{kills("ann", history.OK), ofAnn(ask(4, 5, 0, "ann", "queued")), ask(6, 7, 1, "bob", "granted"), ofAnn(ask(8, 9, 0, "ann", "queued"))}, nil, true},
-		{"passed by one with a reserved seat", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "vip", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy(rule("reserve", "vip", 1))}, false},
+		{"a waiter is overtaken", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, nil, true},
+		{"both clients may have been served at the same time", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "granted")}, nil, false},
+		{"the waiter lost its queue entry by not polling", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(10, 11, 1, "bob", "granted"), ask(20, 21, 0, "ann", "queued")}, nil, false},
+		{"the waiter may have missed a grant that expired", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(7, 8, 0, "ann", "queued")}, nil, false},
+		{"a higher priority overtakes the waiter", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "fay", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy()}, false},
+		{"the granted client first asked before the waiter did", [][]history.Op{ask(0, 1, 1, "bob", "max_reached"), ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, nil, false},
+		{"an exclude rule may have removed the waiter", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy(rule("exclude", "ann", 0))}, false},
+		{"another client gets its existing lease again", [][]history.Op{bob, ask(1, 2, 0, "ann", "queued"), shows(1, ask(3, 4, 1, "bob", "granted")), ask(5, 6, 0, "ann", "queued")}, nil, false},
+		{"another client gets a second lease", [][]history.Op{bob, ask(1, 2, 0, "ann", "queued"), shows(2, ask(3, 4, 1, "bob", "granted")), ask(5, 6, 0, "ann", "queued")}, nil, true},
+		{"the waiter missed a grant that was revoked", [][]history.Op{ofAnn(ask(1, 2, 0, "ann", "queued")), kills("ann", history.OK), ask(3, 4, 1, "bob", "granted"), ofAnn(ask(5, 6, 0, "ann", "queued"))}, nil, false},
+		{"the waiter missed a grant that may have been revoked", [][]history.Op{ofAnn(ask(1, 2, 0, "ann", "queued")), kills("ann", history.Info), ask(3, 4, 1, "bob", "granted"), ofAnn(ask(5, 6, 0, "ann", "queued"))}, nil, false},
+		{"the revoked lease belongs to another session", [][]history.Op{ofAnn(ask(1, 2, 0, "ann", "queued")), kills("cid", history.OK), ask(3, 4, 1, "bob", "granted"), ofAnn(ask(5, 6, 0, "ann", "queued"))}, nil, true},
+		{"the revocation happened before the wait began", [][]history.Op{kills("ann", history.OK), ofAnn(ask(4, 5, 0, "ann", "queued")), ask(6, 7, 1, "bob", "granted"), ofAnn(ask(8, 9, 0, "ann", "queued"))}, nil, true},
+		{"a user with a reserved seat overtakes the waiter", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "vip", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy(rule("reserve", "vip", 1))}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := ruledRun(t, slices.Concat(c.ops...), c.steps...)
@@ -249,7 +250,7 @@ func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 	}
 }
 
-// Whoever was told that seats are booked for it relies on that, whatever the log says.
+// A client that was told that its booking succeeded relies on it, so CheckBooked must detect a violation without the log.
 func TestClientsSeeABookingThatIsNotHonoured(t *testing.T) {
 	op := func(at int64, f history.F, v, answer any) []history.Op {
 		x := history.Op{Time: at * sec, Type: history.Invoke, F: f, Client: "job", Value: v}
@@ -268,12 +269,12 @@ func TestClientsSeeABookingThatIsNotHonoured(t *testing.T) {
 		ops       [][]history.Op
 		violation bool
 	}{
-		{"honoured", [][]history.Op{booked, use(5, history.Granted)}, false},
+		{"honored", [][]history.Op{booked, use(5, history.Granted)}, false},
 		{"refused", [][]history.Op{booked, use(5, "no_seats")}, true},
 		{"unknown", [][]history.Op{booked, use(5, "booking_unknown")}, true},
-		{"over", [][]history.Op{booked, use(15, "booking_unknown")}, false},
-		{"cancelled", [][]history.Op{booked, cancelled, use(5, "booking_unknown")}, false},
-		{"used before", [][]history.Op{booked, use(3, history.Granted), use(5, "no_seats")}, false},
+		{"expired", [][]history.Op{booked, use(15, "booking_unknown")}, false},
+		{"canceled", [][]history.Op{booked, cancelled, use(5, "booking_unknown")}, false},
+		{"already used", [][]history.Op{booked, use(3, history.Granted), use(5, "no_seats")}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if v := CheckBooked(ruledRun(t, slices.Concat(c.ops...))); (v.Result == Invalid) != c.violation {

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Cases that a whole run shows to two judgements at once, each alone.
+// In a full run, two checkers would detect each of these cases at once. These small histories test each checker separately.
 func TestSmallRuns(t *testing.T) {
 	answered := func(at, done int64, p history.Process, f history.F, index uint64, v any) []history.Op {
 		op := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Value: v}
@@ -33,7 +33,7 @@ func TestSmallRuns(t *testing.T) {
 		}
 		return x
 	}
-	lasting := func(x []history.Op) []history.Op { // so that it cannot have run out
+	lasting := func(x []history.Op) []history.Op { // gives the lease a long TTL, so that it cannot have expired
 		x[0].Value.(*history.Checkout).Leases[0].RemainingMS = 60_000
 		return x
 	}
@@ -52,14 +52,14 @@ func TestSmallRuns(t *testing.T) {
 		return history.Entry{Index: index, Term: 1, HasEnded: true, Ended: gone,
 			Commands: []history.Command{{Kind: history.KindKill, Result: history.CommandResult{Released: gone}}}}
 	}
-	// taken is a checkout by a session that a client keeps for a request of its own.
+	// taken returns a log entry that grants a lease to the first request of one of the client's sessions.
 	taken := func(index, id uint64, session string) history.Entry {
 		e := grant(index, id, index)
 		e.Commands[0].Session, e.Commands[0].Incarnation, e.Commands[0].Seq, e.Commands[0].InstanceID = session, 1, 1, "c"
 		e.Commands[0].Result.Leases[0].Seats = []int{int(id)}
 		return e
 	}
-	// unsure is a request whose answer never came, asked in that session.
+	// unsure returns a checkout in the given session that never got a response.
 	unsure := func(request, session string) []history.Op {
 		return []history.Op{{Type: history.Invoke, F: history.FCheckout, Client: "c", Request: request, Session: session, Incarnation: 1, Seq: 1,
 			Value: &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}}}}
@@ -83,15 +83,14 @@ func TestSmallRuns(t *testing.T) {
 			Value: &history.Believe{Lease: history.Lease{ID: id, Token: id, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{1}, User: client, Host: client}, At: at, Until: at + 100}}}
 	}
 	revocation := func(k history.Kill) []history.Op { return answered(10, 20, 5, history.FKill, 0, &k) }
-	// reclaimed is an entry in which a checkout took the seat of a lease that ran out, and
-	// then its session sent a heartbeat.
+	// reclaimed returns an entry in which a checkout reclaims an expired lease, and the lease's session then sends a heartbeat.
 	reclaimed := func(at int64, shown ...history.AuditLease) history.Entry {
 		return history.Entry{Index: 9, Term: 1, NowNS: at, HasEnded: true, Ended: []history.AuditEnded{{ID: 1, Feature: "cad", Reason: missed}},
 			Commands: []history.Command{{Kind: history.KindCheckout, Session: "z", Result: history.CommandResult{Reason: "no_seats"}},
 				{Kind: history.KindRenew, Session: "a", Incarnation: 1, Result: history.CommandResult{Leases: shown}}}}
 	}
 	over := miniTest().Pools[0].LifespanNS + miniTest().Pools[0].GraceNS + sec
-	// More looks than are searched at once: the state is carried from one search to the next.
+	// looks returns more status reads than one search covers, so the state must be carried over from one search to the next.
 	looks := func(n int) (list []history.Op) {
 		for i := range int64(2 * chunk) {
 			list = append(list, answered(20+10*i, 25+10*i, 1, history.FStatus, 5, used(n))...)
@@ -108,38 +107,38 @@ func TestSmallRuns(t *testing.T) {
 	}{
 		{"the log follows real time", [][]history.Op{answered(0, 5, 0, history.FRenew, 9, renew), answered(10, 15, 1, history.FRenew, 10, renew)}, nil, CheckWitness, false},
 		{"the log contradicts real time", [][]history.Op{answered(0, 5, 0, history.FRenew, 10, renew), answered(10, 15, 1, history.FRenew, 9, renew)}, nil, CheckWitness, true},
-		{"tokens in the log grow", nil, []history.Entry{grant(3, 1, 3), grant(4, 2, 4)}, CheckFencing, false},
-		{"a token in the log comes twice", nil, []history.Entry{grant(3, 1, 3), grant(4, 2, 3)}, CheckFencing, true},
-		{"a request is asked again after its lease was killed", [][]history.Op{asked(0, 3, 1), asked(10, 5, 2)},
+		{"fencing tokens in the log increase", nil, []history.Entry{grant(3, 1, 3), grant(4, 2, 4)}, CheckFencing, false},
+		{"a fencing token appears twice in the log", nil, []history.Entry{grant(3, 1, 3), grant(4, 2, 3)}, CheckFencing, true},
+		{"a request is retried after its lease was killed", [][]history.Op{asked(0, 3, 1), asked(10, 5, 2)},
 			[]history.Entry{grant(3, 1, 3), kill(4, 1), grant(5, 2, 5)}, CheckOnce, false},
-		{"a request is asked again and its lease is killed later", [][]history.Op{asked(0, 3, 1), asked(10, 5, 2)},
+		{"a request is retried and its first lease is killed only later", [][]history.Op{asked(0, 3, 1), asked(10, 5, 2)},
 			[]history.Entry{grant(3, 1, 3), grant(5, 2, 5), kill(6, 1)}, CheckOnce, true},
-		{"a request without an answer is asked again in the same session", twice, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
-		{"a request without an answer is asked again in another session", twice, []history.Entry{taken(3, 1, "a"), taken(4, 2, "b")}, CheckOnce, true},
-		{"a seat is another's while its holder believes in it", [][]history.Op{believes(0, "a", 1), believes(30, "b", 2)}, nil, CheckBelief, true},
-		{"a try of a kill whose answer was lost took the lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
-		{"such a try took it by its user", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{User: "a", Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
-		{"a kill is of another lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{7}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, true},
+		{"a request without a response is retried in the same session", twice, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
+		{"a request without a response is retried in another session", twice, []history.Entry{taken(3, 1, "a"), taken(4, 2, "b")}, CheckOnce, true},
+		{"two clients believe that they hold the same seat", [][]history.Op{believes(0, "a", 1), believes(30, "b", 2)}, nil, CheckBelief, true},
+		{"an earlier attempt of a kill may have revoked the lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
+		{"an earlier attempt of a kill by user may have revoked the lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{User: "a", Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
+		{"a kill names another lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{7}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, true},
 		{"a kill is refused", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: "permission_denied"}), believes(30, "b", 2)}, nil, CheckBelief, true},
-		{"a request is granted, not heard of, and asked again when its lease has ended", [][]history.Op{refused("fenced")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
-		{"a request is refused and granted", [][]history.Op{refused("no_seats")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, true},
+		{"a grant's response is lost and the retry comes after the lease has ended", [][]history.Op{refused("fenced")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
+		{"a request is both denied and granted", [][]history.Op{refused("no_seats")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, true},
 		{"a waiter's unseen lease is revoked before its next attempt", [][]history.Op{waitedInVain}, []history.Entry{taken(3, 1, "a"), kill(4, 1), noSeats(5, "a")}, CheckOnce, false},
 		{"a waiter is refused while it has an unseen lease", [][]history.Op{waitedInVain}, []history.Entry{taken(3, 1, "a"), noSeats(4, "a"), kill(5, 1)}, CheckOnce, true},
 		{"a waiter is refused in another session than the one with its lease", [][]history.Op{waitedInVain}, []history.Entry{taken(3, 1, "a"), kill(4, 1), noSeats(5, "b")}, CheckOnce, true},
 		{"a request that does not wait is granted and then refused", [][]history.Op{refused("no_seats")}, []history.Entry{taken(3, 1, "a"), kill(4, 1), noSeats(5, "a")}, CheckOnce, true},
 		{"a heartbeat comes after the reclaim in one entry", nil, []history.Entry{taken(3, 1, "a"), reclaimed(over)}, CheckExpiry, false},
 		{"a reclaim comes after the heartbeat in one entry", nil, []history.Entry{taken(3, 1, "a"), reclaimed(over, history.AuditLease{ID: 1})}, CheckExpiry, true},
-		{"leases that ended together end before what is seen after them", [][]history.Op{asked(0, 3, 1), asked(10, 4, 2), looks(0)},
+		{"leases that end in one entry are all free in later reads", [][]history.Op{asked(0, 3, 1), asked(10, 4, 2), looks(0)},
 			[]history.Entry{grant(3, 1, 3), grant(4, 2, 4), {Index: 5, Term: 1, HasEnded: true, Commands: []history.Command{{Kind: history.KindTick}},
 				Ended: []history.AuditEnded{{ID: 1, Feature: "cad"}, {ID: 2, Feature: "cad"}}}}, linearInLog, false},
-		{"a restore takes what was granted in its own entry", [][]history.Op{asked(0, 3, 1), asked(10, 5, 2), looks(0)},
+		{"a restore drops a lease that was granted in the same entry", [][]history.Op{asked(0, 3, 1), asked(10, 5, 2), looks(0)},
 			[]history.Entry{grant(3, 1, 3), {Index: 5, Term: 1, HasEnded: true, Commands: append(grant(5, 2, 5).Commands, history.Command{Kind: history.KindRestore}),
 				Ended: []history.AuditEnded{{ID: 1, Feature: "cad", Reason: "removed_by_admin"}, {ID: 2, Feature: "cad", Reason: "removed_by_admin"}}}}, linearInLog, false},
-		{"a session is closed by a try whose answer was lost", [][]history.Op{lasting(asked(0, 3, 1)), closed(10, "session_unknown"), answered(20, 25, 1, history.FStatus, 5, used(0))},
+		{"an attempt whose response was lost closed the session", [][]history.Op{lasting(asked(0, 3, 1)), closed(10, "session_unknown"), answered(20, 25, 1, history.FStatus, 5, used(0))},
 			[]history.Entry{grant(3, 1, 3), ends(4, 1)}, linearInLog, false},
 		{"a session was never closed and its seat is free", [][]history.Op{lasting(asked(0, 3, 1)), answered(20, 25, 1, history.FStatus, 5, used(0))},
 			[]history.Entry{grant(3, 1, 3), ends(4, 1)}, linearInLog, true},
-		{"a lease that did not end is seen as free", [][]history.Op{asked(0, 3, 1), asked(10, 4, 2), looks(0)},
+		{"a lease that did not end is reported as free", [][]history.Op{asked(0, 3, 1), asked(10, 4, 2), looks(0)},
 			[]history.Entry{grant(3, 1, 3), grant(4, 2, 4), {Index: 5, Term: 1, HasEnded: true, Commands: []history.Command{{Kind: history.KindTick}},
 				Ended: []history.AuditEnded{{ID: 1, Feature: "cad"}}}}, linearInLog, true},
 		{"nothing is in use and nobody holds anything", [][]history.Op{phase, answered(100*sec, 101*sec, 0, history.FStatus, 5, used(0))}, nil, CheckLeaks, false},
@@ -164,7 +163,7 @@ func TestSmallRuns(t *testing.T) {
 	}
 }
 
-// answeredOp is an operation and its answer, which raft's log has where time is.
+// completedOp returns an operation's invocation and completion. The completion time is also used as the Raft index.
 func answeredOp(at, done int64, p history.Process, f history.F, session string, v any) []history.Op {
 	x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: session, Value: v}
 	y := x
@@ -172,13 +171,14 @@ func answeredOp(at, done int64, p history.Process, f history.F, session string, 
 	return []history.Op{x, y}
 }
 
-// seatOne is the grant of a lease that lasts, on the first seat.
+// grantOfSeatOne returns a checkout response that grants a long-lived lease on seat 1.
 func seatOne(id uint64) *history.Checkout {
 	return &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, Result: history.Granted,
 		Leases: []history.Lease{{ID: id, Token: id, Feature: "cad", Count: 1, Seats: []int{1}, RemainingMS: 60_000}}}
 }
 
-// searchWindow judges one window of a history: size steps of the pool from at on, 0: all of them.
+// searchWindow checks one window of a history for linearizability. The window starts at the pool's operation number "at"
+// and contains "size" operations, or all remaining operations if size is 0.
 func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 	t.Helper()
 	for i := range ops {
@@ -197,8 +197,7 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 	return l.search(&r.Pools[0], from, list, "")
 }
 
-// A check-in that is answered late may have freed its seat before the window that its
-// answer is in.
+// A check-in whose response arrives late may have freed its seat before the window that contains the response.
 func TestAReleaseMayComeBeforeItsWindow(t *testing.T) {
 	back := answeredOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
 	for used, want := range map[int]Result{1: Valid, 2: Invalid} {
@@ -211,8 +210,8 @@ func TestAReleaseMayComeBeforeItsWindow(t *testing.T) {
 	}
 }
 
-// A check-in whose first answer was lost is over when it is answered again, and its seat
-// may be others' from then on.
+// If the first response to a check-in is lost, the check-in has taken effect once its retry gets a response. From then on,
+// other clients may get the seat.
 func TestAReleaseToldAgainIsOverAfterwards(t *testing.T) {
 	lost := answeredOp(10, 20, 0, history.FCheckin, "a", &history.Checkin{})
 	lost[1].Type, lost[1].RaftIndex = history.Info, 0
@@ -223,35 +222,35 @@ func TestAReleaseToldAgainIsOverAfterwards(t *testing.T) {
 			want = Valid
 			ops = append(ops, answeredOp(25, 30, 3, history.FCheckin, "a", &history.Checkin{Result: history.Done, Replayed: true, Released: []history.Ended{{ID: 1, Feature: "cad"}}})...)
 		} else {
-			ops = ops[:2] // it was never given back
+			ops = ops[:2] // the seat was never checked in
 		}
 		at := len(ops) / 2
 		ops = append(ops, answeredOp(40, 50, 1, history.FCheckout, "b", seatOne(2))...)
 		if got := searchWindow(t, ops, at, 1); got != want {
-			t.Errorf("told again %t: %s, want %s", replayed, got, want)
+			t.Errorf("replayed %t: %s, want %s", replayed, got, want)
 		}
 	}
 }
 
-// What a kill took is gone when it is answered: also what an earlier try of it took, which
-// the answer does not name, and what its holder hears of only later.
+// A killed lease is gone once the kill gets a response. That also holds if an earlier attempt revoked the lease, so that
+// the response does not list it, and if the holder learns of its grant only after the kill.
 func TestWhatAKillTookIsGone(t *testing.T) {
 	next := answeredOp(40, 50, 1, history.FCheckout, "b", seatOne(2))
 	for _, c := range []struct {
 		name string
-		told int64        // when the first holder hears of its lease
-		kill history.Kill // without a result: nobody answered
+		told int64        // when the first holder receives its grant
+		kill history.Kill // an empty result means that the kill got no response
 		want Result
 	}{
-		{"it is named", 3, history.Kill{IDs: []uint64{1}, Result: history.Done, Killed: []history.Lease{{ID: 1, Feature: "cad"}}}, Valid},
-		{"nobody answered the kill", 3, history.Kill{IDs: []uint64{1}}, Valid},
-		{"nobody answered a kill of another", 3, history.Kill{IDs: []uint64{7}}, Invalid},
-		{"nobody answered a kill of all that the feature has", 3, history.Kill{Feature: "cad"}, Valid},
-		{"an earlier try took it", 3, history.Kill{IDs: []uint64{1}, Result: history.Done}, Valid},
-		{"an earlier try took it by its feature", 3, history.Kill{Feature: "cad", Result: history.Done}, Valid},
+		{"the response lists the lease", 3, history.Kill{IDs: []uint64{1}, Result: history.Done, Killed: []history.Lease{{ID: 1, Feature: "cad"}}}, Valid},
+		{"the kill got no response", 3, history.Kill{IDs: []uint64{1}}, Valid},
+		{"a kill of another lease got no response", 3, history.Kill{IDs: []uint64{7}}, Invalid},
+		{"a kill of the whole feature got no response", 3, history.Kill{Feature: "cad"}, Valid},
+		{"an earlier attempt revoked the lease", 3, history.Kill{IDs: []uint64{1}, Result: history.Done}, Valid},
+		{"an earlier attempt revoked the whole feature", 3, history.Kill{Feature: "cad", Result: history.Done}, Valid},
 		{"the kill was refused", 3, history.Kill{IDs: []uint64{1}, Result: "permission_denied"}, Invalid},
-		{"the kill was of another", 3, history.Kill{IDs: []uint64{7}, Result: history.Done}, Invalid},
-		{"its holder heard of it afterwards", 60, history.Kill{IDs: []uint64{1}, Result: history.Done, Killed: []history.Lease{{ID: 1, Feature: "cad"}}}, Valid},
+		{"the kill named another lease", 3, history.Kill{IDs: []uint64{7}, Result: history.Done}, Invalid},
+		{"the holder received its grant after the kill", 60, history.Kill{IDs: []uint64{1}, Result: history.Done, Killed: []history.Lease{{ID: 1, Feature: "cad"}}}, Valid},
 	} {
 		first, kill := answeredOp(0, c.told, 0, history.FCheckout, "a", seatOne(1)), answeredOp(10, 20, 5, history.FKill, "", &c.kill)
 		if c.kill.Result == "" {
@@ -266,7 +265,7 @@ func TestWhatAKillTookIsGone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, whole := range []bool{false, true} { // the kill before the window, and in it
+		for _, whole := range []bool{false, true} { // with the kill before the window, and then inside it
 			v := r.view(&r.Pools[0], forever)
 			at := 1
 			if !whole {
@@ -281,8 +280,8 @@ func TestWhatAKillTookIsGone(t *testing.T) {
 	}
 }
 
-// A checkout whose answer was lost may have got a seat. The SDK finds such a seat with its
-// next heartbeat and gives it back, which is no operation of the history; others do not.
+// A checkout whose response was lost may have been granted a seat. The SDK discovers such a seat with its next heartbeat
+// and releases it, and the history does not record that release. Other clients do not release the seat.
 func TestTheSDKGivesBackWhatNobodyWasToldOf(t *testing.T) {
 	for transport, want := range map[string]Result{"sdk": Valid, "grpc": Invalid} {
 		op := func(at, done int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
@@ -305,8 +304,8 @@ func TestTheSDKGivesBackWhatNobodyWasToldOf(t *testing.T) {
 	}
 }
 
-// A checkout whose answer was lost is asked again. A heartbeat that comes between tells of
-// its lease first, and the seat is in use from then on.
+// A checkout whose response was lost is retried. If a heartbeat before the retry already lists the lease, the seat must be
+// in use from then on.
 func TestAHeartbeatMayTellOfALeaseFirst(t *testing.T) {
 	op := func(at, done int64, p history.Process, f history.F, session string, v any) []history.Op {
 		x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: session, Value: v}
@@ -331,7 +330,7 @@ func TestAHeartbeatMayTellOfALeaseFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for at := range 3 { // the window may begin with the checkout, the heartbeat or the look
+		for at := range 3 { // the window may begin with the checkout, the heartbeat or the status read
 			v := r.view(&r.Pools[0], forever)
 			from, list := v.window(at, len(v.ops)-at)
 			l := &linear{r: r, vb: newVerdictBuilder("C2", "")}
@@ -342,8 +341,8 @@ func TestAHeartbeatMayTellOfALeaseFirst(t *testing.T) {
 	}
 }
 
-// A refusal is remembered for a request like a grant is. Its answer to a second try may be from the
-// time of the first, whose answer was lost, and have nothing to do with the seats of now.
+// The server stores a request's denial just as it stores a grant. The response to a retry may therefore repeat the denial
+// of the first attempt, whose response was lost, even if seats are free by now.
 func TestARefusalToldAgainSaysNothingOfNow(t *testing.T) {
 	for first, want := range map[uint64]Result{2: Valid, 1: Invalid} {
 		refused := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}
@@ -355,12 +354,12 @@ func TestARefusalToldAgainSaysNothingOfNow(t *testing.T) {
 		}
 		ops := slices.Concat(lost, answeredOp(10, 12, 2, history.FStatus, "", &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3}}}), again)
 		if got := searchWindow(t, ops, 0, 0); got != want {
-			t.Errorf("after a lost answer to request %d: %s, want %s", first, got, want)
+			t.Errorf("after a lost response to request %d: %s, want %s", first, got, want)
 		}
 	}
 }
 
-// An operator may end a lease whose holder was never told of it.
+// An operator may kill a lease whose holder never received the grant.
 func TestAKillMayEndWhatNobodyWasToldOf(t *testing.T) {
 	for owner, want := range map[string]Result{"a": Valid, "b": Invalid} {
 		op := func(at int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
@@ -378,7 +377,7 @@ func TestAKillMayEndWhatNobodyWasToldOf(t *testing.T) {
 		ops := slices.Concat(op(0, 0, history.FCheckout, history.Info, &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}}), look(10, 1),
 			op(20, 3, history.FKill, history.OK, &history.Kill{Result: history.Done, Killed: []history.Lease{{ID: 1, Token: 1, Feature: "cad", Session: owner}}}), look(30, 0))
 		if got := searchWindow(t, ops, 0, 0); got != want {
-			t.Errorf("of session %s: %s, want %s", owner, got, want)
+			t.Errorf("killed lease of session %s: %s, want %s", owner, got, want)
 		}
 	}
 }

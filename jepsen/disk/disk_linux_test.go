@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// mounted makes a disk, or skips and says what was not tested.
+// mountDisk returns a mounted disk. If it cannot mount one, it skips the test and reports what was not tested.
 func mounted(t *testing.T) *Disk {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -52,9 +52,9 @@ func syncDir(t *testing.T, path string) {
 }
 
 func TestBoltKeepsWhatItCommittedThroughAPowerFailure(t *testing.T) {
-	// Bolt reads by mapped memory, and the file system is served by this very process: a
-	// thread that waits for a page cannot be stopped for a collection, nor can the page be
-	// served while all others have stopped for it.
+	// Garbage collection would deadlock, because Bolt reads through mmap and this same process serves the file system. A
+	// thread that waits for a page cannot be stopped for a collection, and the page cannot be served while all other
+	// threads are stopped.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	d := mounted(t)
 	path := filepath.Join(d.Mountpoint, "db")
@@ -96,10 +96,10 @@ func TestBoltKeepsWhatItCommittedThroughAPowerFailure(t *testing.T) {
 		db = open()
 		_ = db.View(func(tx *bbolt.Tx) error {
 			if tx.Bucket(name).Get([]byte(string(mode)+" synced")) == nil {
-				t.Errorf("%s: what was synced is gone", mode)
+				t.Errorf("%s: a synced key was lost", mode)
 			}
 			if mode == All && tx.Bucket(name).Get([]byte("all lost")) != nil {
-				t.Error("what was not synced is there")
+				t.Error("a key that was not synced survived")
 			}
 			return nil
 		})

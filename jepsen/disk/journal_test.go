@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backing is a journal over a temporary folder, used as the file system uses it.
+// backing is a journal on a temporary directory. Its methods use the journal in the same way as the file system does.
 type backing struct {
 	*journal
 	t *testing.T
@@ -100,7 +100,7 @@ func (b *backing) names() []string {
 	return list
 }
 
-// lasting makes a file that survives a power failure.
+// durable creates a file that survives a power failure.
 func (b *backing) durable(name, text string) *os.File {
 	b.t.Helper()
 	f := b.create(name)
@@ -141,8 +141,8 @@ func TestAnFsyncOfTheDirectoryDoesNotKeepTheBytes(t *testing.T) {
 	b.holds("log", "")
 }
 
-// A folder is emptied and taken away, and the folder that it was in is synced: what was in
-// it is gone for good too, although nobody ever synced it.
+// A directory is emptied and removed, and its parent is synced. The removal of its contents is then permanent too, although
+// the directory itself was not synced after it was emptied.
 func TestARemovalThatLastsTakesWhatWasInTheFolderAlong(t *testing.T) {
 	b := newBacking(t)
 	b.check(os.Mkdir(b.path("snapshot"), 0o700))
@@ -154,7 +154,7 @@ func TestARemovalThatLastsTakesWhatWasInTheFolderAlong(t *testing.T) {
 	b.durable("log", "abc")
 	b.put(b.durable("late", "x"), "yz", 0)
 	if loss := b.lose(All); loss.Records != 1 {
-		t.Errorf("lost %+v, want the last write alone", loss)
+		t.Errorf("lost %+v, want only the last write", loss)
 	}
 	b.holds("log", "abc")
 	b.holds("late", "x")
@@ -165,7 +165,7 @@ func TestRenamesRemovalsAndTruncationsAreTakenBack(t *testing.T) {
 	b.durable("old", "old")
 	b.durable("gone", "gone")
 	long := b.durable("long", "0123456789")
-	b.check(b.rename(b.dir("."), "long", b.dir("."), "old")) // over another
+	b.check(b.rename(b.dir("."), "long", b.dir("."), "old")) // replaces an existing file
 	b.check(b.remove(b.dir("."), "gone"))
 	b.check(b.truncate(long, ino(long), 3))
 	b.put(long, "zzz", 0) // under its new name
@@ -221,6 +221,6 @@ func TestATornWriteLeavesWholeSectors(t *testing.T) {
 		t.Errorf("%d new bytes of %d, lost %+v", fresh, len(got), loss)
 	}
 	if bytes.HasPrefix(got, []byte("o")) {
-		t.Error("the old bytes are in front")
+		t.Error("the file starts with old bytes, want new bytes first")
 	}
 }

@@ -133,15 +133,15 @@ func TestPairs(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ops  []Op
-		want string // of the error
+		want string // part of the error message, or empty for no error
 	}{
 		{"two clients interleaved", []Op{line(0, 0, Invoke), line(1, 1, Invoke), line(2, 0, OK), line(3, 1, Fail), line(4, 0, Invoke)}, ""},
-		{"a client goes on under a new number", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, NextProcess(0, 10), Invoke)}, ""},
-		{"a process speaks after an info", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, 0, Invoke)}, "after an :info"},
+		{"a client continues under a new process number", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, NextProcess(0, 10), Invoke)}, ""},
+		{"a process continues after an unknown outcome", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, 0, Invoke)}, "after an :info"},
 		{"two operations at once", []Op{line(0, 0, Invoke), line(1, 0, Invoke)}, "in progress"},
-		{"a completion of nothing", []Op{line(0, 0, OK)}, "did not invoke"},
+		{"a completion without an invocation", []Op{line(0, 0, OK)}, "did not invoke"},
 		{"time goes back", []Op{line(0, 0, Invoke), {Index: 1, Time: -1, Process: 0, Type: OK, F: FRenew}}, "is out of order"},
-		{"a fault completes nothing", []Op{line(0, Nemesis, OK)}, "must be :info"},
+		{"a nemesis operation that is not :info", []Op{line(0, Nemesis, OK)}, "must be :info"},
 	} {
 		_, err := Pairs(c.ops)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -162,13 +162,13 @@ func TestBeliefs(t *testing.T) {
 		ops  []Op
 		want [][2]int64
 	}{
-		{"to its deadline", []Op{believe(10, 50)}, [][2]int64{{10, 50}}},
+		{"held until its deadline", []Op{believe(10, 50)}, [][2]int64{{10, 50}}},
 		{"renewed", []Op{believe(10, 50), believe(40, 80)}, [][2]int64{{10, 80}}},
-		{"an older answer does not shorten it", []Op{believe(10, 50), believe(20, 30)}, [][2]int64{{10, 50}}},
+		{"an older response does not shorten it", []Op{believe(10, 50), believe(20, 30)}, [][2]int64{{10, 50}}},
 		{"released", []Op{believe(10, 50), lost(30)}, [][2]int64{{10, 30}}},
-		{"it ran out, and came back", []Op{believe(10, 50), believe(60, 90)}, [][2]int64{{10, 50}, {60, 90}}},
+		{"expired and then confirmed again", []Op{believe(10, 50), believe(60, 90)}, [][2]int64{{10, 50}, {60, 90}}},
 		{"lost after its deadline", []Op{believe(10, 50), lost(70)}, [][2]int64{{10, 50}}},
-		{"an answer that came too late", []Op{believe(60, 50)}, nil},
+		{"a response that arrived after the deadline", []Op{believe(60, 50)}, nil},
 	} {
 		var got [][2]int64
 		for _, b := range Beliefs(c.ops) {
@@ -204,6 +204,6 @@ func TestAnAuditIsTheSameInBothForms(t *testing.T) {
 		t.Errorf("%+v, %v", again, err)
 	}
 	if _, err := ReadAuditJSON(strings.NewReader(`{"index":-1}`+"\n"), "n1"); err == nil {
-		t.Error("a negative index was taken")
+		t.Error("a negative index was accepted")
 	}
 }

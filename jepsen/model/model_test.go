@@ -8,12 +8,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// The story that the tests tell and change: one pool of two seats, 4 s + 3 s.
+// baseLog returns the valid log that the tests modify. It has one pool of two seats, with a TTL of 4 s and 3 s of grace.
 //
 //	2  license           5  bob takes seat 2      9  carl is granted, seat 1
-//	3  ann takes seat 1  6  carl is refused      10  bob's lease runs out
+//	3  ann takes seat 1  6  carl is refused      10  bob's lease expires
 //	4  ann renews        7  ann's retry of 3     11  a deposed leader's entry
-//	                     8  ann gives back       12  a new leader, 13 a tick
+//	                     8  ann checks in        12  a new leader, 13 a tick
 func story() []history.Entry {
 	const s = second
 	entry := func(index uint64, now int64, c history.Command) history.Entry {
@@ -54,42 +54,42 @@ func story() []history.Entry {
 func TestModelFindsWrongAnswers(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(e []history.Entry) // by place: entry n stands at n-1
-		want   string                  // in a problem; empty: none
+		change func(e []history.Entry) // log entry n is e[n-1]
+		want   string                  // part of an expected problem, or empty for none
 	}{
-		{"the story as it is", func([]history.Entry) {}, ""},
+		{"the unmodified log", func([]history.Entry) {}, ""},
 		{"capacity off by one", func(e []history.Entry) {
 			e[5].Commands[0].Result = history.CommandResult{Leases: []history.AuditLease{{ID: 20, Token: 6, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{3}, DeadlineNS: 8 * second}}}
 		}, "the result is done, want no_seats"},
 		{"refused with a seat free", func(e []history.Entry) { e[4].Commands[0].Result = history.CommandResult{Reason: "no_seats"} }, "the result is no_seats, want done"},
-		{"a taken seat is given", func(e []history.Entry) { e[4].Commands[0].Result.Leases[0].Seats = []int{1} }, "seat 1 of cad is given to lease 12 while lease 11 holds it"},
+		{"a seat in use is granted", func(e []history.Entry) { e[4].Commands[0].Result.Leases[0].Seats = []int{1} }, "seat 1 of cad is given to lease 12 while lease 11 holds it"},
 		{"a retry has a second effect", func(e []history.Entry) {
 			e[6].Commands[0].Result = history.CommandResult{Leases: []history.AuditLease{{ID: 21, Token: 7, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{3}, DeadlineNS: 8 * second}}}
 		}, "was executed twice"},
 		{"a retry moves the deadline", func(e []history.Entry) { e[6].Commands[0].Result.Leases[0].DeadlineNS += second }, "has the deadline"},
-		{"a token that does not grow", func(e []history.Entry) { e[8].Commands[0].Result.Leases[0].Token = 3 }, "gets fencing token 3, which is not higher than the earlier token 3"},
-		{"a token from a counter", func(e []history.Entry) { e[2].Commands[0].Result.Leases[0].Token = 1 }, "has fencing token 1, want 3"},
+		{"a fencing token does not increase", func(e []history.Entry) { e[8].Commands[0].Result.Leases[0].Token = 3 }, "gets fencing token 3, which is not higher than the earlier token 3"},
+		{"a fencing token comes from a counter", func(e []history.Entry) { e[2].Commands[0].Result.Leases[0].Token = 1 }, "has fencing token 1, want 3"},
 		{"an old lease id is used again", func(e []history.Entry) { e[8].Commands[0].Result.Leases[0].ID = 11 }, "was used before"},
 		{"a lease is reclaimed early", func(e []history.Entry) { e[9].NowNS, e[9].StampNS = 9*second, 9*second }, "the result is done, want fenced"},
-		{"a lease is reclaimed by an old revision", func(e []history.Entry) { e[9].Commands[0].Rev = 1 }, "the result is done, want fenced"},
-		{"a lease is reclaimed by another token", func(e []history.Entry) { e[9].Commands[0].Token = 4 }, "the result is done, want fenced"},
-		{"a check-in forgets", func(e []history.Entry) { e[7].Commands[0].Result.Released, e[7].Ended = nil, nil }, "lease 11 should have ended"},
-		{"a lease ends and no answer says so", func(e []history.Entry) {
+		{"a lease is reclaimed with an old revision", func(e []history.Entry) { e[9].Commands[0].Rev = 1 }, "the result is done, want fenced"},
+		{"a lease is reclaimed with the wrong fencing token", func(e []history.Entry) { e[9].Commands[0].Token = 4 }, "the result is done, want fenced"},
+		{"a check-in releases nothing", func(e []history.Entry) { e[7].Commands[0].Result.Released, e[7].Ended = nil, nil }, "lease 11 should have ended"},
+		{"a lease ends without a cause", func(e []history.Entry) {
 			e[5].Ended = []history.AuditEnded{{ID: 11, Token: 3, Reason: "missed_heartbeat"}}
 		}, "lease 11 ended (missed_heartbeat), but should not have"},
-		{"a renewal forgets a lease", func(e []history.Entry) { e[3].Commands[0].Result.Leases = nil }, "omits lease 11, which the session holds"},
-		{"a renewal shortens", func(e []history.Entry) { e[3].Commands[0].Result.Leases[0].DeadlineNS = 6 * second }, "has the deadline"},
-		{"the wrong secret is let in", func(e []history.Entry) { e[3].Commands[0].Digest = "x" }, "the result is done, want forbidden"},
-		{"a closed session goes on", func(e []history.Entry) { e[8].Commands[0].Session, e[8].Commands[0].Digest = "ann", "dann" }, "the result is done, want session_unknown"},
-		{"an older number is carried out", func(e []history.Entry) { e[3].Commands[0].Incarnation, e[6].Commands[0].Incarnation = 2, 1 }, "the result is done, want fenced"},
+		{"a renewal omits a lease", func(e []history.Entry) { e[3].Commands[0].Result.Leases = nil }, "omits lease 11, which the session holds"},
+		{"a renewal does not extend the deadline", func(e []history.Entry) { e[3].Commands[0].Result.Leases[0].DeadlineNS = 6 * second }, "has the deadline"},
+		{"a wrong secret is accepted", func(e []history.Entry) { e[3].Commands[0].Digest = "x" }, "the result is done, want forbidden"},
+		{"a closed session gets a lease", func(e []history.Entry) { e[8].Commands[0].Session, e[8].Commands[0].Digest = "ann", "dann" }, "the result is done, want session_unknown"},
+		{"a request from an older incarnation is applied", func(e []history.Entry) { e[3].Commands[0].Incarnation, e[6].Commands[0].Incarnation = 2, 1 }, "the result is done, want fenced"},
 		{"time runs backwards", func(e []history.Entry) { e[5].NowNS, e[5].StampNS = 2*second, 2*second }, "cluster time went back"},
-		{"time is not the stamp's", func(e []history.Entry) { e[5].NowNS++ }, "cluster time is 4000000001, want 4000000000"},
-		{"a new leader moves time", func(e []history.Entry) { e[11].NowNS += second; e[12].NowNS += second }, "cluster time is 11000000000, want 10000000000"},
-		{"a deposed leader's entry counts", func(e []history.Entry) { e[10].Stale = false }, "was applied although it is from epoch 0"},
+		{"cluster time differs from the entry's timestamp", func(e []history.Entry) { e[5].NowNS++ }, "cluster time is 4000000001, want 4000000000"},
+		{"a new leader advances cluster time", func(e []history.Entry) { e[11].NowNS += second; e[12].NowNS += second }, "cluster time is 11000000000, want 10000000000"},
+		{"a deposed leader's entry is applied", func(e []history.Entry) { e[10].Stale = false }, "was applied although it is from epoch 0"},
 		{"a deposed leader's entry changes the hash", func(e []history.Entry) { e[10].Hash = "x" }, "changed the state hash"},
-		{"a good entry is thrown away", func(e []history.Entry) { e[12].Stale = true }, "was rejected as stale"},
-		{"the licence calendar goes back", func(e []history.Entry) { e[5].CalendarMS = 1 }, "the license calendar went back"},
-		{"an entry comes twice", func(e []history.Entry) { e[5].Index = 5 }, "out of order after entry 5"},
+		{"a valid entry is rejected as stale", func(e []history.Entry) { e[12].Stale = true }, "was rejected as stale"},
+		{"the license calendar goes back", func(e []history.Entry) { e[5].CalendarMS = 1 }, "the license calendar went back"},
+		{"an index appears twice", func(e []history.Entry) { e[5].Index = 5 }, "out of order after entry 5"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			entries := story()

@@ -7,9 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// restoredStory goes on from story: at entry 14 the state of entry 6 is restored. Ann has
-// given back since and bob's lease ran out, so neither comes back; carl's is taken away.
-// Nobody is served before 7 s have passed.
+// logWithRestore extends baseLog with entry 14, which restores the state of entry 6. Ann has checked in since then and
+// Bob's lease has expired, so neither lease returns. Carl's lease is dropped. Checkouts are refused for the next 7 s.
 func restoredStory() []history.Entry {
 	const s = second
 	next := func(index uint64, now int64, c history.Command) history.Entry {
@@ -34,19 +33,19 @@ func TestModelFindsWrongRestores(t *testing.T) {
 		change func(e []history.Entry)
 		want   string
 	}{
-		{"the story as it is", func([]history.Entry) {}, ""},
-		{"another state than was backed up", func(e []history.Entry) { e[13].Commands[0].Restore.Hash = "h7" }, "has the hash"},
-		{"time goes back with the state", func(e []history.Entry) { e[13].NowNS = 4 * second }, "cluster time went back"},
-		{"what ended since comes back", func(e []history.Entry) {
+		{"the unmodified log", func([]history.Entry) {}, ""},
+		{"the restored state differs from the backup", func(e []history.Entry) { e[13].Commands[0].Restore.Hash = "h7" }, "has the hash"},
+		{"cluster time is restored with the state", func(e []history.Entry) { e[13].NowNS = 4 * second }, "cluster time went back"},
+		{"a lease that expired after the backup returns", func(e []history.Entry) {
 			e[14].Commands[0] = history.Command{Kind: history.KindRenew, Session: "bob", Digest: "dbob", Incarnation: 1,
 				Result: history.CommandResult{Leases: []history.AuditLease{{ID: 12, Token: 5, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{2}, DeadlineNS: 17 * second}}}}
 		}, "lists lease 12, which the session does not hold"},
 		{"a later lease survives", func(e []history.Entry) { e[13].Ended = nil }, "lease 13 should have ended"},
-		{"no fence", func(e []history.Entry) {
+		{"a checkout is granted during the fence", func(e []history.Entry) {
 			e[15].Commands[0].Result = history.CommandResult{Leases: e[16].Commands[0].Result.Leases}
 		}, "the result is done, want overloaded"},
-		{"an older token", func(e []history.Entry) { e[16].Commands[0].Result.Leases[0].Token = 17 }, "token 17"},
-		{"an entry of the epoch before", func(e []history.Entry) { e[14].Epoch = 12 }, "was applied although it is from epoch 12"},
+		{"a fencing token from before the restore", func(e []history.Entry) { e[16].Commands[0].Result.Leases[0].Token = 17 }, "token 17"},
+		{"an entry from the previous epoch is applied", func(e []history.Entry) { e[14].Epoch = 12 }, "was applied although it is from epoch 12"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			entries := restoredStory()
@@ -65,8 +64,8 @@ func TestModelFindsWrongRestores(t *testing.T) {
 	}
 }
 
-// recoveredStory goes on from story: one node is left after entry 13 and is recovered. Whoever has a
-// seat has a whole term, and nobody else is served before the longest one is over.
+// logWithRecovery extends baseLog with the recovery of the only node that is left after entry 13. Current holders get a
+// full TTL plus grace period, and other checkouts are refused until the longest such period has passed.
 func recoveredStory() []history.Entry {
 	const s, at = second, 1<<32 + 13
 	entry := func(index uint64, now int64, c history.Command) history.Entry {
@@ -90,13 +89,13 @@ func TestModelFindsWrongRecoveries(t *testing.T) {
 		change func(e []history.Entry)
 		want   string
 	}{
-		{"the story as it is", func([]history.Entry) {}, ""},
-		{"no fence", func(e []history.Entry) {
+		{"the unmodified log", func([]history.Entry) {}, ""},
+		{"a checkout is granted during the fence", func(e []history.Entry) {
 			e[2].Commands[0].Result = e[3].Commands[0].Result
 		}, "the result is done, want overloaded"},
-		{"an older token", func(e []history.Entry) { e[3].Commands[0].Result.Leases[0].Token = 1<<32 + 1 }, "token"},
+		{"a fencing token from before the recovery", func(e []history.Entry) { e[3].Commands[0].Result.Leases[0].Token = 1<<32 + 1 }, "token"},
 		{"time goes back", func(e []history.Entry) { e[0].NowNS -= second }, "cluster time went back"},
-		{"an entry of before", func(e []history.Entry) { e[2].Epoch, e[2].Term = 12, 4 }, "was applied although it is from epoch 12"},
+		{"an entry from the previous epoch is applied", func(e []history.Entry) { e[2].Epoch, e[2].Term = 12, 4 }, "was applied although it is from epoch 12"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			entries := recoveredStory()
@@ -115,7 +114,8 @@ func TestModelFindsWrongRecoveries(t *testing.T) {
 	}
 }
 
-// A removed license must not lengthen the fence, unless one of its seats was still in use.
+// After a restore or recovery, checkouts are refused for a time (the fence). A removed license must not lengthen that time,
+// unless one of its seats was still in use.
 func TestFenceIgnoresPoolsThatTheServerDeleted(t *testing.T) {
 	const short, long = 7 * second, 600 * second
 	install := func(id string, term int64) history.Command {

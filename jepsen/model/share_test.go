@@ -8,18 +8,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Four sessions of one user come one second after the other, two to a seat, and are not heard again; when the first is
-// past its deadline of 4 s a fifth takes its place.
+// Four sessions of one user check out one second apart, two on each seat, and never renew. When the first session is past
+// its deadline of 4 s, a fifth one replaces it.
 func TestModelKnowsWhoSharesASeat(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		seats [5]int // 0: refused
+		seats [5]int // the seat of each session, or 0 if it is denied
 		want  string
 	}{
-		{"as it must be", [5]int{1, 1, 2, 2, 1}, ""},
+		{"correct sharing", [5]int{1, 1, 2, 2, 1}, ""},
 		{"three on a seat", [5]int{1, 1, 1, 2, 2}, "seat 1 of cad is given to lease 3 while lease 1, lease 2 holds it"},
 		{"the third is refused", [5]int{1, 1, 0, 2, 2}, "the result is no_seats, want done"},
-		{"who is not heard makes no room", [5]int{1, 1, 2, 2, 3}, "lease 5 has seat 3, but its share group has seat 1"},
+		{"an overdue session is not replaced", [5]int{1, 1, 2, 2, 3}, "lease 5 has seat 3, but its share group has seat 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := New()

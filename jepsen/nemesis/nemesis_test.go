@@ -38,17 +38,17 @@ func TestFamiliesHaveNamesOfTheirOwn(t *testing.T) {
 		seen[f.Name] = true
 	}
 	if _, err := Named("kill", "no-such-fault"); err == nil {
-		t.Error("an unknown family was taken")
+		t.Error("an unknown family was accepted")
 	}
 }
 
-// claimed is what is said of a fault.
+// claimed registers an active fault with the nemesis and returns the fault's record for the history.
 func claimed(n *Nemesis, a *active) (f history.Fault) {
 	n.claim(a, &f)
 	return f
 }
 
-// sees is how many others each node still reaches.
+// reachableCounts returns for each node the number of other nodes that it can still reach.
 func sees(r rules, nodes []*node.Node) map[string]int {
 	left := map[string]int{}
 	for _, x := range nodes {
@@ -80,7 +80,7 @@ func TestInARingEveryNodeSeesAMajorityAndNoneSeesAll(t *testing.T) {
 	}
 	a := attemptOn(t, 3, 1)
 	if cut := len(ringOf(a)); cut != 2 {
-		t.Errorf("of three nodes %d links are cut, want one pair both ways", cut)
+		t.Errorf("with three nodes, %d links are cut, want one pair in both directions", cut)
 	}
 }
 
@@ -106,10 +106,10 @@ func TestAMajorityIsMissedAsSoonAsItIsGone(t *testing.T) {
 	first := &active{nodes: a.free[:1], down: a.free[:1]}
 	second := &active{nodes: a.free[1:2], down: a.free[1:2]}
 	if f := claimed(n, first); f.NoMajority {
-		t.Error("one node of three is no majority")
+		t.Error("one of three nodes is down, but the fault is marked as quorum loss")
 	}
 	if f := claimed(n, second); !f.NoMajority {
-		t.Error("two nodes of three are down and a majority is said to work")
+		t.Error("two of three nodes are down, but the fault is not marked as quorum loss")
 	}
 	n.release(first)
 	if f := claimed(n, &active{}); f.NoMajority {
@@ -135,7 +135,7 @@ func TestARepairTouchesOnlyWhatTheDamageLeft(t *testing.T) {
 			at = i
 		}
 	}
-	ran[at] = '!' // the server wrote over it
+	ran[at] = '!' // simulate the server overwriting a damaged byte
 	if err := os.WriteFile(path, ran, 0o600); err != nil {
 		t.Fatal(err)
 	}

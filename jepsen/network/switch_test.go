@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// wire is a device in memory: what is sent into it the switch reads.
+// wire is an in-memory network device. The switch reads packets from the out channel and delivers them to the in channel.
 type wire struct {
 	out, in chan []byte
 	closed  chan struct{}
@@ -47,7 +47,7 @@ func packet(from, to netip.Addr, content byte) []byte {
 	return p
 }
 
-// patience bounds every wait: it only ends a hang.
+// waitTimeout limits every wait. It is long because its only purpose is to stop a test that hangs.
 const patience = 2 * time.Minute
 
 var addrA, addrB = netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("10.77.0.2")
@@ -99,7 +99,7 @@ func TestPacketsReachTheirAddress(t *testing.T) {
 	if got := arrives(t, a); got != 2 {
 		t.Errorf("a got %d", got)
 	}
-	// It is counted when it has been written, which the reader does not wait for.
+	// The switch counts a packet after writing it, so the count may lag behind the delivery.
 	until(t, "counting the packet from a to b", func() bool { return s.Links()[Link{"a", "b"}].Passed > 0 })
 	if got := s.Links()[Link{"a", "b"}].Passed; got != 1 {
 		t.Errorf("%d packets counted from a to b, want 1", got)
@@ -113,7 +113,7 @@ func TestNothingPassesUnderAFalseOrUnknownAddress(t *testing.T) {
 	a.out <- []byte{0x60, 1, 2}
 	until(t, "counting", func() bool { c := s.Total(); return c.Malformed == 2 && c.Unroutable == 1 })
 	if s.Total().Passed != 0 {
-		t.Error("something passed")
+		t.Error("a packet was forwarded")
 	}
 }
 
@@ -146,7 +146,7 @@ func TestRulesOfTwoFaultsAddUp(t *testing.T) {
 		t.Errorf("took %v, want at least %v", took, 2*each)
 	}
 	if s.Fault("one").Delayed != 1 || s.Fault("two").Delayed != 1 {
-		t.Error("a fault did not count what it did")
+		t.Error("a fault did not count the packet that it delayed")
 	}
 }
 
@@ -174,7 +174,7 @@ func TestLossAndDuplicationTakeTheirShare(t *testing.T) {
 		}
 	}()
 	var c Counts
-	until(t, "judging all", func() bool {
+	until(t, "processing all packets", func() bool {
 		for len(b.in) > 0 {
 			<-b.in
 		}
@@ -182,7 +182,7 @@ func TestLossAndDuplicationTakeTheirShare(t *testing.T) {
 		return c.Lost+c.Passed-c.Duplicated == n
 	})
 	if c.Lost < n/3 || c.Lost > 2*n/3 || c.Duplicated < n/8 || c.Duplicated > n/2 {
-		t.Errorf("%d lost and %d doubled of %d", c.Lost, c.Duplicated, n)
+		t.Errorf("%d lost and %d duplicated of %d", c.Lost, c.Duplicated, n)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestLinksOfOneLineShareWhatItCarries(t *testing.T) {
 		t.Errorf("%d packets in %v, want %v at least", c.Delayed, time.Since(began), least)
 	}
 	if c.Lost == 0 || c.Delayed < uint64(maxLineDelay/(10*time.Millisecond)) {
-		t.Errorf("%d of %d packets lost, %d late: a line holds %v", c.Lost, sent, c.Delayed, maxLineDelay)
+		t.Errorf("%d of %d packets were lost and %d delayed, but a line buffers packets for %v", c.Lost, sent, c.Delayed, maxLineDelay)
 	}
 }
 

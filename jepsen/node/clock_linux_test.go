@@ -16,21 +16,21 @@ func TestARateTakenOffLeavesNoStep(t *testing.T) {
 	var r row
 	r = r.next(1000e9, 0.5)
 	if got := r.at(1000e9); got != 1000e9 {
-		t.Errorf("begins with a step: %d", got)
+		t.Errorf("the clock jumped when the rate was set: %d", got)
 	}
 	if got := r.at(1010e9); got != 1015e9 {
 		t.Errorf("after 10 s at +50 %%: %d", got)
 	}
 	r = r.next(1010e9, 0)
 	if got := r.at(1010e9); got != 1015e9 {
-		t.Errorf("the rate's end is a step: %d", got)
+		t.Errorf("the clock jumped when the rate was reset: %d", got)
 	}
 	if got := r.at(1020e9); got != 1025e9 {
-		t.Errorf("after the end: %d", got)
+		t.Errorf("10 s after the rate was reset: %d", got)
 	}
 }
 
-// clockReader is set in the copy of this test that reads its clocks aloud.
+// clockReader is the environment variable that makes the test binary print its clocks for each line of input.
 const clockReader = "SEATKEEPER_TEST_READS_CLOCKS"
 
 func TestMain(m *testing.M) {
@@ -46,10 +46,10 @@ func TestMain(m *testing.M) {
 
 func TestBentClocksOfARunningProcess(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
-		t.Skip("clocks of another process can be bent on amd64 only: NOT tested here")
+		t.Skip("clocks of another process can be skewed on amd64 only: NOT tested here")
 	}
 	if os.Geteuid() != 0 {
-		t.Skip("needs root to write another process's memory: bending clocks was NOT tested")
+		t.Skip("needs root to write another process's memory: clock skew was NOT tested")
 	}
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), clockReader+"=1")
@@ -86,7 +86,7 @@ func TestBentClocksOfARunningProcess(t *testing.T) {
 	if err := n.Bend(Clock{Jump: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	const slack = time.Minute // between two readings on a busy machine; what is bent is bent by far more
+	const slack = time.Minute // allows for delays on a busy machine, and is far less than the skew
 	if off, m := read(); (off-time.Hour).Abs() > slack || m < mono || m > mono+slack {
 		t.Errorf("after a jump of an hour the wall clock is off by %v, the monotonic one moved by %v", off, m-mono)
 	}
@@ -101,7 +101,7 @@ func TestBentClocksOfARunningProcess(t *testing.T) {
 	}
 	_, to := read()
 	if to-from < 10*time.Second {
-		t.Errorf("at %d times the rate 20 ms were %v", rate, to-from)
+		t.Errorf("at %d times the rate, the clock advanced in 20 ms by %v", rate, to-from)
 	}
 	if err := n.Bend(Clock{}); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ func TestAProcessIsNamedByItsStartToo(t *testing.T) {
 		t.Fatalf("%+v, %v", self, err)
 	}
 	if other := (Process{self.PID, self.Start + 1}); other.Alive() {
-		t.Error("another process of the same number counts as this one")
+		t.Error("a process with the same PID and another start time is reported as alive")
 	}
 }
 
@@ -37,9 +37,9 @@ func TestUndoEndsOnlyWhatItNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if running(named) {
-		t.Error("what was named still runs")
+		t.Error("the recorded process is still running")
 	}
 	if !running(other) {
-		t.Error("a process was ended that has only the number of one that was named")
+		t.Error("a process was killed although only its PID matches a recorded one")
 	}
 }

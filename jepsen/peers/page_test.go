@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// round makes the reports of a round in which everything does so many a second.
+// round returns the reports of one benchmark round, with the given rates per second for Seatkeeper and two variants of etcd.
 func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 	got := map[string]*load.Report{}
 	put := func(run, name string, clients int, perSecond float64) {
@@ -37,8 +37,8 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 }
 
 func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
-	// The machine is twice as fast in the second round, and the better variant of etcd
-	// is another one: the ratio is 5 and 4.
+	// The machine is twice as fast in the second round, and a different variant of etcd is the faster one. The ratios are 5
+	// and 4.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}
 	text := string(page(saved{"throughput": r}, "", "bench"))
 	for _, want := range []string{
@@ -52,7 +52,7 @@ func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
 	}
 	var changes strings.Builder
 	if err := printChanges(&changes, r, runCycle, runSDK); err != nil || !strings.Contains(changes.String(), "3.00 (3.00..3.00)") {
-		t.Errorf("one run is three times as fast as the other: %s, %v", &changes, err)
+		t.Errorf("want one run three times as fast as the other: %s, %v", &changes, err)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 		}
 	}
 	if i := strings.Index(text, "%!"); i >= 0 {
-		t.Errorf("a format that does not fit what is said: %q", text[max(0, i-40):i+20])
+		t.Errorf("the page has a formatting error: %q", text[max(0, i-40):i+20])
 	}
 	dir := t.TempDir()
 	if err := errors.Join(drawThroughput(r, dir), drawSurge(r, dir)); err != nil {
@@ -92,12 +92,13 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 	}
 	for _, f := range files {
 		if data, err := os.ReadFile(f); err != nil || !strings.Contains(string(data), "<svg") {
-			t.Errorf("%s is no SVG: %v", f, err)
+			t.Errorf("%s is not a valid SVG file: %v", f, err)
 		}
 	}
 }
 
-// surged is a run in which so many requests of the quiet tenant failed.
+// surgeReport returns the report of a surge benchmark with the given latency ratio and number of failed requests for the
+// quiet tenant.
 func surged(ratio, failed float64) *load.Report {
 	return &load.Report{Rows: []load.Row{{Name: "quiet tenant alone", Clients: 4, Latency: load.Latency{P50: 1, P90: 2, P95: 2, P99: 3, Max: 4}}},
 		Values: []load.Value{{Name: "p99, quiet tenant beside rude ones / alone", Value: ratio}, {Name: "refused or failed, quiet tenant beside rude ones", Value: failed}}}

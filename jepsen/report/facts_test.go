@@ -14,10 +14,10 @@ func TestSeriesHoldsANumberUntilItIsSetAgain(t *testing.T) {
 	s := newSeries(newSpan(100, 4))
 	s.set(0, 1)
 	s.set(50, 3)
-	s.set(50, 5) // for no time at all, but seen
+	s.set(50, 5) // lasts no time, but counts for the peak
 	s.set(50, 2)
 	s.set(90, 0)
-	s.set(10, 4) // late: counts as 90
+	s.set(10, 4) // out of order, so it counts as time 90
 	s.done()
 	for i, want := range []string{"1 1", "1 1", "2 5", "2.8 4"} {
 		if got := fmt.Sprintf("%.3g %.3g", s.mean[i], s.peak[i]); got != want {
@@ -30,10 +30,10 @@ func TestEntriesLieWhereAnswersSay(t *testing.T) {
 	m := &tape{}
 	m.lead(1, 2, 0, "n1")
 	m.entry(2, 2, 1*second)
-	m.entry(4, 2, 2*second) // between two answers
-	m.entry(5, 2, 4*second) // its own answer was late
+	m.entry(4, 2, 2*second) // no response; lies between two entries that have one
+	m.entry(5, 2, 4*second) // its response arrived late
 	m.entry(6, 2, 5*second)
-	m.entry(7, 2, 6*second) // after the last one
+	m.entry(7, 2, 6*second) // after the last entry that has a response
 	m.call(11*second, 12*second, 0, history.FRenew, nil, &history.Renew{Result: history.Done}, history.OK, 2)
 	m.call(14*second, 16*second, 0, history.FRenew, nil, &history.Renew{Result: history.Done}, history.OK, 6)
 	m.call(14*second, 17*second, 1, history.FRenew, nil, &history.Renew{Result: history.Done}, history.OK, 6)
@@ -44,7 +44,7 @@ func TestEntriesLieWhereAnswersSay(t *testing.T) {
 		m.ops[i].Index = int64(i)
 	}
 	r := m.run(t)
-	r.Audits = append(r.Audits, &m.audit) // told twice, placed once
+	r.Audits = append(r.Audits, &m.audit) // an entry in two audit logs must be listed once
 	var got []int64
 	for _, e := range placeEntries(r) {
 		got = append(got, e.at/second)
@@ -74,7 +74,7 @@ func TestSeatsOverTime(t *testing.T) {
 		}
 	}
 	if f := drawSeats(u, nil); f.Over {
-		t.Error("warns of more than there are")
+		t.Error("the chart warns of overuse although there is none")
 	}
 }
 

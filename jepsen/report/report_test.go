@@ -21,7 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 func page(t testing.TB, r *checker.Run, rep *checker.Report, x Extra) string {
 	t.Helper()
@@ -38,7 +38,7 @@ var (
 	blank  = regexp.MustCompile(`[ \t]*\n\s*`)
 )
 
-// words is what a person reads, a line for each element.
+// visibleText returns the text that a reader sees, with one line for each element.
 func words(page string) string {
 	s := tags.ReplaceAllString(silent.ReplaceAllString(page, ""), "\n")
 	return strings.TrimSpace(blank.ReplaceAllString(html.UnescapeString(s), "\n")) + "\n"
@@ -61,14 +61,14 @@ func TestPageTellsTheRun(t *testing.T) {
 		a, b := strings.Split(got, "\n"), strings.Split(string(want), "\n")
 		for i := range min(len(a), len(b)) {
 			if a[i] != b[i] {
-				t.Fatalf("line %d is %q, must be %q (go test -update writes it anew)", i+1, a[i], b[i])
+				t.Fatalf("line %d is %q, must be %q (go test -update rewrites the golden file)", i+1, a[i], b[i])
 			}
 		}
 		t.Fatalf("%d lines, must be %d", len(a), len(b))
 	}
 }
 
-// drawings gives every svg of a page, parsed, to look at each start element.
+// drawings parses every SVG in a page, calls look for each start element, and returns the number of SVGs.
 func drawings(t *testing.T, page string, look func(xml.StartElement)) int {
 	t.Helper()
 	n := 0
@@ -155,11 +155,11 @@ func TestScriptIsTheOneThatThePolicyAllows(t *testing.T) {
 	}
 	sum := sha256.Sum256([]byte(pageScript))
 	if !strings.Contains(html.UnescapeString(got), "script-src 'sha256-"+base64.StdEncoding.EncodeToString(sum[:])+"'") {
-		t.Error("the policy names another script")
+		t.Error("the content security policy does not have the script's hash")
 	}
 	for _, remote := range []string{"http://", "https://", "//cdn", "@import", "url("} {
 		if s := strings.ReplaceAll(got, "http://www.w3.org/2000/svg", ""); strings.Contains(s, remote) {
-			t.Errorf("the page names something elsewhere: %s", remote)
+			t.Errorf("the page refers to an external resource: %s", remote)
 		}
 	}
 }
@@ -174,11 +174,11 @@ func TestRunInWhichNothingHappenedHasAPage(t *testing.T) {
 			got := page(t, r, nil, Extra{Problem: "the servers did not start"})
 			for _, want := range []string{"inconclusive", "This run has not been checked", "the servers did not start", "No fault was injected"} {
 				if !strings.Contains(got, want) {
-					t.Errorf("%q is not said", want)
+					t.Errorf("%q is missing from the page", want)
 				}
 			}
 			if strings.Contains(got, "NaN") || strings.Contains(got, "Inf") {
-				t.Error("a number is none")
+				t.Error("the page contains NaN or Inf")
 			}
 			drawings(t, got, func(xml.StartElement) {})
 		})
@@ -190,7 +190,7 @@ func TestMalformedHistoryHasAPage(t *testing.T) {
 	m.ops = append(m.ops[:0:0], m.ops...)
 	for i := range m.ops {
 		if m.ops[i].Type == history.Invoke {
-			m.ops[i].Index = 0 // nothing follows anything
+			m.ops[i].Index = 0 // the indexes no longer increase
 		}
 	}
 	_, err := checker.NewRun(m.test, m.ops, nil)
@@ -200,7 +200,7 @@ func TestMalformedHistoryHasAPage(t *testing.T) {
 	got := words(page(t, &checker.Run{Facts: checker.Facts{Test: m.test}, Ops: m.ops}, nil, Extra{Problem: err.Error()}))
 	for _, want := range []string{err.Error(), "lasted 10 s", "operations, 83.3% with a response"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("%q is not said", want)
+			t.Errorf("%q is missing from the page", want)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestVerdictIsShownAsItIs(t *testing.T) {
 	}
 }
 
-// huge is an hour with so many calls, and many faults, pools and errors.
+// hugeRun returns a run of one hour with the given number of calls, and with many faults, pools and errors.
 func huge(calls int64) (*tape, *checker.Run) {
 	const faults, tenants = 5000, 400
 	long := strings.Repeat("x", 500)
@@ -273,10 +273,10 @@ func huge(calls int64) (*tape, *checker.Run) {
 func TestHugeRunHasASmallPageSoon(t *testing.T) {
 	const (
 		largest = 3 << 20
-		longest = 2 * time.Minute // ends what grows with the square of the run; two seconds are usual
+		longest = 2 * time.Minute // catches quadratic running time; two seconds are usual
 	)
 	calls := 250_000
-	if testing.Short() { // make test-e2e draws all
+	if testing.Short() { // make test-e2e uses the full size
 		calls /= 10
 	}
 	m, r := huge(int64(calls))
@@ -284,7 +284,7 @@ func TestHugeRunHasASmallPageSoon(t *testing.T) {
 	if len(r.Pairs) < calls*4/5 || len(all) < 5000 {
 		t.Fatalf("%d operations, %d faults", len(r.Pairs), len(all))
 	}
-	for _, faults := range []int{maxLabels, maxDrawn, len(all)} { // at the bounds and beyond
+	for _, faults := range []int{maxLabels, maxDrawn, len(all)} { // at the page's limits and beyond them
 		r.Faults = all[:faults]
 		began := time.Now()
 		size := len(page(t, r, &m.report, Extra{Dir: t.TempDir()}))
@@ -320,7 +320,7 @@ func TestPageIsWrittenWhole(t *testing.T) {
 	defer f.Close()
 	data, err := io.ReadAll(f)
 	if err != nil || !bytes.HasSuffix(bytes.TrimSpace(data), []byte("</html>")) {
-		t.Errorf("the page is not whole: %v", err)
+		t.Errorf("the page is incomplete: %v", err)
 	}
 	for link, listed := range map[string]bool{"./test.edn": true, "./history.edn": true, "./audit-n1.edn": true, "./nodes/n1/log": true,
 		"./vendor.signer.key": false, "./index.html": false, "./nodes/n1/backing/data/raft.db": false} {

@@ -10,7 +10,7 @@ import (
 
 const second = int64(1e9)
 
-// tape writes a run down.
+// runBuilder builds the history, audit log and report of a run.
 type tape struct {
 	test   checker.Test
 	ops    []history.Op
@@ -23,7 +23,7 @@ func (t *tape) op(at int64, op history.Op) {
 	t.ops = append(t.ops, op)
 }
 
-// call is an operation with its answer.
+// call adds the invocation and the completion of an operation.
 func (t *tape) call(from, to int64, p history.Process, f history.F, ask, answer any, typ history.Type, index uint64) {
 	o := history.Op{Process: p, F: f, Type: history.Invoke, Value: ask, Client: fmt.Sprint("c", p), Session: fmt.Sprint("s", p)}
 	t.op(from, o)
@@ -76,9 +76,9 @@ func grant(feature string, id uint64) history.Command {
 		Result: history.CommandResult{Leases: []history.AuditLease{{ID: id, Token: id, Feature: feature, Count: 1, Seats: []int{1}}}}}
 }
 
-// small is ten seconds with two grants of a pool of two, a denial, a heartbeat that
-// nobody answered, a partition that changed the leader, and a fault without effect.
-// Every text that comes from outside ends in mark.
+// smallRun returns a run of ten seconds. It has two grants from a pool of two seats, a denial, a heartbeat without a
+// response, a partition that changed the leader, and a fault without effect. The mark is appended to every untrusted
+// string.
 func small(mark string) *tape {
 	cad := "cad" + mark
 	t := &tape{test: checker.Test{Seed: 7, Name: "small" + mark, Started: "2026-01-02T03:04:05Z", Nodes: []string{"n1" + mark, "n2" + mark}, Concurrency: 3,

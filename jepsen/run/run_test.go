@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// applied is what "seatkeeper debug log" prints.
+// applied is sample output of "seatkeeper debug log".
 const applied = `{"snapshot":{"index":"2","term":"1","epoch":"1","now_ns":"5","calendar_ms":"9","leases":[]},"hash":"aa"}
 {"index":"3","term":"2","now_ns":"5","stamp_ns":"0","calendar_ms":"1000","epoch":"3","stale":false,"hash":"bb","lead":{"node":"n1-1","api_address":"10.0.0.1:7800","cluster_id":"c"},"commands":[]}
 {"index":"4","term":"2","now_ns":"6","stamp_ns":"6","calendar_ms":"1001","epoch":"3","stale":false,"hash":"cc","commands":[{"kind":"install_licence","licence":{"id":"L","tenant":"default","entitlements":[{"feature":"cad","version":"1.0","count":2,"start_ms":"0","expiry_ms":"0","serial":"s","lifespan_ns":"7","grace_ns":"8","share_by":3,"share_max_sessions":4}]},"result":{}}]}
@@ -60,8 +60,8 @@ func TestWhatASnapshotSwallowedIsToldByTheRunningNode(t *testing.T) {
 	}
 }
 
-// A node may apply an entry differently once and not when its log is replayed: what it said while
-// it ran counts for C7.
+// A node may apply an entry incorrectly while it runs, but correctly when its log is replayed. Check C7 therefore needs the
+// hash that the node reported while it ran.
 func TestANodeThatToldAnotherHashThanItsReplayIsNoted(t *testing.T) {
 	final := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "b"}, {Index: 3, Term: 2, Hash: "c"}}}
 	reported := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "x"}, {Index: 3, Term: 1, Hash: "lost with its disk"}}}
@@ -70,7 +70,7 @@ func TestANodeThatToldAnotherHashThanItsReplayIsNoted(t *testing.T) {
 		got = append(got, e.Told)
 	}
 	if want := []string{"", "x", ""}; !slices.Equal(got, want) {
-		t.Errorf("told otherwise %q, want %q", got, want)
+		t.Errorf("the differing reported hashes are %q, want %q", got, want)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestARecoveryIsToldWithWhatItFoundInTheLog(t *testing.T) {
 	}
 }
 
-// stored makes the folder of a run with this history.
+// storedRun creates the directory of a run with the given history.
 func stored(t *testing.T, ops string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -111,7 +111,7 @@ func TestARunInWhichNothingHappenedIsNotConclusive(t *testing.T) {
 	for name, ops := range map[string]string{
 		"no operation": "",
 		"phases only":  `{:index 0, :time 1, :process :nemesis, :type :info, :f :phase, :value {:name "healed"}}` + "\n",
-		"a fault that did not bite": `{:index 0, :time 1, :process :nemesis, :type :info, :f :start, :value {:id "f1", :family "kill", :bit false}}
+		"a fault that had no effect": `{:index 0, :time 1, :process :nemesis, :type :info, :f :start, :value {:id "f1", :family "kill", :bit false}}
 {:index 1, :time 2, :process :nemesis, :type :info, :f :stop, :value {:id "f1", :family "kill", :bit false}}
 `,
 	} {
@@ -128,7 +128,7 @@ func TestARunInWhichNothingHappenedIsNotConclusive(t *testing.T) {
 
 func TestAFolderThatHoldsARunIsNotWrittenOver(t *testing.T) {
 	if err := freshDir(stored(t, "")); err == nil {
-		t.Error("the folder was taken")
+		t.Error("the existing directory was accepted")
 	}
 }
 

@@ -37,8 +37,8 @@ func TestEveryScheduleLeavesTimeForTheChecks(t *testing.T) {
 	}
 }
 
-// sparseRun makes up the history of a correct cluster that follows the schedule. It has a single worker, which often
-// pauses for as long as a worker can. Unless the config has faults, the seed selects some.
+// sparseRun generates the history of a correct cluster that follows the schedule. It has a single worker, which often
+// pauses for as long as a worker can. If the config has no faults, the seed selects some.
 func sparseRun(t *testing.T, cfg Config) *checker.Run {
 	rng := rand.New(rand.NewPCG(cfg.Seed, 0))
 	if all := nemesis.All(); cfg.Families == nil {

@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// lostCheckin is a service with one lease, of whose check-in no answer comes back.
+// lostCheckin is a mock service with one lease. It never responds to a check-in.
 type lostCheckin struct {
 	api
 	lease *pb.Lease
@@ -29,8 +29,8 @@ func (s lostCheckin) Checkin(context.Context, *pb.CheckinRequest) (*pb.CheckinRe
 	return nil, context.DeadlineExceeded
 }
 
-// What a client gives back it believes in no more, even if the answer to the check-in is
-// lost and a renewal still shows the lease.
+// Once a client has sent a check-in, it must no longer record that it holds the lease. That applies even if the response is
+// lost and a renewal still lists the lease.
 func TestALeaseThatIsBeingReturnedIsNotBelievedInAgain(t *testing.T) {
 	for _, ids := range [][]uint64{{7}, nil} {
 		ops := recorded(t, 5, func(r *Recorder) {
@@ -41,7 +41,7 @@ func TestALeaseThatIsBeingReturnedIsNotBelievedInAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := h.checkin(t.Context(), false, ids...); err == nil {
-				t.Fatal("the check-in was answered")
+				t.Fatal("the check-in succeeded, want a timeout")
 			}
 			if err := h.renew(t.Context()); err != nil {
 				t.Fatal(err)
@@ -62,7 +62,7 @@ func TestALeaseThatIsBeingReturnedIsNotBelievedInAgain(t *testing.T) {
 	}
 }
 
-// deafThenNobody is a service whose first answer is lost and which then refuses to listen.
+// timeoutThenNotLeader is a mock service. Its first checkout times out, its second fails with NotLeader, and later ones succeed.
 type deafThenNobody struct {
 	api
 	asked []uint64
@@ -78,8 +78,8 @@ func (s *deafThenNobody) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb
 	return &pb.CheckoutResponse{}, nil
 }
 
-// A number that may have been heard once is not given to another request because a later
-// try was certainly not heard.
+// If one attempt of a request may have been applied, its sequence number must not be given to another request, even if a
+// later attempt was certainly not applied.
 func TestANumberInDoubtStaysWithItsRequest(t *testing.T) {
 	service := &deafThenNobody{}
 	recorded(t, 5, func(r *Recorder) {
@@ -92,6 +92,6 @@ func TestANumberInDoubtStaysWithItsRequest(t *testing.T) {
 		_, _ = h.checkout(t.Context(), "a/2", history.Item{Feature: "cad", Count: 1})
 	})
 	if want := []uint64{1, 1, 1, 2}; !slices.Equal(service.asked, want) {
-		t.Errorf("numbers %v, want %v", service.asked, want)
+		t.Errorf("sequence numbers %v, want %v", service.asked, want)
 	}
 }

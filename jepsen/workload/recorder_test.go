@@ -113,7 +113,7 @@ func TestTheResourceTakesNoOlderToken(t *testing.T) {
 	}
 }
 
-// here is a place on this machine.
+// here is a client location that connects directly from this machine.
 var here = Place{Name: "here", Dial: (&net.Dialer{}).DialContext}
 
 func TestPlainHTTPKnowsWhetherItWasHeard(t *testing.T) {
@@ -136,19 +136,19 @@ func TestPlainHTTPKnowsWhetherItWasHeard(t *testing.T) {
 		return a.Checkin(t.Context(), &pb.CheckinRequest{SessionId: "s", Seq: 1})
 	}
 	if resp, err := call(); err != nil || resp.RaftIndex != 7 {
-		t.Errorf("answer %v, %v", resp, err)
+		t.Errorf("response %v, %v", resp, err)
 	}
 	answer, body = http.StatusConflict, `{"reason":"fenced","message":"no","final":true}`
 	if _, err := call(); reasonOf(err) != fenced {
-		t.Errorf("a refusal is %v", err)
+		t.Errorf("a refusal gave the error %v", err)
 	}
 	answer = 0
 	if _, err := call(); client.ReasonOf(err) != client.UnknownOutcome {
-		t.Errorf("no answer to what was sent is %v", err)
+		t.Errorf("a request without a response gave the error %v", err)
 	}
 	server.Close()
 	a.Drop()
 	if _, err := call(); client.ReasonOf(err) != client.Unreachable {
-		t.Errorf("nobody there is %v", err)
+		t.Errorf("a stopped server gave the error %v", err)
 	}
 }

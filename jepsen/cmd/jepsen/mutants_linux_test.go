@@ -36,20 +36,20 @@ func TestATrialIsWorthWhatItShows(t *testing.T) {
 		err          error
 		sown, unsown int
 	}{
-		"red":                       {says(checker.Invalid, ""), nil, checker.ExitValid, checker.ExitNotConclusive},
-		"red before the run failed": {says(checker.Invalid, "broken off"), nil, checker.ExitValid, checker.ExitNotConclusive},
-		"valid":                     {says(checker.Valid, ""), nil, checker.ExitInvalid, checker.ExitValid},
-		"valid, but no fault bit":   {says(checker.Valid, "no fault bit"), nil, checker.ExitNotConclusive, checker.ExitNotConclusive},
-		"too little happened":       {says(checker.Unknown, ""), nil, checker.ExitNotConclusive, checker.ExitNotConclusive},
-		"another checker was asked": {&run.Trial{}, nil, checker.ExitNotConclusive, checker.ExitNotConclusive},
-		"no run":                    {nil, errors.New("no namespace"), checker.ExitNotConclusive, checker.ExitNotConclusive},
+		"invalid":                         {says(checker.Invalid, ""), nil, checker.ExitValid, checker.ExitNotConclusive},
+		"invalid before the run failed":   {says(checker.Invalid, "broken off"), nil, checker.ExitValid, checker.ExitNotConclusive},
+		"valid":                           {says(checker.Valid, ""), nil, checker.ExitInvalid, checker.ExitValid},
+		"valid, but no fault took effect": {says(checker.Valid, "no fault bit"), nil, checker.ExitNotConclusive, checker.ExitNotConclusive},
+		"too little happened":             {says(checker.Unknown, ""), nil, checker.ExitNotConclusive, checker.ExitNotConclusive},
+		"the checker did not run":         {&run.Trial{}, nil, checker.ExitNotConclusive, checker.ExitNotConclusive},
+		"the run did not start":           {nil, errors.New("no namespace"), checker.ExitNotConclusive, checker.ExitNotConclusive},
 	} {
 		m := run.Mutant{Name: "m", Checker: "C3", Scene: &run.Scene{}}
 		if got := mutantResult(m, c.trial, c.err).code; got != c.sown {
 			t.Errorf("%s, with the bug: %d, want %d", name, got, c.sown)
 		}
 		if got := controlRow(m, c.trial, c.err).code; got != c.unsown {
-			t.Errorf("%s, without: %d, want %d", name, got, c.unsown)
+			t.Errorf("%s, without the bug: %d, want %d", name, got, c.unsown)
 		}
 	}
 }
