@@ -25,7 +25,7 @@ func TestOneRequestCannotAddItsReservationToItsCap(t *testing.T) {
 	w.must(as(checkout(4, "cad", 2), "ann", "ws"))
 }
 
-// tokenFeature has no seat count of its own.
+// tokenFeature returns an uncounted feature whose seats each cost license tokens from the pool "units".
 func tokenFeature(name string, cost int) lease.Entitlement {
 	e := priced(name, 0, cost)
 	e.Uncounted = true
@@ -100,16 +100,16 @@ func TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter(t *testing.T) {
 	w.refused(lease.InQueue, second)
 }
 
-// A cap counts what one item pays with beside what another item takes, in either order.
+// The cap counts both the license tokens that pay for one item and those that another item requests directly, in either order.
 func TestACapCountsPaymentAndSeatsOfOneRequest(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
 	w.refused(lease.MaxReached, as(and(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
 	w.refused(lease.MaxReached, as(and(checkout(1, "units", 2), "cad", 1), "ann", "ws"))
 	w.must(as(and(checkout(1, "cad", 1), "units", 1), "ann", "ws"))
-	w.equal("charged", w.pool("units").InUse, 3)
+	w.equal("seats in use", w.pool("units").InUse, 3)
 }
 
-// Of two versions in one request, or one booking, a rule counts those seats that it is about.
+// A checkout or booking requests two versions of a feature. Each policy rule counts only the versions that it applies to.
 func TestARuleCountsItsVersionsOfOneRequest(t *testing.T) {
 	both := []lease.Item{{Feature: "cad", Version: "2026.0", Count: 1}, {Feature: "cad", Version: "2027.0", Count: 1}}
 	only := rule(lease.RuleInclude, "cad", user("bob"), 0)
@@ -118,14 +118,14 @@ func TestARuleCountsItsVersionsOfOneRequest(t *testing.T) {
 		rules []lease.Rule
 		want  lease.Reason // empty: granted
 	}{
-		{"a cap on one", []lease.Rule{rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
-		{"a cap on both", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}, lease.MaxReached},
-		{"a cap on both, one is reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.MaxReached},
-		{"a cap on both, both are reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
-		{"for others, both are reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
-		{"for others, each is reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad:VERSION=2026.0", user("ann"), 1), rule(lease.RuleReserve, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
-		{"for others, one is reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.NotIncluded},
-		{"one for others, which is reserved", []lease.Rule{rule(lease.RuleInclude, "cad:VERSION=2027.0", user("bob"), 0), rule(lease.RuleReserve, "cad", user("ann"), 1)}, ""},
+		{"cap on one version", []lease.Rule{rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
+		{"cap on both versions", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}, lease.MaxReached},
+		{"cap on both versions, one seat reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.MaxReached},
+		{"cap on both versions, two seats reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
+		{"not included, two seats reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
+		{"not included, each version reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad:VERSION=2026.0", user("ann"), 1), rule(lease.RuleReserve, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
+		{"not included, one seat reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.NotIncluded},
+		{"not included in one version, which is reserved", []lease.Rule{rule(lease.RuleInclude, "cad:VERSION=2027.0", user("bob"), 0), rule(lease.RuleReserve, "cad", user("ann"), 1)}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, cmd := range []lease.Command{

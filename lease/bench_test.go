@@ -26,7 +26,7 @@ func manyCheckout(n int) lease.Checkout {
 	}
 }
 
-// numberedCheckout is as an SDK sends it, of a user and a host of its own.
+// sdkCheckout returns a checkout as an SDK sends it. It has a sequence number, and its own user and host.
 func numberedCheckout(n int) lease.Checkout {
 	c := manyCheckout(n)
 	c.Session.Seq = 1
@@ -34,7 +34,7 @@ func numberedCheckout(n int) lease.Checkout {
 	return c
 }
 
-// full returns a Ledger with n live leases, one a session, and room for more.
+// ledgerWithLeases returns a Ledger with n live leases, one per session, and free seats for more.
 func full(t testing.TB, n int) *lease.Ledger {
 	return fullOf(t, n, feature("cad", lease.MaxCount), manyCheckout)
 }
@@ -61,7 +61,6 @@ func apply(t testing.TB, b *lease.Ledger, c lease.Command) {
 	}
 }
 
-// The work of a command does not grow with the live leases: neither do its allocations.
 func TestAllocationsDoNotGrowWithTheLiveLeases(t *testing.T) {
 	measure := func(live int) (renew, cycle float64) {
 		b := fullOf(t, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
@@ -82,7 +81,7 @@ func TestAllocationsDoNotGrowWithTheLiveLeases(t *testing.T) {
 	}
 }
 
-// visit is a session that comes and goes.
+// checkoutAndClose returns the checkout that opens a short-lived session, and the check-in that closes it.
 func visit(n int) (lease.Command, lease.Command) {
 	in := numberedCheckout(n)
 	in.Ephemeral = true
@@ -106,9 +105,9 @@ func BenchmarkCheckoutAndCheckIn(b *testing.B) {
 	}
 }
 
-// How much slower a checkout by a new session is among 1,000,000 live leases than among
-// 1,000: medians of both, measured in turn. Both see a session and a share key that
-// nobody touched lately; the rest of the difference is what memory costs.
+// BenchmarkGrowth reports how much slower a new session's checkout is with 1,000,000 live leases than with 1,000. It
+// alternates between the two ledgers and compares their medians and 99th percentiles. In both, the session and its share
+// key have not been used recently, so the difference is the cost of memory access.
 func BenchmarkGrowth(b *testing.B) {
 	const few, many = 1_000, 1_000_000
 	ledgers := map[int]*lease.Ledger{}
@@ -148,7 +147,7 @@ func BenchmarkRenew(b *testing.B) {
 	}
 }
 
-// One batch of renewals after each Freeze: what a snapshot costs those that go on.
+// BenchmarkRenewAfterFreeze runs one batch of renewals after each Freeze, to measure how much a snapshot slows them down.
 func BenchmarkRenewAfterFreeze(b *testing.B) {
 	ledger := full(b, 1_000_000)
 	b.ReportAllocs()
@@ -173,7 +172,8 @@ func BenchmarkDue(b *testing.B) {
 	}
 }
 
-// The same when all were renewed since: every key is put right once.
+// BenchmarkDueAfterRenewal searches for expired leases after all leases were renewed, so each key in the expiry index must
+// be corrected once.
 func BenchmarkDueAfterRenewal(b *testing.B) {
 	const live = 100_000
 	ledger := full(b, live)
@@ -192,8 +192,8 @@ func BenchmarkDueAfterRenewal(b *testing.B) {
 	}
 }
 
-// One denial among 100,000 leases of another feature that are due costs what it costs
-// when nothing is.
+// BenchmarkDenialAmongDue measures a denial while 100,000 leases of another feature have expired. Those leases should not
+// add to its cost.
 func BenchmarkDenialAmongDue(b *testing.B) {
 	const live = 100_000
 	cam := feature("cam", 1)
@@ -217,8 +217,8 @@ func BenchmarkDenialAmongDue(b *testing.B) {
 	}
 }
 
-// Where they are of the feature that is asked for, and all are wanted: as much as one
-// command reclaims.
+// BenchmarkReclaimByOneCommand requests all seats of a feature whose leases have all expired, so the command reclaims as
+// many leases as one command may.
 func BenchmarkReclaimByOneCommand(b *testing.B) {
 	const live = 8192
 	for b.Loop() {
@@ -242,9 +242,9 @@ func BenchmarkFreeze(b *testing.B) {
 	}
 }
 
-// Heap per live lease, one a session: sessions, seats, indexes and what is remembered of
-// the last request counted. "numbered" has all that an SDK's lease has: a numbered
-// request, names of its own, and a share rule to be found by.
+// BenchmarkMemoryPerLease reports the heap size per live lease, with one lease per session. The figure includes sessions,
+// seats, indexes and the stored result of the last request. The case "numbered" has everything that an SDK's lease has: a
+// sequence number, its own user and host, and a share rule.
 func BenchmarkMemoryPerLease(b *testing.B) {
 	const live = 1_000_000
 	for _, kind := range []struct {
@@ -270,8 +270,8 @@ func BenchmarkMemoryPerLease(b *testing.B) {
 	}
 }
 
-// A policy of as many patterns, or addresses, as one may have, among leases of different people:
-// who each of them is, is asked in one entry.
+// BenchmarkApplyPolicy applies a policy with the maximum number of patterns or addresses while many different users hold
+// leases. A single log entry must match all of them against the policy.
 func BenchmarkApplyPolicy(b *testing.B) {
 	const live = 50_000
 	ledger := fullOf(b, live, feature("cad", lease.MaxCount), func(n int) lease.Checkout {
@@ -302,7 +302,7 @@ func BenchmarkApplyPolicy(b *testing.B) {
 	}
 }
 
-// many items, from the one at n on, so that not all wait for the same first.
+// manyItems returns items for count features, starting with feature n, so that requests can differ in their first item.
 func manyItems(count, n int) (items []lease.Item) {
 	for i := range count {
 		items = append(items, lease.Item{Feature: fmt.Sprint("f", (n+i)%count), Count: 1})
@@ -329,8 +329,8 @@ func mustWait(b *testing.B, ledger *lease.Ledger, n int, items []lease.Item) {
 	}
 }
 
-// One gives back what many wait for, the next has it, and the first waits again. As many seats are
-// free and booked, so others are looked at too.
+// BenchmarkHandOnAmongWaiting measures a handover in a long queue. The holder checks in, the next waiter gets the seats, and the
+// former holder queues again. The same number of seats is unused but booked, so the ledger also tries other waiters.
 func BenchmarkHandOnAmongWaiting(b *testing.B) {
 	const places = 300
 	for _, items := range []int{1, 64} {
@@ -352,7 +352,8 @@ func BenchmarkHandOnAmongWaiting(b *testing.B) {
 	}
 }
 
-// A policy may let others be served, so all places are put in order anew.
+// BenchmarkApplyPolicyWhileWaiting applies a policy while many requests wait. A new policy may change who can be served,
+// so the ledger must evaluate the whole queue again.
 func BenchmarkApplyPolicyWhileWaiting(b *testing.B) {
 	ledger := manyFeatures(b, lease.MaxItems, 1)
 	for n := range 900 {
@@ -368,7 +369,8 @@ func BenchmarkApplyPolicyWhileWaiting(b *testing.B) {
 	}
 }
 
-// A session that waits for much takes much else, and gives it back at once.
+// BenchmarkComeAndGoWhileWaiting measures a session that waits for many features while it checks out many others and
+// immediately checks them in.
 func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 	const wanted, others = 64, 256
 	ledger := manyFeatures(b, wanted+others, 1)
@@ -395,7 +397,7 @@ func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 	}
 }
 
-// A request for many features by somebody whose name is compared with many patterns.
+// BenchmarkCheckoutAmongPatterns requests many features for a user whose name must be compared with many policy patterns.
 func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 	const items = 20
 	ledger := manyFeatures(b, items, 1)
@@ -404,7 +406,7 @@ func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 		g.Members = append(g.Members, "*"+strings.Repeat("a", 62)+"b")
 	}
 	apply(b, ledger, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{g}, Rules: []lease.Rule{rule(lease.RuleExclude, "", group("g"), 0)}}})
-	var asks [2]lease.Checkout // in turn, so that each is somebody else than the last
+	var asks [2]lease.Checkout // used alternately, so that each request has a different user than the previous one
 	for i := range asks {
 		asks[i] = manyCheckout(i)
 		asks[i].Principal.User, asks[i].Items = "ab"+strings.Repeat("a", 126-i), manyItems(items, 0)
@@ -416,8 +418,8 @@ func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 	}
 }
 
-// What a live lease may cost, with a session of its own, a numbered request, names and a
-// share rule; the benchmark says what it does at a million.
+// Each lease here has its own session, user and host, a sequence number and a share rule. BenchmarkMemoryPerLease measures
+// the same with a million leases.
 func TestALeaseTakesLessThan300BytesOfHeap(t *testing.T) {
 	const most = 300
 	live := inFull[uint64](200_000, 50_000)

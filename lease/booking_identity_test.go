@@ -149,7 +149,7 @@ func (s *mirrorSite) report(pools ...lease.ExternalChange) {
 	s.revision++
 }
 
-// listed adds a new checkout of one seat to a pool's change.
+// listed adds a new external checkout of one seat to a pool's report.
 func (s *mirrorSite) listed(pool lease.ExternalChange, name, host, version string) lease.ExternalChange {
 	s.checkouts++
 	pool.Begun = append(pool.Begun, lease.ExternalCheckout{ID: s.checkouts, User: name, Host: host, Version: version, Count: 1})
@@ -218,7 +218,7 @@ func TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool(t *testing.T) {
 			}
 			other := request("default", 2, "bob", lease.Item{Feature: "cad", Version: "2.0", Count: 1})
 			s.report(s.listed(version("2.0"), "ann", "h", "2.0"))
-			if requested != "" { // otherwise the checkout may be that of the job
+			if requested != "" { // without a requested version, the external checkout could be the job's own
 				s.refused(lease.NoSeats, other)
 			}
 			s.report(s.listed(version("1.0"), "ann", "h", "1.0"))

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A booking whose time is over is in the way of none, be it before the leader ends it: neither
-// of one with its name, which is a new one, nor of others.
+// An expired booking blocks nothing, even before the leader has removed it. A request with the same ID creates a new
+// booking, and other bookings can use its seats.
 func TestABookingThatIsOverIsInNobodysWay(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	book := lease.MakeBooking{ID: "job-7", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour}
@@ -25,8 +25,8 @@ func TestABookingThatIsOverIsInNobodysWay(t *testing.T) {
 	w.equal("bookings", w.BookingCounts(), 1)
 }
 
-// What the policy will not let a job have is not kept for it. What only the job can say, such
-// as its host, is left to it.
+// A booking is refused if the policy would refuse the job's checkout. Rules that depend on something that the booking does
+// not specify, such as the host, are evaluated when the job checks out.
 func TestABookingIsRefusedWhereItsJobWouldBe(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -64,7 +64,7 @@ func TestABookingIsRefusedWhereItsJobWouldBe(t *testing.T) {
 	}
 	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
 	w.refused(lease.MaxReached, book("ann", "", seats("cad", 1)))
-	w.wait(time.Hour) // nobody renewed the seats: they are in nobody's way
+	w.wait(time.Hour) // Ann's lease expires, so it no longer counts toward her cap
 	w.must(book("ann", "", seats("cad", 1)))
 }
 
@@ -114,7 +114,7 @@ func TestTheProcessesOfAJobShareItsBookedSeat(t *testing.T) {
 	w.must(withBooking(by(2, "ann", "cad", 1), "job"))
 	w.refused(lease.NoSeats, by(3, "ann", "cad", 1)) // not part of the job
 	w.must(lease.CheckIn{Session: session(1)})
-	w.equal("used of the booking", w.ListBookings("", 1)[0].Lines[0].Used, 1)
+	w.equal("booked seats in use", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 	w.must(lease.CheckIn{Session: session(2)})
 	w.refused(lease.NoSeats, by(4, "bob", "cad", 1))
 	w.must(withBooking(by(5, "ann", "cad", 1), "job"))
@@ -148,12 +148,12 @@ func TestABookingKeepsSeatsForItsJob(t *testing.T) {
 	w.equal("reserved", w.Pools("")[0].Reserved, 1)
 	w.equal("used", w.ListBookings("", 10)[0].Lines[0].Used, 1)
 	w.refused(lease.NoSeats, checkout(2, "cad", 1))
-	w.must(lease.CheckIn{Session: session(3)}) // one step of the job is over: the seat is the job's still
+	w.must(lease.CheckIn{Session: session(3)}) // one job step has finished, and its seat returns to the booking
 	w.equal("reserved", w.Pools("")[0].Reserved, 2)
 	w.refused(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(job)
 	w.wait(time.Hour)
-	w.expireDue() // also the lease of session 1, and the job's
+	w.expireDue() // also expires the leases of session 1 and of the job
 	w.equal("bookings", w.BookingCounts(), 0)
 	w.refused(lease.BookingUnknown, job)
 	w.must(checkout(2, "cad", 3))
@@ -197,7 +197,7 @@ func TestBadBookings(t *testing.T) {
 	}
 }
 
-// A job whose principal has a lingering seat takes that up, and is charged in full.
+// A job reuses its principal's lingering seats. The seat that it booked still counts as used.
 func TestAJobMayTakeUpALingeringSeat(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
 	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
@@ -207,10 +207,10 @@ func TestAJobMayTakeUpALingeringSeat(t *testing.T) {
 	job.Booking = "job"
 	l := w.must(job).Leases[0]
 	w.equal("seats", len(l.Seats), 2)
-	w.equal("charged", w.used("cad"), 2)
-	w.equal("used of the booking", w.ListBookings("", 1)[0].Lines[0].Used, 1)
+	w.equal("seats in use", w.used("cad"), 2)
+	w.equal("booked seats in use", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 	w.must(lease.CheckIn{Session: session(2), Close: true})
 	w.wait(time.Minute)
 	w.expireDue()
-	w.equal("charged", w.used("cad"), 0)
+	w.equal("seats in use", w.used("cad"), 0)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// priced is a feature of which a seat costs so many units.
+// priced returns a feature whose seats each cost license tokens from the pool "units".
 func priced(name string, count, cost int) lease.Entitlement {
 	e := feature(name, count)
 	e.Draw = lease.Draw{Of: "units", Cost: cost, Per: 1}
@@ -30,18 +30,18 @@ func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4), priced("post", 9, 1))
 	w.must(booking("job", lease.Item{Feature: "sim", Count: 2}))
 	w.equal("units in use", w.used("units"), 0)
-	w.refused(lease.NoSeats, checkout(1, "sim", 1)) // 8 of 10 units are kept
+	w.refused(lease.NoSeats, checkout(1, "sim", 1)) // 8 of 10 units are booked
 	w.refused(lease.NoSeats, checkout(2, "units", 3))
 	w.must(checkout(3, "post", 2)) // costs the two that are left
 	w.must(withBooking(checkout(4, "sim", 1), "job"))
 	w.equal("units in use", w.used("units"), 6)
 	w.refused(lease.NoSeats, checkout(5, "post", 1))
 	w.must(lease.CheckIn{Session: session(4)})
-	w.equal("back to the booking", w.used("units"), 2)
+	w.equal("units in use after the job's check-in", w.used("units"), 2)
 	w.refused(lease.NoSeats, checkout(5, "post", 1))
 	w.must(withBooking(checkout(6, "sim", 2), "job"))
 	w.must(lease.CancelBooking{ID: "job"})
-	w.equal("leased seats stay", w.used("units"), 10)
+	w.equal("units in use after the cancellation", w.used("units"), 10)
 	w.must(lease.CheckIn{Session: session(6)})
 	w.must(checkout(5, "post", 1))
 }
@@ -51,7 +51,7 @@ func TestBookedTokensPayOnlyForTheirJob(t *testing.T) {
 	w.must(booking("job", lease.Item{Feature: "units", Count: 8}))
 	w.refused(lease.NoSeats, checkout(1, "sim", 1))
 	w.must(withBooking(checkout(1, "sim", 2), "job"))
-	w.equal("used of the booking", w.ListBookings("", 1)[0].Lines[0].Used, 8)
+	w.equal("booked units in use", w.ListBookings("", 1)[0].Lines[0].Used, 8)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(withBooking(checkout(1, "units", 8), "job"))
 	w.refused(lease.NoSeats, booking("more", lease.Item{Feature: "sim", Count: 1}))
@@ -73,7 +73,7 @@ func TestASuitesComponentIsNotBooked(t *testing.T) {
 	}
 }
 
-// Only the seats of a feature that is sold alone as well are booked, whichever version they have.
+// If a feature is licensed both individually and in a suite, only the individual seats can be booked, whatever their version.
 func TestOfAFeatureSoldAloneAndInASuiteTheSingleSeatsAreBooked(t *testing.T) {
 	suite := feature("studio", 3)
 	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}, {Feature: "paint", Count: 1}}}
@@ -90,8 +90,8 @@ func TestOfAFeatureSoldAloneAndInASuiteTheSingleSeatsAreBooked(t *testing.T) {
 	}
 }
 
-// The tokens of 2025 end while a job has some booked, and those of 2026 are all in use: the job starts
-// later, on the new ones. The pool of the old ones stays what it is for as long as the booking names it.
+// The license tokens of version 2025 expire while a job has booked some, and those of 2026 are all in use. The job starts
+// later, with the new tokens. The old pool must be kept for as long as the booking refers to it.
 func TestAPoolThatABookingNamesIsKept(t *testing.T) {
 	old, next := feature("units", 4), feature("units", 4)
 	w := newWorld(t, priced("sim", 5, 4))
@@ -110,8 +110,8 @@ func TestAPoolThatABookingNamesIsKept(t *testing.T) {
 	w.must(checkout(3, "other", 4))
 }
 
-// Whatever is booked, taken and given back: what is charged and what is kept fit into the
-// license, and a booking is always honoured.
+// After any random sequence of bookings, checkouts and check-ins, the used and booked seats together must fit the license,
+// and every booking must be honored.
 func TestBookedTokensAreThereWhenTheJobStarts(t *testing.T) {
 	for seed := range uint64(12) {
 		rnd := rand.New(rand.NewPCG(seed, 11))
@@ -138,7 +138,7 @@ func TestBookedTokensAreThereWhenTheJobStarts(t *testing.T) {
 			}
 			for _, p := range w.Pools("") {
 				if p.InUse+p.Reserved > p.Total {
-					t.Fatalf("seed %d: %s has %d seats, %d in use, %d kept", seed, p.Feature, p.Total, p.InUse, p.Reserved)
+					t.Fatalf("seed %d: %s has %d seats, %d in use, %d booked", seed, p.Feature, p.Total, p.InUse, p.Reserved)
 				}
 			}
 			for _, b := range w.ListBookings("", 10) {
@@ -154,7 +154,7 @@ func TestBookedTokensAreThereWhenTheJobStarts(t *testing.T) {
 				}
 				honoured++
 				if items, ok := w.Preview(ask); !ok {
-					t.Fatalf("seed %d: booking %+v is not honoured: %+v", seed, b, items)
+					t.Fatalf("seed %d: booking %+v is not honored: %+v", seed, b, items)
 				}
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// job asks for a seat of each feature for an hour, and waits for a minute.
+// waitingJob books one seat of each feature for an hour, and waits up to a minute for the seats.
 func job(id string, features ...string) lease.HoldBooking {
 	c := lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: id, For: time.Hour}, Wait: time.Minute}
 	for _, f := range features {
@@ -21,7 +21,7 @@ func inJob(id string, c lease.Checkout) lease.Checkout {
 	return c
 }
 
-// bookingsAre compares the ids of the bookings, written in a row.
+// wantBookings checks the concatenated IDs of all bookings.
 func (w *world) bookingsAre(want string) {
 	w.t.Helper()
 	got := ""
@@ -102,7 +102,7 @@ func TestABookingDoesNotWaitForWhatSeatsWouldNotMend(t *testing.T) {
 	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
 	capped := job("capped", "cad")
 	capped.Only.User = "ann"
-	w.equal("yields", w.do(capped).Place.Aside, true)
+	w.equal("may be overtaken", w.do(capped).Place.Aside, true)
 	w.must(job("a", "cad"))
 	excluded := job("b", "cad", "mesh")
 	excluded.Only.User = "eve"
@@ -137,9 +137,9 @@ func TestSeatsStayTheJobsBetweenItsPrograms(t *testing.T) {
 		for n := byte(1); n <= 3; n++ {
 			w.must(inJob("a", and(as(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1))) // mesh is not booked
 			w.equal("used", w.ListBookings("", 1)[0].Lines[0].Used, 1)
-			w.equal("leases to take back", len(w.LeasesToTakeBack("", "a")), 1)
+			w.equal("leases to revoke", len(w.LeasesToTakeBack("", "a")), 1)
 			w.must(lease.CheckIn{Session: session(n), Close: true})
-			w.equal("leases to take back", len(w.LeasesToTakeBack("", "a")), 0)
+			w.equal("leases to revoke", len(w.LeasesToTakeBack("", "a")), 0)
 			w.refused(lease.NoSeats, as(checkout(9, "cad", 1), "ann", "ws"))
 			w.bookingsAre("a")
 		}
@@ -192,7 +192,7 @@ func TestBookingsAndTheQueue(t *testing.T) {
 	w.queued(1, waiting(checkout(3, "cad", 1)))
 	job := checkout(4, "cad", 1)
 	job.Booking = "j"
-	w.must(job) // not held up by who waits
+	w.must(job) // the waiter does not block the job
 	w.must(lease.CheckIn{Session: session(4)})
 	w.hold("cad", 2)
 	w.waits(3)

@@ -91,8 +91,8 @@ func TestAnEarlyReturnHonorsTheSignedLinger(t *testing.T) {
 
 func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 	for name, holderStops := range map[string]func(w *world){
-		"it is told":        func(w *world) { w.must(lease.Renew{Session: session(1)}) },
-		"its lease expires": func(w *world) { w.wait(4 * time.Minute) },
+		"the holder's heartbeat":     func(w *world) { w.must(lease.Renew{Session: session(1)}) },
+		"the holder's lease expires": func(w *world) { w.wait(4 * time.Minute) },
 	} {
 		w := newWorld(t, feature("cad", 1))
 		w.policy(span(lease.RuleLinger, "cad", lease.Subject{}, time.Hour)) // a policy's linger does not apply to kill
@@ -130,7 +130,7 @@ func TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense(t *testing.T) {
 	w.refused(lease.BorrowNoneLeft, ann(3, 1))
 }
 
-// What a policy says of borrowing, beside what the license says: whichever is stricter.
+// Both the policy and the license limit borrowing, and the stricter limit applies.
 func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 	ann := func(n byte, term time.Duration) lease.Borrow {
 		b := borrow(n, "cad", term)
@@ -146,17 +146,17 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 		term  time.Duration
 		want  lease.Reason // empty: granted
 	}{
-		{"nothing is said", nil, 24 * time.Hour, ""},
-		{"only others may", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("bob"), 0)}, time.Hour, lease.BorrowOff},
-		{"she may, too", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("bob"), 0), rule(lease.RuleIncludeBorrow, "", group("designers"), 0)}, time.Hour, ""},
-		{"she may not", []lease.Rule{rule(lease.RuleExcludeBorrow, "cad", user("ann"), 0)}, time.Hour, lease.BorrowOff},
-		{"not to borrow goes before to borrow", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("ann"), 0), rule(lease.RuleExcludeBorrow, "", group("designers"), 0)}, time.Hour, lease.BorrowOff},
+		{"no rules", nil, 24 * time.Hour, ""},
+		{"only others are included", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("bob"), 0)}, time.Hour, lease.BorrowOff},
+		{"included through a group", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("bob"), 0), rule(lease.RuleIncludeBorrow, "", group("designers"), 0)}, time.Hour, ""},
+		{"excluded from borrowing", []lease.Rule{rule(lease.RuleExcludeBorrow, "cad", user("ann"), 0)}, time.Hour, lease.BorrowOff},
+		{"exclusion overrides inclusion", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("ann"), 0), rule(lease.RuleExcludeBorrow, "", group("designers"), 0)}, time.Hour, lease.BorrowOff},
 		{"another feature's rule", []lease.Rule{rule(lease.RuleExcludeBorrow, "mesh", user("ann"), 0), hours("mesh", lease.Subject{}, 0)}, time.Hour, ""},
 		{"up to the policy's hours", []lease.Rule{hours("cad", lease.Subject{}, 8)}, 8 * time.Hour, ""},
 		{"beyond the policy's hours", []lease.Rule{hours("cad", lease.Subject{}, 8)}, 8*time.Hour + 1, lease.BorrowTooLong},
 		{"longer than the license allows, regardless of the policy", []lease.Rule{hours("cad", lease.Subject{}, 500)}, 48*time.Hour + 1, lease.BorrowTooLong},
-		{"her own hours count before everybody's", []lease.Rule{hours("cad", lease.Subject{}, 2), hours("cad", user("ann"), 24)}, 24 * time.Hour, ""},
-		{"no hours at all", []lease.Rule{hours("cad", lease.Subject{}, 0)}, time.Minute, lease.BorrowOff},
+		{"user's limit overrides the general limit", []lease.Rule{hours("cad", lease.Subject{}, 2), hours("cad", user("ann"), 24)}, 24 * time.Hour, ""},
+		{"limit of zero hours", []lease.Rule{hours("cad", lease.Subject{}, 0)}, time.Minute, lease.BorrowOff},
 		{"excluded from the feature", []lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}, time.Hour, lease.Excluded},
 		{"capped", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 0)}, time.Hour, lease.MaxReached},
 	} {
@@ -172,21 +172,20 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 	}
 }
 
-// So many seats stay at home; for a plain checkout they are there.
+// The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use them.
 func TestSeatsBelowTheLowWaterMarkStayAtHome(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, lendable("cad", 3, 48))
 	w.must(key("first"))
 	first := w.must(borrow(1, "cad", time.Hour)).Leases[0]
 	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 	w.must(checkout(2, "cad", 1))
-	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour)) // not the one that is held, either
+	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour)) // the limit also applies to a seat that the session already holds
 	w.must(checkout(3, "cad", 1))
 	w.must(lease.ReturnEarly{Ref: first.Ref})
 	w.equal("held and borrowed", w.must(borrow(2, "cad", time.Hour)).Leases[0].State, lease.Borrowed)
 }
 
-// The seats of all versions that the rule is about count together, those too that cannot be
-// borrowed at all.
+// The low-water mark counts the seats of all versions that its rule applies to, including versions that cannot be borrowed.
 func TestTheLowWaterMarkIsOfAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 2), lendable("cad", 3, 48)
 	old.Version, fresh.Version = "1.0", "2.0"

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// lendable is a feature whose seats may be borrowed for at most so many hours.
+// borrowable returns a feature whose seats may be borrowed for up to the given number of hours.
 func lendable(name string, count, hours int) lease.Entitlement {
 	e := feature(name, count)
 	e.BorrowHours = hours
@@ -20,7 +20,7 @@ func key(kid string) lease.RotateBorrowKey {
 	return lease.RotateBorrowKey{Kid: kid, Public: [32]byte{kid[0], 1}, Seed: [32]byte{kid[0], 2}}
 }
 
-// lendingWorld has a key and two seats of cad that may be borrowed for a week.
+// newBorrowWorld returns a world with a borrow signing key. By default, it has two seats of cad that may be borrowed for a week.
 func lendingWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	t.Helper()
 	if len(ents) == 0 {
@@ -31,7 +31,7 @@ func lendingWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	return w
 }
 
-// borrow is what session n asks for: one seat, as a user and host of its own.
+// borrow returns a request by session n to borrow one seat. Each session has a different user.
 func borrow(n byte, feature string, term time.Duration) lease.Borrow {
 	c := checkout(n, feature, 1)
 	return lease.Borrow{Session: c.Session, Principal: c.Principal, Item: c.Items[0], For: term}
@@ -50,17 +50,17 @@ func TestWhoMayBorrow(t *testing.T) {
 		cmd  lease.Borrow
 		want lease.Reason // empty: granted
 	}{
-		{"a day of a week", borrow(1, "cad", 24*time.Hour), ""},
-		{"all of the week", borrow(1, "cad", 168*time.Hour), ""},
-		{"longer than the licence allows", borrow(1, "cad", 168*time.Hour+1), lease.BorrowTooLong},
-		{"past the end of the licence", borrow(1, "ending", 11*time.Hour), lease.BorrowTooLong},
-		{"before the end of the licence", borrow(1, "ending", 9*time.Hour), ""},
-		{"not allowed by the licence", borrow(1, "bound", time.Hour), lease.BorrowOff},
+		{"shorter than the limit", borrow(1, "cad", 24*time.Hour), ""},
+		{"exactly the limit", borrow(1, "cad", 168*time.Hour), ""},
+		{"longer than the license allows", borrow(1, "cad", 168*time.Hour+1), lease.BorrowTooLong},
+		{"past the license's expiry", borrow(1, "ending", 11*time.Hour), lease.BorrowTooLong},
+		{"before the license's expiry", borrow(1, "ending", 9*time.Hour), ""},
+		{"not allowed by the license", borrow(1, "bound", time.Hour), lease.BorrowOff},
 		{"no such feature", borrow(1, "none", time.Hour), lease.NoFeature},
 		{"too short", borrow(1, "cad", time.Millisecond), lease.Invalid},
-		{"bound to nobody", with(func(b *lease.Borrow) { b.Principal.Host = "" }), lease.Invalid},
-		{"bound to an instance alone", with(func(b *lease.Borrow) { b.Principal = lease.Principal{}; b.InstanceID = "pod-7" }), ""},
-		{"more than there are", with(func(b *lease.Borrow) { b.Item.Count = 3 }), lease.TooManyRequested},
+		{"no host or instance ID", with(func(b *lease.Borrow) { b.Principal.Host = "" }), lease.Invalid},
+		{"only an instance ID", with(func(b *lease.Borrow) { b.Principal = lease.Principal{}; b.InstanceID = "pod-7" }), ""},
+		{"more seats than licensed", with(func(b *lease.Borrow) { b.Item.Count = 3 }), lease.TooManyRequested},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := lendingWorld(t, lendable("cad", 2, 168), feature("bound", 1), ending)
@@ -75,7 +75,7 @@ func TestWhoMayBorrow(t *testing.T) {
 				t.Errorf("%+v", l)
 			}
 			if r.Lent == nil || r.Lent.Kid != "first" || r.Lent.Vendor != "acme" || r.Lent.Licence != "L-1" || r.Lent.Issued != launch {
-				t.Errorf("for the token: %+v", r.Lent)
+				t.Errorf("data for the borrow token: %+v", r.Lent)
 			}
 		})
 	}
@@ -85,7 +85,6 @@ func TestAClusterWithoutKeyLendsNothing(t *testing.T) {
 	newWorld(t, lendable("cad", 2, 168)).refused(lease.Invalid, borrow(1, "cad", time.Hour))
 }
 
-// The pools that may not be borrowed from are passed over.
 func TestBorrowFindsThePoolThatAllowsIt(t *testing.T) {
 	low, high := feature("cad", 5), lendable("cad", 1, 8)
 	low.Version, high.Version = "1.0", "2.0"
@@ -108,8 +107,8 @@ func TestBorrowedSeatIsChargedUntilItsEnd(t *testing.T) {
 	w.equal("in use after", w.used("cad"), 0)
 }
 
-// Whoever checks in a seat by name may not know that another process of its user borrowed
-// it: only the token gives it back.
+// A process that checks in a seat may not know that another process of the same user has borrowed it. The seat can
+// therefore be returned only with its borrow token.
 func TestACheckInGivesNoBorrowedSeatBack(t *testing.T) {
 	w := lendingWorld(t, lendable("cad", 2, 168), feature("mesh", 1))
 	lent := w.must(checkout(1, "cad", 1)).Leases[0].Ref
@@ -118,15 +117,15 @@ func TestACheckInGivesNoBorrowedSeatBack(t *testing.T) {
 	w.refused(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{lent}})
 	r := w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{lent, held}})
 	w.equal("released", len(r.Released), 1)
-	w.equal("not its own", r.Lost[0].Ref, lent)
+	w.equal("lease reported as lost", r.Lost[0].Ref, lent)
 	w.equal("cad in use", w.used("cad"), 1)
 	w.equal("mesh in use", w.used("mesh"), 0)
 	w.must(lease.ReturnEarly{Ref: lent})
 	w.equal("cad in use after its return", w.used("cad"), 0)
 }
 
-// A seat that the session holds is borrowed as it is, and never for less than what its
-// holder believes already.
+// Borrowing a seat that the session already holds keeps the same lease. It never shortens the time that the holder was
+// already promised.
 func TestHeldSeatIsBorrowedAsItIs(t *testing.T) {
 	w := lendingWorld(t)
 	held := w.must(checkout(1, "cad", 1)).Leases[0]
@@ -159,7 +158,7 @@ func TestBorrowedTwiceByDuplicate(t *testing.T) {
 	w.refused(lease.StaleRequest, c)
 }
 
-// A user who has been excluded since keeps a borrowed seat until its end, and cannot renew it.
+// A user who is excluded after borrowing keeps the seat until the borrow period ends, but cannot renew it.
 func TestRenewMovesTheEndAndNeverBack(t *testing.T) {
 	w := lendingWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
@@ -179,15 +178,16 @@ func TestRenewMovesTheEndAndNeverBack(t *testing.T) {
 	w.refused(lease.Fenced, lease.RenewBorrow{Ref: l.Ref, For: time.Hour})
 }
 
-// What a license gives by a package is of that license too, and the token says so.
+// If the borrowed feature is a component of a package, the borrow token names the license that contains the package.
 func TestATokenNamesTheLicenseOfAPackage(t *testing.T) {
 	studio := bundle("studio", 2, false, part("cad", 1))
 	studio.BorrowHours = 100
 	w := lendingWorld(t, studio)
-	w.equal("licence", w.must(borrow(1, "cad", time.Hour)).Lent.Licence, "L-1")
+	w.equal("license", w.must(borrow(1, "cad", time.Hour)).Lent.Licence, "L-1")
 }
 
-// A seat from the queue that its client has not asked for yet counts like one that is held.
+// The borrow limit applies to a seat that the queue has offered and that its client has not yet collected, as it does to a
+// held seat.
 func TestASeatFromTheQueueIsNotBorrowedBeyondTheLimit(t *testing.T) {
 	w := lendingWorld(t, lendable("cad", 2, 100))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, Expected: lease.AnyVersion})
@@ -198,8 +198,7 @@ func TestASeatFromTheQueueIsNotBorrowedBeyondTheLimit(t *testing.T) {
 	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 }
 
-// Two programs on one laptop share a seat: it leaves the house once, and comes back with the
-// last of them.
+// Several programs on one laptop share a seat. It counts as borrowed once, until the last of them returns it.
 func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	cad := shared("cad", 3, 4)
 	cad.BorrowHours = 100
@@ -220,8 +219,8 @@ func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	w.refused(lease.BorrowNoneLeft, borrow(7, "cad", time.Hour))
 }
 
-// Without a license nothing is lent, nor lent for longer: not even what is held or borrowed
-// already, of which no heartbeat could ever end the use offline.
+// After a license is removed, its seats can be neither borrowed nor renewed, even if they are already held or borrowed. No
+// heartbeat could stop their offline use.
 func TestWithoutItsLicenseASeatIsNotBorrowedOn(t *testing.T) {
 	uncounted := lendable("mesh", 0, 100)
 	uncounted.Uncounted = true
@@ -274,7 +273,7 @@ func TestRevokedSeatStaysChargedUntilItsEnd(t *testing.T) {
 	}
 }
 
-// Whoever has the token may still bring the seat back before the quarantine is over.
+// A revoked seat is quarantined until its borrow period ends, but the holder of the borrow token may still return it earlier.
 func TestQuarantineEndsWithTheReturn(t *testing.T) {
 	w := lendingWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
@@ -295,9 +294,9 @@ func TestRevokedAtOnceIsAnOverdraft(t *testing.T) {
 	if a := w.Alarms(""); len(a) != 1 || !strings.Contains(a[0], "cad") {
 		t.Errorf("alarms %q", a)
 	}
-	w.equal("of another tenant", len(w.Overdrawn("other")), 0)
+	w.equal("overdrafts of another tenant", len(w.Overdrawn("other")), 0)
 	w.wait(24 * time.Hour)
-	w.equal("when its term is over", len(w.Overdrawn(""))+len(w.Alarms("")), 0)
+	w.equal("overdrafts and alarms after the borrow period", len(w.Overdrawn(""))+len(w.Alarms("")), 0)
 	w.refused(lease.Invalid, lease.RevokeBorrow{ID: l.ID, AtOnce: true})
 }
 
@@ -306,7 +305,7 @@ func TestKeysRotate(t *testing.T) {
 	kids := func() (out string) {
 		for _, k := range w.BorrowKeys() {
 			if k.Seed != [32]byte{} {
-				t.Errorf("the private half of %s is shown", k.Kid)
+				t.Errorf("the private key of %s is exposed", k.Kid)
 			}
 			out += k.Kid + " "
 		}
@@ -316,10 +315,10 @@ func TestKeysRotate(t *testing.T) {
 	ifNone := key("other")
 	ifNone.IfNone = true
 	w.must(ifNone)
-	w.equal("one is there", kids(), "first ")
+	w.equal("keys after a rotation with IfNone", kids(), "first ")
 	w.refused(lease.Invalid, key("first"))
 	w.must(key("second"))
-	w.equal("signs now", w.must(borrow(2, "cad", time.Hour)).Lent.Kid, "second")
+	w.equal("current signing key", w.must(borrow(2, "cad", time.Hour)).Lent.Kid, "second")
 	if _, ok := w.BorrowSeed("first"); ok {
 		t.Error("the first key still signs")
 	}
@@ -327,11 +326,11 @@ func TestKeysRotate(t *testing.T) {
 		t.Error("the second key does not sign")
 	}
 	w.wait(24*time.Hour - time.Millisecond)
-	w.equal("while a token of the first is valid", kids(), "first second ")
+	w.equal("keys while a token of the first key is valid", kids(), "first second ")
 	w.wait(time.Millisecond)
-	w.equal("when none is", kids(), "second ")
+	w.equal("keys after that token has expired", kids(), "second ")
 	for i := range 2 * lease.MaxBorrowKeys {
-		w.must(key(fmt.Sprint("k", i))) // nothing was signed: each goes with the next
+		w.must(key(fmt.Sprint("k", i))) // a key that has signed nothing is discarded at the next rotation
 	}
 	for i := range lease.MaxBorrowKeys - 2 {
 		l := w.must(borrow(3, "cad", time.Hour)).Leases[0]
@@ -344,7 +343,7 @@ func TestKeysRotate(t *testing.T) {
 	w.refused(lease.Overloaded, key("too many"))
 }
 
-// Nothing that prints a key or the command shows its private half.
+// Formatting a key or a RotateBorrowKey command must not reveal the private key.
 func TestPrivateHalfIsNotPrinted(t *testing.T) {
 	cmd := key("first")
 	cmd.Seed = [32]byte{0xab, 0xcd, 0xef, 0x98}

@@ -19,7 +19,7 @@ func expiringWorld(t *testing.T) *world {
 	return w
 }
 
-// restartOn lets the nodes start with clocks that agree on a date.
+// restartOn simulates a cluster restart after which the clocks of all nodes agree on the given date.
 func (w *world) restartOn(date lease.Date) {
 	w.Advance(w.Now(), date)
 	w.must(lease.Tick{Agreed: date})
@@ -89,7 +89,7 @@ func TestOnlyTheWrongJumpsAreTakenBack(t *testing.T) {
 	w.restartOn(launch + ms(2*years))
 	w.must(lease.ConfirmDate{Date: afterOutage})
 	w.equal("date", w.Calendar(), afterOutage)
-	w.equal("the last date that stays", w.Rewind.Kept, since)
+	w.equal("latest date that was not undone", w.Rewind.Kept, since)
 }
 
 func TestAWrongDateInABackupCanBeTakenBack(t *testing.T) {

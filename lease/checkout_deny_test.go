@@ -7,8 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// TestDenialsSayWhatWasAskedAndWhetherItIsFinal: item, asker, vendor and finality of the
-// event are those of the refusal.
+// The Denied event has the same item, principal, vendor and Final flag as the refused request and its refusal.
 func TestDenialsSayWhatWasAskedAndWhetherItIsFinal(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -19,7 +18,7 @@ func TestDenialsSayWhatWasAskedAndWhetherItIsFinal(t *testing.T) {
 			lease.Event{Feature: "cad", Count: 1, Reason: lease.NoSeats, Vendor: "acme"}},
 		{"version too high", lease.Checkout{Session: session(2), Items: []lease.Item{{Feature: "cad", Version: "9999", Count: 1}}},
 			lease.Event{Feature: "cad", Version: "9999", Count: 1, Reason: lease.BadVersion, Final: true, Vendor: "acme"}},
-		{"the second item has no licence", and(checkout(2, "mesh", 1), "gone", 2),
+		{"the second item has no license", and(checkout(2, "mesh", 1), "gone", 2),
 			lease.Event{Feature: "gone", Count: 2, Reason: lease.NoFeature, Final: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -41,7 +40,7 @@ func TestDenialsSayWhatWasAskedAndWhetherItIsFinal(t *testing.T) {
 	}
 }
 
-// TestLeasesOfAShareGroupNameOneCharge: and leases of others name another.
+// Leases that share a seat have the same Charge number, and other leases have a different one.
 func TestLeasesOfAShareGroupNameOneCharge(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 4))
 	take := func(n byte, user string) lease.Lease {
@@ -53,17 +52,16 @@ func TestLeasesOfAShareGroupNameOneCharge(t *testing.T) {
 	}
 	all, _ := w.Leases(lease.Filter{}, 0, 9)
 	for i, sharers := range []int{1, 1, 0} {
-		w.equal("others with the charge", all[i].Sharers, sharers)
-		w.equal("leases together", len(w.Together(all[i].ID)), 1+sharers)
+		w.equal("other leases on the same seat", all[i].Sharers, sharers)
+		w.equal("leases returned by Together", len(w.Together(all[i].ID)), 1+sharers)
 	}
 	if list := w.Together(b.ID); !slices.ContainsFunc(list, func(l lease.Lease) bool { return l.ID == a.ID }) {
-		t.Errorf("together with %d are %v", b.ID, list)
+		t.Errorf("Together(%d) = %v", b.ID, list)
 	}
 	w.must(lease.CheckIn{Session: session(1)})
-	w.equal("leases together with what has ended", len(w.Together(a.ID)), 0)
+	w.equal("leases returned by Together for a released lease", len(w.Together(a.ID)), 0)
 }
 
-// What a partial checkout does not get was asked for and refused.
 func TestWhatAPartialCheckoutDoesNotGetIsDenied(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))

@@ -84,7 +84,7 @@ func TestCheckoutIsRefusedForItsReason(t *testing.T) {
 		{"not started", item("soon", "", 1), lease.NotStarted, false},
 		{"more than licensed", item("open", "", 6), lease.TooManyRequested, true},
 		{"absurd count", item("open", "", 1<<40), lease.TooManyRequested, true},
-		{"no seats asked", item("open", "", 0), lease.Invalid, true},
+		{"count of zero", item("open", "", 0), lease.Invalid, true},
 		{"negative count", item("open", "", -3), lease.Invalid, true},
 		{"version not a number", item("open", "v2", 1), lease.Invalid, true},
 		{"no feature named", item("", "", 1), lease.Invalid, true},
@@ -97,7 +97,7 @@ func TestCheckoutIsRefusedForItsReason(t *testing.T) {
 		{"no items", nothing, lease.Invalid, true},
 		{"no session", nobody, lease.Invalid, true},
 		{"one feature twice", and(checkout(9, "open", 1), "open", 1), lease.Invalid, true},
-		{"later seq of no session", numbered(checkout(9, "open", 1), 2), lease.SessionUnknown, true},
+		{"unknown session with a sequence number above 1", numbered(checkout(9, "open", 1), 2), lease.SessionUnknown, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, feature("full", 1), old, soon, open)
@@ -123,7 +123,7 @@ func TestAskingAgainForWhatIsHeldGivesTheSameLease(t *testing.T) {
 	}
 	w.refused(lease.Invalid, checkout(1, "cad", 1)) // another count
 	w.equal("seats in use", w.used("cad"), 2)
-	// A session's principal is that of its first request: nobody shares by asking twice.
+	// A session keeps the principal of its first request, so it cannot share another user's seat by sending a second request.
 	b := w.must(as(checkout(1, "cad", 2), "somebody", "else")).Leases[0]
 	w.equal("user", b.Principal.User, a.Principal.User)
 }
@@ -137,7 +137,7 @@ func TestLowestVersionThatFitsIsUsedFirst(t *testing.T) {
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
 }
 
-// Versions are decimals: 10.40 is 10.4, which is before 10.5.
+// Versions are compared as decimal numbers, so 10.40 equals 10.4 and is lower than 10.5.
 func TestARequestIsServedUpToTheLicensedVersion(t *testing.T) {
 	e := feature("cad", 9)
 	e.Version = "10.5"
@@ -201,7 +201,7 @@ func TestAReplacedLicenseOfFewerSeatsStillCountsTheSharedOnes(t *testing.T) {
 
 func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	for _, version := range []string{"2019.1", "", "2026.0"} { // each at the slot of the one before
+	for _, version := range []string{"2019.1", "", "2026.0"} { // each lease reuses the table slot of the previous one
 		l := w.must(lease.Checkout{Session: session(1), Items: []lease.Item{{Feature: "cad", Version: version, Count: 1}}}).Leases[0]
 		if l.RequestedVersion != version || l.Version != "2026.0" {
 			t.Errorf("asked for %q: the lease says %q of %q", version, l.RequestedVersion, l.Version)
@@ -230,15 +230,15 @@ func TestAPartialCheckoutTakesWhatThereIs(t *testing.T) {
 	w.refused(lease.Invalid, d)
 }
 
-// An item that a partial checkout does not get takes nothing: it pays for no other item
-// and leaves its seats to them.
+// A refused item of a partial checkout uses no seats or license tokens. It does not pay for other items, and its seats
+// remain available to them.
 func TestARefusedItemOfAPartialCheckoutTakesNothing(t *testing.T) {
 	w := newWorld(t, bundle("studio", 1, true, part("paint", 1), part("post", 1)), feature("units", 3), tokens("cad", 3, "units"), tokens("cam", 2, "units"))
 	w.must(checkout(1, "paint", 1))
 	some := and(checkout(2, "paint", 1), "post", 1)
 	some.Partial = true
 	w.refused(lease.NoSeats, some)
-	w.equal("charged", w.pool("studio").InUse, 1)
+	w.equal("seats in use", w.pool("studio").InUse, 1)
 
 	w.must(checkout(3, "units", 1))
 	some = and(checkout(4, "cad", 1), "cam", 1)
@@ -246,5 +246,5 @@ func TestARefusedItemOfAPartialCheckoutTakesNothing(t *testing.T) {
 	got := w.must(some)
 	w.equal("got", len(got.Leases), 1)
 	w.equal("feature", got.Leases[0].Feature, "cam")
-	w.equal("charged", w.pool("units").InUse, 3)
+	w.equal("seats in use", w.pool("units").InUse, 3)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// tokens is a feature whose seats cost n of a pool each.
+// tokens returns an uncounted feature whose seats each cost n license tokens from the pool "of".
 func tokens(name string, n int, of string) lease.Entitlement {
 	e := feature(name, 0)
 	e.Uncounted, e.Draw = true, lease.Draw{Of: of, Cost: n, Per: 1}
@@ -51,9 +51,9 @@ func TestAFeaturePaidInTokensChargesTheSharedPool(t *testing.T) {
 	w.equal("cad", w.used("cad"), 0)
 }
 
-// Tokens and seats of a suite serve others too.
+// Individually licensed seats are used first, because license tokens and suite seats can also serve other features.
 func TestASeatSoldAloneIsUsedBeforeOneThatCostsOthers(t *testing.T) {
-	alone := shared("cad", 1, 2) // whatever its other terms
+	alone := shared("cad", 1, 2) // it is preferred even though its other terms differ
 	alone.Serial = "alone"
 	for other, costs := range map[string][]lease.Entitlement{
 		"paint": {bundle("studio", 1, true, part("cad", 1), part("paint", 1))},
@@ -108,7 +108,7 @@ func TestTokensThatNobodyRenewsComeBackForWhoeverIsPaidFromThem(t *testing.T) {
 	w := newWorld(t, feature("units", 5), tokens("cad", 5, "units"), tokens("mesh", 3, "units"))
 	w.must(checkout(1, "cad", 1))
 	w.wait(5 * time.Minute)
-	w.must(checkout(2, "mesh", 1)) // the leader has not looked yet
+	w.must(checkout(2, "mesh", 1)) // the leader has not expired the first lease yet
 	w.must(lease.CheckIn{Session: session(2)})
 	w.must(checkout(3, "mesh", 1))
 	w.wait(5 * time.Minute)
@@ -200,12 +200,12 @@ func TestADamagedDrawIsNotLoaded(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	w.must(checkout(1, "cad", 2))
 	for name, damage := range map[string]func(d *lease.DrawRecord){
-		"too small":     func(d *lease.DrawRecord) { d.Seats = d.Seats[:5] },
-		"another seat":  func(d *lease.DrawRecord) { d.Seats = append([]uint32{19}, d.Seats[1:]...) },
-		"no charge":     func(d *lease.DrawRecord) { d.Charges = nil },
-		"nobody's":      func(d *lease.DrawRecord) { d.Charges = []uint32{7} },
-		"no such pool":  func(d *lease.DrawRecord) { d.Pool = 9 },
-		"its own payer": func(d *lease.DrawRecord) { d.Pool = 3 - d.Pool },
+		"too small":      func(d *lease.DrawRecord) { d.Seats = d.Seats[:5] },
+		"another seat":   func(d *lease.DrawRecord) { d.Seats = append([]uint32{19}, d.Seats[1:]...) },
+		"no charge":      func(d *lease.DrawRecord) { d.Charges = nil },
+		"unknown charge": func(d *lease.DrawRecord) { d.Charges = []uint32{7} },
+		"no such pool":   func(d *lease.DrawRecord) { d.Pool = 9 },
+		"its own payer":  func(d *lease.DrawRecord) { d.Pool = 3 - d.Pool },
 	} {
 		f := w.Freeze()
 		load := lease.NewLoader(f.Header())

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// TestUsageRecordsAddUpToSeatTime: over random programs the records of a feature come to
-// what its pool counted, and each lease has one record.
+// After a random sequence of commands, the seat time in the usage records must equal the seat time that the pool counted.
+// Each lease that has ended must have exactly one record.
 func TestUsageRecordsAddUpToSeatTime(t *testing.T) {
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 7))
@@ -59,7 +59,7 @@ func TestUsageRecordsAddUpToSeatTime(t *testing.T) {
 			got += records[i].SeatMillis()
 		}
 		if got != want {
-			t.Fatalf("seed %d: records come to %d, the pool counted %d", seed, got, want)
+			t.Fatalf("seed %d: records add up to %d, the pool counted %d", seed, got, want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// crowd is a ledger with n sessions of one lease each.
+// ledgerWithSessions returns a ledger with n sessions that hold one lease each.
 func crowd(t *testing.T, n int) *Ledger {
 	ld := NewLedger()
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -26,8 +26,8 @@ func crowd(t *testing.T, n int) *Ledger {
 
 func one(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 8), 1}} }
 
-// A node that never asks what is due puts its index in order with the entries, a bounded
-// part with each.
+// A node that never searches for expired leases still corrects the outdated keys in its expiry index. Each log entry
+// corrects a bounded number of them.
 func TestKeysArePutRightAsTimePasses(t *testing.T) {
 	const n = 3 * correctStep
 	ld := crowd(t, n)
@@ -47,7 +47,7 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 	for _, want := range []int{n - correctStep, n - 2*correctStep, 0, 0} {
 		ld.Advance(Time(250*time.Second), 0)
 		if got := stale(); got != want {
-			t.Fatalf("%d keys are early, %d expected", got, want)
+			t.Fatalf("%d keys are outdated, %d expected", got, want)
 		}
 	}
 	if err := ld.Check(); err != nil {
@@ -55,7 +55,7 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 	}
 }
 
-// To look what is due takes steps of bounded length, and finds it all the same.
+// DueStep does a bounded amount of work per call, and repeated calls still find the expired lease.
 func TestDueTakesShortSteps(t *testing.T) {
 	const n = 4 * dueStep
 	ld := crowd(t, n)
@@ -63,7 +63,7 @@ func TestDueTakesShortSteps(t *testing.T) {
 	for i := 1; i < n; i++ {
 		ld.Apply(3, Renew{Session: one(i)})
 	}
-	ld.Header.Now = Time(250 * time.Second) // as if no entry had come between
+	ld.Header.Now = Time(250 * time.Second) // advances the time without correcting any keys, as if no log entry had been applied
 	steps := 0
 	for ; ; steps++ {
 		due, done := ld.DueStep(10)
@@ -79,8 +79,8 @@ func TestDueTakesShortSteps(t *testing.T) {
 	}
 }
 
-// Before seats are denied what is due in the pools asked for comes back, longest due first
-// whosever it is, until it is enough. What is due elsewhere is not touched.
+// Before it denies a request, the ledger reclaims expired leases in the requested pools. It starts with the lease that
+// expired first, whoever holds it, and stops when the request fits. Expired leases in other pools are left alone.
 func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 	ld := crowd(t, 50)
 	ld.Advance(Time(10*time.Second), 0)
@@ -99,7 +99,7 @@ func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	if _, leases := ld.Counts(); leases != 51 {
-		t.Errorf("%d leases are left; the one of cam changed its holder, and nothing else", leases)
+		t.Errorf("%d leases are left; want only the lease of cam to be replaced", leases)
 	}
 	ld.TakeEvents()
 	if r := ld.Apply(6, Checkout{Session: one(102), Items: []Item{{Feature: "cad", Count: 3}}}); r.Refusal != nil {
@@ -113,15 +113,15 @@ func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 	}
 	want := []SessionID{one(30).ID, one(0).ID, one(1).ID}
 	if !slices.Equal(ended, want) {
-		t.Errorf("reclaimed %v; want those that were due longest and no more, %v", ended, want)
+		t.Errorf("reclaimed %v; want only those that expired first, %v", ended, want)
 	}
 	if err := ld.Check(); err != nil {
 		t.Error(err)
 	}
 }
 
-// A denial that finds more due than one command may reclaim is none: the next try, with
-// the same number, goes on where this one stopped.
+// If a checkout needs more expired leases than one command may reclaim, the client is told to retry and no denial is
+// recorded. A retry with the same sequence number continues the work.
 func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 	const n = 2*maxReclaim + 1
 	ld := crowd(t, n)
@@ -131,7 +131,7 @@ func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 	for _, left := range []int{n - maxReclaim, n - 2*maxReclaim} {
 		r := ld.Apply(3, ask)
 		if r.Refusal == nil || r.Refusal.Reason != Overloaded || r.Refusal.Final || r.Refusal.RetryAfter <= 0 {
-			t.Fatalf("%+v, want to be asked to come back", r.Refusal)
+			t.Fatalf("%+v, want a temporary Overloaded refusal", r.Refusal)
 		}
 		if _, leases := ld.Counts(); leases != left {
 			t.Fatalf("%d leases are left, want %d", leases, left)
@@ -139,7 +139,7 @@ func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 	}
 	for _, e := range ld.TakeEvents() {
 		if e.Kind == Denied {
-			t.Errorf("noted as a denial: %+v", e)
+			t.Errorf("recorded as a denial: %+v", e)
 		}
 	}
 	if r := ld.Apply(3, ask); r.Refusal != nil || len(r.Leases) != 1 {
@@ -150,8 +150,8 @@ func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 	}
 }
 
-// Who asks may lose a lease of its own by asking. That a snapshot was just taken must not
-// change what it gets.
+// A checkout can reclaim an expired lease of its own session. The response must be the same whether or not a snapshot was
+// just taken.
 func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 	run := func(freeze bool) Reply {
 		ld := NewLedger()
@@ -183,11 +183,11 @@ func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 	}
 }
 
-// The promise behind all this: nobody is told that there is no seat while one is due in a
-// pool of what it asks for, in one that pays for it, or in one that is paid by the same.
+// A checkout must never be denied while reclaiming an expired lease could help. This applies to leases in a requested
+// pool, in the pool that pays for it, and in any pool that is paid for with the same license tokens.
 func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 	seeds, enough, refused := uint64(40), 1000, 0
-	if testing.Short() { // make test-e2e tries all
+	if testing.Short() { // make test-e2e runs all seeds
 		seeds, enough = 12, 300
 	}
 	for seed := range seeds {
@@ -231,11 +231,11 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 		}
 	}
 	if refused < enough {
-		t.Errorf("%d refusals prove little", refused)
+		t.Errorf("only %d refusals occurred, too few for a meaningful test", refused)
 	}
 }
 
-// dueAmong finds, by looking at all there are, a lease that is due and might help.
+// findReclaimable scans all leases for an expired one whose seats might help the checkout.
 func (ld *Ledger) dueAmong(c *Checkout) (found leaseSlot) {
 	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
 		x := ld.pools.At(ld.poolAt(slot))

@@ -66,12 +66,12 @@ func TestExpireIsJudgedAgain(t *testing.T) {
 	w, e = setup()
 	w.must(e)
 	w.must(checkout(2, "cad", 1))
-	w.refused(lease.Fenced, e) // names the predecessor
+	w.refused(lease.Fenced, e) // the command refers to the seat's previous lease
 }
 
 func TestAFullShareGroupReclaimsBeforeADenial(t *testing.T) {
 	w := newWorld(t)
-	if err := w.SetLogVersion(1); err != nil { // later the next seat is begun
+	if err := w.SetLogVersion(1); err != nil { // in later log versions, the session would take another seat instead
 		t.Fatal(err)
 	}
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 5, 2))})
@@ -86,7 +86,7 @@ func TestAFullShareGroupReclaimsBeforeADenial(t *testing.T) {
 	w.equal("seats", w.used("cad"), 1)
 }
 
-// What is due longest goes first, and no more than is needed.
+// The lease that expired first is reclaimed first, and no more leases are reclaimed than the request needs.
 func TestReclaimTakesTheLongestDueFirst(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
@@ -98,8 +98,8 @@ func TestReclaimTakesTheLongestDueFirst(t *testing.T) {
 	w.equal("held by the second", len(w.must(lease.Renew{Session: session(2)}).Leases), 1)
 }
 
-// A request is a heartbeat: what is due of its own session and nobody asked for goes on,
-// as it does with a heartbeat that comes before the entry that would reclaim it.
+// A checkout also counts as a heartbeat. It renews the session's expired leases in other pools if they have not been
+// reclaimed yet, as a heartbeat would if it came before the Expire command in the log.
 func TestARequestRevivesWhatIsDueInOtherPools(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
@@ -150,8 +150,8 @@ func TestDueIsBoundedAndComesToAnEnd(t *testing.T) {
 	w.equal("left", sessions+leases, 0)
 }
 
-// A heartbeat does not move what ends at a fixed time, so one that comes first in the log
-// does not keep it either.
+// A heartbeat does not extend a borrowed or lingering lease. It therefore does not cancel the lease's Expire command, even
+// if it comes first in the log.
 func TestAHeartbeatDoesNotKeepWhatEndsAtAFixedTime(t *testing.T) {
 	expire := func(w *world) {
 		t.Helper()
@@ -171,7 +171,7 @@ func TestAHeartbeatDoesNotKeepWhatEndsAtAFixedTime(t *testing.T) {
 	w.wait(10 * time.Second)
 	expire(w)
 
-	// What is not over is kept, as is an offer that was collected since.
+	// In contrast, a heartbeat collects an offer from the queue, so the offer's Expire command is refused.
 	w = newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))

@@ -59,7 +59,7 @@ func TestEachFeatureIsFencedForItsOwnLeaseTime(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.fencedFor(55*time.Minute, "slow")
 	w.fencedFor(115*time.Minute, "ruled")
-	w.fencedFor(15*time.Minute, "mesh") // lost leases of render may have its tokens
+	w.fencedFor(15*time.Minute, "mesh") // leases of render that the restore lost may be using the same license tokens
 }
 
 func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
@@ -123,7 +123,8 @@ func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
 	}
 }
 
-// D1: after a restore, checkouts are refused until the fence ends, but renewals continue.
+// After a restore, checkouts are refused until the fence ends, but renewals continue.
+// The cluster simulator checks the same rule as invariant D1.
 func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
 	wan := feature("cad", 2)
 	wan.Profile = lease.Profiles["wan"]

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// named is a ledger with some leases and some who wait.
+// handleLedger wraps a Ledger for tests of the handles of leases and queue entries.
 type named struct {
 	*Ledger
 	t     *testing.T
@@ -33,19 +33,19 @@ func (n *named) do(c Command) Reply {
 	return r
 }
 
-// ask asks for a seat, or a place in the queue where none is free.
+// requestSeat checks out a seat, or joins the queue if none is free.
 func (n *named) ask(session int) Reply {
 	n.t.Helper()
 	return n.do(Checkout{Session: one(session), Items: []Item{{Feature: "cad", Count: 1}}, Wait: time.Hour})
 }
 
-// handles are those in sight; each may be there once.
+// handles returns the handles of all leases and queue entries. It checks that each is unique and can be looked up.
 func (n *named) handles() map[Handle]bool {
 	n.t.Helper()
 	seen := map[Handle]bool{}
 	add := func(h Handle) {
 		if seen[h] || h < firstHandle {
-			n.t.Fatalf("handle %d is there twice, or is none", h)
+			n.t.Fatalf("handle %d is a duplicate or invalid", h)
 		}
 		seen[h] = true
 	}
@@ -59,7 +59,7 @@ func (n *named) handles() map[Handle]bool {
 	for _, p := range n.Queue("", "", 1000) {
 		add(p.Handle)
 		if found, ok := n.QueueEntryByHandle("default", p.Handle); !ok || found.Ticket != p.Ticket {
-			n.t.Fatalf("handle %d finds %+v, not place %d", p.Handle, found, p.Ticket)
+			n.t.Fatalf("handle %d finds %+v, not queue entry %d", p.Handle, found, p.Ticket)
 		}
 	}
 	return seen
@@ -71,11 +71,11 @@ func TestLeasesAndPlacesHaveHandlesOfOneSeries(t *testing.T) {
 		n.ask(i)
 	}
 	if got := n.handles(); len(got) != 12 {
-		t.Errorf("%d handles of 5 leases and 7 places", len(got))
+		t.Errorf("%d handles for 5 leases and 7 queue entries", len(got))
 	}
 }
 
-// Somebody may still have the list that it stands on.
+// An operator may still be looking at a listing that shows the old handle.
 func TestAHandleThatIsFreeAgainIsNotGivenSoon(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1)
 	given := map[Handle]bool{}
@@ -89,7 +89,7 @@ func TestAHandleThatIsFreeAgainIsNotGivenSoon(t *testing.T) {
 	}
 }
 
-// A list from before the change must not mean somebody else's lease.
+// A handle from a listing before the upgrade must not refer to another lease afterward.
 func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 	n := newNamed(t, 1, 5)
 	shown := map[Handle]bool{}
@@ -100,7 +100,7 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 		}
 		for _, l := range r.Leases {
 			if l.Handle != Handle(l.ID&maxSlot) {
-				t.Errorf("lease %d has handle %d before the change, the first release has its slot", l.ID, l.Handle)
+				t.Errorf("lease %d has handle %d before the upgrade, want its slot number as in the first release", l.ID, l.Handle)
 			}
 			shown[l.Handle] = true
 		}
@@ -111,7 +111,7 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 	got := n.handles()
 	for h := range got {
 		if shown[h] {
-			t.Errorf("%d was on a list for something else", h)
+			t.Errorf("handle %d was already in use before the upgrade", h)
 		}
 	}
 	if len(got) != 150 {
@@ -119,7 +119,7 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 	}
 }
 
-// Leases that are held while the series goes round keep their handles, and it passes them.
+// When the handle sequence wraps around, existing leases keep their handles and the sequence skips them.
 func TestTheSeriesPassesHandlesInSight(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1000)
 	for i := range 500 {
@@ -133,7 +133,7 @@ func TestTheSeriesPassesHandlesInSight(t *testing.T) {
 		t.Errorf("%d handles, want 800 with %d among them", len(got), lastHandle)
 	}
 	if passed := n.Handles - (lastHandle - firstHandle + 1); passed > 2000 {
-		t.Errorf("the series went on by %d for 800 handles", passed)
+		t.Errorf("the sequence advanced by %d for 800 handles", passed)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// inVersion is a feature of another version than the usual one.
+// inVersion returns a license entry with the given version instead of the default one.
 func inVersion(e lease.Entitlement, version string) lease.Entitlement {
 	e.Version = version
 	return e
@@ -18,8 +18,8 @@ func replace(ents ...lease.Entitlement) lease.InstallLicense {
 	return lease.InstallLicense{Licence: license("L-1", ents...), Replace: true}
 }
 
-// A changed file whose seats fall into other pools is one replacement as well: what is out
-// of the old ones stays, is shown, and counts against the new ones until it is returned.
+// A replacement license may put its seats in other pools. Leases in the old pools then remain valid, are shown as overuse,
+// and count against the new pools until they are checked in.
 func TestSeatsOutOfAReplacedLicenseCountAgainstItsNewOnes(t *testing.T) {
 	changed := func(change func(e *lease.Entitlement)) []lease.Entitlement {
 		e := feature("cad", 3)
@@ -27,17 +27,17 @@ func TestSeatsOutOfAReplacedLicenseCountAgainstItsNewOnes(t *testing.T) {
 		return []lease.Entitlement{e}
 	}
 	for name, ents := range map[string][]lease.Entitlement{
-		"a newer version":   changed(func(e *lease.Entitlement) { e.Version = "2027.0" }),
-		"an older version":  changed(func(e *lease.Entitlement) { e.Version = "2025.0" }),
-		"another profile":   changed(func(e *lease.Entitlement) { e.Profile = lease.Profiles["wan"] }),
-		"a share rule":      changed(func(e *lease.Entitlement) { e.Share = lease.DefaultShareRule }),
-		"a vendor string":   changed(func(e *lease.Entitlement) { e.Variant = "VENDOR_STRING=eu" }),
-		"may be borrowed":   changed(func(e *lease.Entitlement) { e.BorrowHours = 24 }),
-		"by a package":      {inVersion(bundle("office", 3, false, part("cad", 1)), "2027.0")},
-		"by a suite":        {bundle("office", 3, true, part("cad", 1))},
-		"paid in tokens":    {feature("units", 6), tokens("cad", 2, "units")},
-		"in two pieces":     {inVersion(feature("cad", 1), "2025.0"), inVersion(feature("cad", 2), "2027.0")},
-		"and another start": changed(func(e *lease.Entitlement) { e.Version, e.Start, e.Expiry = "2027.0", launch-1, launch+1<<40 }),
+		"a newer version":                 changed(func(e *lease.Entitlement) { e.Version = "2027.0" }),
+		"an older version":                changed(func(e *lease.Entitlement) { e.Version = "2025.0" }),
+		"another profile":                 changed(func(e *lease.Entitlement) { e.Profile = lease.Profiles["wan"] }),
+		"a share rule":                    changed(func(e *lease.Entitlement) { e.Share = lease.DefaultShareRule }),
+		"a vendor string":                 changed(func(e *lease.Entitlement) { e.Variant = "VENDOR_STRING=eu" }),
+		"may be borrowed":                 changed(func(e *lease.Entitlement) { e.BorrowHours = 24 }),
+		"as a package component":          {inVersion(bundle("office", 3, false, part("cad", 1)), "2027.0")},
+		"as a suite component":            {bundle("office", 3, true, part("cad", 1))},
+		"paid in tokens":                  {feature("units", 6), tokens("cad", 2, "units")},
+		"split into two versions":         {inVersion(feature("cad", 1), "2025.0"), inVersion(feature("cad", 2), "2027.0")},
+		"another version and other dates": changed(func(e *lease.Entitlement) { e.Version, e.Start, e.Expiry = "2027.0", launch-1, launch+1<<40 }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 3))
@@ -79,14 +79,14 @@ func TestALargerReplacementBringsOnlyWhatItAdds(t *testing.T) {
 	w.must(replace(inVersion(feature("cad", 5), "2027.0")))
 	w.must(checkout(2, "cad", 2))
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
-	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))}) // bought beside
+	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))}) // an additional purchase
 	w.must(checkout(3, "cad", 1))
 	w.refused(lease.NoSeats, checkout(4, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(checkout(4, "cad", 3))
 }
 
-// It does not matter how the seats came to be more than are licensed.
+// Seats in use count against the successor whether the old license expired, was superseded or was removed.
 func TestSeatsOfALicenseThatEndedCountAgainstItsSuccessor(t *testing.T) {
 	ending, next := feature("cad", 2), inVersion(feature("cad", 2), "2027.0")
 	ending.Expiry = launch + lease.Date(day/time.Millisecond)
@@ -121,8 +121,8 @@ func TestSeatsOfALicenseThatEndedCountAgainstItsSuccessor(t *testing.T) {
 	}
 }
 
-// The seats of the same version bear it first, then those of the next higher ones, then
-// those of lower ones; another vendor's never do.
+// To make up for overuse, seats of the same version are held back first, then those of the next higher versions, and then
+// those of lower versions. Another vendor's seats are never held back.
 func TestWhichSeatsAreHeldBack(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
@@ -171,7 +171,7 @@ func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenseComesBack(t *testing.T) {
 	w.waits()
 }
 
-// What is due of the old license is reclaimed before a seat of the new one is denied.
+// Expired leases of the old license are reclaimed before a request for a seat of the new license is denied.
 func TestADenialReclaimsSeatsOfAReplacedLicense(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
@@ -181,7 +181,7 @@ func TestADenialReclaimsSeatsOfAReplacedLicense(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 }
 
-// What a job has booked and not leased moves to the seats that the new file brings.
+// Seats that a job has booked but not yet checked out move to the pools of the replacement license.
 func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 	cad := func(version string, n int) lease.Entitlement { return inVersion(feature("cad", n), version) }
 	w := newWorld(t, cad("2026.0", 3), inVersion(feature("units", 9), "1"), priced("sim", 3, 2))
@@ -190,13 +190,14 @@ func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 	w.must(replace(cad("2027.0", 3), inVersion(feature("units", 9), "2"), priced("sim", 3, 2)))
 	for _, p := range w.Pools("") {
 		if want := map[string]int{"cad 2027.0": 2, "units 2": 4, "sim 2026.0": 2}[p.Feature+" "+p.Version]; p.Reserved != want {
-			t.Errorf("%s %s: %d seats are kept, want %d", p.Feature, p.Version, p.Reserved, want)
+			t.Errorf("%s %s: %d seats are booked, want %d", p.Feature, p.Version, p.Reserved, want)
 		}
 	}
 	w.refused(lease.NoSeats, checkout(2, "cad", 1)) // one is held back, two are booked
 	w.must(withBooking(and(checkout(3, "cad", 2), "sim", 2), "job"))
 	w.equal("units", w.used("units"), 4)
-	// Without room it stays behind, and its job asks like anybody; what is leased does not move.
+	// If the new pool has no room, the booking stays in the old one and its job is treated like any other request. Seats that
+	// are already checked out do not move.
 	w.must(booking("late", lease.Item{Feature: "sim", Count: 1}))
 	w.must(replace(cad("2028.0", 3), inVersion(feature("units", 4), "3"), priced("sim", 3, 2)))
 	w.refused(lease.NoSeats, withBooking(checkout(4, "sim", 1), "late"))
@@ -223,7 +224,7 @@ func TestReservationsKeepOnlyWhatIsNotHeldBack(t *testing.T) {
 	w.equal("in use", w.used("cad"), 3)
 }
 
-// endingSoon is a line whose leases end when it expires, ten seconds after the launch.
+// endingSoon returns a license entry that expires ten seconds after startDate. Its leases end when it expires.
 func endingSoon(name string, count int) lease.Entitlement {
 	e := feature(name, count)
 	e.EndAtExpiry, e.Expiry, e.LingerMin = true, launch+10_000, time.Hour
@@ -321,5 +322,5 @@ func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
 	batch := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: s.ID, Digest: s.Digest, Incarnation: 1}}}).Renewed[0]
 	w.equal("a batch asks for a full heartbeat", batch.News, true)
 	w.refused(lease.LicenseExpired, checkout(2, "units", 1))
-	w.equal("leases without the term", w.survivors(1, 2, 3), 1)
+	w.equal("remaining leases, which lack EndAtExpiry", w.survivors(1, 2, 3), 1)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// strict returns an entry whose excess leases end.
+// endAtExpiry sets EndAtExpiry on a license entry, so its leases end when the license no longer covers them.
 func strict(e lease.Entitlement) lease.Entitlement {
 	e.EndAtExpiry = true
 	return e

@@ -192,10 +192,10 @@ func TestPaidLicenseTokensAreUsedBeforeALeftoverTrial(t *testing.T) {
 
 func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
 	w := newWorld(t)
-	w.equal("older rules", w.SetLogVersion(4), error(nil))
+	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
 	w.replace(signedBy(license("unbound", feature("cad", 2)), 1))
 	w.replace(boundAndSigned(license("bound", feature("cad", 2))))
-	w.equal("latest rules", w.SetLogVersion(lease.LatestLogVersion), error(nil))
+	w.equal("error from setting the latest log version", w.SetLogVersion(lease.LatestLogVersion), error(nil))
 	w.replace(boundAndSigned(license("bound", feature("cad", 3))))
 	w.must(checkout(1, "cad", 5))
 }

@@ -26,28 +26,28 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 		many[i].Serial = fmt.Sprint(i)
 	}
 	for name, l := range map[string]lease.License{
-		"no id":               top(func(l *lease.License) { l.ID = "" }),
-		"no vendor":           top(func(l *lease.License) { l.Vendor = "" }),
-		"no tenant":           top(func(l *lease.License) { l.Tenant = "" }),
-		"long id":             top(func(l *lease.License) { l.ID = strings.Repeat("x", 129) }),
-		"no features":         top(func(l *lease.License) { l.Entitlements = nil }),
-		"too many features":   license("L-2", many...),
-		"same id":             license("L-1", feature("mesh", 1)),
-		"serial of another":   set(func(e *lease.Entitlement) { e.Serial = "L-1-cad-2026.0" }),
-		"serial twice":        top(func(l *lease.License) { l.Entitlements = append(l.Entitlements, l.Entitlements[0]) }),
-		"no serial":           set(func(e *lease.Entitlement) { e.Serial = "" }),
-		"no feature name":     set(func(e *lease.Entitlement) { e.Feature = "" }),
-		"space in the name":   set(func(e *lease.Entitlement) { e.Feature = "a b" }),
-		"no seats":            set(func(e *lease.Entitlement) { e.Count = 0 }),
-		"absurd count":        set(func(e *lease.Entitlement) { e.Count = lease.MaxCount + 1 }),
-		"bad version":         set(func(e *lease.Entitlement) { e.Version = "1.2.3" }),
-		"ends before it is":   set(func(e *lease.Entitlement) { e.Start, e.Expiry = launch, launch }),
-		"short lifespan":      set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MinTTL - 1 }),
-		"long lifespan":       set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MaxTTL + 1 }),
-		"negative grace":      set(func(e *lease.Entitlement) { e.Profile.Grace = -1 }),
-		"long grace":          set(func(e *lease.Entitlement) { e.Profile.Grace = lease.MaxGrace + 1 }),
-		"large share group":   set(func(e *lease.Entitlement) { e.Share = lease.ShareRule{By: 1, MaxSessions: 9} }),
-		"share group of none": set(func(e *lease.Entitlement) { e.Share = lease.ShareRule{By: 1} }),
+		"no id":                        top(func(l *lease.License) { l.ID = "" }),
+		"no vendor":                    top(func(l *lease.License) { l.Vendor = "" }),
+		"no tenant":                    top(func(l *lease.License) { l.Tenant = "" }),
+		"long id":                      top(func(l *lease.License) { l.ID = strings.Repeat("x", 129) }),
+		"no features":                  top(func(l *lease.License) { l.Entitlements = nil }),
+		"too many features":            license("L-2", many...),
+		"same id":                      license("L-1", feature("mesh", 1)),
+		"serial of another license":    set(func(e *lease.Entitlement) { e.Serial = "L-1-cad-2026.0" }),
+		"serial twice":                 top(func(l *lease.License) { l.Entitlements = append(l.Entitlements, l.Entitlements[0]) }),
+		"no serial":                    set(func(e *lease.Entitlement) { e.Serial = "" }),
+		"no feature name":              set(func(e *lease.Entitlement) { e.Feature = "" }),
+		"space in the name":            set(func(e *lease.Entitlement) { e.Feature = "a b" }),
+		"no seats":                     set(func(e *lease.Entitlement) { e.Count = 0 }),
+		"absurd count":                 set(func(e *lease.Entitlement) { e.Count = lease.MaxCount + 1 }),
+		"bad version":                  set(func(e *lease.Entitlement) { e.Version = "1.2.3" }),
+		"expiry not after the start":   set(func(e *lease.Entitlement) { e.Start, e.Expiry = launch, launch }),
+		"TTL too short":                set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MinTTL - 1 }),
+		"TTL too long":                 set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MaxTTL + 1 }),
+		"negative grace":               set(func(e *lease.Entitlement) { e.Profile.Grace = -1 }),
+		"long grace":                   set(func(e *lease.Entitlement) { e.Profile.Grace = lease.MaxGrace + 1 }),
+		"large share group":            set(func(e *lease.Entitlement) { e.Share = lease.ShareRule{By: 1, MaxSessions: 9} }),
+		"share group of zero sessions": set(func(e *lease.Entitlement) { e.Share = lease.ShareRule{By: 1} }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 1))
@@ -90,7 +90,8 @@ func TestFewerSeatsThanInUseLeaveThemUntilTheyAreReturned(t *testing.T) {
 	}
 }
 
-// Existing leases keep their pool, but the feature is unlicensed.
+// Existing leases keep their pool, but the feature is unlicensed. A request for a higher version is therefore refused with
+// NoFeature, not BadVersion.
 func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
@@ -101,12 +102,12 @@ func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
 	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 }
 
-// Tenants have licenses, seats, queues and bookings of their own, by the same names.
+// Each tenant has its own licenses, seats, queues and bookings, even if the names are the same.
 func TestTenantsShareNothing(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	theirs := license("L-1", feature("cad", 2), feature("mesh", 1))
 	theirs.Tenant = "other"
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: theirs}) // a serial counts once, wherever
+	w.refused(lease.Invalid, lease.InstallLicense{Licence: theirs}) // a serial may be installed only once across all tenants
 	for i := range theirs.Entitlements {
 		theirs.Entitlements[i].Serial += "-other"
 	}
@@ -115,13 +116,13 @@ func TestTenantsShareNothing(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.refused(lease.NoFeature, checkout(2, "mesh", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))
-	w.must(in(checkout(3, "cad", 1), "other")) // neither denied nor held up by who waits elsewhere
+	w.must(in(checkout(3, "cad", 1), "other")) // the other tenant's full pool and its waiter do not block this request
 	w.must(lease.MakeBooking{Tenant: "other", ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
 	w.queued(1, in(waiting(checkout(4, "cad", 1)), "other"))
 	job := checkout(5, "cad", 1)
 	job.Booking = "j"
 	w.refused(lease.BookingUnknown, job)
-	w.refused(lease.Forbidden, in(checkout(1, "cad", 1), "other")) // a session is of one tenant
+	w.refused(lease.Forbidden, in(checkout(1, "cad", 1), "other")) // a session belongs to one tenant
 	w.must(lease.CheckIn{Session: session(3)})
 	w.waits(2)
 	w.must(lease.RemoveLicense{Tenant: "other", ID: "L-1"})
@@ -208,7 +209,7 @@ func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "acme"})
 	seats("one is removed", 0, 3)
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
-	seats("the other is", 0, 0)
+	seats("both are removed", 0, 0)
 }
 
 func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
@@ -269,8 +270,8 @@ func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
 	w.equal("cad again", w.pool("cad").Total, 11)
 }
 
-// Lines join in one pool when all of the pool key agrees, and only then. Dates, serials,
-// counts and overdraft are no part of it.
+// License entries share a pool if and only if their pool keys are equal. Dates, serials, counts and overdraft are not part
+// of the key.
 func TestTermsKeepSeatsApart(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(l *lease.License, e *lease.Entitlement)
@@ -309,20 +310,20 @@ func TestTermsThatMeanNothingAreRefused(t *testing.T) {
 	set := func(e lease.Entitlement, f func(e *lease.Entitlement)) lease.Entitlement { f(&e); return e }
 	cad := feature("cad", 1)
 	for name, e := range map[string]lease.Entitlement{
-		"uncounted with a count": set(cad, func(e *lease.Entitlement) { e.Uncounted = true }),
-		"negative overdraft":     set(cad, func(e *lease.Entitlement) { e.Overdraft = -1 }),
-		"overdraft of nothing":   set(tokens("cad", 1, "units"), func(e *lease.Entitlement) { e.Overdraft = 1 }),
-		"a year of grace":        set(cad, func(e *lease.Entitlement) { e.GraceDays = 365 }),
-		"borrowed for ever":      set(cad, func(e *lease.Entitlement) { e.BorrowHours = lease.MaxBorrowHours + 1 }),
-		"negative linger":        set(cad, func(e *lease.Entitlement) { e.LingerMin = -1 }),
-		"tokens of itself":       tokens("cad", 1, "cad"),
-		"free of charge":         tokens("cad", 0, "units"),
-		"empty suite":            set(cad, func(e *lease.Entitlement) { e.Package.Suite = true }),
-		"package in itself":      bundle("cad", 1, false, part("cad", 1)),
-		"component twice":        bundle("studio", 1, false, part("cad", 1), part("cad", 2)),
-		"component of none":      bundle("studio", 1, false, part("cad", 0)),
-		"suite seats by hand":    set(cad, func(e *lease.Entitlement) { e.Suite = true }),
-		"no such zone":           set(cad, func(e *lease.Entitlement) { e.Zone = 15 * 60 }),
+		"uncounted with a count":            set(cad, func(e *lease.Entitlement) { e.Uncounted = true }),
+		"negative overdraft":                set(cad, func(e *lease.Entitlement) { e.Overdraft = -1 }),
+		"overdraft of an uncounted feature": set(tokens("cad", 1, "units"), func(e *lease.Entitlement) { e.Overdraft = 1 }),
+		"a year of grace":                   set(cad, func(e *lease.Entitlement) { e.GraceDays = 365 }),
+		"borrow period too long":            set(cad, func(e *lease.Entitlement) { e.BorrowHours = lease.MaxBorrowHours + 1 }),
+		"negative linger":                   set(cad, func(e *lease.Entitlement) { e.LingerMin = -1 }),
+		"feature is its own token pool":     tokens("cad", 1, "cad"),
+		"token cost of zero":                tokens("cad", 0, "units"),
+		"empty suite":                       set(cad, func(e *lease.Entitlement) { e.Package.Suite = true }),
+		"package in itself":                 bundle("cad", 1, false, part("cad", 1)),
+		"component twice":                   bundle("studio", 1, false, part("cad", 1), part("cad", 2)),
+		"component count of zero":           bundle("studio", 1, false, part("cad", 0)),
+		"Suite flag set directly":           set(cad, func(e *lease.Entitlement) { e.Suite = true }),
+		"invalid UTC offset":                set(cad, func(e *lease.Entitlement) { e.Zone = 15 * 60 }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			newWorld(t).refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", e)})

@@ -34,8 +34,7 @@ func TestOnlyDecimalsAreVersions(t *testing.T) {
 	}
 }
 
-// FuzzVersions: versions that are accepted are in one order, whatever zeros they are
-// written with.
+// FuzzVersions checks that valid versions are totally ordered, and that leading and trailing zeros make no difference.
 func FuzzVersions(f *testing.F) {
 	for _, v := range [][3]string{{"1", "1.0", "01.00"}, {"2026.0", "1.10", "1.9"}, {".5", "0.5", ""}, {"1e3", "١", "-1"}} {
 		f.Add(v[0], v[1], v[2])
@@ -58,7 +57,7 @@ func FuzzVersions(f *testing.F) {
 			t.Errorf("%q and %q: %d one way, %d the other", a, b, ab, ba)
 		}
 		if ab <= 0 && bc <= 0 && ac > 0 || ab == 0 && ac != bc {
-			t.Errorf("%q, %q, %q have no order: %d %d %d", a, b, c, ab, bc, ac)
+			t.Errorf("%q, %q, %q are not ordered consistently: %d %d %d", a, b, c, ab, bc, ac)
 		}
 	})
 }

@@ -72,7 +72,7 @@ func (m *lockTimer) reapply(c lease.ApplyPolicy, round int) {
 	m.apply(c)
 }
 
-// visit checks out a seat of cad and checks it in.
+// checkoutAndClose checks out a seat of cad and checks it in.
 func (m *lockTimer) visit(round int, user string) {
 	m.apply(request("default", 900_000+round, user, seatOf("cad")))
 	m.apply(lease.CheckIn{Session: manySession(900_000 + round), Close: true})
@@ -121,7 +121,7 @@ func (m *lockTimer) overlappingReservations() (refs []lease.Ref) {
 	return refs
 }
 
-// waiters lets one session hold all seats of some features, and fills their waitlists.
+// waiters lets one session hold all seats of some features, and fills their wait queues.
 func (m *lockTimer) waiters(items int, rules ...lease.Rule) (release lease.Command) {
 	lines := features("f", items)
 	var all, each []lease.Item
@@ -140,7 +140,7 @@ func (m *lockTimer) waiters(items int, rules ...lease.Rule) (release lease.Comma
 	return lease.CheckIn{Session: manySession(0), Close: true}
 }
 
-// serve releases seats once, and lets later entries continue the service of the queue.
+// serve releases the seats once, and then measures the later log entries that continue to serve the queue.
 func (m *lockTimer) serve(release lease.Command) func(round int) {
 	return func(round int) {
 		if round == 0 {

@@ -9,7 +9,7 @@ import (
 // Loading refuses duplicate records, because no index would lead to the seats of the second one.
 func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 	ld := NewLedger()
-	if err := ld.SetLogVersion(1); err != nil { // from 2 on one principal may share several charges
+	if err := ld.SetLogVersion(1); err != nil { // from log version 2, one principal may have several charges
 		t.Fatal(err)
 	}
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -25,9 +25,9 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 		damage func(first, second *SessionRecord)
 		want   string
 	}{
-		{"whole", func(_, _ *SessionRecord) {}, "<nil>"},
-		{"a session", func(first, second *SessionRecord) { second.ID = first.ID }, "duplicate session"},
-		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another seat allocation"},
+		{"intact", func(_, _ *SessionRecord) {}, "<nil>"},
+		{"duplicate session ID", func(first, second *SessionRecord) { second.ID = first.ID }, "duplicate session"},
+		{"duplicate share key", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another seat allocation"},
 	} {
 		f, load := ld.Freeze(), NewLoader(ld.Header)
 		for _, x := range f.Licenses() {

@@ -81,7 +81,7 @@ func TestTheHistoryLearnsThatAReportIsStale(t *testing.T) {
 // seats of cad are checked out directly, one is headroom, and a job has one.
 func legacySite(t *testing.T, site lease.Policy) *world {
 	w := newWorld(t, feature("other", 1))
-	w.equal("older rules", w.SetLogVersion(4), error(nil))
+	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
 	line := func(name string, count int) lease.Entitlement {
 		return lease.Entitlement{Feature: name, Version: "9999.0", Count: count, Serial: name, Profile: lease.DefaultProfile}
 	}
@@ -106,7 +106,7 @@ func TestHiddenRulesBecomeExternalPools(t *testing.T) {
 	site := lease.Policy{Version: 7, Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("bob"), 1)}}
 	w := legacySite(t, site)
 	w.equal("free seats before the upgrade", w.pool("cad").Free, 6)
-	w.equal("latest rules", w.SetLogVersion(lease.LatestLogVersion), error(nil))
+	w.equal("error from setting the latest log version", w.SetLogVersion(lease.LatestLogVersion), error(nil))
 	policy := w.Policy("")
 	w.equal("policy", [3]int{int(policy.Version), len(policy.Rules), len(policy.Groups)}, [3]int{7, 1, 0})
 	w.equal("free seats", w.pool("cad").Free, 6)
@@ -127,7 +127,7 @@ func TestHiddenRulesBecomeExternalPools(t *testing.T) {
 
 func TestANewProcessTakesOverFromOneOfAnEarlierRelease(t *testing.T) {
 	w := legacySite(t, lease.Policy{})
-	w.equal("latest rules", w.SetLogVersion(lease.LatestLogVersion), error(nil))
+	w.equal("error from setting the latest log version", w.SetLogVersion(lease.LatestLogVersion), error(nil))
 	w.equal("policy version", w.Policy("").Version, uint64(0))
 	w.must(lease.MakeBooking{ID: "job", For: time.Hour, Items: []lease.Item{seatOf("cad")}, Only: lease.Principal{User: "bob"}})
 	w.refused(lease.Fenced, claimBy("new"))

@@ -36,7 +36,7 @@ func (m *model) idle(p *modelPool, charge string) bool {
 	return !slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.pool == p && l.charge == charge && l.over == 0 })
 }
 
-// mayJoin reports whether a new session may use the seats of a charge. Idle seats need room like new ones.
+// mayJoin reports whether a new session may use the seats of a charge. Idle seats must fit the license, as new seats must.
 func (m *model) mayJoin(p *modelPool, charge string) bool {
 	overused := func(p *modelPool) bool {
 		total, _, _ := m.total(p)

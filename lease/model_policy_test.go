@@ -8,10 +8,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The model's part about policies: the rules without index, flow or counters. What is held is read
-// from the list of leases, and reservations are filled seat by seat.
+// The part of the model that evaluates policies. It uses no indexes, flow algorithm or counters. It reads the seats in use
+// from the list of leases, and fills reservations one seat at a time.
 
-// is says whether a principal is a subject.
+// matchesSubject reports whether a principal matches the subject of a rule.
 func is(who lease.Principal, s lease.Subject) bool {
 	switch s.Type {
 	case lease.SubjectUser:
@@ -25,7 +25,7 @@ func is(who lease.Principal, s lease.Subject) bool {
 	return true
 }
 
-// standing is what the model reads of one feature.
+// featureState is the model's view of one feature.
 type standing struct {
 	policy lease.Policy
 	status lease.PoolStatus
@@ -70,8 +70,7 @@ func standingIn(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy
 	return s
 }
 
-// unfilled fills the reservations of a feature seat by seat and gives what is left, if who
-// held n seats more.
+// unfilled returns how many reserved seats of the feature would be unfilled if the principal held n more seats.
 func (s *standing) unfilled(who lease.Principal, n int) (left int) {
 	var slots []lease.Subject // one for each reserved seat
 	room := s.status.Total
@@ -92,7 +91,7 @@ func (s *standing) unfilled(who lease.Principal, n int) (left int) {
 	for range n {
 		seats = append(seats, who)
 	}
-	owner := make([]int, len(slots)) // of a slot: seat + 1
+	owner := make([]int, len(slots)) // for each slot, the index of the seat that fills it plus 1
 	var place func(seat int, seen []bool) bool
 	place = func(seat int, seen []bool) bool {
 		for i, slot := range slots {
@@ -116,7 +115,8 @@ func (s *standing) unfilled(who lease.Principal, n int) (left int) {
 	return len(slots) - filled
 }
 
-// verdict says what a checkout of n seats by who must come to: "" is a grant.
+// expectedReason returns the reason for which a checkout of n seats by the principal must be refused, or "" if it must be
+// granted.
 func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 	if n > s.most {
 		return lease.TooManyRequested
@@ -142,9 +142,9 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 		nobody := *s
 		nobody.charges = nil
 		if nobody.unfilled(who, 0)-nobody.unfilled(who, asked) == asked {
-			return lease.ReservedForOthers // they are in use now
+			return lease.ReservedForOthers // the principal has enough reserved seats, but they are in use
 		}
-		return lease.NotIncluded // a seat that fills a reservation needs no other leave
+		return lease.NotIncluded // only seats that fill a reservation are exempt from INCLUDE rules
 	}
 	if own := before - after; own < n {
 		for _, x := range s.rulesFor(lease.RuleMax, who) {
@@ -162,10 +162,10 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 	return ""
 }
 
-// draftCost is what a seat of draft costs in units.
+// draftCost is the number of license tokens ("units") that a seat of draft costs.
 const draftCost = 2
 
-// cost is what count seats of a feature take from a pool: its own seats, or tokens.
+// cost returns how many seats or license tokens count seats of a feature use in the given pool.
 func cost(feature string, count int, pool string) int {
 	switch {
 	case feature == pool:
@@ -176,7 +176,7 @@ func cost(feature string, count int, pool string) int {
 	return 0
 }
 
-// rulesFor lists the rules of a kind that are about the feature and the principal.
+// rulesFor lists the rules of a kind that apply to the feature and the principal.
 func (s *standing) rulesFor(kind lease.RuleKind, who lease.Principal) (list []lease.Rule) {
 	for _, x := range s.policy.Rules {
 		if x.Kind == kind && (x.Feature == "" || x.Feature == s.status.Feature) && is(who, x.Who) {
@@ -186,7 +186,7 @@ func (s *standing) rulesFor(kind lease.RuleKind, who lease.Principal) (list []le
 	return list
 }
 
-// leftOut reports whether the feature has an allow list without the principal.
+// notIncluded reports whether the feature has an allow list without the principal.
 func (s *standing) leftOut(who lease.Principal) bool {
 	return len(s.rulesFor(lease.RuleInclude, who)) == 0 &&
 		slices.ContainsFunc(s.policy.Rules, func(x lease.Rule) bool { return x.Kind == lease.RuleInclude && x.Feature == s.status.Feature })

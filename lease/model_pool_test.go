@@ -35,9 +35,9 @@ func (m *model) total(p *modelPool) (n int, early, expired bool) {
 	return n, early, expired
 }
 
-// heldBack is how many seats of a pool stand for seats out of others beyond their totals.
-// Each of those takes one free seat: of its version, else of the next higher one that has
-// any, else of the next lower.
+// heldBack returns how many seats of a pool are held back because other pools of the feature are overused. Each overused
+// seat holds back one free seat of the same version, or else of the next higher version that has one, or else of the next
+// lower version.
 func (m *model) heldBack(of *modelPool) (n int) {
 	spare := map[*modelPool]int{}
 	var over []float64 // version of each seat
@@ -87,7 +87,7 @@ func (p *modelPool) inUse() (n int) {
 	return n
 }
 
-// shareKey names the group that who belongs to; "" shares with nobody.
+// shareKey returns the key of the principal's share group, or "" if the principal shares with nobody.
 func (p *modelPool) shareKey(who lease.Principal) string {
 	key := ""
 	for _, f := range []struct {
@@ -105,8 +105,9 @@ func (p *modelPool) shareKey(who lease.Principal) string {
 	return key
 }
 
-// seat says which charge a session of a share key joins; one of that name may not be there yet. Whose
-// lease it replaces makes way. over: there are as many sessions as the license allows.
+// chooseCharge returns the name of the charge that a new session of the principal joins. The charge may not exist yet. If
+// replaces is not nil, the session takes the place of that lease. over is true if the principal has reached the license's
+// session limit.
 func (m *model) seat(p *modelPool, who lease.Principal) (charge string, replaces *modelLease, over bool) {
 	key := p.shareKey(who)
 	if key == "" {
@@ -143,7 +144,7 @@ func (m *model) seat(p *modelPool, who lease.Principal) (charge string, replaces
 			return charge, nil, false
 		}
 	}
-	for _, l := range m.leases { // who was heard longest ago
+	for _, l := range m.leases { // find the session that has been silent the longest
 		if l.pool != p || !strings.HasPrefix(l.charge, key) || l.over != 0 || m.deadline(l) > m.now || !bound && preference(l.charge) == 0 {
 			continue
 		}
@@ -165,8 +166,8 @@ func (p *modelPool) newCharge(key string) string {
 	return fmt.Sprint(key, n)
 }
 
-// replace takes its seat from a lease whose session was not heard: it may be believed in until it would have
-// run out. On each charge one such lease stands for all.
+// replace takes the seat from a lease whose session is silent. Its client may keep using the seat until the lease would
+// have expired, so the lease stays until then. Each charge keeps one such lease, which covers all that were replaced.
 func (m *model) replace(l *modelLease) {
 	end := m.due(l)
 	for _, x := range m.leases {
@@ -186,7 +187,7 @@ func (m *model) replace(l *modelLease) {
 	l.over = end
 }
 
-// lose notes what the session is to be told.
+// lose records a lost lease, which a later heartbeat reports to the session.
 func (s *modelSession) lose(x lease.Lost) {
 	s.lost = append(s.lost, x)
 	if n := len(s.lost); n > 64 {
@@ -259,7 +260,7 @@ func (m *model) release(l *modelLease, why lease.Release) lease.Lost {
 	return end
 }
 
-// reclaim ends the lease that is due longest among those of what is asked for.
+// reclaim releases the lease that expired first among the requested features, and reports whether there was one.
 func (m *model) reclaim(c lease.Checkout) bool {
 	asked := map[string]bool{}
 	for _, it := range c.Items {
@@ -319,8 +320,8 @@ func (m *model) remove(c lease.RemoveLicense) *expected {
 	return &expected{}
 }
 
-// dropPools forgets pools that nobody licenses or uses; later ones of that name start
-// above all tokens given so far.
+// dropPools removes pools that have neither a license nor a lease. A later pool of the same name issues fencing tokens
+// above all that were issued so far.
 func (m *model) dropPools() {
 	had := len(m.pools)
 	m.pools = slices.DeleteFunc(m.pools, func(p *modelPool) bool {

@@ -173,7 +173,7 @@ func (p *sessionProgram) command() lease.Command {
 	return lease.Tick{}
 }
 
-// session returns how a client names its session in the next request. It is usually right.
+// session returns the session reference for a client's next request. It is usually valid.
 func (p *sessionProgram) session(c *modelClient, numbered bool) lease.SessionRef {
 	ref := c.ref
 	ref.Seq = 0

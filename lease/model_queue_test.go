@@ -8,17 +8,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The model's part about the queue and bookings: what must hold across one command, also where they
-// meet priorities, reservations, caps, tokens and lingering seats.
+// The part of the model that checks the queue and bookings. It states the invariants that must hold across one command,
+// including their interaction with priorities, reservations, caps, license tokens and lingering seats.
 
-// view is what listings show between two commands.
+// view is the state that the ledger's listings show between two commands.
 type view struct {
 	now      lease.Time
 	policy   lease.Policy
 	places   []lease.QueueEntry
 	leases   []lease.Lease
 	bookings []lease.Booking
-	pools    map[string]*standing // of queueFeatures
+	pools    map[string]*standing // one for each of queueFeatures
 }
 
 func viewOf(b *lease.Ledger) view {
@@ -32,7 +32,7 @@ func viewOf(b *lease.Ledger) view {
 	return v
 }
 
-// free is how many seats of a pool are neither charged nor booked; below 0 after a smaller license.
+// free returns how many seats of a pool are neither in use nor booked. It can be negative after a license was reduced.
 func (v *view) free(pool string) int {
 	n := v.pools[pool].most - v.pools[pool].heldBy(lease.Subject{})
 	for _, x := range v.bookings {
@@ -43,12 +43,12 @@ func (v *view) free(pool string) int {
 	return n
 }
 
-// open is how many of those are not reserved either.
+// unreserved returns how many free seats of a pool are not reserved.
 func (v *view) open(pool string) int {
 	return v.free(pool) - v.pools[pool].unfilled(lease.Principal{}, 0)
 }
 
-// held is how many seats of a feature a session holds.
+// held returns how many seats of a feature a session holds.
 func (v *view) held(id lease.SessionID, feature string) int {
 	for _, l := range v.leases {
 		if l.Session == id && l.Feature == feature && l.State != lease.Lingering {
@@ -58,7 +58,7 @@ func (v *view) held(id lease.SessionID, feature string) int {
 	return 0
 }
 
-// wants is what a place still needs of a pool.
+// wants returns how many seats of a pool a queue entry still needs.
 func (v *view) wants(x lease.QueueEntry, pool string) (n int) {
 	for _, it := range x.Items {
 		if v.held(x.Session, it.Feature) == 0 {
@@ -88,7 +88,7 @@ func servedBefore(x, y lease.QueueEntry) bool {
 	return x.Priority > y.Priority || x.Priority == y.Priority && x.Ticket < y.Ticket
 }
 
-// queueStep is one command with all that can be seen of it.
+// queueStep is one command with its response, its events, and the state before and after it.
 type queueStep struct {
 	cmd           lease.Command
 	reply         lease.Reply
@@ -115,7 +115,7 @@ func (s *queueStep) check() []error {
 	return errs
 }
 
-// orderHolds wants the queue sorted by priority and arrival. A place keeps its first priority.
+// checkOrder checks that the queue is sorted by priority and arrival. An entry keeps the priority with which it joined.
 func (s *queueStep) orderHolds() error {
 	for i, x := range s.after.places {
 		want := s.after.priority(x.Principal)
@@ -123,14 +123,14 @@ func (s *queueStep) orderHolds() error {
 			want = old.Priority
 		}
 		if x.Priority != want || i > 0 && !servedBefore(s.after.places[i-1], x) {
-			return fmt.Errorf("order: place %d should have priority %d in %+v", x.Ticket, want, s.after.places)
+			return fmt.Errorf("order: entry %d should have priority %d in %+v", x.Ticket, want, s.after.places)
 		}
 	}
 	return nil
 }
 
-// placeServedBy is the place that the grant at events[i] serves; for a newcomer, the one that it
-// would have got. A place ends right after its grants.
+// entryServedBy returns the queue entry that the grant at events[i] serves. For a request that did not wait, it returns
+// the entry that the request would have had. An entry's Dequeued event comes right after its grants.
 func (s *queueStep) placeServedBy(i int) lease.QueueEntry {
 	g := s.events[i]
 	c, _ := s.cmd.(lease.Checkout)
@@ -150,13 +150,13 @@ func (s *queueStep) placeServedBy(i int) lease.QueueEntry {
 	return lease.QueueEntry{Ticket: math.MaxUint64, Priority: s.after.priority(g.Principal), Booking: c.Booking}
 }
 
-// overtakesNobody wants enough seats left after a grant for all places that were ahead of it.
+// checkNoOvertaking checks that a grant leaves enough seats for all queue entries that were ahead of it.
 func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool string) error {
 	lingered := slices.ContainsFunc(s.events, func(e lease.Event) bool {
 		return e.Release == lease.ReleasedLingerOver && e.Feature == g.Feature && e.Principal == g.Principal
 	})
 	if own.Booking != "" || lingered || len(s.after.pools[pool].rulesFor(lease.RuleReserve, g.Principal)) > 0 {
-		return nil // it may have got seats that those ahead could not have
+		return nil // the grant may have used seats that the earlier entries cannot use
 	}
 	for _, e := range s.events {
 		// A grant can make the session's own earlier request invalid. That request was still waiting at the time of the grant.
@@ -174,7 +174,7 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 		old, waited := s.before.place(x.Ticket)
 		claimedBefore := waited && !old.Aside
 		claims := !x.Aside && s.inReach(x, pool)
-		// The grant itself may have put the place out of reach, and the command may have added the place.
+		// The grant itself may have made the entry unservable before its deadline, and the command may have added the entry.
 		if (claims || claimedBefore) && s.mayNeedSeatsOf(x, g) {
 			break
 		}
@@ -188,8 +188,8 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 	return nil
 }
 
-// grantedBehind returns the seats that the command granted after g to places behind own. Those grants are checked by
-// themselves, and may be allowed to overtake.
+// grantedBehind returns the seats that the command granted after g to entries behind own. Those grants are checked
+// separately, and may be allowed to overtake.
 func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool string) (seats int) {
 	after := false
 	for i, e := range s.events {
@@ -201,7 +201,7 @@ func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool stri
 	return seats
 }
 
-// inReach reports whether enough seats of a pool can be free before the deadline of a place.
+// inReach reports whether enough seats of a pool can be free before the deadline of a queue entry.
 func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	left := s.after.pools[pool].most
 	for _, l := range slices.Concat(s.before.leases, s.after.leases) {
@@ -212,7 +212,7 @@ func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	return max(s.before.wants(x, pool), s.after.wants(x, pool)) <= left // a grant to its own session can reduce its need
 }
 
-// mayNeedSeatsOf reports whether a place waits for a pool in which the session of a grant had seats.
+// mayNeedSeatsOf reports whether a queue entry waits for a pool in which the session of a grant had seats.
 func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 	return slices.ContainsFunc(slices.Concat(s.before.leases, s.after.leases), func(l lease.Lease) bool {
 		return l.Session == g.Session && l.ID != g.Lease.ID && slices.ContainsFunc(queueFeatures, func(pool string) bool {
@@ -221,7 +221,7 @@ func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 	})
 }
 
-// nobodyStarves wants no place to wait that could be served together with all ahead of it.
+// checkNoStarvation checks that no entry waits although there are enough seats for it and for all entries ahead of it.
 func (s *queueStep) nobodyStarves() error {
 	v, left := &s.after, map[string]int{}
 	for _, pool := range queueFeatures {
@@ -238,14 +238,14 @@ func (s *queueStep) nobodyStarves() error {
 			left[pool] -= n
 		}
 		if fits {
-			return fmt.Errorf("starved: place %d could have %v, and %v would be left; queue %+v; policy %+v", x.Ticket, x.Items, left, v.places, v.policy.Rules)
+			return fmt.Errorf("starved: entry %d could have %v, and %v would be left; queue %+v; policy %+v", x.Ticket, x.Items, left, v.places, v.policy.Rules)
 		}
 	}
 	return nil
 }
 
-// asksPlainly reports whether only a lack of seats can hold a place up. An item that is named twice,
-// or held in another number, is refused when its client asks again.
+// blockedOnlyBySeats reports whether only a lack of seats can block a queue entry. If an entry lists a feature twice, or
+// its session holds the feature with another count, it is refused when its client repeats the request.
 func (v *view) asksPlainly(x lease.QueueEntry) bool {
 	for i, it := range x.Items {
 		held := v.held(x.Session, it.Feature)
@@ -256,7 +256,7 @@ func (v *view) asksPlainly(x lease.QueueEntry) bool {
 	return true
 }
 
-// policyAllows validates the grant at events[i], which may come from the queue, by the policy in force.
+// checkPolicy validates the grant at events[i], which may come from the queue, against the current policy.
 func (s *queueStep) policyAllows(i int, pool string) error {
 	who, now := s.events[i].Principal, s.after.pools[pool]
 	reserved := len(now.rulesFor(lease.RuleReserve, who)) > 0
@@ -265,7 +265,7 @@ func (s *queueStep) policyAllows(i int, pool string) error {
 	}
 	for _, limit := range now.rulesFor(lease.RuleMax, who) {
 		held := now.heldBy(limit.Who)
-		for _, later := range s.events[i+1:] { // these may pass the cap by a reservation
+		for _, later := range s.events[i+1:] { // later grants may exceed the cap because of a reservation
 			if later.Kind == lease.Granted && is(later.Principal, limit.Who) {
 				held -= cost(later.Feature, later.Count, pool)
 			}
@@ -277,25 +277,25 @@ func (s *queueStep) policyAllows(i int, pool string) error {
 	return nil
 }
 
-// conserved wants charged, booked and reserved seats to fit into what there is. Only a license or a
-// policy may make an excess grow.
+// checkConservation checks that used, booked and reserved seats together fit the pool. Only a license or policy change may
+// increase an excess.
 func (s *queueStep) conserved() error {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.ApplyPolicy:
 		return nil
 	}
-	// A booking gets back the seats of its job, also those that filled a reservation.
+	// A job's seats return to its booking, even if they filled a reservation.
 	rebooked := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended && s.ofJobs[e.Lease.ID] })
 	for _, pool := range queueFeatures {
 		if s.after.free(pool) < min(0, s.before.free(pool)) || !rebooked && s.after.open(pool) < min(0, s.before.open(pool)) {
-			return fmt.Errorf("conservation: of %s %d seats are free and %d open, before %d and %d", pool, s.after.free(pool), s.after.open(pool), s.before.free(pool), s.before.open(pool))
+			return fmt.Errorf("conservation: of %s %d seats are free and %d unreserved, before %d and %d", pool, s.after.free(pool), s.after.open(pool), s.before.free(pool), s.before.open(pool))
 		}
 	}
 	return nil
 }
 
-// refusedRightly wants a job to get what is booked for it, and a cap or allow list to refuse only
-// where the model does.
+// checkRefusal checks that a job is not refused its booked seats, and that a cap or allow list refuses a request only if
+// the model does too.
 func (s *queueStep) refusedRightly() error {
 	c, ok := s.cmd.(lease.Checkout)
 	if !ok || s.reply.Refusal == nil || len(c.Items) != 1 || s.before.pools[c.Items[0].Feature] == nil {

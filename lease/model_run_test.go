@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Each part of the naive model understands only some commands, so each has its own kind of program. See
-// proptest.Test for how to run other seeds.
+// Each part of the naive model understands only some commands, so each has its own kind of random command sequence
+// (program). See proptest.Test for how to run other seeds.
 func TestLedgerAgreesWithANaiveModel(t *testing.T) {
 	proptest.Test(t, "go test ./lease", []proptest.Property{
 		{Name: "sessions", Run: runSessionProgram, Seeds: 12, Cases: sessionCases},
@@ -73,7 +73,7 @@ func reasonOrOK(reason lease.Reason) lease.Reason {
 	return reason
 }
 
-// wait lets cluster time pass. The date stays the same.
+// wait advances cluster time. The date stays the same.
 func (m *modelRun) wait(d time.Duration) { m.ledger.Advance(m.ledger.Now().Add(d), launch) }
 
 // reload continues with a ledger that was loaded from the records of the current one.

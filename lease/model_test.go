@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// model is the ledger once more, written the slow way: plain lists, full scans, no
-// index, no record of its own that could go stale. It shares no code with the Ledger.
+// model is a slow, simple reimplementation of the ledger. It uses plain lists and full scans, and has no indexes or cached
+// data that could become stale. It shares no code with the Ledger.
 type model struct {
 	now, fenceUntil lease.Time
 	calendar        lease.Date
@@ -19,14 +19,14 @@ type model struct {
 	pools           []*modelPool
 	sessions        map[lease.SessionID]*modelSession
 	leases          []*modelLease
-	handles         int // given so far
+	handles         int // number of handles issued so far
 }
 
 type modelPool struct {
 	tenant, vendor string
 	ent            lease.Entitlement   // its feature, version, profile and share rule
-	charges        map[string][]int    // seats by who is charged
-	last           map[int]lease.Token // highest token of each seat
+	charges        map[string][]int    // seat numbers by the name of their charge
+	last           map[int]lease.Token // highest fencing token of each seat
 	seatNanos      uint64
 	excess         map[string]int // the charges that the licenses do not cover, with their number of running programs
 }
@@ -35,7 +35,7 @@ type modelSession struct {
 	ref              lease.SessionRef // Seq is the last one used
 	tenant           string
 	who              lease.Principal
-	done             *expected // what Seq came to; nil: nothing yet
+	done             *expected // result of the request numbered Seq, or nil if there is none yet
 	doneKind         string
 	renewed          lease.Time
 	rev              uint64
@@ -47,25 +47,25 @@ type modelSession struct {
 
 type modelLease struct {
 	lease.Ref
-	slot    int // the lowest free one: leases that are due at one time go by it
+	slot    int // the lowest free slot, which breaks ties between leases that expire together
 	handle  int
 	session *modelSession
 	pool    *modelPool
 	charge  string
 	count   int
 	since   lease.Time
-	// over is when it ends that was replaced by another session on its seats; 0: it was not.
+	// replacedUntil is when the lease ends if another session has replaced it on its seats, and 0 otherwise.
 	over lease.Time
 }
 
-// expected is the answer the model gives.
+// expected is the response that the model predicts.
 type expected struct {
 	reason   lease.Reason
 	granted  []*modelLease
-	fresh    []*modelLease // those of granted that are new
+	fresh    []*modelLease // the leases in granted that are new
 	lost     []lease.Lost
 	released []lease.Lost    // with the reason of the release
-	renewed  []lease.Renewed // reason, news and number of leases of each
+	renewed  []lease.Renewed // for each session, only Reason, News and Leases
 	replayed bool
 }
 
@@ -107,7 +107,7 @@ func (m *model) apply(index uint64, cmd lease.Command) *expected {
 	return &expected{}
 }
 
-// enter is nil where the request may act for the session.
+// authenticate returns the session if the request may act for it, and a refusal otherwise.
 func (m *model) enter(ref lease.SessionRef) (*modelSession, *expected) {
 	s := m.sessions[ref.ID]
 	switch {
@@ -125,7 +125,7 @@ func (m *model) enter(ref lease.SessionRef) (*modelSession, *expected) {
 	return s, nil
 }
 
-// old answers a request that is not new; nil means that it is.
+// replay returns the response to a duplicate or stale request, or nil if the request is new.
 func (m *model) old(s *modelSession, seq uint64, kind string) *expected {
 	switch {
 	case seq == 0 || seq > s.ref.Seq:
@@ -156,7 +156,7 @@ func (m *model) old(s *modelSession, seq uint64, kind string) *expected {
 	return again
 }
 
-// answers reports whether the leases of a session's last checkout can be the response to a request for the items.
+// matchesLastGrant reports whether the leases of a session's last checkout can be the response to a request for the items.
 // The ledger knows only the feature of a lease that was lost, and nothing about one that was checked in.
 func (m *model) answers(s *modelSession, items []lease.Item) bool {
 	for _, l := range s.done.granted {
@@ -188,7 +188,7 @@ func (m *model) live(r lease.Ref) *modelLease {
 	return nil
 }
 
-// of lists what a session holds in the order it was granted.
+// leasesOf lists the leases that a session holds, in the order in which they were granted.
 func (m *model) of(s *modelSession) (out []*modelLease) {
 	for _, l := range m.leases {
 		if l.session == s && l.over == 0 {
@@ -198,12 +198,12 @@ func (m *model) of(s *modelSession) (out []*modelLease) {
 	return out
 }
 
-// charged says whether a session has a lease, be it one that was replaced.
+// hasLeases reports whether a session has any lease, including one that was replaced.
 func (m *model) charged(s *modelSession) bool {
 	return slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.session == s })
 }
 
-// holds says whether r names what a session holds.
+// holds reports whether r refers to a lease that the session holds.
 func (m *model) holds(s *modelSession, r lease.Ref) bool {
 	l := m.live(r)
 	return l != nil && l.session == s && l.over == 0
@@ -276,7 +276,7 @@ func (m *model) checkout(index uint64, c lease.Checkout) *expected {
 	return e
 }
 
-// wrong says why a checkout can never be granted.
+// validateCheckout returns the reason why a checkout can never be granted, or "" if it is valid.
 func wrong(c lease.Checkout) lease.Reason {
 	p := c.Principal
 	for _, s := range []string{c.Tenant, p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project, c.InstanceID} {
@@ -434,7 +434,7 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 	return w, ""
 }
 
-// beat is a heartbeat; before the first lease there is nothing that a revision could be of.
+// heartbeat records a heartbeat. The revision stays at 1 until the session has had a lease.
 func (s *modelSession) beat(now lease.Time) {
 	s.renewed = now
 	if s.rev > 1 {

@@ -34,7 +34,7 @@ func TestANoteStaysUntilItIsReplacedRemovedOrOver(t *testing.T) {
 	w.wait(time.Hour)
 	want("3")
 	if _, found := w.Note("lab", "b"); found {
-		t.Error("a note is found after its time")
+		t.Error("an expired note was found")
 	}
 	older := newWorld(t)
 	older.wait(30 * day)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// pinned is a ledger in which session 1 holds one of two seats by a lease at slot 1 that
-// is pinned as p says, and cam by an ordinary one.
+// ledgerWithPin returns a ledger in which session 1 holds two leases. The lease in slot 1 has one of the two seats of cad
+// and is pinned with p. The lease of cam is an ordinary one.
 func pinned(t *testing.T, p Pin) *Ledger {
 	t.Helper()
 	ld := NewLedger()
@@ -51,8 +51,8 @@ func TestPinnedLeaseEndsAtItsTime(t *testing.T) {
 		state State
 		why   Release
 	}{
-		{"borrowed, later than its heartbeat says", Pin{Kind: PinBorrowed, End: Time(5 * term)}, Borrowed, ReleasedTimeout},
-		{"borrowed, earlier", Pin{Kind: PinBorrowed, End: Time(term / 4)}, Borrowed, ReleasedTimeout},
+		{"borrowed, longer than the TTL and grace period", Pin{Kind: PinBorrowed, End: Time(5 * term)}, Borrowed, ReleasedTimeout},
+		{"borrowed, shorter than the TTL", Pin{Kind: PinBorrowed, End: Time(term / 4)}, Borrowed, ReleasedTimeout},
 		{"lingering", Pin{Kind: PinLingering, End: Time(term / 4)}, Lingering, ReleasedLingerOver},
 		{"quarantined", Pin{Kind: PinBorrowed, Revoked: true, End: Time(5 * term)}, Quarantined, ReleasedByAdmin},
 	} {
@@ -64,7 +64,7 @@ func TestPinnedLeaseEndsAtItsTime(t *testing.T) {
 			}
 			ld.pass(time.Duration(c.pin.End) - 1)
 			if ld.Pools("")[0].InUse != 1 || ld.findLease(ld.leases.At(1).id(1)) == 0 {
-				t.Fatal("it ended before its time")
+				t.Fatal("the lease expired early")
 			}
 			ended := ld.pass(1)
 			if len(ended) != 1 || ended[0].Feature != "cad" || ended[0].Release != c.why {
@@ -96,7 +96,7 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 					t.Fatalf("%+v", r)
 				}
 				if r := ld.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cam", Count: 1}}}); r.Refusal == nil {
-					t.Error("a closed session was taken up again")
+					t.Error("a closed session was reopened")
 				}
 			}
 			ld.pass(time.Hour - 1)
@@ -112,7 +112,7 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 	}
 }
 
-// What is lingering or quarantined is not the session's any more.
+// A lingering or quarantined lease no longer belongs to its session.
 func TestUnclaimedLeaseIsNotHeld(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
 		ld := pinned(t, p)
@@ -141,7 +141,7 @@ func TestUnpinnedLeaseGoesByTheHeartbeatAgain(t *testing.T) {
 		t.Errorf("%d leases ended, want both", len(ended))
 	}
 	if ld.pinAt(1) != nil {
-		t.Error("its pin is left")
+		t.Error("the pin was not removed")
 	}
 }
 
@@ -151,12 +151,12 @@ func TestDamagedPinsAreRefused(t *testing.T) {
 		pins []PinRecord
 		ok   bool
 	}{
-		{"whole", []PinRecord{{1, Pin{Kind: PinLingering, End: 5}}}, true},
-		{"of no lease", []PinRecord{{9, Pin{Kind: PinLingering, End: 5}}}, false},
+		{"intact", []PinRecord{{1, Pin{Kind: PinLingering, End: 5}}}, true},
+		{"unknown lease", []PinRecord{{9, Pin{Kind: PinLingering, End: 5}}}, false},
 		{"twice", []PinRecord{{1, Pin{Kind: PinLingering, End: 5}}, {1, Pin{Kind: PinLingering, End: 5}}}, false},
-		{"of no kind", []PinRecord{{1, Pin{End: 5}}}, false},
+		{"no kind", []PinRecord{{1, Pin{End: 5}}}, false},
 		{"lingering and revoked", []PinRecord{{1, Pin{Kind: PinLingering, End: 5, Revoked: true}}}, false},
-		{"in negative time", []PinRecord{{1, Pin{Kind: PinBorrowed, End: -1}}}, false},
+		{"negative end time", []PinRecord{{1, Pin{Kind: PinBorrowed, End: -1}}}, false},
 	} {
 		f := pinned(t, Pin{Kind: PinBorrowed, End: 1}).Freeze()
 		load := NewLoader(f.Header())

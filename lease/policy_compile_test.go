@@ -41,7 +41,7 @@ func TestPackagesColonsAndEmptyDisplaysWaitForLogVersion4(t *testing.T) {
 	w.must(as(checkout(5, "tug", 1), "bob", "h"))
 	w.must(as(checkout(6, "tug", 1), "bob", "h"))
 	w.must(as(checkout(7, "tug", 1), "bob", "other"))
-	w.equal("and one for each host", w.used("tug"), 4)
+	w.equal("seats once sessions share by host", w.used("tug"), 4)
 }
 
 func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
@@ -52,7 +52,7 @@ func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
 	w.must(lease.InstallLicense{Licence: license("later", kit)})
 	w.refused(lease.MaxReached, as(checkout(2, "hook", 1), "ann", "b"))
 	w.must(as(checkout(2, "rope", 1), "ann", "b"))
-	w.equal("for the line of hook itself", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)
+	w.equal("severity, because the rule also affects the separate entry for hook", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)
 	w.equal("finding", w.ExplainPolicy(w.Policy(""))[0].Now,
 		"component hook: the rule also applies to 1 other license entry in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does")
 	w.wait(2 * time.Second)
@@ -80,5 +80,5 @@ func TestSeatsInUseAreReadAnewWhenTheLogVersionRisesTo4(t *testing.T) {
 	w.equal("a new session joins an old seat", w.used("studio"), 1)
 	w.must(lease.CheckIn{Session: session(2)})
 	w.must(lease.CheckIn{Session: session(4)})
-	w.equal("all came back", w.used("studio"), 0)
+	w.equal("suite seats after all check-ins", w.used("studio"), 0)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A policy is counted for all leases in one entry, so what cannot match must not be compared.
+// Applying a policy matches all leases within one log entry, so a prefilter must skip most patterns that cannot match.
 func TestFewPatternsAreCompared(t *testing.T) {
 	has, compared := pairsOf("workstation-t123-berlin"), 0
 	for i := range MaxPolicyPatterns {
@@ -36,7 +36,7 @@ func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
 		has := pairsOf(text)
 		if p := pairsOf(pattern); glob(pattern, text) {
 			if matched++; !p.in(&has) {
-				t.Fatalf("%q has the pattern %q and is not compared with it", text, pattern)
+				t.Fatalf("%q matches the pattern %q, but the prefilter skips it", text, pattern)
 			}
 		}
 	}
@@ -45,8 +45,7 @@ func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
 	}
 }
 
-// Check counts from the charges alone what caps and reservations are judged by: each
-// counter that is wrong is found.
+// Check recomputes the counters for caps and reservations from the charges alone, so it detects any counter that is wrong.
 func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 	for _, c := range []struct {
 		name  string

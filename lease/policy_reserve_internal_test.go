@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// As many seats are reserved and not filled as the set of reservations lacks that its holders
-// can fill least (Hall's theorem, counted over all sets).
+// By Hall's theorem, the number of unfilled reserved seats equals the largest shortfall of any set of reservations. The
+// test computes that by brute force over all sets.
 func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
@@ -43,13 +43,13 @@ func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
 	}
 }
 
-// Whatever versions the reservations of a feature mean, no checkout takes a seat that was kept
-// for another and can be kept nowhere else.
+// Whichever versions the reservations of a feature apply to, a checkout must not take a seat that is reserved for another
+// user, unless another pool can hold that reservation.
 func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
 		ld, index := NewLedger(), uint64(0)
-		lost := func() int { // reserved seats that are neither filled nor kept
+		lost := func() int { // counts the reserved seats that are neither in use by their owners nor free for them
 			x := ld.rulesOf(1)
 			if x == nil {
 				return 0
@@ -65,7 +65,7 @@ func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 			index++
 			r := ld.Apply(index, c)
 			if _, ok := c.(Checkout); ok && lost() > was {
-				t.Fatalf("seed %d, command %d: %+v\ngot %+v: of the reserved seats %d cannot be had, not %d", seed, index, c, r.Leases, lost(), was)
+				t.Fatalf("seed %d, command %d: %+v\ngot %+v: %d reserved seats are unavailable, want at most %d", seed, index, c, r.Leases, lost(), was)
 			}
 			check(t, ld)
 		}
@@ -78,7 +78,7 @@ func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 			n := 1 + rnd.IntN(12)
 			switch rnd.IntN(20) {
 			case 0:
-				p := Policy{Rules: []Rule{{Kind: RuleMax, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "x"}, Seats: 1}}} // rules about each pool
+				p := Policy{Rules: []Rule{{Kind: RuleMax, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "x"}, Seats: 1}}} // ensures that every pool has rules
 				for range rnd.IntN(5) {
 					which := []string{"cad", "cad", "cad:VERSION=1", "cad:VERSION=2", "cad:VERSION=3"}[rnd.IntN(5)]
 					p.Rules = append(p.Rules, Rule{Kind: RuleReserve, Feature: which, Who: Subject{Type: SubjectUser, Name: fmt.Sprint("u", rnd.IntN(4))}, Seats: 1 + rnd.IntN(3)})
@@ -96,16 +96,16 @@ func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 	}
 }
 
-// Who is in several groups with reservations makes a class of holders of its own. There may
-// be thousands, and each checkout waits for this on every node: it takes a millisecond or
-// two, and took minutes when failed searches were repeated.
+// Each combination of groups with reservations forms its own class of holders, and there may be thousands of classes.
+// Every checkout runs this computation on every node. It should take a millisecond or two, but takes minutes if failed
+// searches are repeated.
 func TestManyClassesOfHoldersAreCountedQuickly(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want, held := make([]int, MaxReservations), map[class]int{}
 	for r := range want {
 		want[r] = 5
 	}
-	want[0] = 10_000 // more than there are who could
+	want[0] = 10_000 // no holder matches this reservation, so it stays unfilled
 	for range 5000 {
 		var c class
 		for range 4 {

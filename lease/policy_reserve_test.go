@@ -21,7 +21,8 @@ func TestAJobThatFillsAReservationLetsWaitersIn(t *testing.T) {
 	w.waits()
 }
 
-// The same with what a job pays.
+// A booking that names no user is for Ann's job, and Ann has reserved license tokens. When the job starts, its tokens fill
+// the reservation, so other tokens become available.
 func TestAJobWhoseTokensFillAReservationLetsWaitersIn(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -35,30 +36,30 @@ func TestAJobWhoseTokensFillAReservationLetsWaitersIn(t *testing.T) {
 	w.hold("draft", 2, 3)
 }
 
-// Seats are reserved of the feature, not of a version: whichever their holder has counts, and
-// the rest is kept where it serves for every version.
+// A reservation applies to the feature, not to one version. A seat of any version fills it, and the unfilled part is held
+// in the highest version, which can serve every request.
 func TestAReservationIsOneForAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	fresh2027 := func(c lease.Checkout) lease.Checkout { c.Items[0].Version = "2027.0"; return c }
 	reserved := func(feature, who string) lease.Rule { return rule(lease.RuleReserve, feature, user(who), 1) }
-	t.Run("filled in the new one", func(t *testing.T) {
+	t.Run("filled in the new version", func(t *testing.T) {
 		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
 		w.must(fresh2027(as(checkout(1, "cad", 1), "ann", "ws")))
 		w.must(as(checkout(2, "cad", 1), "bob", "ws"))
 	})
-	t.Run("kept in the new one", func(t *testing.T) {
+	t.Run("held in the new version", func(t *testing.T) {
 		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
 		w.refused(lease.ReservedForOthers, fresh2027(as(checkout(1, "cad", 1), "bob", "ws")))
 		w.must(as(checkout(2, "cad", 1), "bob", "ws"))
 		w.must(fresh2027(as(checkout(3, "cad", 1), "ann", "ws")))
 	})
-	t.Run("filled in the old one, while a request waits for the new one", func(t *testing.T) {
+	t.Run("filled in the old version, while a request waits for the new one", func(t *testing.T) {
 		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann")}}, old, fresh)
 		w.queued(1, waiting(fresh2027(as(checkout(1, "cad", 1), "bob", "ws"))))
 		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
 		w.hold("cad", 1, 2)
 	})
-	t.Run("not filled with what another can have in no other", func(t *testing.T) {
+	t.Run("not filled with the only seat that fits another reservation", func(t *testing.T) {
 		w := ruled(t, lease.Policy{Rules: []lease.Rule{reserved("cad", "ann"), reserved("cad:VERSION=2027.0", "bob")}}, old, fresh)
 		w.refused(lease.ReservedForOthers, fresh2027(as(checkout(1, "cad", 1), "ann", "ws")))
 		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
@@ -66,8 +67,8 @@ func TestAReservationIsOneForAllVersions(t *testing.T) {
 	})
 }
 
-// What fills a reservation of the asker needs no other leave, when it is taken up again or
-// shared as when it was taken.
+// A seat that fills the requester's reservation is exempt from INCLUDE rules. This also holds if the seat is reused while
+// it lingers, or is shared.
 func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
 	rules := []lease.Rule{
 		rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleInclude, "cad", user("bob"), 0),
@@ -78,8 +79,8 @@ func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
 		w.must(as(checkout(1, "cad", 1), "ann", "ws"))
 		w.must(lease.CheckIn{Session: session(1)})
 		w.must(as(checkout(2, "cad", 1), "ann", "ws"))
-		w.equal("charged", w.used("cad"), 1)
-		w.refused(lease.ReservedForOthers, as(checkout(3, "cad", 1), "ann", "ws")) // until she gives it back
+		w.equal("seats in use", w.used("cad"), 1)
+		w.refused(lease.ReservedForOthers, as(checkout(3, "cad", 1), "ann", "ws")) // her only reserved seat is in use
 	})
 	t.Run("shared", func(t *testing.T) {
 		w := ruled(t, lease.Policy{Rules: rules}, shared("cad", 2, 4))
@@ -94,7 +95,7 @@ func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
 		w.must(as(checkout(1, "cad", 1), "ann", "ws"))
 		w.must(lease.CheckIn{Session: session(1)})
 		w.must(as(checkout(2, "cad", 2), "ann", "ws"))
-		w.equal("charged", w.used("cad"), 2)
+		w.equal("seats in use", w.used("cad"), 2)
 	})
 }
 
@@ -118,18 +119,18 @@ func TestACapOnOneItemKeepsTheOthersFromNobody(t *testing.T) {
 	w.waits(5)
 }
 
-// A place that turns aside when its client asks again lets others pass at once.
+// If a waiter has reached its cap by the time its client repeats the request, later waiters overtake it immediately.
 func TestAPlaceThatACapReachesLetsOthersPass(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 3), feature("mesh", 3))
 	w.must(as(checkout(3, "cad", 2), "zoe", "ws"))
 	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
-	w.queued(2, waiting(as(checkout(4, "cad", 1), "bob", "ws"))) // one is free, and ann's
+	w.queued(2, waiting(as(checkout(4, "cad", 1), "bob", "ws"))) // one seat is free, but Ann's entry claims it
 	w.must(as(checkout(1, "mesh", 1), "ann", "ws"))
 	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
 	w.hold("cad", 3, 4)
 }
 
-// Who waits for what he could not have if every seat came back keeps nothing from others.
+// A waiter that could not be served even if all seats were released claims no seats.
 func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
 	tokens := func(name string, cost int) lease.Entitlement {
 		e := feature(name, 0)
@@ -142,8 +143,8 @@ func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
 		asks     lease.Checkout
 		other    string
 	}{
-		{"more than is not reserved", 3, checkout(1, "cad", 3), "cad"},
-		{"something that is reserved", 5, and(checkout(1, "mesh", 1), "cad", 1), "mesh"},
+		{"more seats than are unreserved", 3, checkout(1, "cad", 3), "cad"},
+		{"one feature is fully reserved", 5, and(checkout(1, "mesh", 1), "cad", 1), "mesh"},
 		{"more tokens than there are", 0, and(checkout(1, "draft", 1), "solver", 1), "draft"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -151,13 +152,12 @@ func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
 				feature("cad", 5), feature("mesh", 1), feature("units", 10), tokens("draft", 6), tokens("solver", 6))
 			w.queued(1, waiting(c.asks))
 			held := w.must(checkout(2, c.other, 1)).Leases[0]
-			w.must(lease.CheckIn{Session: session(2), Refs: []lease.Ref{held.Ref}}) // it is looked at again
+			w.must(lease.CheckIn{Session: session(2), Refs: []lease.Ref{held.Ref}}) // makes the ledger try the waiter again
 			w.must(checkout(3, c.other, 1))
 		})
 	}
 }
 
-// He is served as soon as another policy lets him be.
 func TestWhoWaitsForWhatIsReservedGetsItWhenItIsNot(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 3)}}, feature("cad", 5))
 	w.queued(1, waiting(checkout(1, "cad", 3)))
@@ -165,7 +165,7 @@ func TestWhoWaitsForWhatIsReservedGetsItWhenItIsNot(t *testing.T) {
 	w.hold("cad", 1)
 }
 
-// Whom an allow list leaves out waits for a seat that is reserved for him, and keeps no other.
+// A user who is not on the allow list may wait for a seat that is reserved for the user's group, but claims no other seats.
 func TestAFilledReservationIsWaitedFor(t *testing.T) {
 	w := ruled(t, lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleInclude, "cad", user("zoe"), 0)}}, feature("cad", 2))
@@ -176,7 +176,6 @@ func TestAFilledReservationIsWaitedFor(t *testing.T) {
 	w.hold("cad", 2, 3)
 }
 
-// A refusal says how many seats the asker could have.
 func TestARefusalSaysHowManySeatsCanBeHad(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, feature("cad", 5))
 	for n, want := range []string{
@@ -188,7 +187,8 @@ func TestARefusalSaysHowManySeatsCanBeHad(t *testing.T) {
 	}
 }
 
-// Of two versions one is reserved, whichever that is: who waits for both keeps neither from others.
+// One of the two seats is reserved, whichever version it has. A waiter that needs both versions cannot be served, so it
+// claims neither.
 func TestWhoWaitsForAllVersionsKeepsNoneThatOthersMayHave(t *testing.T) {
 	old, next := feature("cad", 1), feature("cad", 1)
 	old.Version, next.Version = "1.0", "2.0"
@@ -199,24 +199,24 @@ func TestWhoWaitsForAllVersionsKeepsNoneThatOthersMayHave(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 }
 
-// A suite may have the name of a feature that is sold alone. What is reserved of the name is
-// reserved of the feature, where that has seats.
+// A suite may have the same name as an individually licensed feature. A reservation for that name applies to the feature
+// if the feature has seats.
 func TestSeatsOfASuiteAreNotReservedForThoseWhoUseTheFeature(t *testing.T) {
 	suite := inVersion(feature("studio", 2), "2027.0")
 	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
 	reserved := lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "studio", user("ann"), 1)}}
-	t.Run("it is kept in the feature", func(t *testing.T) {
+	t.Run("the feature holds the reservation", func(t *testing.T) {
 		w := ruled(t, reserved, suite, feature("studio", 1))
 		w.must(as(checkout(1, "paint", 2), "bob", "ws"))
 		w.refused(lease.ReservedForOthers, as(checkout(2, "studio", 1), "bob", "ws"))
 		w.must(as(checkout(3, "studio", 1), "ann", "ws"))
 	})
-	t.Run("a seat of the suite does not fill it", func(t *testing.T) {
+	t.Run("a suite seat does not fill the reservation", func(t *testing.T) {
 		w := ruled(t, reserved, suite, feature("studio", 1))
 		w.must(as(checkout(1, "paint", 1), "ann", "ws"))
 		w.refused(lease.ReservedForOthers, as(checkout(2, "studio", 1), "bob", "ws"))
 	})
-	t.Run("a released ledger keeps it in the suite until its log version rises", func(t *testing.T) {
+	t.Run("the suite holds the reservation before log version 2", func(t *testing.T) {
 		w := ruled(t, reserved, suite, feature("studio", 1))
 		set := func(version uint32) {
 			if err := w.SetLogVersion(version); err != nil {
@@ -229,7 +229,7 @@ func TestSeatsOfASuiteAreNotReservedForThoseWhoUseTheFeature(t *testing.T) {
 		set(2)
 		w.refused(lease.ReservedForOthers, as(checkout(2, "studio", 1), "bob", "ws"))
 	})
-	t.Run("where there is only the suite, it is kept there", func(t *testing.T) {
+	t.Run("the suite holds the reservation if there is no such feature", func(t *testing.T) {
 		w := ruled(t, reserved, suite)
 		w.must(as(checkout(1, "paint", 1), "bob", "ws"))
 		w.refused(lease.ReservedForOthers, as(checkout(2, "paint", 1), "bob", "ws"))
@@ -246,7 +246,7 @@ func TestReservedTokensAreKeptForWhomTheyAreReserved(t *testing.T) {
 	w.must(as(checkout(4, "cad", 1), "ann", "ws"))
 	w.refused(lease.NoSeats, as(checkout(3, "cad", 2), "eve", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.must(as(checkout(3, "cad", 2), "eve", "ws")) // 2 of 12 are still kept for ann
+	w.must(as(checkout(3, "cad", 2), "eve", "ws")) // 2 of 12 are still reserved for Ann
 	w.must(lease.CheckIn{Session: session(4)})
 	w.refused(lease.ReservedForOthers, as(checkout(5, "cad", 1), "dan", "ws"))
 	w.wait(10 * time.Minute)

@@ -27,23 +27,23 @@ func TestThePolicySetsHowLongLeasesLive(t *testing.T) {
 		{"zoe", "mesh", lease.DefaultProfile.Lifespan, lease.DefaultProfile.Grace},
 		{"zoe", "cad", 20 * time.Second, 20 * time.Second},
 		{"ann", "mesh", 10 * time.Second, 5 * time.Second},
-		{"ann", "cad", 20 * time.Second, 20 * time.Second}, // what names the feature counts before what names the group
+		{"ann", "cad", 20 * time.Second, 20 * time.Second}, // a rule for the feature overrides a rule for the group
 		{"bob", "cad", 40 * time.Second, 0},
 	} {
 		l := w.must(as(checkout(byte(n+1), c.feature, 1), c.who, "ws")).Leases[0]
-		w.equal(c.who+" lifespan", l.Remaining, c.life)
+		w.equal(c.who+" TTL", l.Remaining, c.life)
 		w.equal(c.who+" grace", l.Grace, c.grace)
 	}
-	// A later policy does not shorten what was promised.
+	// A later policy does not shorten existing leases.
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{}, Expected: 1})
 	w.wait(39 * time.Second)
-	w.equal("due", w.expireDue(), 1) // ann's of mesh; those of 20 s and 20 s run to 40 s
+	w.equal("due", w.expireDue(), 1) // Ann's lease of mesh expires; those with a TTL and grace period of 20 s each last until 40 s
 	w.wait(time.Second)
 	w.equal("due", w.expireDue(), 3)
 	w.equal("cad", w.used("cad"), 0)
-	// Nor does it live on in who gets its place.
+	// A new lease that reuses the table slot of an expired one does not inherit its TTL.
 	l := w.must(as(checkout(9, "cad", 1), "ann", "ws")).Leases[0]
-	w.equal("lifespan without a policy", l.Remaining, lease.DefaultProfile.Lifespan)
+	w.equal("TTL without a policy", l.Remaining, lease.DefaultProfile.Lifespan)
 }
 
 func TestASeatLingersForItsPrincipal(t *testing.T) {
@@ -55,17 +55,17 @@ func TestASeatLingersForItsPrincipal(t *testing.T) {
 			w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, c.ent)
 			w.must(as(checkout(1, "cad", 1), "ann", "ws"))
 			w.must(lease.CheckIn{Session: session(1), Close: true})
-			w.equal("charged", w.used("cad"), 1)
+			w.equal("seats in use", w.used("cad"), 1)
 			w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "bob", "ws"))
-			w.must(as(checkout(3, "cad", 1), "ann", "ws")) // takes it up again
-			w.equal("charged", w.used("cad"), 1)
+			w.must(as(checkout(3, "cad", 1), "ann", "ws")) // reuses the lingering seat
+			w.equal("seats in use", w.used("cad"), 1)
 			w.must(lease.CheckIn{Session: session(3)})
-			w.must(as(checkout(3, "cad", 1), "ann", "ws")) // the same session too
+			w.must(as(checkout(3, "cad", 1), "ann", "ws")) // the same session can reuse it too
 			w.must(lease.CheckIn{Session: session(3)})
 			w.wait(59 * time.Second)
 			w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "bob", "ws"))
 			w.wait(time.Second)
-			w.must(as(checkout(2, "cad", 1), "bob", "ws")) // what is due comes back before a seat is denied
+			w.must(as(checkout(2, "cad", 1), "bob", "ws")) // the linger time is over, so the seat is reclaimed instead of denying the request
 			reasons := map[lease.Release]int{}
 			for _, e := range w.TakeEvents() {
 				if e.Kind == lease.Ended {
@@ -82,13 +82,13 @@ func TestAShortCheckoutIsChargedForItsLeastTime(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.wait(40 * time.Second)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.equal("charged", w.used("cad"), 1)
+	w.equal("seats in use", w.used("cad"), 1)
 	w.wait(20 * time.Second)
 	w.equal("due", w.expireDue(), 1)
 	w.must(checkout(2, "cad", 1))
 	w.wait(61 * time.Second)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.equal("long enough: charged", w.used("cad"), 0)
+	w.equal("seats in use after a checkout longer than the minimum", w.used("cad"), 0)
 }
 
 func TestAnIdleSeatIsTakenBackButNotBelowTheVendorsFloor(t *testing.T) {
@@ -111,7 +111,7 @@ func TestALeaseIsNotKilledTooSoon(t *testing.T) {
 	a := w.must(checkout(1, "mesh", 1)).Leases[0].Ref
 	b := w.must(checkout(2, "cad", 1)).Leases[0].Ref
 	w.refused(lease.TooSoon, lease.Kill{Refs: []lease.Ref{a, b}})
-	w.equal("nothing was taken", w.used("mesh"), 1)
+	w.equal("seats of mesh after the refused kill", w.used("mesh"), 1)
 	w.must(lease.Kill{Refs: []lease.Ref{a}})
 	w.wait(time.Minute)
 	w.must(lease.Renew{Session: session(2)})
@@ -136,8 +136,8 @@ func TestOverdraftIsWhatLicenseAndPolicyAllow(t *testing.T) {
 	w.equal("flagged", w.must(checkout(4, "cad", 1)).Leases[0].Overdraft, false)
 }
 
-// The policy allows a number above what is licensed of the feature, not of each version. The
-// newest has it, where it serves everybody.
+// The policy's overdraft limit applies to the whole feature, not to each version. The highest version gets its share
+// first, because its seats can serve every request.
 func TestOverdraftIsAllowedOnceForAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	old.Overdraft, fresh.Overdraft = 2, 2
@@ -204,10 +204,10 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 		many = append(many, rule(lease.RuleReserve, "cad", user(fmt.Sprint("u", i)), 1))
 	}
 	w.equal("one reservation too many", w.ExplainPolicy(lease.Policy{Rules: many})[0].Severity, lease.FindingError)
-	w.equal("older rules", w.SetLogVersion(4), error(nil))
+	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
 	list = w.ExplainPolicy(lease.Policy{Rules: many})
 	w.equal("one too many at log version 4", list[len(list)-1].Now, "this rule is ignored, because cad already has the maximum of 256 reservations; reserve seats for groups instead")
-	w.equal("the last that counts", strings.Contains(list[len(list)-2].Now, "is ignored"), false)
+	w.equal("the last rule within the limit is ignored", strings.Contains(list[len(list)-2].Now, "is ignored"), false)
 	list = w.ExplainPolicy(lease.Policy{Groups: groups})
 	w.equal("idle group", list[1].Now, "no rule uses this group")
 	w.equal("policy", w.Policy("").Version, uint64(0)) // nothing changed

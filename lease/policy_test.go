@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ruled is a world with a policy.
+// newPolicyWorld returns a world with the given license entries and policy.
 func ruled(t *testing.T, p lease.Policy, ents ...lease.Entitlement) *world {
 	t.Helper()
 	w := newWorld(t, ents...)
@@ -37,20 +37,20 @@ func TestAPolicyIsAppliedAsAWholeOrNotAtAll(t *testing.T) {
 	bad.Rules = append([]lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}, rule(lease.RuleMax, "cad", group("desingers"), 1))
 	w.refused(lease.StaleRequest, lease.ApplyPolicy{Policy: bad, Expected: 0})
 	w.refused(lease.Invalid, lease.ApplyPolicy{Policy: bad, Expected: 1})
-	w.must(as(checkout(1, "cad", 1), "ann", "ws")) // the exclude of the refused policy is not there
+	w.must(as(checkout(1, "cad", 1), "ann", "ws")) // the EXCLUDE rule of the refused policy has no effect
 	w.refused(lease.MaxReached, as(checkout(2, "cad", 1), "bob", "ws"))
 	good.Rules = []lease.Rule{rule(lease.RuleMax, "cad", group("designers"), 2)}
 	w.equal("second", w.must(lease.ApplyPolicy{Policy: good, Expected: 1}).PolicyVersion, uint64(2))
 	w.must(as(checkout(2, "cad", 1), "bob", "ws"))
-	// Each tenant has its own.
+	// Each tenant has its own policy.
 	elsewhere := license("L-9", feature("cad", 3))
 	elsewhere.Tenant = "other"
 	w.must(lease.InstallLicense{Licence: elsewhere})
 	c := as(checkout(9, "cad", 3), "ann", "ws")
 	c.Tenant = "other"
 	w.must(c)
-	w.equal("the other's", w.must(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "other", Groups: good.Groups, Rules: good.Rules}}).PolicyVersion, uint64(1))
-	w.equal("this one's", w.Policy("").Version, uint64(2))
+	w.equal("policy version of the other tenant", w.must(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "other", Groups: good.Groups, Rules: good.Rules}}).PolicyVersion, uint64(1))
+	w.equal("policy version of the default tenant", w.Policy("").Version, uint64(2))
 }
 
 func TestAWrongPolicyIsRefusedInOneLine(t *testing.T) {
@@ -81,7 +81,6 @@ func TestAWrongPolicyIsRefusedInOneLine(t *testing.T) {
 	}
 }
 
-// What comes first where rules meet: EXCLUDE, RESERVE, MAX, INCLUDE.
 func TestPrecedence(t *testing.T) {
 	groups := []lease.PolicyGroup{designers}
 	include := rule(lease.RuleInclude, "cad", user("zoe"), 0)
@@ -90,7 +89,7 @@ func TestPrecedence(t *testing.T) {
 		rules []lease.Rule
 		want  lease.Reason
 	}{
-		{"nothing is said", nil, ""},
+		{"no rules", nil, ""},
 		{"excluded by name", []lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}, lease.Excluded},
 		{"excluded from every feature", []lease.Rule{rule(lease.RuleExclude, "", group("designers"), 0)}, lease.Excluded},
 		{"excluded from another version", []lease.Rule{rule(lease.RuleExclude, "cad:VERSION=1.0", user("ann"), 0)}, ""},
@@ -101,7 +100,7 @@ func TestPrecedence(t *testing.T) {
 		{"others are included", []lease.Rule{include}, lease.NotIncluded},
 		{"included beside others", []lease.Rule{include, rule(lease.RuleInclude, "cad", group("designers"), 0)}, ""},
 		{"included in every feature", []lease.Rule{include, rule(lease.RuleInclude, "", user("ann"), 0)}, ""},
-		{"capped at nothing", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 0)}, lease.MaxReached},
+		{"cap of zero", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 0)}, lease.MaxReached},
 		{"a cap beats an include", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 0), rule(lease.RuleInclude, "cad", user("ann"), 0)}, lease.MaxReached},
 		{"a reservation beats a cap", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 0), rule(lease.RuleReserve, "cad", user("ann"), 1)}, ""},
 		{"a reservation beats an include of others", []lease.Rule{include, rule(lease.RuleReserve, "cad", group("designers"), 1)}, ""},
@@ -119,7 +118,7 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// Sites of one customer are told apart by the vendor's own words.
+// A vendor's own attributes, such as VENDOR_STRING, distinguish the sites of one customer. A rule can select seats by them.
 func TestARuleMeansTheSeatsOfAVariant(t *testing.T) {
 	a, b := feature("cad", 1), feature("cad", 1)
 	a.Variant, a.Serial, b.Variant, b.Serial = "HOSTID=any VENDOR_STRING=site A", "a", "VENDOR_STRING=site A B", "b"
@@ -213,8 +212,8 @@ func (w *world) reserved(feature string, want int) {
 	w.equal("reserved", n, want)
 }
 
-// ann may take the seat of her own and the one of the group; which of the two she took
-// first does not matter for what is left for bob.
+// Ann matches both her own reservation and her group's. Her seat fills only one of them, and the group's seat must remain
+// available to Bob.
 func TestASeatFillsOneReservation(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1),
@@ -250,7 +249,7 @@ func TestACapCountsAllItemsOfARequest(t *testing.T) {
 	w.must(c)
 }
 
-// A rule about a feature counts the seats of all its pools, however they are licensed and asked for.
+// A rule for a feature applies to the seats of all its pools, however they are licensed and requested.
 func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 	parts := []lease.Component{{Feature: "cad", Count: 1}}
 	for kind, change := range map[string]func(l *lease.License, e *lease.Entitlement){

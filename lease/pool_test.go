@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-// Pools that differ in any part of their key have an order. Else it is that in which they
-// came, and a ledger that was loaded does not know it.
+// Pools that differ in any field of their key must compare as unequal. Otherwise their order would depend on when they
+// were added, which a ledger that was loaded from a snapshot does not know.
 func TestPoolsThatDifferHaveAnOrder(t *testing.T) {
 	differ := func(part string, change func(v reflect.Value), path ...int) {
 		var k, other PoolKey
 		change(reflect.ValueOf(&other).Elem().FieldByIndex(path))
 		if k.compare(&other) == 0 || k.compare(&other) != -other.compare(&k) {
-			t.Errorf("pools that differ in %s alone have no order", part)
+			t.Errorf("pools that differ only in %s are not ordered", part)
 		}
 	}
 	parts := 0
@@ -21,7 +21,7 @@ func TestPoolsThatDifferHaveAnOrder(t *testing.T) {
 		switch kind.Kind() {
 		case reflect.Struct:
 			for i := range kind.NumField() {
-				if f := kind.Field(i).Name; f != "Tenant" && f != "Feature" { // pools of one feature are compared
+				if f := kind.Field(i).Name; f != "Tenant" && f != "Feature" { // only pools of the same tenant and feature are compared
 					visit(name+"."+f, kind.Field(i).Type, append(path[:len(path):len(path)], i))
 				}
 			}
@@ -39,6 +39,6 @@ func TestPoolsThatDifferHaveAnOrder(t *testing.T) {
 	}
 	visit("PoolKey", reflect.TypeFor[PoolKey](), nil)
 	if parts < 15 {
-		t.Errorf("%d parts were compared", parts)
+		t.Errorf("only %d fields were compared", parts)
 	}
 }

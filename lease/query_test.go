@@ -60,12 +60,12 @@ func TestLeasesAreListedByFilterAndPage(t *testing.T) {
 		}
 	}
 	if _, next := w.Leases(lease.Filter{}, 1<<40, 3); next != 0 {
-		t.Error("a cursor beyond the end")
+		t.Error("a cursor beyond the end returned a next page")
 	}
 }
 
-// handlesWith lists the leases that a search for a handle means: it, and those of a host or
-// user with that digit in the name.
+// handlesWith lists the leases that a search for a handle should find: the lease with that handle, and those whose user or
+// host contains the number.
 func handlesWith(w *world, h lease.Handle) (found []lease.Lease) {
 	all, _ := w.Leases(lease.Filter{}, 0, 100)
 	for _, l := range all {
@@ -115,8 +115,7 @@ func TestVerifyWantsTheCurrentToken(t *testing.T) {
 	}
 }
 
-// The property programs compare every preview with the checkout after it; here is what
-// it says.
+// The property-based tests compare previews with the checkouts that follow them. This test checks the details of a preview.
 func TestPreviewSaysWhatEachItemWouldGet(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
@@ -134,16 +133,16 @@ func TestPreviewSaysWhatEachItemWouldGet(t *testing.T) {
 	nobody := checkout(2, "cad", 2)
 	nobody.Session = lease.SessionRef{}
 	if _, ok := w.Preview(nobody); !ok {
-		t.Fatal("a preview without a session")
+		t.Fatal("a preview without a session was refused")
 	}
 	w.equal("header", w.Header, before)
 	w.must(lease.Fence{})
 	if items, ok := w.Preview(nobody); ok || items[0].Refusal == nil || items[0].Refusal.Reason != lease.Overloaded {
-		t.Fatalf("behind the fence: %+v %v", items, ok)
+		t.Fatalf("during a fence: %+v %v", items, ok)
 	}
 }
 
-// A page begins where the last one ended, also when that is in the middle of the tables.
+// Each page continues where the previous one ended, even if that is in the middle of the lease table.
 func TestPagesOfManyLeases(t *testing.T) {
 	w := newWorld(t, feature("cad", 300))
 	for i := range 200 {
@@ -164,7 +163,7 @@ func TestPagesOfManyLeases(t *testing.T) {
 	w.equal("paged", fmt.Sprint(paged), fmt.Sprint(all))
 }
 
-// A pool tells on whose clock its last day is, also of a license that has ended.
+// A pool reports the expiry and time zone of its license entry that expires last, even after that entry has expired.
 func TestAPoolEndsOnTheClockOfTheLicenseThatEndsLast(t *testing.T) {
 	ends := func(serial string, zone int, after time.Duration) lease.Entitlement {
 		e := feature("cad", 1)
@@ -187,5 +186,5 @@ func TestAPreviewSaysWhereOneWouldStand(t *testing.T) {
 	items, ok := w.Preview(and(checkout(3, "cad", 1), "none", 1))
 	w.equal("granted", ok, false)
 	w.equal("position", items[0].Position, 2)
-	w.equal("no use to wait", items[1].Position, 0)
+	w.equal("position for an unlicensed feature", items[1].Position, 0)
 }

@@ -22,7 +22,8 @@ func TestAHolderPassesAWaiterThatNeedsItsSeats(t *testing.T) {
 	w.hold("solver", 2)
 }
 
-// The waiter needs the seat of either holder, so the second one that would wait passes it.
+// The waiter needs the seat of either holder. If both holders waited behind it, they would deadlock, so the second one
+// overtakes it.
 func TestTwoHoldersDoNotDeadlockWithAWaiter(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
@@ -38,7 +39,7 @@ func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
 	w.queued(1, waiting(checkout(2, "cad", 10)))
 	w.must(checkout(3, "cad", 1))
 
-	// The same if the seat is borrowed while the request waits, also for its other features.
+	// If the seat is borrowed while the request waits, the request also stops claiming its other features.
 	w = lendingWorld(t, lendable("cad", 1, 168), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(and(checkout(2, "cad", 1), "solver", 1)))
@@ -46,7 +47,7 @@ func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
 	w.must(borrow(1, "cad", 168*time.Hour))
 	w.hold("solver", 3)
 
-	// A seat that comes back in time is worth waiting for.
+	// If the borrowed seat returns before the request's deadline, the request keeps its claim.
 	w = lendingWorld(t, lendable("cad", 10, 168))
 	w.must(borrow(1, "cad", 30*time.Second))
 	w.queued(1, waiting(checkout(2, "cad", 10)))
@@ -98,7 +99,7 @@ func TestACheckoutWaitsForItsCap(t *testing.T) {
 	w.hold("cad", 2)
 }
 
-// The waiters at the head are tried in vain and use up the work of one command.
+// The waiters at the head of the queue cannot be served, and trying them uses up the work limit of one command.
 func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 	const blocked = 80
 	var ents []lease.Entitlement

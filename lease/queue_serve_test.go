@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// What a session gave back it wants again at the place that it has for it, ahead of all who
-// came after that place: also of what is paid with tokens.
+// If a session checks in an item of its queued request, the queue entry claims that item again, ahead of all later
+// entries. This also applies to the license tokens that pay for the item.
 func TestAPlaceClaimsAgainWhatItsSessionGaveBack(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -29,8 +29,8 @@ func TestAPlaceClaimsAgainWhatItsSessionGaveBack(t *testing.T) {
 	w.waits()
 }
 
-// A place that lacked one thing, which its session has by now through another request, is
-// served as soon as the rest is free.
+// If a session gets one item of its queued request through another request, the queue entry is served as soon as its other
+// items are free.
 func TestAPlaceIsServedWithWhatItsSessionHasByNow(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1), feature("mesh", 1))
@@ -51,8 +51,7 @@ func TestAPlaceIsServedWithWhatItsSessionHasByNow(t *testing.T) {
 	}
 }
 
-// A request waits for the seats of those pools alone that have as many as it asks for: what
-// is free in a smaller one is for others.
+// A waiter claims only pools that are large enough for its request. Free seats in smaller pools remain available to others.
 func TestAPoolTooSmallForARequestIsNotKeptForIt(t *testing.T) {
 	small, large := feature("cad", 2), feature("cad", 3)
 	small.Version, large.Version = "1.0", "2.0"
@@ -67,8 +66,8 @@ func TestAPoolTooSmallForARequestIsNotKeptForIt(t *testing.T) {
 	w.hold("cad", 2, 3)
 }
 
-// Before somebody is denied, what is over is ended: also a place in the queue, but not that
-// of who asks, and asks for it again.
+// Expired queue entries are removed before a request is denied. A client that repeats its own request keeps its entry,
+// even if the entry has expired.
 func TestAPlaceThatIsOverHoldsNobodyUp(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
@@ -77,15 +76,15 @@ func TestAPlaceThatIsOverHoldsNobodyUp(t *testing.T) {
 	place := w.queued(1, large)
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
 	w.wait(6 * time.Second)
-	w.equal("the same place", w.queued(1, large).Ticket, place.Ticket)
+	w.equal("ticket of the repeated request", w.queued(1, large).Ticket, place.Ticket)
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
 	w.wait(6 * time.Second)
 	w.must(checkout(3, "cad", 1))
 	w.waits()
 }
 
-// A check-in says nothing of a seat that its client does not know of yet: it stays an offer
-// for one lifespan, whatever else is given back and whether it succeeds.
+// A client does not yet know about a seat that the queue has offered to it. Checking in another lease, successfully or
+// not, therefore does not accept the offer, which still expires after one TTL.
 func TestACheckInOfAnotherLeaseDoesNotCollectAnOffer(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -15,18 +15,18 @@ func waiting(c lease.Checkout) lease.Checkout {
 	return c
 }
 
-// queued wants the checkout to get a place at the position.
+// wantQueuedAt applies a checkout and checks that it is queued at the given position.
 func (w *world) queued(position int, c lease.Checkout) lease.QueueEntry {
 	w.t.Helper()
 	r := w.do(c)
 	if r.Refusal == nil || r.Refusal.Reason != lease.InQueue || r.Refusal.Final || r.Place == nil {
-		w.t.Fatalf("%#v: got %+v, want a place in the queue", c, r)
+		w.t.Fatalf("%#v: got %+v, want a queue entry", c, r)
 	}
 	w.equal("position", r.Place.Position, position)
 	return *r.Place
 }
 
-// line lists the sessions that wait, in order.
+// queuedSessions lists the waiting sessions in queue order.
 func (w *world) line() (out []byte) {
 	for _, p := range w.Queue("", "", 1000) {
 		out = append(out, p.Session[0])
@@ -63,13 +63,13 @@ func TestWhoCameFirstIsServedFirst(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))
 	w.queued(2, waiting(checkout(3, "cad", 1)))
-	w.queued(2, waiting(checkout(3, "cad", 1))) // asking again keeps the place
+	w.queued(2, waiting(checkout(3, "cad", 1))) // repeating the request keeps the position
 	w.queued(1, waiting(checkout(2, "cad", 1)))
 	w.equal("queued", w.Pools("")[0].Queued, 2)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("cad", 2)
 	w.waits(3)
-	got := w.must(numbered(waiting(checkout(2, "cad", 1)), 1)) // collects
+	got := w.must(numbered(waiting(checkout(2, "cad", 1)), 1)) // collects the offered lease
 	w.equal("leases", len(got.Leases), 1)
 	w.equal("replayed", w.must(numbered(waiting(checkout(2, "cad", 1)), 1)).Replayed, true)
 	w.must(lease.CheckIn{Session: session(2)})
@@ -80,7 +80,7 @@ func TestWhoCameFirstIsServedFirst(t *testing.T) {
 func TestANewcomerDoesNotOvertake(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.must(checkout(1, "cad", 2))
-	w.queued(1, waiting(checkout(2, "cad", 3))) // one seat is free, and not enough
+	w.queued(1, waiting(checkout(2, "cad", 3))) // one seat is free, which is not enough
 	w.refused(lease.NoSeats, checkout(3, "cad", 1))
 	w.queued(2, waiting(checkout(4, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
@@ -94,7 +94,7 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 		w.must(checkout(n, "cad", 1))
 	}
 	w.queued(1, waiting(checkout(9, "cad", 4)))
-	for n := byte(1); n <= 4; n++ { // whoever gives back wants it again at once
+	for n := byte(1); n <= 4; n++ { // each holder checks in and immediately requests a seat again
 		w.must(lease.CheckIn{Session: session(n)})
 		if n < 4 {
 			w.queued(int(n)+1, waiting(checkout(n, "cad", 1)))
@@ -104,8 +104,8 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 	w.waits(1, 2, 3)
 }
 
-// One that waits for two things claims what is free of the one it could have, so that
-// nobody takes it meanwhile; what is beyond that claim is for anybody.
+// A request that waits for two features claims the free seats that it needs of the available one, so that nobody takes
+// them in the meantime. Seats beyond that claim remain available to others.
 func TestAllItemsTogetherWithoutDeadlock(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
@@ -113,7 +113,7 @@ func TestAllItemsTogetherWithoutDeadlock(t *testing.T) {
 	w.equal("holds nothing meanwhile", w.used("cad"), 0)
 	w.must(checkout(3, "cad", 1))
 	w.refused(lease.NoSeats, checkout(4, "cad", 1))
-	w.queued(2, waiting(and(checkout(5, "mesh", 1), "cad", 1))) // the other way round
+	w.queued(2, waiting(and(checkout(5, "mesh", 1), "cad", 1))) // the same features in the opposite order
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("mesh", 2)
 	w.hold("cad", 2, 3)
@@ -129,7 +129,7 @@ func TestAPlaceEndsAtItsDeadline(t *testing.T) {
 	w.queued(1, waiting(checkout(2, "cad", 1)))
 	w.wait(59 * time.Second)
 	w.equal("due", len(w.Due(10)), 0)
-	w.queued(1, waiting(checkout(2, "cad", 1))) // a minute from now
+	w.queued(1, waiting(checkout(2, "cad", 1))) // moves the deadline to a minute from now
 	w.wait(59 * time.Second)
 	w.equal("due", len(w.Due(10)), 0)
 	w.wait(time.Second)
@@ -146,7 +146,7 @@ func TestAPlaceEndsAtItsDeadline(t *testing.T) {
 }
 
 func TestAPlaceLivesWithItsSessionsHeartbeat(t *testing.T) {
-	w := newWorld(t, feature("cad", 1)) // 120 s + 120 s
+	w := newWorld(t, feature("cad", 1)) // the TTL and the grace period are 120 s each
 	w.must(checkout(1, "cad", 1))
 	for _, n := range []byte{2, 3} {
 		c := checkout(n, "cad", 1)
@@ -162,7 +162,7 @@ func TestAPlaceLivesWithItsSessionsHeartbeat(t *testing.T) {
 	w.waits(3)
 }
 
-// So does that of a session whose row outlives its silence, because it has borrowed a seat.
+// A session that has borrowed a seat is kept after its heartbeats stop, but its queue entry must still expire.
 func TestAPlaceEndsWithASilentSessionThatIsRemembered(t *testing.T) {
 	w := lendingWorld(t, lendable("van", 1, 168), feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
@@ -180,7 +180,7 @@ func TestAPlaceEndsWithASilentSessionThatIsRemembered(t *testing.T) {
 }
 
 func TestAGrantWaitsOneLifespanForItsClient(t *testing.T) {
-	w := newWorld(t, feature("cad", 1)) // 120 s + 120 s
+	w := newWorld(t, feature("cad", 1)) // the TTL and the grace period are 120 s each
 	w.must(checkout(1, "cad", 1))
 	for n := byte(2); n <= 4; n++ {
 		c := checkout(n, "cad", 1)
@@ -205,7 +205,7 @@ func TestAGrantWaitsOneLifespanForItsClient(t *testing.T) {
 	if !slices.Equal(why, []lease.Release{lease.ReleasedNormal, lease.ReleasedDequeued}) {
 		t.Error(why)
 	}
-	w.must(lease.Renew{Session: session(3)}) // collects: now it has lifespan and grace
+	w.must(lease.Renew{Session: session(3)}) // collects the offer, which then has a full TTL and grace period
 	w.wait(239 * time.Second)
 	w.expireDue()
 	w.hold("cad", 3)
@@ -232,14 +232,14 @@ func TestLeavingTheQueue(t *testing.T) {
 	w.queued(3, waiting(checkout(4, "cad", 1)))
 	w.must(lease.Leave{Session: session(3)})
 	w.waits(2, 4)
-	w.refused(lease.NoSeats, checkout(4, "cad", 1)) // without a wait: the last try
+	w.refused(lease.NoSeats, checkout(4, "cad", 1)) // a repeat without a wait is the last attempt, and removes the entry
 	w.waits(2)
 	w.queued(2, waiting(checkout(4, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(2), Close: true})
 	w.waits(4)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("cad", 4)
-	w.must(lease.Leave{Session: session(4)}) // it was granted meanwhile
+	w.must(lease.Leave{Session: session(4)}) // also releases the seat that was offered in the meantime
 	w.hold("cad")
 }
 
@@ -269,17 +269,17 @@ func TestAPriorityGoesAhead(t *testing.T) {
 	w.hold("cad", 4)
 }
 
-// What can never be granted is said at once, not when the first seat comes free.
+// A request that can never be granted is refused immediately, not when the first seat becomes free.
 func TestAFinalRefusalIsNotWaitedFor(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("ann"), 0)}}, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.refused(lease.NoFeature, waiting(and(checkout(2, "cad", 1), "mseh", 1)))
 	w.queued(1, waiting(as(checkout(3, "cad", 1), "ann", "ws")))
-	w.refused(lease.Excluded, waiting(and(as(checkout(3, "cad", 1), "bob", "ws"), "mesh", 1))) // it is ann's session
+	w.refused(lease.Excluded, waiting(and(as(checkout(3, "cad", 1), "bob", "ws"), "mesh", 1))) // the session still belongs to Ann
 	w.waits(3)
 }
 
-// Where it becomes so while one waits, the denial names what is refused.
+// If a waiting request becomes impossible to grant, the Denied event names the refused item.
 func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
@@ -293,8 +293,8 @@ func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 	}
 }
 
-// What a restored ledger tells is told in the same order, also of places with another priority than
-// the older ones of their session.
+// A ledger that was loaded from a snapshot must emit the same events in the same order as the original, even if a
+// session's queue entries have different priorities.
 func TestPlacesOfASessionEndInOneOrder(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(and(checkout(1, "cad", 1), "mesh", 1))
@@ -311,8 +311,7 @@ func TestPlacesOfASessionEndInOneOrder(t *testing.T) {
 	w.equal("events", fmt.Sprint(other.TakeEvents()), fmt.Sprint(w.TakeEvents()))
 }
 
-// A seat that is reserved for somebody who waits does not go to those ahead, and they do
-// not keep it from it.
+// A free seat that is reserved for a waiter goes to that waiter. Earlier waiters can neither take it nor block it.
 func TestAReservedSeatPassesTheQueue(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
@@ -327,7 +326,7 @@ func TestAReservedSeatPassesTheQueue(t *testing.T) {
 	w.hold("cad", 3, 4)
 }
 
-// Whoever is held up by a cap of its own lets others pass, and keeps its place.
+// Other waiters overtake a waiter that is blocked by its own cap, but it keeps its queue entry.
 func TestACapDoesNotHoldUpOthers(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{
@@ -345,7 +344,7 @@ func TestACapDoesNotHoldUpOthers(t *testing.T) {
 	w.hold("cad", 4, 5)
 }
 
-// A cap counts all versions of a feature: who waits for one is served when another comes back.
+// A cap counts all versions of a feature, so a capped waiter for one version is served when its user releases another.
 func TestACapIsOverWhenAnotherVersionComesBack(t *testing.T) {
 	newer := feature("cad", 1)
 	newer.Version, newer.Serial = "2027.0", "newer"
@@ -359,7 +358,7 @@ func TestACapIsOverWhenAnotherVersionComesBack(t *testing.T) {
 	w.queued(1, waiting(ask(2, "ann", "2027.0")))
 	w.must(ask(3, "ann", ""))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 3) // ann has what she may
+	w.hold("cad", 3) // Ann has reached her cap
 	w.must(lease.CheckIn{Session: session(3)})
 	w.hold("cad", 2)
 }
@@ -385,8 +384,8 @@ func TestTheQueueIsBounded(t *testing.T) {
 	if err := w.Check(); err != nil {
 		t.Fatal(err)
 	}
-	w.equal("places", w.QueueCounts(), lease.MaxQueue)
-	// A session waits for so many things at a time.
+	w.equal("queue entries", w.QueueCounts(), lease.MaxQueue)
+	// The number of queue entries per session is also limited.
 	c := waiting(checkout(3, "mesh", 1))
 	for n := range lease.MaxQueueEntriesPerSession {
 		c.Items = slices.Clone(c.Items)
@@ -398,8 +397,8 @@ func TestTheQueueIsBounded(t *testing.T) {
 	w.refused(lease.Overloaded, c)
 }
 
-// However many can be served at once, one command plans a bounded number anew, and the next goes
-// on, on a restored ledger too.
+// One command serves a bounded number of waiters, even if seats are free for all of them. The next command continues the
+// work, even on a ledger that was loaded from a snapshot.
 func TestOneCommandServesABoundedNumber(t *testing.T) {
 	const places = 48
 	seats := func(n int) (ents []lease.Entitlement) {
@@ -417,7 +416,7 @@ func TestOneCommandServesABoundedNumber(t *testing.T) {
 	w.equal("waiting", w.QueueCounts(), places)
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", seats(places+1)...)})
 	if n := w.QueueCounts(); n == 0 || n == places {
-		t.Fatalf("%d of %d wait still", n, places)
+		t.Fatalf("%d of %d are still waiting", n, places)
 	}
 	other, err := reloaded(w.Ledger)
 	if err != nil {
@@ -426,7 +425,7 @@ func TestOneCommandServesABoundedNumber(t *testing.T) {
 	w.must(lease.Tick{})
 	w.equal("waiting", w.QueueCounts(), 0)
 	other.Apply(w.index, lease.Tick{})
-	w.equal("waiting on the other", other.QueueCounts(), 0)
+	w.equal("waiting in the reloaded ledger", other.QueueCounts(), 0)
 }
 
 func TestAReconnectKeepsThePlace(t *testing.T) {
@@ -434,15 +433,15 @@ func TestAReconnectKeepsThePlace(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, numbered(waiting(checkout(2, "cad", 1)), 1))
 	w.queued(2, numbered(waiting(checkout(3, "cad", 1)), 1))
-	w.queued(1, numbered(waiting(checkout(2, "cad", 1)), 1)) // the same request, elsewhere
+	w.queued(1, numbered(waiting(checkout(2, "cad", 1)), 1)) // the same request, sent over another connection
 	again := waiting(checkout(2, "cad", 1))
-	again.Session.Incarnation, again.Session.Seq = 2, 1 // the program was started anew
+	again.Session.Incarnation, again.Session.Seq = 2, 1 // the program has restarted
 	w.queued(1, again)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("cad", 2)
 }
 
-// Who waits for seats that only the overdraft allows keeps its place in a restored ledger.
+// A request that fits only with the overdraft keeps its queue entry when the ledger is loaded from a snapshot.
 func TestAPlaceForTheOverdraftSurvivesARestore(t *testing.T) {
 	e := feature("cad", 2)
 	e.Overdraft = 1
@@ -470,8 +469,8 @@ func TestAMintedSessionGoesWithItsPlace(t *testing.T) {
 	w.equal("sessions", sessions, 1)
 }
 
-// Who shares a seat with a user that got one, or has one that lingers, needs none that is free:
-// be it behind others who do.
+// A waiter that can share a seat, or reuse its own lingering seat, needs no free seat. It is served even if earlier
+// waiters are still waiting for one.
 func TestWhoNeedsNoFreeSeatIsNotLeftWaiting(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 2))
 	w.must(as(checkout(1, "cad", 1), "bob", "ws"))
@@ -481,7 +480,7 @@ func TestWhoNeedsNoFreeSeatIsNotLeftWaiting(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("cad", 2, 4)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 4, 5) // there is room in the group again
+	w.hold("cad", 4, 5) // the share group has room again
 	w.waits(3)
 
 	suite := shared("office", 1, 2)
@@ -492,7 +491,7 @@ func TestWhoNeedsNoFreeSeatIsNotLeftWaiting(t *testing.T) {
 	w.queued(2, waiting(as(checkout(3, "draw", 1), "ann", "ws")))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("text", 2)
-	w.hold("draw", 3) // of the same seat of the suite
+	w.hold("draw", 3) // both sessions share one suite seat
 
 	byUser := shared("cad", 1, 2)
 	byUser.Share.By = lease.MaskUser
@@ -523,7 +522,7 @@ func TestAnOperatorCancelsAWaiter(t *testing.T) {
 	w.waits()
 	w.refused(lease.Invalid, lease.CancelWaiter{Handle: place.Handle})
 
-	// Its client waits with unnumbered requests and then asks with a number. It may queue again later.
+	// The canceled client repeats its request, first without a sequence number and then with one. It may queue again later.
 	w.Ledger = w.backup()
 	for _, seq := range []uint64{0, 0, 2, 2} {
 		if r := w.do(numbered(large, seq)).Refusal; r == nil || r.Reason != lease.NoSeats || !r.Final {

@@ -30,8 +30,8 @@ func TestCheckInGivesBackWhatItNames(t *testing.T) {
 		{"one right, one wrong", func(c, m lease.Ref) []lease.Ref { return []lease.Ref{c, forge(m)} }, false, "", 1, 1, 0, 1},
 		{"wrong, then right, of one lease", func(c, _ lease.Ref) []lease.Ref { return []lease.Ref{forge(c), c} }, false, "", 1, 1, 0, 1},
 		{"unknown", func(_, _ lease.Ref) []lease.Ref { return []lease.Ref{{ID: 99}} }, false, lease.Fenced, 0, 0, 1, 1},
-		{"close gives all back", func(c, _ lease.Ref) []lease.Ref { return []lease.Ref{c} }, true, "", 2, 0, 0, 0},
-		{"close with a wrong one", func(c, _ lease.Ref) []lease.Ref { return []lease.Ref{forge(c)} }, true, "", 2, 1, 0, 0},
+		{"close releases all leases", func(c, _ lease.Ref) []lease.Ref { return []lease.Ref{c} }, true, "", 2, 0, 0, 0},
+		{"close with a wrong token", func(c, _ lease.Ref) []lease.Ref { return []lease.Ref{forge(c)} }, true, "", 2, 1, 0, 0},
 		{"too many", func(c, _ lease.Ref) []lease.Ref { return make([]lease.Ref, lease.MaxLeasesPerSession+1) }, false, lease.Invalid, 0, 0, 1, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestCheckInGivesBackWhatItNames(t *testing.T) {
 	}
 }
 
-// A zombie gives nothing of its successor back.
+// A client whose lease was killed cannot check in the lease of the seat's next holder.
 func TestCheckInNeverTouchesASuccessor(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	old := w.must(checkout(1, "cad", 1)).Leases[0].Ref
@@ -63,7 +63,7 @@ func TestCheckInNeverTouchesASuccessor(t *testing.T) {
 func TestCheckInSaysWhy(t *testing.T) {
 	for in, want := range map[lease.Release]lease.Release{
 		0: lease.ReleasedNormal, lease.ReleasedNormal: lease.ReleasedNormal, lease.ReleasedClientExit: lease.ReleasedClientExit,
-		lease.ReleasedByAdmin: lease.ReleasedNormal, // not a client's word
+		lease.ReleasedByAdmin: lease.ReleasedNormal, // a client may not give this reason
 	} {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))
@@ -71,7 +71,7 @@ func TestCheckInSaysWhy(t *testing.T) {
 		r := w.must(lease.CheckIn{Session: session(1), Reason: in})
 		w.equal("reason", r.Released[0].Reason, want)
 		w.equal("event", w.TakeEvents()[0].Release, want)
-		w.equal("told as lost", len(w.must(lease.Renew{Session: session(1)}).Lost), 0)
+		w.equal("leases reported as lost", len(w.must(lease.Renew{Session: session(1)}).Lost), 0)
 	}
 }
 
@@ -91,12 +91,12 @@ func TestKillFreesAtOnceAndTheHolderIsTold(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	if _, ok := w.Verify(a); ok {
-		t.Fatal("the zombie's token was verified")
+		t.Fatal("the killed lease still verifies")
 	}
 	w.must(checkout(2, "cad", 1))
 	told := w.must(lease.Renew{Session: session(1), Held: []lease.Ref{a}})
 	if len(told.Leases) != 0 || len(told.Lost) != 1 || told.Lost[0].Reason != lease.ReleasedByAdmin {
-		t.Fatalf("told %+v", told)
+		t.Fatalf("the heartbeat response is %+v", told)
 	}
 }
 

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// A restore keeps what holders offline were told since the backup, and ends none early.
+// A restore keeps any extension that an offline borrower received after the backup, and never ends a borrow period early.
 func TestRestoredLedgerKeepsPins(t *testing.T) {
 	for _, c := range []struct {
 		known     bool
-		was, want time.Duration // its end in the later ledger, and after the restore
+		was, want time.Duration // the end in the later ledger, and the end after the restore
 	}{
 		{true, time.Hour, time.Hour},
 		{true, 2 * time.Hour, 2 * time.Hour},
-		{false, time.Hour, 70 * time.Minute}, // none of the ten minutes is known to have passed
+		{false, time.Hour, 70 * time.Minute}, // the restore cannot assume that the ten minutes have passed
 		{false, 2 * time.Hour, 2 * time.Hour},
 	} {
 		backup := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
@@ -60,10 +60,10 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 	}}}
 	both := []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}
 	for name, had := range map[string][]Command{
-		"no license":              nil,
-		"others had the seats":    {file, Checkout{Session: one(9), Principal: bob, Items: both}},
-		"a full share group":      {file, Checkout{Session: one(9), Principal: ann, Items: both}},
-		"the seats kept by a job": {file, MakeBooking{ID: "job", Items: both, For: time.Hour}},
+		"no license":                 nil,
+		"others had the seats":       {file, Checkout{Session: one(9), Principal: bob, Items: both}},
+		"a full share group":         {file, Checkout{Session: one(9), Principal: ann, Items: both}},
+		"a job had booked the seats": {file, MakeBooking{ID: "job", Items: both, For: time.Hour}},
 	} {
 		backup, later := NewLedger(), NewLedger()
 		for i, c := range had {
@@ -81,11 +81,11 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 		backup.Resume(later, false) // keeps the backup's leases
 		check(t, backup)
 		if list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10); len(list) != 2 {
-			t.Errorf("%s: of cad and cam there is %+v", name, list)
+			t.Errorf("%s: want quarantined leases of cad and cam, got %+v", name, list)
 		}
 		backup.Apply(9, file) // install the license again
 		backup.Apply(9, CancelBooking{ID: "job"})
-		backup.pass(30 * time.Minute) // others are gone
+		backup.pass(30 * time.Minute) // the other leases expire
 		for _, it := range both {
 			if r := backup.Apply(10, Checkout{Session: one(20), Principal: bob, Items: []Item{it}}); r.Refusal == nil || r.Refusal.Reason != NoSeats {
 				t.Errorf("%s: the seat of %s that ann has borrowed was granted: %+v", name, it.Feature, r)
@@ -95,7 +95,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 	}
 }
 
-// Who waits asks again after a restore; that the place ended is in the records.
+// A restore empties the queue, and clients repeat their requests. A Dequeued event records that the old entry ended.
 func TestARestoreTellsThatPlacesEnded(t *testing.T) {
 	ledger := func() *Ledger {
 		ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
@@ -109,10 +109,10 @@ func TestARestoreTellsThatPlacesEnded(t *testing.T) {
 	backup.Resume(later, true)
 	ended := slices.DeleteFunc(later.TakeEvents(), func(e Event) bool { return e.Kind != Dequeued })
 	if len(ended) != 1 || ended[0].Reason != Left {
-		t.Errorf("told of the place that was replaced: %+v", ended)
+		t.Errorf("Dequeued events of the replaced ledger: %+v", ended)
 	}
 	if slices.ContainsFunc(backup.TakeEvents(), func(e Event) bool { return e.Kind == Dequeued }) || backup.queue.n != 0 {
-		t.Error("the place of the backup is there, or ended twice")
+		t.Error("the backup's queue entry remains, or was dequeued twice")
 	}
 	check(t, backup)
 }
@@ -148,7 +148,7 @@ func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 			backup.Resume(later, known)
 			check(t, backup)
 			if events := backup.TakeEvents(); len(events) != 2 || events[0].Kind != Granted || events[1].Kind != Granted {
-				t.Errorf("known %v: what is brought back is charged from now on, and the events are %+v", known, events)
+				t.Errorf("known %v: want a Granted event for each recreated lease, got %+v", known, events)
 			}
 			used := map[string]int{}
 			for _, p := range backup.Pools("") {
@@ -167,7 +167,7 @@ func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 				}
 			}
 			if events := later.TakeEvents(); len(events) != 4 {
-				t.Errorf("the old ledger tells of %d events, want two leases that began and ended", len(events))
+				t.Errorf("the old ledger emitted %d events, want the start and end of two leases", len(events))
 			}
 			backup.pass(time.Hour - 1)
 			if ended := backup.pass(1); len(ended) != 2 || ended[0].Release != ReleasedByAdmin {

@@ -7,13 +7,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// L3: tokens of a seat grow strictly, whatever happens between two grants.
+// The fencing tokens of a seat strictly increase, whatever happens between two grants.
+// The cluster simulator checks the same rule as invariant L3.
 func TestFencingTokensGrowPerSeat(t *testing.T) {
 	var last lease.Token
 	w := newWorld(t, shared("cad", 1, 4))
 	grant := func(what string) {
 		t.Helper()
-		r := w.Apply(w.index, checkout(1, "cad", 1)) // at the index of the last command: one batch
+		r := w.Apply(w.index, checkout(1, "cad", 1)) // reuses the index of the last command, as commands in one log entry do
 		if r.Refusal != nil {
 			t.Fatalf("%s: %v", what, r.Refusal)
 		}
@@ -40,7 +41,8 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 	}
 }
 
-// The cluster is lost; a new one knows the date, and the backup of a week ago what has expired.
+// The cluster is lost, and its week-old backup is restored into a new one. The restored ledger uses the new cluster's
+// date, so the backup's license has expired.
 func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
 	w := expiring(t)
 	today := launch + ms(7*day)
@@ -57,7 +59,8 @@ func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
 	w.refused(lease.LicenseExpired, checkout(1, "cad", 1))
 }
 
-// In the cluster that was backed up nobody had borrowed, in the one that goes on somebody has.
+// A seat is borrowed in the running cluster, which then restores a backup without a borrow key from another cluster. The
+// old key is kept to verify that borrow token, but cannot sign new ones.
 func TestAKeyThatOnlyVerifiesSignsNothing(t *testing.T) {
 	here, backup := lendingWorld(t), newWorld(t, lendable("cad", 2, 168))
 	here.must(borrow(1, "cad", 24*time.Hour))
@@ -67,5 +70,5 @@ func TestAKeyThatOnlyVerifiesSignsNothing(t *testing.T) {
 	backup.refused(lease.Invalid, borrow(2, "cad", time.Hour))
 	backup.must(lease.RotateBorrowKey{Kid: "new", Public: [32]byte{2}, Seed: [32]byte{2}, IfNone: true})
 	backup.equal("signed by", backup.must(borrow(2, "cad", time.Hour)).Lent.Kid, "new")
-	backup.equal("keys then", len(backup.BorrowKeys()), 2)
+	backup.equal("keys after the rotation", len(backup.BorrowKeys()), 2)
 }

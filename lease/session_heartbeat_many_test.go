@@ -45,15 +45,15 @@ func TestRenewManyJudgesEachSessionByItself(t *testing.T) {
 	} {
 		got := r.Renewed[i]
 		got.HeldSum = 0
-		w.equal("answer", got, want)
+		w.equal("heartbeat result", got, want)
 	}
-	w.equal("news stay news until they are told", len(w.must(lease.Renew{Session: session(3)}).Lost), 1)
-	w.equal("and no longer", w.must(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(3))}}).Renewed[0].News, false)
+	w.equal("lost leases in the full heartbeat", len(w.must(lease.Renew{Session: session(3)}).Lost), 1)
+	w.equal("News after the loss was reported", w.must(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(3))}}).Renewed[0].News, false)
 	w.refused(lease.Invalid, lease.RenewMany{Sessions: make([]lease.Heartbeat, lease.MaxRenewMany+1)})
 }
 
-// Between the moment in which a leader finds the sessions of a heartbeat and the one in which it
-// is applied, others may have ended them, or taken their place.
+// The leader looks up the table slots of a batched heartbeat's sessions before it proposes the command. By the time the
+// command is applied, a session may be closed, or another one may have its slot.
 func TestSessionsThatWereFoundAreJudgedWhenTheirHeartbeatIsApplied(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	many := lease.RenewMany{}
@@ -66,14 +66,14 @@ func TestSessionsThatWereFoundAreJudgedWhenTheirHeartbeatIsApplied(t *testing.T)
 
 	again := session(3)
 	again.Incarnation = 2
-	for range 6 { // 2 and 4 are silent: their leases end, and then they are forgotten
+	for range 6 { // sessions 2 and 4 are silent, so their leases expire and the sessions are removed
 		w.wait(100 * time.Second)
 		w.must(lease.Renew{Session: session(1)})
 		w.must(lease.Renew{Session: again})
 		w.must(lease.Renew{Session: session(5)})
 		w.expireDue()
 	}
-	was := w.must(checkout(8, "cad", 1)).Leases[0].Rev // stands where 2 did
+	was := w.must(checkout(8, "cad", 1)).Leases[0].Rev // reuses the slot of session 2
 	w.must(lease.CheckIn{Session: session(5), Close: true})
 
 	r := w.must(at).Renewed
@@ -82,18 +82,17 @@ func TestSessionsThatWereFoundAreJudgedWhenTheirHeartbeatIsApplied(t *testing.T)
 	}
 	before, _ := w.Locate(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(8))}})
 	w.equal("another session has the slot", before.Sessions[0].Slot, at.Sessions[1].Slot)
-	w.equal("and was not renewed", w.must(lease.Renew{Session: session(8)}).Leases[0].Rev, was+1)
+	w.equal("revision of the slot's new session, which the batch must not renew", w.must(lease.Renew{Session: session(8)}).Leases[0].Rev, was+1)
 	named := w.Named(at).Sessions
-	w.equal("a live session has a name", named[0], many.Sessions[0])
-	w.equal("an ended one has none", named[1], lease.Heartbeat{})
+	w.equal("Named result for a live session", named[0], many.Sessions[0])
+	w.equal("Named result for a removed session", named[1], lease.Heartbeat{})
 	_, ok = w.Locate(many)
 	w.equal("all are found", ok, false)
 	w.refused(lease.Invalid, lease.RenewAt{Sessions: make([]lease.SessionAt, lease.MaxRenewMany+1)})
 }
 
-// The sum in a short answer is that of the leases which a whole answer would show: a
-// holder can tell by it that the ledger does not know one of its leases (a backup was
-// restored), or knows another.
+// The response to a batched heartbeat has a checksum of the leases that a full Renew would list. A client uses it to
+// detect that the ledger has lost one of its leases, for example in a restore, or has an additional one.
 func TestRenewManySumsTheLeasesThatAreHeld(t *testing.T) {
 	w := newWorld(t, feature("cad", 9), feature("mesh", 9))
 	w.must(checkout(1, "cad", 1))
@@ -111,17 +110,17 @@ func TestRenewManySumsTheLeasesThatAreHeld(t *testing.T) {
 		})
 	}
 	one := short()
-	w.equal("of one lease", one, whole())
+	w.equal("checksum of one lease", one, whole())
 	granted := w.must(checkout(1, "mesh", 1)).Leases
 	two := short()
-	w.equal("of two", two, whole())
+	w.equal("checksum of two leases", two, whole())
 	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{granted[0].Ref}})
-	w.equal("of one again", short(), one)
+	w.equal("checksum after a check-in", short(), one)
 	w.must(checkout(1, "mesh", 1))
-	w.equal("of as many, but others", short() != two && short() == whole(), true)
+	w.equal("two different leases have a different checksum", short() != two && short() == whole(), true)
 }
 
-// A heartbeat in a batch does to a ledger what one by itself does.
+// A heartbeat in a batch has the same effect on the ledger as a single heartbeat.
 func TestRenewManyExtendsAsRenewDoes(t *testing.T) {
 	ends := func(renew func(w *world)) (at []time.Duration) {
 		w := newWorld(t, feature("cad", 9))
@@ -174,8 +173,8 @@ func BenchmarkRenewMany(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/batch, "ns/session")
 }
 
-// After a restore a holder may believe in a lease that the ledger lost. A short answer
-// would confirm it, and it would be given to somebody else when the fence lifts.
+// After a restore, a client may rely on a lease that the ledger has lost. An ordinary batch response would confirm that
+// lease, although its seat can go to another client when the fence ends.
 func TestTheHeartbeatOfManySendsHoldersToAskAfterARestore(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
@@ -186,7 +185,7 @@ func TestTheHeartbeatOfManySendsHoldersToAskAfterARestore(t *testing.T) {
 	w.must(lease.Fence{})
 	w.equal("news while the fence is up", news(), true)
 	lost := lease.Ref{ID: 99, Token: 99} // granted since the backup
-	w.equal("told", len(w.must(lease.Renew{Session: session(1), Held: []lease.Ref{lost}}).Lost), 1)
+	w.equal("leases reported as lost", len(w.must(lease.Renew{Session: session(1), Held: []lease.Ref{lost}}).Lost), 1)
 	for range 5 {
 		w.wait(time.Minute)
 		news()

@@ -17,7 +17,7 @@ func TestRenewCarriesAllLeasesForward(t *testing.T) {
 	w.equal("leases", len(r.Leases), 2)
 	w.equal("cad", r.Leases[0].Remaining, 120*time.Second)
 	w.equal("mesh", r.Leases[1].Remaining, 30*time.Second)
-	w.equal("heartbeat", r.Session.Heartbeat, 10*time.Second) // of the shortest
+	w.equal("heartbeat", r.Session.Heartbeat, 10*time.Second) // the interval follows the shortest TTL
 	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{r.Leases[1].Ref}})
 	w.equal("heartbeat", w.must(lease.Renew{Session: session(1)}).Session.Heartbeat, 40*time.Second)
 }
@@ -32,15 +32,15 @@ func TestWhatIsLostIsToldOnceAndAgainWhileItIsBelieved(t *testing.T) {
 		want []lease.Lost
 	}{
 		{nil, []lease.Lost{told}},
-		{[]lease.Ref{a}, []lease.Lost{told}}, // the answer may have been lost
+		{[]lease.Ref{a}, []lease.Lost{told}}, // the previous response may have been lost
 		{[]lease.Ref{a}, []lease.Lost{told}},
 		{nil, nil},
-		{[]lease.Ref{a}, []lease.Lost{{Ref: a}}}, // forgotten, still not held
-		{[]lease.Ref{{ID: 77, Token: 1}}, []lease.Lost{{Ref: lease.Ref{ID: 77, Token: 1}}}}, // never was
+		{[]lease.Ref{a}, []lease.Lost{{Ref: a}}}, // the details are forgotten, but the lease is still reported
+		{[]lease.Ref{{ID: 77, Token: 1}}, []lease.Lost{{Ref: lease.Ref{ID: 77, Token: 1}}}}, // this lease never existed
 	} {
 		r := w.must(lease.Renew{Session: session(1), Held: c.held})
 		if len(r.Lost) != len(c.want) || len(r.Lost) > 0 && r.Lost[0] != c.want[0] {
-			t.Fatalf("held %v: told %+v, want %+v", c.held, r.Lost, c.want)
+			t.Fatalf("held %v: got lost leases %+v, want %+v", c.held, r.Lost, c.want)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestWhatIsToldIsBounded(t *testing.T) {
 	}
 	r := w.must(lease.Renew{Session: session(1)})
 	if len(r.Lost) != lease.MaxLost || r.Lost[lease.MaxLost-1].Ref != last {
-		t.Fatalf("%d told", len(r.Lost))
+		t.Fatalf("%d leases are reported as lost", len(r.Lost))
 	}
 	w.refused(lease.Invalid, lease.Renew{Session: session(1), Held: make([]lease.Ref, lease.MaxLeasesPerSession+lease.MaxLost+1)})
 }

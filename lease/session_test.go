@@ -63,7 +63,7 @@ func TestARefusedNumberIsNeverGrantedLater(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	for _, ask := range []lease.Checkout{
-		numbered(checkout(2, "cad", 1), 0), numbered(checkout(2, "cad", 1), 1), // opens the session only to remember
+		numbered(checkout(2, "cad", 1), 0), numbered(checkout(2, "cad", 1), 1), // opens the session only to store the refusal
 		numbered(checkout(2, "cad", 1), 2),
 	} {
 		w.refused(lease.NoSeats, ask)
@@ -117,7 +117,7 @@ func TestANewIncarnationResumesAndFencesTheOlder(t *testing.T) {
 	}
 	current := session(1)
 	current.Incarnation = 0
-	w.equal("the current one", w.must(lease.Renew{Session: current}).Session.Incarnation, uint64(2))
+	w.equal("incarnation when the request gives none", w.must(lease.Renew{Session: current}).Session.Incarnation, uint64(2))
 }
 
 func TestAClosedSessionIsRememberedUntilItWouldHaveRunOut(t *testing.T) {
@@ -170,7 +170,7 @@ func TestASessionIsKeptFromOthers(t *testing.T) {
 	r := w.must(lease.Renew{Session: session(1)})
 	w.equal("still held", r.Leases[0].Ref, held.Ref)
 	w.must(lease.CheckIn{Session: session(1), Close: true})
-	w.refused(lease.Forbidden, lease.Renew{Session: thief}) // also when it is closed
+	w.refused(lease.Forbidden, lease.Renew{Session: thief}) // even after the session is closed
 }
 
 func TestExpireSessionIsJudgedAgain(t *testing.T) {
@@ -188,7 +188,7 @@ func TestExpireSessionIsJudgedAgain(t *testing.T) {
 	w.refused(lease.Fenced, due) // the heartbeat came first
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Hour)
-	w.refused(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4}) // its lease goes first
+	w.refused(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4}) // the session's lease must expire first
 }
 
 func TestARequestNumberCannotBeReusedForAnotherFeature(t *testing.T) {

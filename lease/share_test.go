@@ -26,7 +26,7 @@ func TestFourSessionsOfOneUserOnOneHostUseOneSeat(t *testing.T) {
 	w.must(as(checkout(6, "cad", 1), "bob", "ws1"))
 }
 
-// onSeat has ann's session n ask for a seat, and wants that one.
+// wantAnnOnSeat checks out a seat for Ann with session n, and checks that she gets the given seat number.
 func (w *world) onSeat(seat int, n byte) lease.Lease {
 	w.t.Helper()
 	l := w.must(as(checkout(n, "cad", 1), "ann", "ws1")).Leases[0]
@@ -42,9 +42,9 @@ func TestTheNextSessionBeginsTheNextSeat(t *testing.T) {
 		w.onSeat(int(n+1)/2, n)
 	}
 	w.must(lease.CheckIn{Session: session(5)})
-	w.must(as(checkout(6, "cad", 1), "bob", "ws1")) // by the ordinary rules
+	w.must(as(checkout(6, "cad", 1), "bob", "ws1")) // an ordinary checkout takes the last free seat
 	w.refused(lease.NoSeats, as(checkout(5, "cad", 1), "ann", "ws1"))
-	// What came back is filled before a seat is begun, the lowest first.
+	// Shared seats that have room again are filled before a new seat is taken, lowest number first.
 	w.must(lease.CheckIn{Session: session(6)})
 	w.must(lease.CheckIn{Session: session(4)})
 	w.must(lease.CheckIn{Session: session(1)})
@@ -53,7 +53,7 @@ func TestTheNextSessionBeginsTheNextSeat(t *testing.T) {
 	w.equal("in use", w.used("cad"), 2)
 }
 
-// Of seats with room the largest costs least.
+// Among the share groups that have room, a session joins the one with the most seats, because that needs the fewest new seats.
 func TestASessionJoinsWhereItCostsLeast(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
@@ -73,17 +73,18 @@ func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
 	e := feature("cad", 10)
 	e.Share = lease.DefaultShareRule
 	w := newWorld(t, e)
-	for n := byte(1); n <= 40; n++ { // one after the other, and never a word again
+	for n := byte(1); n <= 40; n++ { // each session checks out and then crashes without sending a heartbeat
 		w.must(as(checkout(n, "cad", 1), "ann", "ws1"))
 		w.wait(20 * time.Second)
 		w.expireDue()
 	}
-	if n := w.used("cad"); n > 3 { // those of the last two minutes, and what they may believe in
+	if n := w.used("cad"); n > 3 { // covers the sessions of the last two minutes, and replaced leases that may still be in use
 		t.Errorf("%d seats in use", n)
 	}
 }
 
-// A session that was not heard makes room, free as other seats are. One within its deadline does not.
+// A new session replaces a session whose TTL has passed, even if other seats are free. It never replaces a session that is
+// within its TTL.
 func TestWhoIsNotHeardMakesRoomFirst(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 2))
 	silent := w.onSeat(1, 1)
@@ -93,28 +94,28 @@ func TestWhoIsNotHeardMakesRoomFirst(t *testing.T) {
 	w.onSeat(2, 3) // all are within their deadlines
 	w.wait(1)
 	w.must(lease.Renew{Session: session(2)})
-	w.onSeat(2, 4) // there is room without anybody's going
+	w.onSeat(2, 4) // seat 2 has room, so no session is replaced
 	w.onSeat(1, 5)
 	if _, ok := w.Verify(silent.Ref); ok {
-		t.Error("the lease that was replaced is still good")
+		t.Error("the lease that was replaced is still valid")
 	}
 	r := w.must(lease.Renew{Session: session(1), Held: []lease.Ref{silent.Ref}})
 	if len(r.Leases) != 0 || len(r.Lost) != 1 || r.Lost[0] != (lease.Lost{Ref: silent.Ref, Feature: "cad", Reason: lease.ReleasedMissedHeartbeat}) {
-		t.Errorf("the session that was not heard is told %+v", r)
+		t.Errorf("the silent session gets %+v", r)
 	}
-	w.equal("held by the one that was", len(w.must(lease.Renew{Session: session(2)}).Leases), 1)
-	w.onSeat(3, 1) // it begins anew like everybody
+	w.equal("leases of the session that kept renewing", len(w.must(lease.Renew{Session: session(2)}).Leases), 1)
+	w.onSeat(3, 1) // the replaced session is treated like a new one
 }
 
-// Whoever was not heard may believe in its seat until its grace is over. Nobody else gets it before,
-// also when those who share it are gone.
+// A replaced session may keep using its seat until its grace period ends. No other user gets the seat before then, even if
+// all other sharers have checked in.
 func TestASeatStaysChargedWhileSomebodyMayBelieveInIt(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 1))
 	for n := byte(1); n <= 2; n++ {
 		w.onSeat(1, n)
 		w.wait(lease.DefaultProfile.Lifespan)
 	}
-	w.onSeat(1, 3) // in the place of the second, which took that of the first
+	w.onSeat(1, 3) // replaces session 2, which replaced session 1
 	w.must(lease.CheckIn{Session: session(3)})
 	w.refused(lease.NoSeats, as(checkout(9, "cad", 1), "bob", "ws1"))
 	w.onSeat(1, 4)
@@ -142,7 +143,7 @@ func TestALicenseMayBoundTheSessionsOfAUserAltogether(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(3)})
 	w.onSeat(2, 5)
 	w.wait(80 * time.Second)
-	w.onSeat(1, 6) // the first was not heard
+	w.onSeat(1, 6) // replaces session 1, whose TTL has passed
 	w.refused(lease.SessionsExceeded, as(checkout(7, "cad", 1), "ann", "ws1"))
 }
 
@@ -159,11 +160,11 @@ func TestTheNextSessionTakesTheNextSeatOfASuite(t *testing.T) {
 	}
 	w.must(ann(1, "cad"))
 	w.must(ann(2, "post", "cad"))
-	w.equal("of two sessions", w.used("studio"), 1)
+	w.equal("suite seats for two sessions", w.used("studio"), 1)
 	w.must(ann(3, "cad"))
 	w.must(ann(4, "cad"))
-	w.equal("of four", w.used("studio"), 2)
-	w.must(ann(4, "post")) // on the seat that it has
+	w.equal("suite seats for four sessions", w.used("studio"), 2)
+	w.must(ann(4, "post")) // uses the suite seat that the session already has
 	w.must(ann(1, "post"))
 	w.equal("with all components", w.used("studio"), 2)
 	w.equal("cad", w.used("cad"), 2)
@@ -172,14 +173,13 @@ func TestTheNextSessionTakesTheNextSeatOfASuite(t *testing.T) {
 	w.must(lease.Renew{Session: session(1)})
 	w.must(lease.Renew{Session: session(3)})
 	w.must(lease.Renew{Session: session(4)})
-	w.must(ann(5, "post", "cad")) // the second makes way, with all that it has
+	w.must(ann(5, "post", "cad")) // replaces session 2, which loses all its leases
 	w.equal("when one was replaced", w.used("studio"), 2)
-	w.equal("lost by it", len(w.must(lease.Renew{Session: session(2)}).Lost), 2)
+	w.equal("leases lost by the replaced session", len(w.must(lease.Renew{Session: session(2)}).Lost), 2)
 	w.must(ann(6, "cad"))
-	w.equal("of six", w.used("studio"), 3)
+	w.equal("suite seats after the sixth session", w.used("studio"), 3)
 }
 
-// Each seat is paid for.
 func TestTheNextSeatCostsItsTokens(t *testing.T) {
 	cad := tokens("cad", 3, "units")
 	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
@@ -191,7 +191,7 @@ func TestTheNextSeatCostsItsTokens(t *testing.T) {
 	w.refused(lease.NoSeats, as(checkout(5, "cad", 1), "ann", "ws1"))
 }
 
-// Until all nodes know the rule, the cluster answers as its oldest does.
+// Until all nodes support log version 2, the cluster responds as its oldest node does and refuses the extra session.
 func TestSessionsBeginTheNextSeatOnceTheLogVersionHasRisen(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(1); err != nil {
@@ -213,7 +213,7 @@ func TestSessionsBeginTheNextSeatOnceTheLogVersionHasRisen(t *testing.T) {
 	if err := w.Check(); err != nil {
 		t.Fatal(err)
 	}
-	w.onSeat(1, 3) // in the place of the first
+	w.onSeat(1, 3) // replaces session 1
 	w.onSeat(2, 4)
 	w.must(as(checkout(3, "post", 1), "ann", "ws1"))
 	w.equal("studio", w.used("studio"), 1)
@@ -258,7 +258,7 @@ func TestWhoSharesWithWhom(t *testing.T) {
 		change func(p *lease.Principal)
 		seats  int
 	}{
-		{"nobody", 0, func(*lease.Principal) {}, 2},
+		{"no sharing", 0, func(*lease.Principal) {}, 2},
 		{"same user and host", lease.MaskUser | lease.MaskHost, func(p *lease.Principal) { p.Display, p.VendorDefined, p.Project, p.IP = "", "", "p", "1" }, 1},
 		{"other host", lease.MaskUser | lease.MaskHost, func(p *lease.Principal) { p.Host = "ws2" }, 2},
 		{"user alone counts", lease.MaskUser, func(p *lease.Principal) { p.Host = "ws2" }, 1},
@@ -324,15 +324,15 @@ func TestWhatLingersLeavesRoomInAShareGroup(t *testing.T) {
 			}
 			w.must(open(5))
 			w.must(open(6))
-			w.equal("charged", w.used("cad"), 1)
-			w.must(open(7)) // two are at work
-			w.equal("charged", w.used("cad"), 2)
+			w.equal("seats in use", w.used("cad"), 1)
+			w.must(open(7)) // two running sessions fill the first seat
+			w.equal("seats in use", w.used("cad"), 2)
 		})
 	}
 }
 
-// A seat that lingers after a job is none of the share group's, so it makes no way in it: a
-// group with a session too many is in no snapshot that can be read. It is taken up as a seat of its own.
+// A job's lingering seat does not belong to the user's share group, so reusing it must not add a session to that group. A
+// snapshot with an overfull group could not be loaded. The new session reuses the seat as a separate one instead.
 func TestAJobsLingeringSeatLetsNobodyIntoAFullShareGroup(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
@@ -344,5 +344,5 @@ func TestAJobsLingeringSeatLetsNobodyIntoAFullShareGroup(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CancelBooking{ID: "job"})
 	w.must(as(checkout(4, "cad", 1), "ann", "ws"))
-	w.equal("charged", w.used("cad"), 2)
+	w.equal("seats in use", w.used("cad"), 2)
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Rows of the tables that grow with the leases fill an allocator's size class, and hold
-// no pointer that the garbage collector would have to follow.
+// The tables that grow with the number of leases have row sizes that make a page fill one of the allocator's size classes
+// exactly. The rows contain no pointers, so the garbage collector does not scan them.
 func TestRowsFillTheirPages(t *testing.T) {
 	for _, x := range []struct {
 		row   any
@@ -31,7 +31,7 @@ func TestRowsFillTheirPages(t *testing.T) {
 	}
 }
 
-// A flood of equal refusals costs each session a pointer.
+// Sessions with equal refusals share one stored copy, so a flood of refusals costs only one pointer per session.
 func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 	ld := NewLedger()
 	for i := range byte(10) {
@@ -41,7 +41,7 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 		}
 	}
 	if *ld.extras.At(1) != *ld.extras.At(10) || *ld.extras.At(1) == nil {
-		t.Error("the refusals stand apart")
+		t.Error("equal refusals are stored separately")
 	}
 	ld.Apply(2, Checkout{Session: SessionRef{ID: SessionID{1, 3}, Seq: 2}, Items: []Item{{Feature: "cam", Count: 1}}})
 	for i := range byte(10) {
@@ -55,13 +55,13 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 	}
 }
 
-// Clients mint the session ids, so each process hashes them with a seed of its own. Books
-// that place everything differently answer alike and are alike.
+// Clients choose their session IDs, so each ledger hashes them with its own random seed. Ledgers with different index
+// layouts must still produce the same responses, events and records.
 func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 	const sessions, steps = 600, 6000
 	ledgers := []*Ledger{NewLedger(), NewLedger(), NewLedger()}
 	if ledgers[0].sessionIndex.byID.Seed() == ledgers[1].sessionIndex.byID.Seed() {
-		t.Fatal("two ledgers hash alike")
+		t.Fatal("two ledgers have the same hash seed")
 	}
 	license := License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 300, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule},
@@ -102,19 +102,19 @@ func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
 			if events := ld.TakeEvents(); i == 0 {
 				happened = events
 			} else if !reflect.DeepEqual(events, happened) {
-				t.Fatalf("step %d: other events", step)
+				t.Fatalf("step %d: the events differ", step)
 			}
 		}
 	}
 	if err := ledgers[1].Check(); err != nil {
 		t.Fatal(err)
 	}
-	if ledgers[0].sessionIndex.byID.Len() <= 256 { // one table of the index would hold them
-		t.Error("too few sessions to be placed differently")
+	if ledgers[0].sessionIndex.byID.Len() <= 256 { // they would all fit into one hash table of the index
+		t.Error("too few sessions for the index layouts to differ")
 	}
 	for _, ld := range ledgers[1:] {
 		if !reflect.DeepEqual(recordsOf(ld), recordsOf(ledgers[0])) {
-			t.Error("other records")
+			t.Error("the records differ")
 		}
 	}
 }
@@ -127,8 +127,8 @@ func recordsOf(ld *Ledger) (out []any) {
 	return append(out, f.Header())
 }
 
-// busy has sessions with all that a row can have aside: a share group, many seats, leases
-// lost and not told, refusals and check-ins that are remembered.
+// busyLedger returns a ledger whose sessions use every kind of data that is stored outside a row: a share group, large
+// charges, unreported lost leases, and stored refusals and check-in results.
 func busy(t *testing.T) *Ledger {
 	ld := NewLedger()
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -150,7 +150,7 @@ func busy(t *testing.T) *Ledger {
 	return ld
 }
 
-// end lets everything run out.
+// expireEverything advances the time until all leases and sessions have expired.
 func end(ld *Ledger) {
 	ld.Apply(8, Checkout{Session: one(0), Items: []Item{{Feature: "cam", Count: 2}}})
 	for range 3 {
@@ -161,7 +161,7 @@ func end(ld *Ledger) {
 	}
 }
 
-// What stands aside goes with its row.
+// Data that is stored outside a row must be removed together with the row.
 func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
 	ld := busy(t)
 	used := func() (n int) {
@@ -181,15 +181,15 @@ func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
 		return n + len(ld.spanUse.at) + ld.sessionIndex.byID.Len() + ld.shareIndex.charges.Len() + ld.leaseIndex.due.Len() + ld.sessionIndex.due.Len()
 	}
 	if used() < 20 {
-		t.Fatal("too little is there to begin with")
+		t.Fatal("the ledger has too little data for a meaningful test")
 	}
 	end(ld)
 	if s, l := ld.Counts(); s != 0 || l != 0 || used() != 0 {
-		t.Errorf("%d sessions, %d leases, %d things left", s, l, used())
+		t.Errorf("%d sessions, %d leases, %d other entries left", s, l, used())
 	}
 }
 
-// No name has the byte that ends a field, but a damaged snapshot may: it must not end the node.
+// A valid name never contains the field separator (NUL), but a name in a corrupt snapshot may. That must not crash the node.
 func TestAnOwnerWithTooManyFieldsIsRead(t *testing.T) {
 	p := Principal{User: "a\x00b", Host: "c\x00d", IP: "e", Display: "f", VendorDefined: "g", Project: "h"}
 	if f := packOwner("t", p, "i").fields(); f[ownerTenant] != "t" || f[ownerUser] != "a" {

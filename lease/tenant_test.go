@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// stranger makes the first request of the n-th session that asks for a feature.
+// firstRequest returns the first checkout of the nth session.
 func stranger(n uint64, tenant, feature string) lease.Checkout {
 	c := lease.Checkout{Session: lease.SessionRef{Seq: 1, Incarnation: 1}, Tenant: tenant,
 		Principal: lease.Principal{User: fmt.Sprint("u", n), Host: "ws"}, Items: []lease.Item{{Feature: feature, Count: 1}}}
@@ -19,7 +19,7 @@ func stranger(n uint64, tenant, feature string) lease.Checkout {
 	return c
 }
 
-// flood sends first requests until one is not answered by want, and returns how many were.
+// flood sends requests until one is not refused with the reason want, and returns how many were. It sends at most "most".
 func (w *world) flood(want lease.Reason, most int, request func(n uint64) lease.Checkout) (done int) {
 	w.t.Helper()
 	for ; done < most; done++ {
@@ -33,7 +33,7 @@ func (w *world) flood(want lease.Reason, most int, request func(n uint64) lease.
 	return done
 }
 
-// heap is what is in use after a collection, in MiB.
+// heap returns the size of the live heap after a garbage collection, in MiB.
 func heap() int {
 	runtime.GC()
 	var m runtime.MemStats
@@ -41,22 +41,22 @@ func heap() int {
 	return int(m.HeapAlloc) >> 20
 }
 
-// A flood of requests that get no seat, each from a session of its own, is remembered up to
-// a bound. What is beyond has no effect, and whoever gets a seat is not stopped by it.
+// The ledger stores a limited number of sessions that never got a seat. Beyond that limit, a refused request changes
+// nothing, but a request that can be granted still succeeds.
 func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	before := heap()
 	beyond := inFull(2*lease.MaxUnleased, lease.MaxUnleased/10)
 	refused := func(n uint64) lease.Checkout { return stranger(n, "default", "cad") }
-	w.equal("requests that are answered no_seats", w.flood(lease.NoSeats, lease.MaxUnleased+beyond, refused), lease.MaxUnleased)
+	w.equal("requests refused with no_seats", w.flood(lease.NoSeats, lease.MaxUnleased+beyond, refused), lease.MaxUnleased)
 	sessions, _ := w.Counts()
 	last := refused(lease.MaxUnleased)
 	r := w.Apply(w.index+1, last)
 	if r.Refusal == nil || r.Refusal.Reason != lease.Overloaded || r.Refusal.Final || r.Refusal.RetryAfter <= 0 {
 		t.Errorf("beyond the bound: %+v", r)
 	}
-	w.equal("answered alike each time", w.flood(lease.Overloaded, beyond, func(n uint64) lease.Checkout {
+	w.equal("requests refused with overloaded", w.flood(lease.Overloaded, beyond, func(n uint64) lease.Checkout {
 		return refused(lease.MaxUnleased + n)
 	}), beyond)
 	if now, _ := w.Counts(); now != sessions || now != lease.MaxUnleased+1 {
@@ -66,15 +66,15 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 		t.Errorf("the flood costs %d MiB", grown)
 	}
 	if len(w.TakeEvents()) > 0 {
-		t.Error("a request without effect is a denial")
+		t.Error("a request beyond the limit emitted an event")
 	}
 
-	r = w.do(refused(0)) // all is counted again after it
+	r = w.do(refused(0)) // unlike Apply, do also verifies all counters
 	if !r.Replayed || r.Refusal == nil || r.Refusal.Reason != lease.NoSeats {
-		t.Errorf("the first of them again: %+v", r)
+		t.Errorf("duplicate of the first request: %+v", r)
 	}
 	w.must(lease.CheckIn{Session: session(1)})
-	w.must(last) // it was not remembered as refused, and a grant needs no room
+	w.must(last) // its refusal was not stored, and the limit does not apply to grants
 	w.refused(lease.StaleRequest, lease.CheckIn{Session: last.Session})
 	other := stranger(1<<40, "other", "cad")
 	w.refused(lease.NoFeature, other)
@@ -90,14 +90,14 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 	w.equal("sessions later", fmt.Sprint(w.Unleased()), "1 0")
 }
 
-// Names that nobody has licensed have one bound together, and take nothing from others.
+// All tenants without a license share one session limit, which does not affect licensed tenants.
 func TestInventedTenantsShareOneBoundOfSessions(t *testing.T) {
 	if testing.Short() {
 		t.Skip("opens 100,000 sessions; make test-e2e runs it")
 	}
 	w := newWorld(t, feature("cad", 1))
 	invented := func(n uint64) lease.Checkout { return stranger(n, fmt.Sprint("t", n%5000), "cad") }
-	w.equal("sessions of strangers", w.flood(lease.NoFeature, 2*lease.MaxUnleased, invented), lease.MaxUnleased)
+	w.equal("sessions of unlicensed tenants", w.flood(lease.NoFeature, 2*lease.MaxUnleased, invented), lease.MaxUnleased)
 	w.refused(lease.Overloaded, stranger(1<<40, "new", "cad"))
 	w.refused(lease.NoFeature, stranger(1<<41, "default", "mesh"))
 
@@ -106,25 +106,26 @@ func TestInventedTenantsShareOneBoundOfSessions(t *testing.T) {
 		t.Errorf("tenants: %+v", list)
 	}
 	if others.Tenants != 4999 || others.Unleased != lease.MaxUnleased-20 {
-		t.Errorf("strangers: %+v", others)
+		t.Errorf("unlicensed tenants: %+v", others)
 	}
 	l := license("L-7", feature("cad", 3))
 	l.Tenant = "t7"
 	w.must(lease.InstallLicense{Licence: l})
 	if !w.Licensed("t7") || w.Licensed("t8") {
-		t.Error("a licence does not make a tenant known")
+		t.Error("Licensed is not true for exactly the tenant with a license")
 	}
 	all, strangers := w.Unleased()
-	w.equal("strangers' sessions beside those of a tenant that is licensed now", [2]int{all, strangers}, [2]int{lease.MaxUnleased + 1, lease.MaxUnleased - 20})
+	w.equal("unleased sessions in total and of unlicensed tenants", [2]int{all, strangers}, [2]int{lease.MaxUnleased + 1, lease.MaxUnleased - 20})
 	w.refused(lease.NoFeature, stranger(1<<42, "new", "cad"))
 	w.must(lease.RemoveLicense{Tenant: "t7", ID: "L-7"})
 	if w.Licensed("t7") {
-		t.Error("without its licence it is known still")
+		t.Error("the tenant is still licensed after its license was removed")
 	}
 	w.refused(lease.Overloaded, stranger(1<<43, "new", "cad"))
 }
 
-// Renewing, closing and queueing get nobody round the bound, and a seat ends it.
+// A session that never had a lease counts toward the limit on such sessions even if it renews, closes or waits in the
+// queue. It stops counting when it gets a seat.
 func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	unleased := func(want int) {
@@ -141,19 +142,19 @@ func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
 	w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: session(3).ID, Digest: session(3).Digest, Incarnation: 1}}})
 	unleased(2)
 	w.must(lease.CheckIn{Session: session(3), Close: true})
-	unleased(2) // it is remembered
+	unleased(2) // a closed session is still stored
 	waits := numbered(checkout(4, "cad", 1), 1)
 	waits.Wait = time.Minute
 	w.refused(lease.InQueue, waits)
 	unleased(3)
-	w.must(lease.CheckIn{Session: session(1)}) // 4 is served
+	w.must(lease.CheckIn{Session: session(1)}) // session 4 is served
 	unleased(2)
 	w.must(lease.Renew{Session: session(4)})
 	w.must(lease.CheckIn{Session: session(4)})
 	granted := w.must(numbered(checkout(2, "cad", 1), 2))
 	unleased(1)
 	w.equal("revision of the first lease", granted.Leases[0].Rev, uint64(2))
-	w.equal("and after a heartbeat", w.must(lease.Renew{Session: session(2)}).Leases[0].Rev, uint64(3))
+	w.equal("revision after a heartbeat", w.must(lease.Renew{Session: session(2)}).Leases[0].Rev, uint64(3))
 	w.must(lease.CheckIn{Session: session(2), Close: true})
 	unleased(1)
 }

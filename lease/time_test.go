@@ -9,7 +9,7 @@ import (
 
 func ms(d time.Duration) lease.Date { return lease.Date(d / time.Millisecond) }
 
-// expiring returns a world with a feature that ends in a day.
+// expiring returns a world with a feature that expires after one day.
 func expiring(t *testing.T) *world {
 	e := feature("cad", 1)
 	e.Expiry = launch + ms(day)
@@ -34,7 +34,7 @@ func TestAJumpAheadIsHeldThenBelieved(t *testing.T) {
 	w.wait(time.Minute)
 	for passed := time.Duration(0); passed < lease.CalendarHold; passed += time.Minute {
 		w.Advance(w.Now().Add(time.Minute), jumped+ms(passed))
-		w.equal("calendar", w.Calendar(), launch+ms(passed+2*time.Minute)) // goes on with cluster time
+		w.equal("calendar", w.Calendar(), launch+ms(passed+2*time.Minute)) // the calendar follows cluster time
 		w.equal("alarms", len(w.Alarms("")), 1)
 	}
 	w.must(checkout(1, "cad", 1))
@@ -45,7 +45,7 @@ func TestAJumpAheadIsHeldThenBelieved(t *testing.T) {
 	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
 }
 
-// All nodes were off for four days: the license that began meanwhile counts as soon as they agree.
+// All nodes were down for four days. A license that started in the meantime is valid as soon as their clocks agree on the date.
 func TestADateOnWhichTheClocksAgreeIsBelievedAtOnce(t *testing.T) {
 	w := newWorld(t)
 	begins := feature("cad", 1)
@@ -58,9 +58,9 @@ func TestADateOnWhichTheClocksAgreeIsBelievedAtOnce(t *testing.T) {
 	w.equal("calendar", w.Calendar(), now)
 	w.equal("alarms", len(w.Alarms("")), 0)
 	w.must(checkout(1, "cad", 1))
-	w.must(lease.Tick{Agreed: launch}) // late, and without effect
+	w.must(lease.Tick{Agreed: launch}) // an outdated Tick has no effect
 	w.must(lease.Tick{Agreed: now + ms(day)})
-	w.equal("calendar, where no jump is held", w.Calendar(), now)
+	w.equal("calendar when no clock jump is pending", w.Calendar(), now)
 }
 
 func TestAJumpThatIsPutRightIsForgotten(t *testing.T) {
@@ -83,8 +83,7 @@ func TestTimeLostInAnOutageIsBelievedWithinTheSlack(t *testing.T) {
 	w.equal("alarms", len(w.Alarms("")), 1)
 }
 
-// Cluster time is a little slow on purpose; that alone must never raise an alarm, nor
-// leave the license dates behind.
+// Cluster time deliberately runs slightly slow. That alone must never raise an alarm or make the license calendar fall behind.
 func TestASlowClusterClockIsNoJump(t *testing.T) {
 	w := newWorld(t)
 	wall := launch
@@ -97,7 +96,7 @@ func TestASlowClusterClockIsNoJump(t *testing.T) {
 	}
 }
 
-// A clock that creeps ahead in small jumps gains no more than the drift.
+// A clock that moves ahead in many small jumps gains no more than CalendarSlack plus the allowed drift of 1%.
 func TestACreepingClockIsHeldToo(t *testing.T) {
 	w := newWorld(t)
 	for range 600 {
@@ -117,7 +116,7 @@ func TestTimeNeverRunsBack(t *testing.T) {
 	w.equal("now", w.Now(), now)
 }
 
-// What is shown of a pool whose license has ended is when it ended, not that it never does.
+// A pool whose license has expired shows that expiry date, and does not appear to be permanent.
 func TestAnExpiredPoolShowsWhenItEnded(t *testing.T) {
 	ends := launch + lease.Date(day/time.Millisecond)
 	e := feature("cad", 2)
@@ -131,5 +130,5 @@ func TestAnExpiredPoolShowsWhenItEnded(t *testing.T) {
 	later.Expiry = ends + lease.Date(9*day/time.Millisecond)
 	later.Serial = "later"
 	w.must(lease.InstallLicense{Licence: license("L-2", later)})
-	w.equal("expiry of what is valid", w.Pools("")[0].Expiry, later.Expiry)
+	w.equal("expiry after a valid license was added", w.Pools("")[0].Expiry, later.Expiry)
 }

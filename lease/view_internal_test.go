@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A session that loses one lease after another shares what it remembers with the views that were
-// frozen meanwhile; each keeps what it had.
+// A session shares its list of lost leases with the views that were frozen earlier. When it loses more leases, those views
+// must not change.
 func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
 	ld := NewLedger()
 	l := License{ID: "L", Vendor: "v", Tenant: "default"}
@@ -30,7 +30,7 @@ func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
 	var was []string
 	for i, x := range r.Leases {
 		if i == 3 {
-			ld.Apply(uint64(20+i), Renew{Session: one(1)}) // is told of three, which it still believes in or not
+			ld.Apply(uint64(20+i), Renew{Session: one(1)}) // reports the first three lost leases to the client
 		}
 		ld.Apply(uint64(30+i), Kill{Refs: []Ref{x.Ref}})
 		views = append(views, ld.Freeze())
@@ -41,12 +41,11 @@ func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
 			t.Errorf("view %d has %s, and had %s", i, got, was[i])
 		}
 		if i > 0 && was[i] == was[i-1] {
-			t.Errorf("view %d has nothing that the one before had not", i)
+			t.Errorf("view %d is the same as the previous view", i)
 		}
 	}
 }
 
-// A frozen view stays as it is, whatever happens to the ledger.
 func TestFrozenViewStaysAsItIs(t *testing.T) {
 	ld := busy(t)
 	dump := func(f *View) (out []any) {
@@ -66,6 +65,6 @@ func TestFrozenViewStaysAsItIs(t *testing.T) {
 		t.Error("the view changed")
 	}
 	if reflect.DeepEqual(dump(ld.Freeze()), before) {
-		t.Error("the ledger did not")
+		t.Error("the ledger did not change")
 	}
 }

@@ -22,7 +22,7 @@ func (w *world) hasAlarm(kind string) bool {
 	return slices.ContainsFunc(w.Raised(""), func(a lease.Alarm) bool { return a.Kind == kind })
 }
 
-// by is a checkout of session n for a user.
+// checkoutBy returns a checkout by session n for the named user.
 func by(n byte, name, feature string, count int) lease.Checkout {
 	return as(checkout(n, feature, count), name, "ws")
 }
@@ -33,13 +33,14 @@ func bookingFor(name, id, feature string, count int) lease.MakeBooking {
 	return c
 }
 
-// tokenPriced is an uncounted feature whose seats cost units.
+// tokenPriced returns an uncounted, borrowable feature whose seats each cost license tokens from the pool "units".
 func tokenPriced(name string, cost int) lease.Entitlement {
 	e := priced(name, 0, cost)
 	e.Uncounted, e.BorrowHours = true, 720
 	return e
 }
 
+// studioSuite returns a borrowable suite with the components paint and post.
 func studio(count int) lease.Entitlement {
 	e := lendable("studio", count, 720)
 	e.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}, {Feature: "post", Count: 1}}}

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// world drives a Ledger as a log would: every command has a higher index.
+// world wraps a Ledger for tests. Like the Raft log, it gives each command a higher index than the one before.
 type world struct {
 	t *testing.T
 	*lease.Ledger
@@ -17,6 +17,7 @@ type world struct {
 
 const day = 24 * time.Hour
 
+// startDate is the calendar date at which each test ledger starts.
 var launch = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 
 func newWorld(t *testing.T, ents ...lease.Entitlement) *world {
@@ -91,12 +92,12 @@ func (w *world) refused(want lease.Reason, c lease.Command) {
 	}
 }
 
-// wait lets cluster time pass; the wall clock goes along.
+// wait advances cluster time and the wall clock by d.
 func (w *world) wait(d time.Duration) {
 	w.Advance(w.Now().Add(d), w.Calendar()+lease.Date(d/time.Millisecond))
 }
 
-// expireDue does what a leader's expirer does.
+// expireDue applies the expiry commands that a leader would propose now, and returns how many succeeded.
 func (w *world) expireDue() (n int) {
 	for _, c := range w.Due(1000) {
 		if r := w.do(c); r.Refusal == nil {
@@ -126,7 +127,7 @@ func numberedSession(n byte, seq uint64) lease.SessionRef {
 	return s
 }
 
-// user makes a checkout of count seats by session n; each n is its own user.
+// checkout returns a request by session n for count seats. Each session has a different user.
 func checkout(n byte, feature string, count int) lease.Checkout {
 	return lease.Checkout{
 		Session: session(n), Principal: lease.Principal{User: "user-" + string('a'+rune(n)), Host: "ws"},
@@ -139,7 +140,7 @@ func as(c lease.Checkout, user, host string) lease.Checkout {
 	return c
 }
 
-// two features of one request.
+// withItem adds another feature to a checkout.
 func and(c lease.Checkout, feature string, count int) lease.Checkout {
 	c.Items = append(append([]lease.Item(nil), c.Items...), lease.Item{Feature: feature, Count: count})
 	return c
@@ -158,7 +159,7 @@ func (w *world) equal(what string, got, want any) {
 	}
 }
 
-// inFull returns the first value in a full run of the tests, and the second with -short.
+// fullOrShort returns the first value in a full run of the tests, and the second with -short.
 func inFull[T any](full, short T) T {
 	if testing.Short() {
 		return short
@@ -174,7 +175,7 @@ func reloaded(b *lease.Ledger) (*lease.Ledger, error) {
 	return load.Finish()
 }
 
-// restate passes the records of a view to a loader, and lets a function change the draws. It omits mirrors and settings.
+// loadRecords passes the records of a view to a loader, and lets a function change the draws. It omits mirrors and settings.
 func restate(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
 	for _, x := range f.Licenses() {
 		load.License(x)

@@ -7,12 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// mint makes a token with this number for its id and secret.
+// newToken returns an access token whose ID and secret are derived from n.
 func mint(n byte, role Role) (string, Token) {
 	text := Text([IDBytes]byte{n}, [SecretBytes]byte{n})
 	id, digest, ok := Parse(text)
 	if !ok {
-		panic("a token is not read back")
+		panic("cannot parse a generated token")
 	}
 	return text, Token{ID: id, Digest: digest, Role: role}
 }
@@ -32,17 +32,17 @@ func TestClusterIsOpenUntilTheFirstTokenAndNeverAgain(t *testing.T) {
 	_, admin := mint(1, Admin)
 	_, viewer := mint(2, Viewer)
 	if table.Enforced() {
-		t.Error("an empty table asks for tokens")
+		t.Error("an empty table enforces authentication")
 	}
 	if _, r := table.Create(viewer, false, 1); r == nil {
-		t.Error("a token is made before the first admin's")
+		t.Error("a token was created before the first admin token")
 	}
 	if _, r := table.Create(viewer, true, 1); r == nil {
-		t.Error("the first token is a viewer's")
+		t.Error("a viewer token was accepted as the first token")
 	}
 	table = must(t)(table.Create(admin, true, 1))
 	if !table.Enforced() {
-		t.Error("with a token the table does not ask for one")
+		t.Error("a table with a token does not enforce authentication")
 	}
 	if _, r := table.Create(admin, true, 2); r != nil {
 		t.Errorf("the same request sent twice: %s", r.Message)
@@ -67,7 +67,7 @@ func TestOnlyTheWholeTokenInItsTimeIsAccepted(t *testing.T) {
 	limited.Expires = 100
 	table := must(t)((*Table)(nil).Create(admin, true, 1))
 	table = must(t)(table.Create(limited, false, 1))
-	other := Text([IDBytes]byte{1}, [SecretBytes]byte{9}) // the id of one, the secret of nobody
+	other := Text([IDBytes]byte{1}, [SecretBytes]byte{9}) // the admin token's ID with a wrong secret
 	for _, c := range []struct {
 		name, text string
 		now        lease.Date
@@ -79,10 +79,10 @@ func TestOnlyTheWholeTokenInItsTimeIsAccepted(t *testing.T) {
 		{"its id alone", text[:20], 50, false},
 		{"one letter more", text + "0", 50, false},
 		{"one letter changed", text[:len(text)-1] + "f", 50, false},
-		{"the id of another", other, 50, false},
+		{"valid ID with a wrong secret", other, 50, false},
 		{"in capitals", strings.ToUpper(text), 50, false},
-		{"before its end", short, 99, true},
-		{"at its end", short, 100, false},
+		{"before its expiry", short, 99, true},
+		{"at its expiry", short, 100, false},
 	} {
 		if token, problem := table.Judge(c.text, c.now); (token != nil) != c.want || (problem == "") != c.want {
 			t.Errorf("%s: %v %q, want accepted: %v", c.name, token, problem, c.want)
@@ -109,12 +109,12 @@ func TestABackupDoesNotBringBackARevokedToken(t *testing.T) {
 	backup := must(t)(must(t)((*Table)(nil).Create(a, true, 1)).Create(leaked, false, 1))
 	now := must(t)(backup.Revoke(leaked.ID, 1))
 	if got := now.After(backup, true).List(); len(got) != 1 {
-		t.Errorf("after the restore there are %d tokens, want the one of before", len(got))
+		t.Errorf("after the restore there are %d tokens, want only the unrevoked one", len(got))
 	}
 	_, fresh := mint(3, Admin)
 	empty := must(t)((*Table)(nil).Create(fresh, true, 1))
 	if got := empty.After(backup, false).List(); len(got) != 3 {
-		t.Errorf("a cluster in the place of a lost one has %d tokens, want those of both", len(got))
+		t.Errorf("a replacement cluster has %d tokens, want those of both", len(got))
 	}
 	if got := (*Table)(nil).After(backup, true); len(got.List()) != 2 {
 		t.Error("a cluster without tokens does not take those of the backup")
@@ -125,14 +125,14 @@ func TestTokensHaveLimits(t *testing.T) {
 	_, admin := mint(1, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 50))
 	for name, spoil := range map[string]func(*Token){
-		"no role":         func(x *Token) { x.Role = 0 },
-		"role unknown":    func(x *Token) { x.Role = 9 },
-		"expired":         func(x *Token) { x.Expires = 50 },
-		"long user":       func(x *Token) { x.User = strings.Repeat("x", lease.MaxNameLen+1) },
-		"control letters": func(x *Token) { x.Description = "a\nb" },
-		"no digest":       func(x *Token) { x.Digest = Digest{} },
-		"short id":        func(x *Token) { x.ID = "1" },
-		"an id in use":    func(x *Token) { x.ID = admin.ID },
+		"no role":            func(x *Token) { x.Role = 0 },
+		"role unknown":       func(x *Token) { x.Role = 9 },
+		"expired":            func(x *Token) { x.Expires = 50 },
+		"long user":          func(x *Token) { x.User = strings.Repeat("x", lease.MaxNameLen+1) },
+		"control characters": func(x *Token) { x.Description = "a\nb" },
+		"no digest":          func(x *Token) { x.Digest = Digest{} },
+		"short id":           func(x *Token) { x.ID = "1" },
+		"an id in use":       func(x *Token) { x.ID = admin.ID },
 	} {
 		_, x := mint(2, Client)
 		spoil(&x)
@@ -145,7 +145,7 @@ func TestTokensHaveLimits(t *testing.T) {
 func TestLoadRefusesWhatCannotBe(t *testing.T) {
 	_, a := mint(1, Admin)
 	_, b := mint(2, Viewer)
-	for name, list := range map[string][]Token{"twice": {a, a}, "no admin": {b}, "impossible": {a, {ID: "x"}}} {
+	for name, list := range map[string][]Token{"twice": {a, a}, "no admin": {b}, "invalid token": {a, {ID: "x"}}} {
 		if _, err := Load(list); err == nil {
 			t.Errorf("%s: loaded", name)
 		}
@@ -160,24 +160,24 @@ func TestResetMakesAnAdminsTokenAndNothingElse(t *testing.T) {
 	_, fresh := mint(2, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 1))
 	for what, change := range map[string]func(*Token){
-		"a viewer's":   func(x *Token) { x.Role = Viewer },
-		"a tenant's":   func(x *Token) { x.Tenant = "acme" },
-		"a user's":     func(x *Token) { x.User = "ann" },
-		"one that end": func(x *Token) { x.Expires = 1000 },
-		"an id's twin": func(x *Token) { x.ID = admin.ID },
-		"no digest":    func(x *Token) { x.Digest = Digest{} },
+		"a viewer token":              func(x *Token) { x.Role = Viewer },
+		"a token scoped to a tenant":  func(x *Token) { x.Tenant = "acme" },
+		"a token scoped to a user":    func(x *Token) { x.User = "ann" },
+		"a token that expires":        func(x *Token) { x.Expires = 1000 },
+		"a token with a duplicate ID": func(x *Token) { x.ID = admin.ID },
+		"a token without a digest":    func(x *Token) { x.Digest = Digest{} },
 	} {
 		x := fresh
 		change(&x)
 		if next, r := table.Reset(x, 2); r == nil || next != table {
-			t.Errorf("%s is made by a reset", what)
+			t.Errorf("Reset accepted %s", what)
 		}
 	}
 	table = must(t)(table.Reset(fresh, 2))
 	if again := must(t)(table.Reset(fresh, 3)); again != table || len(table.List()) != 2 {
-		t.Errorf("there are %v", table.List())
+		t.Errorf("a repeated reset changed the table, or it does not have two tokens: %v", table.List())
 	}
-	// A full table leaves room for it, and is read back.
+	// Reset works even if the table is full, and the resulting table can be loaded.
 	full := make([]Token, 0, MaxTokens)
 	for i := range MaxTokens {
 		x := admin
@@ -190,7 +190,7 @@ func TestResetMakesAnAdminsTokenAndNothingElse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, r := crowd.Create(fresh, false, 2); r == nil {
-		t.Error("one more than MaxTokens is made")
+		t.Error("Create exceeded MaxTokens")
 	}
 	crowd = must(t)(crowd.Reset(fresh, 2))
 	if _, err := Load(crowd.List()); err != nil {
@@ -198,7 +198,7 @@ func TestResetMakesAnAdminsTokenAndNothingElse(t *testing.T) {
 	}
 }
 
-// All replicas refuse a command in the same words, whatever is wrong with it at once.
+// All replicas must refuse a command with the same message, even if several of its fields are invalid.
 func TestARefusalHasOneText(t *testing.T) {
 	long := strings.Repeat("x", lease.MaxNameLen+1)
 	_, admin := mint(1, Admin)
@@ -208,7 +208,7 @@ func TestARefusalHasOneText(t *testing.T) {
 	_, first := table.Create(bad, false, 1)
 	for range 100 {
 		if _, r := table.Create(bad, false, 1); r.Message != first.Message {
-			t.Fatalf("one command, two answers: %q, %q", first.Message, r.Message)
+			t.Fatalf("one command, two messages: %q, %q", first.Message, r.Message)
 		}
 	}
 }

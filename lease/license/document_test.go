@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// withLines is a document whose only block has the given lines. They begin at line 11.
+// withLines returns a license document whose only feature block has the given lines. They begin at line 11.
 func withLines(lines string) string {
 	if !strings.Contains(lines, "expiry:") {
 		lines += "\nexpiry: never"

@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// The vendor makes a key pair once and signs a document; the cluster, which was given
-// the verifier key, verifies the file and checks that it is of use to it today.
+// The vendor generates a key pair once and signs a license document. The cluster has the public key. It verifies the
+// signed file, and checks that the license is valid for this cluster today.
 func Example() {
 	signerKey, verifierKey, err := license.GenerateKey("acme")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 func importSample(t testing.TB) Import {
 	data, err := os.ReadFile("testdata/flexnet/sample.lic")
@@ -39,7 +39,7 @@ func golden(t *testing.T, name, got string) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("%s is not what it was; look at the difference, then run with -update\n%s", name, got)
+		t.Errorf("%s differs from the golden file; review the difference, then run with -update\n%s", name, got)
 	}
 }
 
@@ -54,8 +54,7 @@ func accountText(m Import) string {
 	return b.String()
 }
 
-// The sample has every construct of the format; the golden files say what each of its
-// lines becomes.
+// The sample file uses every construct of the FlexNet format. The golden files record the result of importing each line.
 func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 	m := importSample(t)
 	golden(t, "account.golden", accountText(m))
@@ -70,7 +69,7 @@ func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 	if len(m.Documents) != 3 {
 		t.Errorf("%d documents, want one of each vendor", len(m.Documents))
 	}
-	// Every physical line that is no comment and not empty is in the account once.
+	// Every physical line, except comments and empty lines, must appear in the import report exactly once.
 	data, _ := os.ReadFile("testdata/flexnet/sample.lic")
 	lines := strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")
 	if len(lines) != 200 {
@@ -91,7 +90,7 @@ func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 			comments += len(text[:min(len(text), 1)])
 		}
 		if covered[i+1] != want {
-			t.Errorf("line %d is accounted for %d times: %s", i+1, covered[i+1], text)
+			t.Errorf("line %d appears %d times in the report: %s", i+1, covered[i+1], text)
 		}
 	}
 	if m.Comments != comments {
@@ -99,7 +98,7 @@ func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 	}
 }
 
-// The documents of the sample do in a ledger what the lines say.
+// Installing the documents that were imported from the sample must give the seat totals that its lines specify.
 func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
 	b := lease.NewLedger()
 	b.Advance(0, day(2026, 2, 20))
@@ -140,8 +139,8 @@ func TestImportSaysWhichLimitIsBroken(t *testing.T) {
 	}
 }
 
-// FuzzImportFlexNet: whatever the bytes, every line that is neither empty nor a comment is
-// accounted for, and the documents are ones that Sign takes.
+// FuzzImportFlexNet checks that, for any input, the import report lists its lines in order and explains each skipped one,
+// and that the imported documents are valid for signing.
 func FuzzImportFlexNet(f *testing.F) {
 	data, err := os.ReadFile("testdata/flexnet/sample.lic")
 	if err != nil {
@@ -159,11 +158,11 @@ func FuzzImportFlexNet(f *testing.F) {
 		last := 0
 		for _, a := range m.Account {
 			if a.Line <= last || a.Last < a.Line || a.Column < 1 || a.Outcome == "" || a.Became == "" || strings.ContainsAny(a.Became+a.Name, "\n\x1b") {
-				t.Errorf("account %+v", a)
+				t.Errorf("invalid report entry %+v", a)
 			}
 			last = a.Last
 			if (a.Outcome == NotTaken || a.Outcome == NotKnown) && len(a.Notes) == 0 {
-				t.Errorf("line %d is left out without a word", a.Line)
+				t.Errorf("line %d was skipped without a note", a.Line)
 			}
 			for _, n := range a.Notes {
 				if n.Line < a.Line || n.Line > a.Last || n.Column < 1 || strings.ContainsAny(n.Text, "\n\r\x1b\x00") {
@@ -182,34 +181,33 @@ func FuzzImportFlexNet(f *testing.F) {
 	})
 }
 
-// Which lines count, and for whom, when the simple reading of a file gives seats to nobody or
-// to everybody.
+// In these files, several lines affect each other. A naive import would grant the seats to nobody or to everybody.
 func TestWhatCountsOfLinesThatMeet(t *testing.T) {
 	today := day(2026, 12, 21)
 	for _, c := range []struct {
 		name, file string
-		// pools are what the ledger has on that day, later those of 2027-02-01.
+		// pools lists the ledger's pools on the day of the import, and later lists them on 2027-02-01.
 		pools, later string
 	}{
 		{"a renewal that has not begun leaves the running line alone",
 			"INCREMENT flow acme 2025.0 31-dec-2026 10 ISSUED=1-jan-2026 SN=1\n" +
 				"INCREMENT flow acme 2026.0 31-dec-2027 12 START=1-jan-2027 ISSUED=10-dec-2026 SUPERSEDE SN=2\n",
 			"flow 2025.0 10", "flow 2026.0 12"},
-		{"one that has begun replaces it",
+		{"a renewal that has begun replaces the running line",
 			"INCREMENT flow acme 2025.0 31-dec-2026 10 ISSUED=1-jan-2026 SN=1\n" +
 				"INCREMENT flow acme 2026.0 31-dec-2027 12 START=1-dec-2026 ISSUED=10-nov-2026 SUPERSEDE SN=2\n",
 			"flow 2026.0 12", "flow 2026.0 12"},
-		{"FEATURE lines that never count at the same time both do",
+		{"FEATURE lines that are never valid at the same time both count",
 			"FEATURE flow acme 2026.0 31-dec-2026 10 ISSUED=1-jan-2026 SN=1\n" +
 				"FEATURE flow acme 2026.0 31-dec-2027 12 START=1-jan-2027 ISSUED=10-dec-2026 SN=2\n",
 			"flow 2026.0 10", "flow 2026.0 12"},
-		{"of others the one issued last counts",
+		{"among overlapping FEATURE lines, the one issued last counts",
 			"FEATURE wing acme 2026.0 31-dec-2027 5 ISSUED=1-jan-2026 SN=1\nFEATURE wing acme 2026.0 31-dec-2027 20 ISSUED=1-dec-2026 SN=2\n",
 			"wing 2026.0 20", "wing 2026.0 20"},
-		{"but for its sort=",
+		{"sort= overrides the issue date",
 			"FEATURE wing acme 2026.0 31-dec-2027 5 ISSUED=1-jan-2026 SN=1 sort=50\nFEATURE wing acme 2026.0 31-dec-2027 20 ISSUED=1-dec-2026 SN=2\n",
 			"wing 2026.0 5", "wing 2026.0 5"},
-		{"an uncounted line for one machine is for nobody else, and in nobody's way",
+		{"a node-locked uncounted line is skipped and hides no other line",
 			"FEATURE tail acme 1.0 permanent uncounted HOSTID=001122334455 SN=1\nFEATURE tail acme 1.0 permanent 2 SN=2\n" +
 				"FEATURE old acme 1.0 permanent 0 0123456789ABCDEF0123 \"\" 001122334455\nFEATURE all acme 1.0 permanent uncounted HOSTID=ANY SN=3\n",
 			"all 1.0 uncounted, tail 1.0 2", "all 1.0 uncounted, tail 1.0 2"},
@@ -252,7 +250,7 @@ func poolsText(b *lease.Ledger) string {
 	return strings.Join(list, ", ")
 }
 
-// The line that licenses a suite says who shares its seats.
+// The share rule of a suite comes from the INCREMENT line that licenses it.
 func TestASuiteIsSharedAsItsLicenseSays(t *testing.T) {
 	m, err := ImportFlexNet([]Source{{Name: "x.lic", Data: []byte("PACKAGE s acme 1.0 COMPONENTS=\"sa sb\" OPTIONS=SUITE SIGN=0\n" +
 		"INCREMENT s acme 1.0 permanent 2 SUITE_DUP_GROUP=UH SN=2\n")}}, ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)})

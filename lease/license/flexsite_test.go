@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// site is a ledger with what FlexNet files come to.
+// site is a ledger with the licenses that were imported from a FlexNet file.
 type site struct {
 	t        *testing.T
 	ledger   *lease.Ledger
@@ -42,7 +42,7 @@ func (s *site) must(c lease.Command) {
 	}
 }
 
-// try makes checkouts, each written "user@host feature [reason of its refusal]".
+// try makes comma-separated checkouts and checks their results. Each has the form "user@host feature [refusal reason]".
 func (s *site) try(checkouts string) {
 	s.t.Helper()
 	for text := range strings.SplitSeq(checkouts, ",") {
@@ -83,14 +83,14 @@ func TestALicenseLineCountsWholeOrNotAtAll(t *testing.T) {
 		"text between":              {tower + "uncounted\nPage 2\nHOSTID=0011", "", `"Page" is not recognized`},
 		"lower case":                {tower + "uncounted hostid=0011", "", "uncounted and node-locked"},
 		"old host id":               {tower + "0 0123456789AB \"\" HOSTNAME=ws1", "", "uncounted and node-locked"},
-		"misspelt key":              {tower + "uncounted HOSTD=0011", "", "may restrict"},
+		"misspelled key":            {tower + "uncounted HOSTD=0011", "", "may restrict"},
 		"a key twice":               {tower + "uncounted HOSTID=ANY HOSTID=0011", "", "appears twice"},
 		"the rest is lost":          {tower + "uncounted \\\n" + crane, "crane 1.0 7", "its continuation is missing"},
 		"two on one line":           {tower + "5 " + crane, "", "another INCREMENT starts in the middle of this line"},
 		"a backslash too many":      {tower + "5 SIGN=0A \\\n" + crane, "crane 1.0 7, tower 1.0 5", ""},
 		"wrapped fields and quotes": {"INCREMENT tower acme\n1.0 permanent 5 NOTICE=\"for\nServer rooms\"", "tower 1.0 5", ""},
 		"greetings after it":        {crane + "\nKind regards\n", "crane 1.0 7", ""},
-		"half made a comment":       {crane + "#" + tower + "5 \\\n SIGN=0A", "crane 1.0 7", ""},
+		"first half commented out":  {crane + "#" + tower + "5 \\\n SIGN=0A", "crane 1.0 7", ""},
 		"wrapped SUPERSEDE":         {tower + "10 ISSUED=1-jan-2025\n" + tower + "12\n SUPERSEDE ISSUED=1-jan-2026", "tower 1.0 12", ""},
 		"SUPERSEDE_SIGN":            {tower + "10 SIGN=\"0A 0B\"\n" + tower + "12 SUPERSEDE_SIGN=\"0A 0B\"", "tower 1.0 12", ""},
 		"SUPERSEDE_SIGN of two":     {crane + tower + "10 SIGN=0A\n" + tower + "12 SUPERSEDE_SIGN=\"tower:0a,crane:0B\"", "tower 1.0 12", ""},
@@ -209,6 +209,6 @@ func TestOptionsFilesOfVendorsHoldSideBySide(t *testing.T) {
 	apply("acme.opt", "# no rules", 1)
 	s.try("eve crane, eve f1 not_included, Ann f1")
 	if groups := s.ledger.Policy("").Groups; len(groups) != 1 {
-		t.Errorf("groups pile up: %v", groups)
+		t.Errorf("unused groups were kept: %v", groups)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"unicode/utf16"
 )
 
-// savedAs gives a text as editors and shells save it.
+// savedAs returns a text with the encodings and line endings in which editors and shells save it.
 func savedAs(text string) map[string][]byte {
 	coded := func(order binary.AppendByteOrder) (file []byte) {
 		for _, unit := range utf16.Encode([]rune("\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"))) {
@@ -35,7 +35,7 @@ func TestFilesAreReadAsWindowsAndOldEditorsSaveThem(t *testing.T) {
 	}
 	for how, file := range savedAs(license) {
 		if got, err := ImportFlexNet([]Source{{Data: file}}, o); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("a licence file with %s: %v\n%s", how, err, accountText(got))
+			t.Errorf("a license file with %s: %v\n%s", how, err, accountText(got))
 		}
 	}
 	rules, err := ParseOptions([]byte(options))
@@ -49,7 +49,7 @@ func TestFilesAreReadAsWindowsAndOldEditorsSaveThem(t *testing.T) {
 	}
 }
 
-// Moscow and Kazan in the code page of Windows: only their letters tell the lines apart.
+// The vendor strings are "Moscow" and "Kazan" in Windows-1251. Only those non-ASCII bytes distinguish the lines.
 func TestLinesThatDifferInAnOldCodePageBothCount(t *testing.T) {
 	file := "INCREMENT cad acme 1.0 permanent 5 VENDOR_STRING=\"\xcc\xee\xf1\xea\xe2\xe0\" SIGN=1\n" +
 		"INCREMENT cad acme 1.0 permanent 7 VENDOR_STRING=\"\xca\xe0\xe7\xe0\xed\xfc\" SIGN=2\n" +

@@ -66,8 +66,7 @@ func TestFormatLeavesOutWhatIsNotGiven(t *testing.T) {
 	sameLicense(t, got, l)
 }
 
-// A license value that breaks the grammar must not become a document that is
-// accepted and says something else.
+// A field value that contains a newline must not produce a valid document with a different meaning.
 func TestFormatCannotSmuggleALine(t *testing.T) {
 	l := lease.License{ID: "L1\ncount: 9", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1"},

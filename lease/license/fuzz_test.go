@@ -11,9 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// FuzzParse: whatever the bytes, Parse either refuses with one clear line or gives a
-// license within all limits, which the ledger takes and which Format and Parse carry
-// round unchanged.
+// FuzzParse checks that, for any input, Parse returns either a one-line error or a license that is within all limits. The
+// ledger must accept that license, and it must survive a round trip through Format and Parse.
 func FuzzParse(f *testing.F) {
 	released, err := os.ReadFile("testdata/v1.lic")
 	if err != nil {
@@ -32,7 +31,7 @@ func FuzzParse(f *testing.F) {
 		if l, _, err := Inspect(file); err == nil {
 			again, _, err := Inspect(l.Text)
 			if err != nil || !reflect.DeepEqual(again, l) {
-				t.Errorf("the normalised file reads differently: %v\n%+v\n%+v", err, again, l)
+				t.Errorf("the normalized file reads differently: %v\n%+v\n%+v", err, again, l)
 			}
 		}
 		l, err := Parse(file)
@@ -44,7 +43,7 @@ func FuzzParse(f *testing.F) {
 		text := Format(l)
 		again, err := Parse(text)
 		if len(text) > MaxFileBytes && CodeOf(err) == TooLarge {
-			return // a document at the limit grows by the defaults it left out
+			return // a document near the size limit can exceed it once Format writes out the defaults
 		}
 		if err != nil || !reflect.DeepEqual(again, l) {
 			t.Errorf("round trip: %v\n%+v\n%+v", err, again, l)
@@ -65,7 +64,7 @@ func checkRefusal(t *testing.T, err error) {
 		t.Errorf("message is not one clear line: %q", e)
 	}
 	if (e.Line == 0) != (e.Column == 0) || (e.Code == BadSyntax && e.Line == 0) {
-		t.Errorf("place is missing: %+v", e)
+		t.Errorf("line or column is missing: %+v", e)
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var updateAccount = flag.Bool("update-account", false, "write the account of testdata/options.opt")
+var updateAccount = flag.Bool("update-account", false, "rewrite the import report of testdata/options.opt")
 
-// account is what policy check prints of an options file.
+// optionsReport returns the import report of an options file, with the information that "policy check" prints.
 func account(o *Options) string {
 	var b strings.Builder
 	for _, l := range o.Lines {
@@ -23,7 +23,7 @@ func account(o *Options) string {
 	return b.String()
 }
 
-// The sample has 200 lines with every construct; what becomes of each is released.
+// The sample has 200 lines and uses every construct. The golden file records the released behavior for each line.
 func TestEveryLineOfAnOptionsFileIsAccountedFor(t *testing.T) {
 	file, err := os.ReadFile("testdata/options.opt")
 	if err != nil {
@@ -48,7 +48,7 @@ func TestEveryLineOfAnOptionsFileIsAccountedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("the account differs from %s:\n%s", golden, got)
+		t.Errorf("the report differs from %s:\n%s", golden, got)
 	}
 	for f, want := range map[Fate]int{Unknown: 1, Malformed: 9, NotUsed: 10} {
 		if n := o.Count(f); n != want {
@@ -90,8 +90,8 @@ func TestOptionsBecomeRules(t *testing.T) {
 	}
 }
 
-// What cannot be kept as it was meant is refused: a rule for other seats, or for a group with other
-// members, lifts a restriction without a word.
+// A line that cannot be imported with its intended meaning is refused. A rule for other seats, or for a group with other
+// members, would silently lift a restriction.
 func TestARuleThatWouldMeanSomethingElseIsWrong(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",
@@ -121,7 +121,7 @@ func TestNoOptionsFile(t *testing.T) {
 	}
 }
 
-// To apply a file without any option would lift every rule of the policy in place.
+// Applying a file that contains no options would remove every rule of the current policy.
 func TestAFileWithoutOptionsIsNoPolicy(t *testing.T) {
 	for text, wrong := range map[string]int{
 		"": 1, " \n\t\n": 1, "SERVER n1 ANY\nFEATURE cad acme 1.0 permanent 5\n": 1, "# none just now\n": 0, "DEBUGLOG +x.log\n": 0, "MIX 1\nTIMEOUTALL 900\n": 0,
@@ -132,9 +132,8 @@ func TestAFileWithoutOptionsIsNoPolicy(t *testing.T) {
 	}
 }
 
-// FuzzParseOptions: whatever the bytes, the account has every line that is neither empty
-// nor a comment exactly once and in order, each in one clear line; and what is not called
-// wrong is a policy that can be applied.
+// FuzzParseOptions checks that, for any input, the import report lists its lines in order, each with a one-line
+// description. If no line is malformed, the ledger must accept the resulting policy.
 func FuzzParseOptions(f *testing.F) {
 	sample, err := os.ReadFile("testdata/options.opt")
 	if err != nil {
@@ -154,7 +153,7 @@ func FuzzParseOptions(f *testing.F) {
 		last := 0
 		for _, l := range o.Lines {
 			if l.Fate != Malformed && l.Line <= last || l.Line < 1 || l.Column < 1 || l.Line > strings.Count(decodeText(file), "\n")+1 {
-				t.Errorf("line %d, column %d behind %d", l.Line, l.Column, last)
+				t.Errorf("line %d, column %d follows line %d", l.Line, l.Column, last)
 			}
 			last = max(last, l.Line)
 			if strings.ContainsAny(l.Text+l.Becomes, "\r\n\x1b\x00") || l.Becomes == "" || l.Text == "" {
@@ -174,7 +173,7 @@ func FuzzParseOptions(f *testing.F) {
 		}
 		b := lease.NewLedger()
 		if r := b.Apply(1, lease.ApplyPolicy{Policy: o.Policy}); r.Refusal != nil && len(o.Lines) > 0 {
-			t.Errorf("the account finds nothing wrong, the ledger does: %v", r.Refusal)
+			t.Errorf("the report has no errors, but the ledger refuses the policy: %v", r.Refusal)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// docs/reference/license-format.md has a row for each field, whose example the parser takes, and a whole document.
+// docs/reference/license-format.md must have a table row with a valid example for each field, and a valid example document.
 func TestEveryFieldOfALicenseIsDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference/license-format.md")
 	if err != nil {
@@ -47,7 +47,8 @@ func compareRows[T lease.License | lease.Entitlement](t *testing.T, part, page s
 	}
 }
 
-// Programs that check their seats read the license with the SDK that they were built with.
+// Programs that verify their seats parse the license with the SDK that they were built with, so attributes must look like
+// comments to older SDKs.
 func TestAttributesAreCommentsToEarlierReaders(t *testing.T) {
 	l := lease.License{ID: "l", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 1, Serial: "s"}}}
 	without := Format(l)

@@ -14,7 +14,7 @@ func day(year int, month time.Month, d int) lease.Date {
 	return lease.DateOf(time.Date(year, month, d, 0, 0, 0, 0, time.UTC))
 }
 
-// sameLicense compares all but Text.
+// sameLicense compares all fields except Text.
 func sameLicense(t *testing.T, got, want lease.License) {
 	t.Helper()
 	got.Text, want.Text = nil, nil
@@ -40,7 +40,7 @@ func TestParseReadsADocument(t *testing.T) {
 		}},
 	})
 	if got.Text != nil {
-		t.Error("an unsigned document has no signed text")
+		t.Error("an unsigned document has a signed text")
 	}
 }
 
@@ -81,7 +81,7 @@ func TestParseRefusesWithPlace(t *testing.T) {
 	}{
 		{"no format line", "seatkeeper-license/1\n", "", 1, 1},
 		{"text after format", "license/1\n", "license/1 license: L\n", 1, 21},
-		{"format version that is no number", "license/1\n", "license/one\n", 1, 1},
+		{"format version that is not a number", "license/1\n", "license/one\n", 1, 1},
 		{"FlexNet file", "seatkeeper-license/1", "SERVER this_host ANY", 1, 1},
 		{"unknown header key", "tenant:", "tennant:", 4, 1},
 		{"unknown feature key", "count: 10", "conut: 10", 11, 1},
@@ -123,7 +123,7 @@ func TestParseRefusesWithPlace(t *testing.T) {
 		{"vendor with a dash", "vendor: acme", "vendor: ac-me", 3, 9},
 		{"vendor too long", "vendor: acme", "vendor: " + long, 3, 9},
 		{"tenant with a slash", "tenant: default", "tenant: a/b", 4, 9},
-		{"licence id with a space", "license: L-2026-001", "license: L 1", 2, 10},
+		{"license id with a space", "license: L-2026-001", "license: L 1", 2, 10},
 		{"cluster with a space", "cluster: any", "cluster: any one", 5, 10},
 		{"serial too long", "acme-0001", long, 14, 9},
 		{"version with letters", "version: 2026.0", "version: v2026", 10, 10},
@@ -141,11 +141,11 @@ func TestParseRefusesWithPlace(t *testing.T) {
 		{"unknown profile", "profile: lan", "profile: slow", 15, 10},
 		{"lifespan too short", "profile: lan", "profile: lifespan 999ms grace 1s", 15, 10},
 		{"lifespan too long", "profile: lan", "profile: lifespan 25h grace 1s", 15, 10},
-		{"lifespan wraps round", "profile: lan", "profile: lifespan 9999999999999999h grace 1s", 15, 10},
+		{"lifespan overflows", "profile: lan", "profile: lifespan 9999999999999999h grace 1s", 15, 10},
 		{"grace too long", "profile: lan", "profile: lifespan 45s grace 86401s", 15, 10},
 		{"grace negative", "profile: lan", "profile: lifespan 45s grace -1s", 15, 10},
-		{"span without unit", "profile: lan", "profile: lifespan 45 grace 15", 15, 10},
-		{"span without number", "profile: lan", "profile: lifespan s grace 15s", 15, 10},
+		{"duration without unit", "profile: lan", "profile: lifespan 45 grace 15", 15, 10},
+		{"duration without number", "profile: lan", "profile: lifespan s grace 15s", 15, 10},
 		{"profile without grace", "profile: lan", "profile: lifespan 45s", 15, 10},
 		{"share 0", "max 4", "max 0", 16, 8},
 		{"share above the limit", "max 4", "max 9", 16, 8},
@@ -153,10 +153,10 @@ func TestParseRefusesWithPlace(t *testing.T) {
 		{"share with an unknown field", "user+host", "user+mac", 16, 8},
 		{"share with a field twice", "user+host", "user+user", 16, 8},
 		{"share with no field", "user+host max 4", "+ max 4", 16, 8},
-		{"share with a total below a seat's", "max 4", "max 4 total 3", 16, 8},
+		{"share with a total below its max", "max 4", "max 4 total 3", 16, 8},
 		{"share with a total above the limit", "max 4", "max 4 total 1001", 16, 8},
 		{"share with a total without number", "max 4", "max 4 total", 16, 8},
-		{"share with another word for it", "max 4", "max 4 in 8", 16, 8},
+		{"share with an unknown keyword", "max 4", "max 4 in 8", 16, 8},
 		{"share none with a number", "user+host max 4", "none max 4", 16, 8},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestParseRefusesWholeFiles(t *testing.T) {
 	}
 }
 
-// features is a document with n small features.
+// features returns a document with n minimal features.
 func features(n int) string {
 	header, _, _ := strings.Cut(sample, "\n# order")
 	var b strings.Builder

@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// testdata/v1.lic is a file as it was released, its signer key is gone. Every later
-// program must verify it and read the same from it: never write it anew.
+// testdata/v1.lic was signed by a released version, and its private key no longer exists. Every later version must verify
+// it and read the same values from it. Never regenerate it.
 func TestReleasedFormat1StillVerifies(t *testing.T) {
 	file, err := os.ReadFile("testdata/v1.lic")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// sample is a document with everything a document may have.
+// sample is a valid license document with a comment and two features, one of which has optional fields.
 const sample = `seatkeeper-license/1
 license: L-2026-001
 vendor: acme
@@ -37,7 +37,7 @@ expiry: never
 serial: acme-0002
 `
 
-// keyPair fails the test if no key can be made.
+// keyPair generates a vendor's private signing key and public key.
 func keyPair(t testing.TB, vendor string) (signerKey, verifierKey string) {
 	t.Helper()
 	signerKey, verifierKey, err := GenerateKey(vendor)
@@ -56,7 +56,7 @@ func signed(t testing.TB, document, signerKey string) []byte {
 	return file
 }
 
-// signedUnchecked signs what Sign would refuse.
+// signedUnchecked signs a document without validating it, so it can sign documents that Sign would refuse.
 func signedUnchecked(t testing.TB, document, signerKey string) []byte {
 	t.Helper()
 	s, err := note.NewSigner(signerKey)
@@ -70,7 +70,7 @@ func signedUnchecked(t testing.TB, document, signerKey string) []byte {
 	return file
 }
 
-// wantCode checks the code, and that the message is one line of text.
+// wantCode checks an error's code, and that its message is one line of text.
 func wantCode(t *testing.T, err error, want Code) {
 	t.Helper()
 	if CodeOf(err) != want {
@@ -105,7 +105,7 @@ func TestVerifyRefuses(t *testing.T) {
 	}{
 		{"empty", nil, keys, NotSigned},
 		{"unsigned", []byte(sample), keys, NotSigned},
-		{"FlexNet's", []byte("SERVER n1 ANY\nVENDOR acme\nFEATURE cad acme 1.0 permanent 5 SIGN=1\n"), keys, UnsupportedFormat},
+		{"FlexNet file", []byte("SERVER n1 ANY\nVENDOR acme\nFEATURE cad acme 1.0 permanent 5 SIGN=1\n"), keys, UnsupportedFormat},
 		{"one digit of count", replaced(file, "count: 10", "count: 90"), keys, BadSignature},
 		{"longer expiry", replaced(file, "2027-12-31", "2037-12-31"), keys, BadSignature},
 		{"other cluster", replaced(file, "cluster: any", "cluster: c2"), keys, BadSignature},
@@ -123,7 +123,7 @@ func TestVerifyRefuses(t *testing.T) {
 		{"a signed file in front", slices.Concat(file, file), keys, BadSyntax},
 		{"no empty line before the signature", replaced(file, "\n\n\u2014", "\n\u2014"), keys, BadSyntax},
 		{"signature alone", secondSignature, keys, BadSyntax},
-		{"stranger with the vendor's name", signed(t, sample, strangerSigner), keys, UntrustedKey},
+		{"untrusted key with the vendor's name", signed(t, sample, strangerSigner), keys, UntrustedKey},
 		{"vendor not trusted", file, []string{otherTrusted}, UntrustedKey},
 		{"nobody trusted", file, nil, UntrustedKey},
 		{"trusted key of another vendor", signedUnchecked(t, sample, otherSigner), keys, WrongVendor},
@@ -191,7 +191,7 @@ func TestVerifyAcceptsWhatEditorsAndMailDo(t *testing.T) {
 				t.Fatal(err)
 			}
 			if string(got.Text) != string(want.Text) {
-				t.Errorf("Text is not the normalised file:\n%q\n%q", got.Text, want.Text)
+				t.Errorf("Text is not the normalized file:\n%q\n%q", got.Text, want.Text)
 			}
 			sameLicense(t, got, want)
 		})
@@ -203,10 +203,10 @@ func TestVerifyAcceptsKeysAsPeopleKeepThem(t *testing.T) {
 	_, other := keyPair(t, "acme")
 	file := signed(t, sample, signer)
 	for name, keys := range map[string][]string{
-		"listed twice":      {trusted, trusted},
-		"with line ends":    {" " + trusted + "\r\n"},
-		"old and new key":   {other, trusted},
-		"behind many other": {other, other, other, trusted},
+		"listed twice":             {trusted, trusted},
+		"with line ends":           {" " + trusted + "\r\n"},
+		"old and new key":          {other, trusted},
+		"after several other keys": {other, other, other, trusted},
 	} {
 		if _, err := Verify(file, keys); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -214,8 +214,8 @@ func TestVerifyAcceptsKeysAsPeopleKeepThem(t *testing.T) {
 	}
 }
 
-// A signature may be written with other base64 padding bits and still be the same
-// bytes; one license must have one text.
+// Base64 text with different padding bits decodes to the same signature. Verify must refuse it, so that each license has
+// exactly one valid text.
 func TestVerifyRefusesAnotherSpellingOfTheSignature(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := bytes.TrimSuffix(signed(t, sample, signer), []byte("=\n"))
@@ -244,7 +244,7 @@ func TestSignRefuses(t *testing.T) {
 		{"one serial twice", strings.Replace(sample, "acme-0002", "acme-0001", 1), signer, DuplicateSerial},
 		{"signed already", string(signed(t, sample, signer)), signer, BadSyntax},
 		{"key of another vendor", sample, other, WrongVendor},
-		{"verifier key", sample, trusted, BadKey},
+		{"public key", sample, trusted, BadKey},
 		{"damaged key", sample, signer[:len(signer)-4], BadKey},
 		{"no key", sample, "", BadKey},
 		{"too large with its signature", sample + strings.Repeat("#\n", (MaxFileBytes-len(sample))/2), signer, TooLarge},
@@ -253,7 +253,7 @@ func TestSignRefuses(t *testing.T) {
 			file, err := Sign([]byte(tc.document), tc.key)
 			wantCode(t, err, tc.want)
 			if file != nil {
-				t.Error("a file was returned beside the error")
+				t.Error("a file was returned together with the error")
 			}
 		})
 	}

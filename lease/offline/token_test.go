@@ -23,7 +23,7 @@ func claims() offline.Claims {
 		User: "ann", Host: "ws1", LeaseID: 5, FencingToken: 9, IssuedAt: begin.Unix(), NotBefore: begin.Unix(), Expires: begin.Add(time.Hour).Unix()}
 }
 
-// token signs header and claims as they are given.
+// token signs the given header and claims without validating them.
 func token(t *testing.T, private ed25519.PrivateKey, header string, c any) string {
 	t.Helper()
 	body, err := json.Marshal(c)
@@ -57,13 +57,13 @@ func TestReadRefusesWhatIsNotWhole(t *testing.T) {
 		name, token string
 		want        offline.Code
 	}{
-		{"whole", good, ""},
+		{"valid", good, ""},
 		{"empty", "", offline.Malformed},
 		{"two parts", part[0] + "." + part[1], offline.Malformed},
 		{"not base64", "%." + part[1] + "." + part[2], offline.Malformed},
 		{"padded", part[0] + "=." + part[1] + "." + part[2], offline.Malformed},
 		{"too long", good + strings.Repeat("A", offline.MaxToken), offline.Malformed},
-		{"no signature asked for", token(t, private, `{"alg":"none","kid":"key-1","typ":"seat+jwt"}`, claims()), offline.Malformed},
+		{"algorithm none", token(t, private, `{"alg":"none","kid":"key-1","typ":"seat+jwt"}`, claims()), offline.Malformed},
 		{"another algorithm", token(t, private, `{"alg":"HS256","kid":"key-1","typ":"seat+jwt"}`, claims()), offline.Malformed},
 		{"another kind of token", token(t, private, `{"alg":"EdDSA","kid":"key-1","typ":"JWT"}`, claims()), offline.Malformed},
 		{"critical extension", token(t, private, `{"alg":"EdDSA","kid":"key-1","typ":"seat+jwt","crit":["b64"]}`, claims()), offline.Malformed},
@@ -72,8 +72,8 @@ func TestReadRefusesWhatIsNotWhole(t *testing.T) {
 		{"claims of another token", swapped(1, token(t, private, goodHeader, change(func(c *offline.Claims) { c.Expires += 3600 }))), offline.BadSignature},
 		{"signature of another token", swapped(2, token(t, private, goodHeader, change(func(c *offline.Claims) { c.Count = 2 }))), offline.BadSignature},
 		{"issued by somebody else", token(t, private, goodHeader, change(func(c *offline.Claims) { c.Issuer = "x" })), offline.Malformed},
-		{"of no lease", token(t, private, goodHeader, change(func(c *offline.Claims) { c.LeaseID = 0 })), offline.Malformed},
-		{"of no seats", token(t, private, goodHeader, change(func(c *offline.Claims) { c.Count = 0 })), offline.Malformed},
+		{"no lease ID", token(t, private, goodHeader, change(func(c *offline.Claims) { c.LeaseID = 0 })), offline.Malformed},
+		{"count of zero", token(t, private, goodHeader, change(func(c *offline.Claims) { c.Count = 0 })), offline.Malformed},
 		{"ends before it begins", token(t, private, goodHeader, change(func(c *offline.Claims) { c.Expires = c.NotBefore })), offline.Malformed},
 		{"no claims", token(t, private, goodHeader, 7), offline.Malformed},
 	} {
@@ -83,7 +83,6 @@ func TestReadRefusesWhatIsNotWhole(t *testing.T) {
 	}
 }
 
-// Not one bit of a token can be changed.
 func TestEveryBitIsSigned(t *testing.T) {
 	private, public := key(1)
 	keys := offline.Keys{Keys: []offline.Key{public}}
@@ -97,7 +96,7 @@ func TestEveryBitIsSigned(t *testing.T) {
 			bad := []byte(good)
 			bad[i] ^= 1 << bit
 			if _, err := offline.Read(string(bad), keys); err == nil {
-				t.Fatalf("bit %d of character %d does not matter (%+v)", bit, i, want)
+				t.Fatalf("a change to bit %d of character %d was accepted (%+v)", bit, i, want)
 			}
 		}
 	}
@@ -134,9 +133,9 @@ func TestWhoseATokenIs(t *testing.T) {
 		ok     bool
 	}{
 		{"the person on the machine", person, offline.Holder{User: "ann", Host: "ws1"}, true},
-		{"host names have no case", person, offline.Holder{User: "ann", Host: "WS1"}, true},
+		{"host names are case-insensitive", person, offline.Holder{User: "ann", Host: "WS1"}, true},
 		{"the machine in a network with a domain", person, offline.Holder{User: "ann", Host: "ws1.fritz.box"}, true},
-		{"the machine in a network without", domain, offline.Holder{User: "ann", Host: "WS1"}, true},
+		{"the machine in a network without a domain", domain, offline.Holder{User: "ann", Host: "WS1"}, true},
 		{"the machine in a network with another domain", domain, offline.Holder{User: "ann", Host: "ws1.fritz.box"}, true},
 		{"another machine in the same domain", domain, offline.Holder{User: "ann", Host: "ws2.example.com"}, false},
 		{"the same IP address", offline.Claims{Host: "10.0.0.5"}, offline.Holder{Host: "10.0.0.5"}, true},
@@ -173,7 +172,7 @@ func TestKeysOfOtherKindsArePassedOver(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := offline.ParseKeys([]byte("{")); err == nil {
-		t.Error("half a set was read")
+		t.Error("a truncated key set was accepted")
 	}
 }
 

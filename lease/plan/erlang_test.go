@@ -54,7 +54,8 @@ func jobs(seed uint64, n int, erlangs float64, hosts int, instanceIDs bool) []ar
 	return list
 }
 
-// record serves arrivals in order. Those that ask to wait are patient enough to get a seat.
+// record simulates a pool that serves the arrivals in order, and returns its usage records and denials. Arrivals that ask
+// to wait never give up.
 func record(seats int, arrivals []arrival) input {
 	in, freeAt := inputOf(seats), make([]date, seats)
 	in.Pools[0].Share = unshared
@@ -177,8 +178,8 @@ func TestNightlyJobsDoNotHideThePeople(t *testing.T) {
 	}
 }
 
-// checkPeople compares the first outcome with the true share. Each person makes one request a day, and the batch account
-// adds one user-day to their 60.
+// checkPeople compares the first outcome with the true percentage of refused people. Each person makes one request a day,
+// and the batch account adds one user-day to their 60.
 func checkPeople(t *testing.T, r result, refused float64) {
 	t.Helper()
 	if o := r.Outcomes[0]; math.Abs(o.InteractiveRefusedPercent()-refused) > 2 || math.Abs(o.UserDaysRefusedPercent()-refused*60/61) > 2 || o.UserDays != 30*61 {

@@ -80,7 +80,7 @@ func TestPeakHeap(t *testing.T) {
 		}()
 		in := inputOf(10).Input
 		in.Counts = []int{7, 8, 9}
-		for i := 0; ; i++ { // one request in ten is denied once, so that both readings are replayed
+		for i := 0; ; i++ { // one request in ten is denied once, so that the plan replays both interpretations of retries
 			at, who := in.To-hour-date(i)*minute, lease.Principal{User: fmt.Sprint("user", i%users), Host: "desk"}
 			if !in.AddLease(&lease.UsageRecord{Count: 1, Principal: who, StartDate: at, EndDate: at + 7*minute, Reason: lease.ReleasedNormal}) {
 				break

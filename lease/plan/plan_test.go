@@ -70,7 +70,7 @@ func mustPlan(t *testing.T, in input) result {
 	return result{made, rec.Seats, rec.Low, rec.High}
 }
 
-// use is a lease between two hours.
+// use returns the usage record of a lease that lasts from one hour to another, counted from monday.
 func use(user string, from, to date) lease.UsageRecord {
 	return lease.UsageRecord{Version: "1", Count: 1, Principal: lease.Principal{User: user, Host: "desk"},
 		StartDate: monday + from*hour, EndDate: monday + to*hour, Reason: lease.ReleasedNormal}
@@ -90,7 +90,7 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 		change                                    func(*input)
 		refused, byPolicy, recommended, hoursUsed int
 	}{
-		"as it was":          {func(*input) {}, 0, 0, 1, 5},
+		"unchanged":          {func(*input) {}, 0, 0, 1, 5},
 		"a shared seat":      {shared, 0, 0, 1, 4},
 		"a lease of days":    {func(in *input) { in.Usage[0], in.Usage[1] = use("ann", 0, 200), use("bob", 190, 191) }, 1, 0, 2, 200},
 		"many seats at once": {func(in *input) { in.Usage[1].Count = 37 }, 1, 0, 37, 4},
@@ -98,10 +98,10 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 		"a new reservation": {func(in *input) {
 			in.Trial = policy(lease.Rule{Kind: lease.RuleReserve, Feature: "cad", Who: ann, Seats: 1})
 		}, 1, 0, 2, 4},
-		"a new linger":        {func(in *input) { in.Trial = linger }, 1, 0, 2, 6},
-		"a lost lease":        {func(in *input) { in.Trial, in.Usage[0].Reason = linger, lease.ReleasedMissedHeartbeat }, 0, 0, 1, 5},
-		"a recorded linger":   {lingered, 0, 0, 1, 5},
-		"a linger taken away": {func(in *input) { lingered(in); in.Trial = policy() }, 0, 0, 1, 3},
+		"a new linger":          {func(in *input) { in.Trial = linger }, 1, 0, 2, 6},
+		"a lease that expired":  {func(in *input) { in.Trial, in.Usage[0].Reason = linger, lease.ReleasedMissedHeartbeat }, 0, 0, 1, 5},
+		"a recorded linger":     {lingered, 0, 0, 1, 5},
+		"a removed linger rule": {func(in *input) { lingered(in); in.Trial = policy() }, 0, 0, 1, 3},
 		"two versions": {func(in *input) {
 			in.Pools = append(in.Pools, in.Pools[0])
 			in.Pools[1].Version, in.Usage[1].Version = "2", "2"
@@ -132,7 +132,7 @@ func TestWhatCannotBePlannedIsRefused(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := plan.Make(ctx, inputOf(1, use("ann", 0, 1)).withRecords(), func() {}); !errors.Is(err, context.Canceled) {
-		t.Errorf("a cancelled plan: %v", err)
+		t.Errorf("a canceled plan: %v", err)
 	}
 }
 

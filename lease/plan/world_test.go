@@ -18,9 +18,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// The world is an office with a counter of free seats and a line. It shares no logic with the ledger
-// or the planner, and the planner sees only its records. People react to the number of seats: a task
-// that comes up while its owner is working or waiting never reaches the server.
+// These tests simulate an office with a counter of free seats and a wait queue. The simulation shares no logic with the
+// ledger or the planner, and the planner sees only its records. Demand depends on the number of seats, because a task that
+// comes up while its owner is working or waiting never reaches the server.
 
 type date = lease.Date
 
@@ -49,8 +49,8 @@ type task struct {
 	refused               bool
 }
 
-// tasksOf invents the work of 60 people, with a rush before and after noon. They differ in how often
-// and how long they work, and in how they mostly take a refusal.
+// tasksOf generates the tasks of 60 people, with one peak before noon and one after. The people differ in how often and
+// how long they work, and in how they usually react to a refusal.
 func tasksOf(seed uint64, days int) (tasks []task) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	around := func(median date, sigma float64) date {
@@ -127,7 +127,7 @@ func (w *world) runUntil(end date) {
 }
 
 func (w *world) ask(t *task) {
-	w.sessions++ // each try is a new start of the program
+	w.sessions++ // each attempt starts the program again, with a new session
 	binary.BigEndian.PutUint64(t.session[:], w.sessions)
 	if w.free > 0 {
 		w.work(t)
@@ -188,15 +188,15 @@ func (t *task) who() lease.Principal {
 }
 
 var (
-	seed = flag.Uint64("seed", 1, "of the simulated office")
-	// These days make about 110,000 records, which fit one plan. In two years the highest counts refuse so few that chance
-	// alone moves them by a tenth.
-	days = flag.Int("days", 1700, "that the simulated office lives")
+	seed = flag.Uint64("seed", 1, "random seed of the simulations")
+	// The default gives about 110,000 records, which fit into one plan. With only two years, the highest seat counts would
+	// refuse so few requests that chance alone would change the results by 10%.
+	days = flag.Int("days", 1700, "number of days to simulate")
 )
 
 func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
 	if testing.Short() {
-		t.Skip("ten worlds of many years")
+		t.Skip("runs ten simulations of several years each")
 	}
 	const bought = 10
 	tasks := tasksOf(*seed, *days)
@@ -206,7 +206,7 @@ func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
 	}
 	in.Counts = []int{6, 7, 8, 9, 10, 11, 12, 13, 14}
 	result := mustPlan(t, in)
-	t.Logf("seed %d: %d records, %d requests; the plan, the world, and the error", *seed, len(in.Usage)+len(in.Denials), result.Requests)
+	t.Logf("seed %d: %d records, %d requests; each figure shows the plan, the simulation and the error", *seed, len(in.Usage)+len(in.Denials), result.Requests)
 	for _, got := range result.Outcomes {
 		w := live(tasks, got.Seats)
 		want, line := w.truth, fmt.Sprintf("%2d seats:", got.Seats)
@@ -223,7 +223,7 @@ func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
 		}
 		compare("refused", float64(got.Refused), float64(want.Refused), bound)
 		compare("unused", got.SeatHoursUnused, want.SeatHoursUnused, bound)
-		// A new task within minutes of giving up looks like a retry, also with the true count.
+		// A new task that starts within minutes of giving up looks like a retry, even at the recorded seat count.
 		compare("gave up", float64(got.GaveUp), float64(want.GaveUp), 0.10)
 		compare("waited", got.HoursWaited, want.HoursWaited, 0.10)
 		t.Log(line)

@@ -39,7 +39,7 @@ max_borrow_hours: [{feature: cad, hours: 72}]
 borrow_low_water: [{feature: cad, seats: 3}]
 `
 
-// A pipe whose first command failed is empty, and is not to take all rules away.
+// A pipeline whose first command failed produces empty input, which must not remove all rules.
 func TestOnlyAnExplicitPolicyIsEmpty(t *testing.T) {
 	for _, text := range []string{"", "# nothing\n", "---\n"} {
 		if _, err := Read("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "to remove all rules, write {}") {

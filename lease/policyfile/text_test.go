@@ -53,7 +53,7 @@ func TestAResavedPolicyIsTheSamePolicy(t *testing.T) {
 	}
 }
 
-// The limits must apply to the text that is decoded, not to its disguise.
+// The limits must apply to the decoded text, so that another encoding cannot bypass them.
 func TestTheLimitsForNetworkInputSeeThroughEncodings(t *testing.T) {
 	nested := "max:\n" + strings.Repeat("- ", 100)
 	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(nested)

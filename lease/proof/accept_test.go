@@ -73,12 +73,12 @@ func TestAProgramEnforcesEndAtExpiryItself(t *testing.T) {
 		renewal string
 		want    lease.Reason
 	}{
-		"not renewed":           {[]string{"feature: cad" + expiring}, "", "", lease.LicenseExpired},
-		"without the term":      {[]string{strings.TrimSuffix("feature: cad"+expiring, "; end-at-expiry: yes")}, "", "", genuine},
-		"renewed":               {[]string{"feature: cad" + expiring}, vendor, "feature: cad; count: 1; version: 2", genuine},
-		"renewed by a forger":   {[]string{"feature: cad" + expiring}, customer, "feature: cad; count: 1; version: 2", lease.LicenseExpired},
-		"tokens expire":         {[]string{"feature: cad; count: 1; tokens: 1 of units", "feature: units" + expiring}, "", "", lease.LicenseExpired},
-		"tokens that are fresh": {[]string{"feature: cad; count: 1; tokens: 1 of units", "feature: units" + expiring}, vendor, "feature: units; count: 1", genuine},
+		"not renewed":         {[]string{"feature: cad" + expiring}, "", "", lease.LicenseExpired},
+		"without the term":    {[]string{strings.TrimSuffix("feature: cad"+expiring, "; end-at-expiry: yes")}, "", "", genuine},
+		"renewed":             {[]string{"feature: cad" + expiring}, vendor, "feature: cad; count: 1; version: 2", genuine},
+		"renewed by a forger": {[]string{"feature: cad" + expiring}, customer, "feature: cad; count: 1; version: 2", lease.LicenseExpired},
+		"tokens expire":       {[]string{"feature: cad; count: 1; tokens: 1 of units", "feature: units" + expiring}, "", "", lease.LicenseExpired},
+		"tokens are renewed":  {[]string{"feature: cad; count: 1; tokens: 1 of units", "feature: units" + expiring}, vendor, "feature: units; count: 1", genuine},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)

@@ -38,7 +38,7 @@ func (s *site) borrow(user string, term time.Duration, edit func(*Statement)) le
 	return reasonOf(err)
 }
 
-// asReleased removes what servers of log version 4 do not state.
+// asLogVersion4 removes what servers of log version 4 do not state.
 func asReleased(st *Statement) {
 	for i, p := range st.Leases[0].Pools {
 		st.Leases[0].Pools[i] = Pool{Feature: p.Feature, Version: p.Version, Highest: p.Highest, InUse: p.InUse, Lines: p.Lines}
@@ -107,7 +107,7 @@ func TestASeatInTheOverdraftOfItsPayerIsGenuine(t *testing.T) {
 	}
 }
 
-// A server of log version 4 skips the new terms, and so puts lines into one pool that differ in them.
+// A server of log version 4 ignores the newer license terms, so it puts entries that differ only in those terms into one pool.
 func TestLinesThatDifferOnlyInNewTermsAddUp(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1", "feature: cad; count: 1; max-lease-time: 5m; borrow-reclaim: off")

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
-// Each block is a license of its own. Users take seats until none is left: first with what was bought,
-// then with the printed license too.
+// Each block is a separate license. Users take seats until none is left, first with only the purchased licenses, and then
+// with a forged license as well.
 func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 	const (
 		two, many = "feature: cad; count: 2", "feature: cad; count: 99"
@@ -28,7 +28,7 @@ func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 	}{
 		"nothing bought":   {nil, many, 0},
 		"one pool":         {[]string{two}, many, 2},
-		"several licences": {[]string{two, two, two}, many, 6},
+		"several licenses": {[]string{two, two, two}, many, 6},
 		"two versions":     {[]string{two, two + "; version: 2"}, many + "; version: 2", 4},
 		"other terms":      {[]string{two}, many + "; profile: wan", 2},
 		"uncounted":        {[]string{"feature: cad; count: uncounted"}, many, users},
@@ -91,7 +91,7 @@ func TestSeatSaysWhoseItIsAndLicensesComeOnce(t *testing.T) {
 		t.Errorf("sent again: %v", again)
 	}
 	s.install(customer, "c", "feature: cad; count: 1; variant: pro")
-	if seat := s.want("with a printed one", held, genuine); seat.Origin != want {
+	if seat := s.want("with a forged license installed", held, genuine); seat.Origin != want {
 		t.Errorf("the proof says %+v", seat.Origin)
 	}
 }
@@ -110,7 +110,7 @@ func TestLicenseChangesWhileSeatsAreHeld(t *testing.T) {
 	s.want("sharing seat 2, with 1 of 1 in use", s.take("bob"), genuine)
 
 	s.apply(lease.RemoveLicense{Tenant: "default", ID: "a"})
-	s.want("a new program without a licence", bob, lease.NoSeats)
+	s.want("a new program without a license", bob, lease.NoSeats)
 	st := s.statement(bob)
 	s.must(st.Holds(seat))
 	if st.Key = newKey(lease.ClusterSeed{2}).name; reasonOf(st.Holds(seat)) != lease.NotGenuine {
@@ -148,7 +148,7 @@ func TestNoHonestSeatIsCalledForged(t *testing.T) {
 		}
 	}
 	if verdicts[genuine] < 500 || verdicts[lease.NoSeats] < 100 {
-		t.Errorf("%v proves little", verdicts)
+		t.Errorf("too few verdicts for a meaningful test: %v", verdicts)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestWhichClusterLinesAreBelieved(t *testing.T) {
 	}
 }
 
-// A patched server signs what it likes.
+// A modified server can sign any statement, so the verifier must check each claim in it.
 func TestClusterThatLiesIsNotBelieved(t *testing.T) {
 	s := newSite(t)
 	const priced = "feature: cad; count: 2; tokens: 1 of units; start: 2026-02-01; expiry: "
@@ -201,7 +201,7 @@ func TestClusterThatLiesIsNotBelieved(t *testing.T) {
 		"another host":           func(st *Statement, _ *Lease) { st.Host = "" },
 		"another tenant":         func(st *Statement, _ *Lease) { st.Tenant = "other" },
 		"before the start":       func(st *Statement, _ *Lease) { st.Date = 1 },
-		"a clock that stands": func(st *Statement, l *Lease) {
+		"a stopped clock": func(st *Statement, l *Lease) {
 			st.Date, l.Pools[0].Lines[0].Licence = lease.DateOf(launch.AddDate(0, -2, 0)), Hash(ended)
 		},
 	} {
@@ -242,7 +242,7 @@ func TestNoChangedProofIsAccepted(t *testing.T) {
 			p.Licences = []string{changed(random, p.Licences[0])}
 		case 1, 2, 3:
 			p.Statement = changed(random, p.Statement)
-		default: // below the encoding, where more changes reach the signature
+		default: // modifies the decoded bytes, so that more changes reach the signature check
 			parts, at := strings.Split(p.Statement, "."), random.IntN(3)
 			raw, _ := encoding.DecodeString(parts[at])
 			parts[at] = encoding.EncodeToString([]byte(changed(random, string(raw))))
@@ -278,13 +278,13 @@ func TestBorrowedSeatHasTheSameChain(t *testing.T) {
 		request    func(string) Request
 		want       lease.Reason
 	}{
-		"bought":                  {vendor, "borrow: 48h", ForToken, genuine},
-		"printed":                 {customer, "borrow: 8784h", ForToken, lease.NotGenuine},
-		"too long":                {vendor, "borrow: 47h", ForToken, lease.NotGenuine},
-		"not to be borrowed":      {vendor, "borrow: off", ForToken, lease.NotGenuine},
-		"beyond the licence":      {vendor, "borrow: 48h; expiry: 2026-06-02", ForToken, lease.NotGenuine},
-		"the proof of another":    {vendor, "borrow: 48h", ofAnother, lease.NotGenuine},
-		"the proof of a checkout": {vendor, "borrow: 48h", ofCheckout, lease.NotGenuine},
+		"bought":                     {vendor, "borrow: 48h", ForToken, genuine},
+		"forged":                     {customer, "borrow: 8784h", ForToken, lease.NotGenuine},
+		"too long":                   {vendor, "borrow: 47h", ForToken, lease.NotGenuine},
+		"not to be borrowed":         {vendor, "borrow: off", ForToken, lease.NotGenuine},
+		"beyond the license":         {vendor, "borrow: 48h; expiry: 2026-06-02", ForToken, lease.NotGenuine},
+		"the proof of another token": {vendor, "borrow: 48h", ofAnother, lease.NotGenuine},
+		"the proof of a checkout":    {vendor, "borrow: 48h", ofCheckout, lease.NotGenuine},
 	} {
 		s := newSite(t)
 		s.install(c.key, "a", "feature: cad; count: 1; "+c.terms)

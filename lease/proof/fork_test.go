@@ -8,25 +8,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
+// In each case, only the last response contradicts the earlier ones.
 func TestTheLastAnswerShowsAFork(t *testing.T) {
 	for name, answers := range map[string][]Position{
-		"gone back":                    {{"h", 5, 50, "a"}, {"h", 5, 49, "a"}},
-		"copies that started alike":    {{"h", 5, 10, "a"}, {"h", 5, 90, "b"}},
-		"a copy of a running cluster":  {{"h", 5, 50, "a"}, {"h", 40, 90, "b"}},
-		"back from a copy that is on":  {{"h", 5, 10, "a"}, {"h", 40, 50, "b"}, {"h", 5, 90, "a"}},
-		"back from a copy by a backup": {{"h", 5, 50, "a"}, {"i", 3, 9, "b"}, {}, {"h", 5, 90, "a"}},
+		"rolled back":                              {{"h", 5, 50, "a"}, {"h", 5, 49, "a"}},
+		"two copies from the same position":        {{"h", 5, 10, "a"}, {"h", 5, 90, "b"}},
+		"a copy of a running cluster":              {{"h", 5, 50, "a"}, {"h", 40, 90, "b"}},
+		"the original again after a running copy":  {{"h", 5, 10, "a"}, {"h", 40, 50, "b"}, {"h", 5, 90, "a"}},
+		"the original again after a restored copy": {{"h", 5, 50, "a"}, {"i", 3, 9, "b"}, {}, {"h", 5, 90, "a"}},
 	} {
 		var m Mark
 		for i, p := range answers {
 			var err error
 			if m, err = m.Next(m, p); (reasonOf(err) == lease.Forked) != (i == len(answers)-1) {
-				t.Errorf("%s, answer %d: %v", name, i, err)
+				t.Errorf("%s, response %d: %v", name, i, err)
 			}
 		}
 	}
 }
 
-// Leaders change and backups are restored, while answers arrive in any order and more than once.
+// Leaders change and backups are restored, while responses arrive in any order and more than once.
 func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
 	type answer struct {
 		asked Mark

@@ -25,7 +25,7 @@ func (s *site) takeAll() (all [][]lease.Lease) {
 	}
 }
 
-// starts counts the leases with which a program that has the vendor's key would start.
+// countVerified counts the leases with which a program that has the vendor's key would start.
 func (s *site) starts(all [][]lease.Lease) (n int) {
 	for _, held := range all {
 		if _, err := s.check(s.prove(held), held[0]); err == nil {

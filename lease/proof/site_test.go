@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// The customer's key has the vendor's name too.
+// The customer's key carries the vendor's name too, so the customer can sign forged licenses with it.
 var (
 	vendor, vendorKey, _ = note.GenerateKey(rand.NewChaCha8([32]byte{1}), "acme")
 	customer, _, _       = note.GenerateKey(rand.NewChaCha8([32]byte{2}), "acme")
@@ -28,13 +28,13 @@ const (
 	genuine   lease.Reason = ""
 )
 
-// site is a customer's ledger, which installs whatever it is given, and a program that asks it.
+// site is a customer's ledger, which installs any license without verifying it, and a program that verifies its seats.
 type site struct {
 	*testing.T
 	ledger   *lease.Ledger
 	signer   *Signer
 	verifier *Verifier
-	cluster  string // of the next license
+	cluster  string // the cluster field of the next license
 	index    uint64
 }
 
@@ -72,7 +72,8 @@ func (s *site) apply(cmd lease.Command) lease.Reply {
 	return s.ledger.Apply(s.index, cmd)
 }
 
-// install takes blocks with ";" between their lines, and adds what they leave out. It returns the file.
+// install signs and installs a license, and returns the file. Each block is one entry, with "; " between its lines.
+// Missing serials, versions and expiry dates get default values.
 func (s *site) install(key, id string, blocks ...string) string {
 	s.Helper()
 	text := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: acme\ntenant: default\ncustomer: Söhne & Co\ncluster: %s\nissued: 2026-01-01\n", id, s.cluster)
@@ -94,7 +95,7 @@ func (s *site) install(key, id string, blocks ...string) string {
 	return string(file)
 }
 
-// take asks for a seat of cad with a new session.
+// take checks out a seat of cad with a new session.
 func (s *site) take(user string) []lease.Lease {
 	return s.apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{byte(s.index)}},
 		Principal: lease.Principal{User: user, Host: "ws"}, Items: []lease.Item{{Feature: "cad", Count: 1}}}).Leases

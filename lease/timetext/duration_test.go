@@ -17,7 +17,7 @@ func TestDurations(t *testing.T) {
 		"0": 0, "0d": 0, "90s": 90 * time.Second, "1h30m": 90 * time.Minute, "1.5µs": 1500, "168h0m0s": 7 * day,
 		"7d": 7 * day, "1d12h": 36 * time.Hour, "2w": 14 * day, "1w2d3h4m5s6ms": 9*day + 3*time.Hour + 4*time.Minute + 5006*time.Millisecond,
 		"1.5d": 36 * time.Hour, ".5w": 84 * time.Hour, "0.1d": 144 * time.Minute, "-1d12h": -36 * time.Hour, "+1d": day,
-		// The forms of license files, of messages and of the dashboard.
+		// These forms appear in license files, messages and the dashboard.
 		"14 days": 14 * day, "1 day": day, "1 h 30 min": 90 * time.Minute, "3 d 4 h": 76 * time.Hour, "2 min 05 s": 125 * time.Second,
 		" 7d\r\n": 7 * day, "14\u00a0days": 14 * day,
 		"106751d23h47m16.854775807s": math.MaxInt64,

@@ -31,10 +31,10 @@ func TestTimes(t *testing.T) {
 		{"2026-12-25", "Europe/Berlin", "2026-12-24T23:00:00Z"},
 		{"5-dec-2026", "UTC", "2026-12-05T00:00:00Z"},
 		{"25-Dec-2026 23:59", "UTC", "2026-12-25T23:59:00Z"},
-		// These times occur twice.
+		// These times occur twice, because daylight saving time ends.
 		{"2026-10-25 02:30:00", "Europe/Berlin", "2026-10-25T00:30:00Z"},
 		{"2026-11-01 01:30:00", "America/New_York", "2026-11-01T05:30:00Z"},
-		// This day began at 01:00.
+		// This day began at 01:00, because daylight saving time started at midnight.
 		{"2018-11-04", "America/Sao_Paulo", "2018-11-04T03:00:00Z"},
 	} {
 		got, err := ParseTime(c.text, zone(t, c.zone))

@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// checkout is an attempt at some minute. It was granted if it has an end, and denied otherwise.
+// checkout is an attempt at a given minute. It was granted if it has an end, and denied otherwise.
 type checkout struct {
 	at, end, session, count int
 	user, host, instance    string

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Small heaps stay small: there is one for each pool.
+// There is one heap for each pool, so a heap with few keys must use little memory.
 func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 	var d DueByPool[uint32, uint32, int64]
 	d.Push(3, 1, 10)
@@ -27,8 +27,7 @@ func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 	}
 }
 
-// Earliest returns what Top returns and corrects nothing. If the first key is right it visits no
-// other.
+// Earliest returns the same slot as Top, but corrects no keys. If the first key is up to date, it reads no other key.
 func TestTheEarliestIsFoundByReading(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 9))
 	for range 200 {
@@ -54,7 +53,7 @@ func TestTheEarliestIsFoundByReading(t *testing.T) {
 		slot, ok := d.Top(now, trueKey)
 		if looks = 0; ok {
 			if again, _ := d.Earliest(now, trueKey); again != slot || looks != 1 {
-				t.Fatalf("slot %d after %d looks, want %d", again, looks, slot)
+				t.Fatalf("slot %d after %d key lookups, want %d", again, looks, slot)
 			}
 		}
 	}

@@ -7,14 +7,14 @@ import (
 	"unsafe"
 )
 
-// The index agrees with a map, with a good hash and with bad ones: all in few homes, and
-// all with the same first bits, more of them than a mark has.
+// The index must agree with a map, both with a good hash function and with two bad ones. The first bad one maps all rows
+// to a few positions. The second gives all hashes a common prefix that is longer than the 16 bits that the index stores.
 func TestIndexFindsWhatIsInIt(t *testing.T) {
 	seed := maphash.MakeSeed()
 	good := func(slot uint32) uint64 { return maphash.Comparable(seed, slot) }
 	for name, hash := range map[string]func(slot uint32) uint64{
 		"good":            good,
-		"few homes":       func(slot uint32) uint64 { return good(slot) &^ 0xfc },
+		"few positions":   func(slot uint32) uint64 { return good(slot) &^ 0xfc },
 		"same first bits": func(slot uint32) uint64 { return good(slot)>>18 | 0xabcd<<48 },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,6 +51,6 @@ func TestIndexFindsWhatIsInIt(t *testing.T) {
 
 func TestATableOfTheIndexFillsASizeClass(t *testing.T) {
 	if size := unsafe.Sizeof(indexTable{}); size != 1536 {
-		t.Errorf("a table of the index has %d bytes, which is no size class", size)
+		t.Errorf("a table of the index has %d bytes, which is not an allocator size class", size)
 	}
 }
