@@ -52,7 +52,7 @@ func (f *forgetful) Checkin(_ context.Context, r *pb.CheckinRequest) (*pb.Checki
 
 // A prober must retry with the same sequence number. Otherwise each response that is lost when a node is killed would leak
 // a seat, until no seats are left.
-func TestAProberAsksAgainWithTheSameNumber(t *testing.T) {
+func TestProberRetriesWithTheSameSequenceNumber(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestAProberAsksAgainWithTheSameNumber(t *testing.T) {
 	}
 }
 
-func TestWhatClientsWereToldIsNamedWhenNobodyIsServed(t *testing.T) {
+func TestFailoverTimeoutListsTheErrorsThatClientsReceived(t *testing.T) {
 	a := newFirstAck()
 	a.failed(&load.Reasoned{Reason: "before_the_kill"})
 	a.expect(time.Now())

@@ -33,7 +33,7 @@ func abreast(nodes []*Node) func() bool {
 	}
 }
 
-func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
+func TestDivergedNodeExitsAndNeverBecomesLeader(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		ended := &gaveUp{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
@@ -64,7 +64,7 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 
 // The two running nodes of three have different states. Neither may serve, because it could grant a seat again that only the
 // other one knows to be in use. The third node breaks the tie when it comes back.
-func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
+func TestNoNodeServesUntilAQuorumAgreesOnTheState(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		ended := &gaveUp{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
@@ -92,7 +92,7 @@ func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
 	})
 }
 
-func TestWhoseLedgerIsRight(t *testing.T) {
+func TestCompareLedgersDecidesByAQuorumOfVoters(t *testing.T) {
 	own := func(upTo uint64) fsm.Digest { return fsm.Digest{Index: min(max(upTo, 10), 90), Hash: [32]byte{1}} }
 	says := func(index uint64, hash byte) report {
 		return report{Answer: transport.Answer{Index: index, Hash: slices.Concat([]byte{hash}, make([]byte, 31))}}

@@ -17,7 +17,7 @@ import (
 
 // The first release sends a status query with three arguments and responds with four fields. A node must respond to such a
 // query, and must accept such a response.
-func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
+func TestStatusQueriesAreCompatibleWithTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	n := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
 	leaderOf(t, n)

@@ -123,7 +123,7 @@ func (o *office) sameEverywhere() {
 	}
 }
 
-func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
+func TestRestoreRevertsStateButNotTimeOrFencingTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 3)
@@ -187,7 +187,7 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 
 // A client that held a seat at the time of the backup has sent heartbeats since, and each heartbeat promised it a full TTL. The
 // restore must not reset the lease to the earlier deadline in the backup.
-func TestRestoreCutsNobodyShort(t *testing.T) {
+func TestRestoreDoesNotShortenLeases(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 3)
@@ -248,7 +248,7 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-func TestTooBigBackupIsRefusedWithTheLimit(t *testing.T) {
+func TestOversizedBackupIsRefusedAndErrorNamesTheLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
@@ -262,7 +262,7 @@ func TestTooBigBackupIsRefusedWithTheLimit(t *testing.T) {
 
 // A new cluster restores the backup of an older one. Its cluster time continues from the later of the two clusters' times, and
 // then advances at the rate of real time.
-func TestNewClusterGoesOnWhereTheBackupEnds(t *testing.T) {
+func TestNewClusterContinuesTimeAndTokensFromABackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		old := newOffice(t, 1)
@@ -326,7 +326,7 @@ func (s *stuck) Read(p []byte) (int, error) {
 	return s.Reader.Read(p)
 }
 
-func TestSecondRestoreAtTheSameTimeIsRefused(t *testing.T) {
+func TestConcurrentRestoreIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
@@ -349,7 +349,7 @@ func TestSecondRestoreAtTheSameTimeIsRefused(t *testing.T) {
 	})
 }
 
-func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
+func TestLargeBackupExtendsTheRestoreTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
@@ -369,7 +369,7 @@ func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
 	})
 }
 
-func TestRestoreNeedsTheLeaderAndAMajority(t *testing.T) {
+func TestRestoreNeedsTheLeaderAndAQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 3)
@@ -408,7 +408,7 @@ func TestRestoreNeedsTheLeaderAndAMajority(t *testing.T) {
 
 // A new cluster restores the backup of a lost cluster and takes its cluster ID. A node of the lost cluster that comes back is
 // told that it was replaced, and is never admitted.
-func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
+func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		lost := start(t, testConfig(t, "old", filepath.Join(t.TempDir(), "old"), 1))
 		leaderOf(t, lost)

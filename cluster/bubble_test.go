@@ -170,7 +170,7 @@ func (b *bench) index(n *Node) int {
 	return -1
 }
 
-func TestOneNodeLivesAndStopsInABubble(t *testing.T) {
+func TestSingleNodeAdvancesTimeServesReadsAndStopsCleanly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
@@ -189,7 +189,7 @@ func TestOneNodeLivesAndStopsInABubble(t *testing.T) {
 	})
 }
 
-func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
+func TestUnrenewedLeasesExpireAfterTTLAndGracePeriod(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
@@ -228,7 +228,7 @@ func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
 	})
 }
 
-func TestThreeNodesFailOverInABubble(t *testing.T) {
+func TestFailoverAfterPartitionKeepsClusterTimeMonotonic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
@@ -258,7 +258,7 @@ func TestThreeNodesFailOverInABubble(t *testing.T) {
 	})
 }
 
-func TestShutdownHandsLeadershipOverWithoutAnElectionTimeout(t *testing.T) {
+func TestShutdownTransfersLeadershipWithoutAnElectionTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
@@ -279,7 +279,7 @@ func TestShutdownHandsLeadershipOverWithoutAnElectionTimeout(t *testing.T) {
 	})
 }
 
-func TestLeaderWithOnlyANonVoterServesNoRead(t *testing.T) {
+func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 4, 1)
@@ -297,7 +297,7 @@ func TestLeaderWithOnlyANonVoterServesNoRead(t *testing.T) {
 	})
 }
 
-func TestTimeThatCouldNotBeCommittedIsForgotten(t *testing.T) {
+func TestClusterTimeSkipsAnOutageOfTheLeadersDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.Watchdog = time.Minute })
@@ -339,7 +339,7 @@ func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
 	})
 }
 
-func TestCrashInTheMiddleOfWorkLeavesNoGoroutine(t *testing.T) {
+func TestCrashWithRequestsInFlightLeaksNoGoroutines(t *testing.T) {
 	t.Parallel()
 	for _, hung := range []bool{false, true} {
 		for size := 1; size <= 3; size += 2 {
@@ -367,7 +367,7 @@ func TestCrashInTheMiddleOfWorkLeavesNoGoroutine(t *testing.T) {
 	}
 }
 
-func TestWatchdogLeavesAnIdleLeaderAlone(t *testing.T) {
+func TestWatchdogDoesNotStopAnIdleLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
@@ -382,7 +382,7 @@ func TestWatchdogLeavesAnIdleLeaderAlone(t *testing.T) {
 	})
 }
 
-func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
+func TestWatchdogStopsALeaderStuckInALeadershipTransfer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)
@@ -415,7 +415,7 @@ func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
 
 // The leader's disk hangs while the followers store the entry. No node applies the entry, and the caller gets no response,
 // until the entry is on the leader's disk too.
-func TestNothingIsKnownOfAnEntryBeforeTheLeadersDiskHasIt(t *testing.T) {
+func TestEntryIsNotAppliedUntilItIsOnTheLeadersDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)

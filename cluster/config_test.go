@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestConfigIsRefusedWithOneLine(t *testing.T) {
+func TestInvalidConfigIsRefusedWithAOneLineError(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		set  func(c *Config)

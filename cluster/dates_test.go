@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestTheClockInTheMiddleCounts(t *testing.T) {
+func TestCompareClocksUsesTheMedianAndNamesOutliers(t *testing.T) {
 	said := func(by ...time.Duration) (list []ahead) {
 		for i, d := range by {
 			list = append(list, ahead{id: string(rune('a' + i)), by: d, known: d != silent})
@@ -94,7 +94,7 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	})
 }
 
-func TestAJumpIsContradictedByTheNodesThatSawIt(t *testing.T) {
+func TestClockJumpIsDisputedByNodesThatObservedIt(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	restarted := ahead{known: true}
 	jumped := ahead{known: true, witness: true, stepped: years}
@@ -184,7 +184,7 @@ func (c *clockedCluster) confirm() {
 	}
 }
 
-func TestWrongClocksOnAllNodesAreSurvivable(t *testing.T) {
+func TestClusterRecoversFromWrongClocksOnAllNodes(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	const disputed = "while the nodes were running"
 	for name, story := range map[string]func(c *clockedCluster){

@@ -45,7 +45,7 @@ func tried(list []transport.Reached, id, port string) *transport.Reached {
 	return &list[i]
 }
 
-func TestNodeReachesTheOthersOnEveryPort(t *testing.T) {
+func TestReachProbesEveryPortOfEveryPeer(t *testing.T) {
 	var logs lockedBuffer
 	nodes := startThreeWith(t, func(c *Config) {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: &logs})
@@ -82,7 +82,7 @@ func TestNodeReachesTheOthersOnEveryPort(t *testing.T) {
 	}
 }
 
-func TestDiskIsTriedAndAHungOneCostsNobodyTheirTime(t *testing.T) {
+func TestTryDiskMeasuresTheDiskAndTimesOutIfItHangs(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a")
 	cfg := testConfig(t, "a", dir, 1)
 	hang := make(chan struct{})
@@ -111,7 +111,7 @@ func TestDiskIsTriedAndAHungOneCostsNobodyTheirTime(t *testing.T) {
 	eventually(t, "the disk probe succeeds again", func() bool { return a.TryDisk(t.Context()).Err == nil })
 }
 
-func TestLooksAtTheDiskAtOneTimeShareTheirAnswer(t *testing.T) {
+func TestConcurrentTryDiskCallsShareOneProbe(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, tries := &Node{cfg: Config{DataDir: t.TempDir()}.withDefaults()}, 0
@@ -134,7 +134,7 @@ func TestLooksAtTheDiskAtOneTimeShareTheirAnswer(t *testing.T) {
 	})
 }
 
-func TestEveryNodeShowsTheFaultsOfAll(t *testing.T) {
+func TestEveryNodeReportsTheFaultsOfAllNodes(t *testing.T) {
 	nodes := startThreeWith(t, func(*Config) {})
 	allShow := func(want ...string) {
 		t.Helper()

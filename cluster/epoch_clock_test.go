@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestClockStamps(t *testing.T) {
+func TestClusterClockComputesTimestampsAndLostTime(t *testing.T) {
 	const base = lease.Time(1000 * time.Second)
 	const anchor = 77 * time.Hour
 	type step struct {
@@ -52,7 +52,7 @@ func TestClockStamps(t *testing.T) {
 
 // Two entries are stuck in the same outage, and the second got its timestamp during the outage. Committing both must not
 // advance cluster time by MaxStep twice.
-func TestOneOutageCostsOneMaxStep(t *testing.T) {
+func TestOneOutageAdvancesClusterTimeByAtMostMaxStep(t *testing.T) {
 	c := newClock(0, 0)
 	first, second := c.stamp(time.Second), c.stamp(4*time.Second)
 	const end = time.Minute
@@ -66,7 +66,7 @@ func TestOneOutageCostsOneMaxStep(t *testing.T) {
 // These invariants hold for any readings of the leader's clock and any pattern of commits. Cluster time never goes backward,
 // and never runs faster than real time between two timestamps. It advances by at most MaxStep past the last commit, and time
 // that was dropped is never made up.
-func TestClockKeepsItsPromisesOnRandomRuns(t *testing.T) {
+func TestClusterClockInvariantsHoldOnRandomRuns(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		c := newClock(lease.Time(rnd.Int64N(1e15)), time.Duration(rnd.Int64N(1e15)))

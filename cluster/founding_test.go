@@ -8,7 +8,7 @@ import (
 )
 
 // A script may bootstrap a cluster to replace a lost one, and restore the backup immediately.
-func TestANewClusterServesAtItsLogVersionFromTheStart(t *testing.T) {
+func TestNewClusterUsesTheLatestLogVersionFromTheStart(t *testing.T) {
 	t.Parallel()
 	lost := start(t, testConfig(t, "lost", t.TempDir(), 1))
 	leaderOf(t, lost)

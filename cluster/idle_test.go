@@ -48,7 +48,7 @@ func (r *raftTraffic) count(w *wires, cfg *Config) {
 	}
 }
 
-func TestIdleNodesReuseConnectionsAndSendLittle(t *testing.T) {
+func TestIdleNodesReuseConnectionsAndStayWithinATrafficBudget(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		w, _ := wiresOf.Load(t)
 		roots, sign := raftCA(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
+func TestClusterRecoversAfterAllNodesChangeAddresses(t *testing.T) {
 	for name, address := range map[string]func(old []*Node, i int) string{
 		"new":     func(_ []*Node, i int) string { return fmt.Sprintf("127.0.1.%d:7801", i+1) },
 		"swapped": func(old []*Node, i int) string { return old[(i+1)%3].raftAddress },
@@ -38,7 +38,7 @@ func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
 	}
 }
 
-func TestAFalseAddressInGossipIsNotFollowed(t *testing.T) {
+func TestFalseRaftAddressInGossipIsIgnored(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		outsider := start(t, testConfig(t, "outsider", t.TempDir(), 1))
@@ -64,7 +64,7 @@ func TestAFalseAddressInGossipIsNotFollowed(t *testing.T) {
 
 // A restarted member may have no usable join address. The first node of a cluster that grew from one node has none, and the
 // join addresses of the other nodes may belong to nodes that no longer exist.
-func TestGossipFindsAMemberSoonAfterItIsBack(t *testing.T) {
+func TestGossipFindsARestartedMemberWithoutJoinAddresses(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		time.Sleep(2 * memberInterval)

@@ -40,7 +40,7 @@ func votes(n *Node, id string) bool {
 	return false
 }
 
-func TestADeadNodeIsReplacedByANewOne(t *testing.T) {
+func TestReplacePeerReplacesADeadNodeWithANewOne(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
@@ -87,7 +87,7 @@ func TestADeadNodeIsReplacedByANewOne(t *testing.T) {
 	})
 }
 
-func TestANodeRebuiltAtItsAddressReplacesItsOldSelf(t *testing.T) {
+func TestNodeRebuiltAtTheSameAddressReplacesItsOldID(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
@@ -115,7 +115,7 @@ func TestANodeRebuiltAtItsAddressReplacesItsOldSelf(t *testing.T) {
 	})
 }
 
-func TestAServerThatGossipCannotSeeIsAddedByIDAndAddress(t *testing.T) {
+func TestAddPeerByIDAndAddressWorksWithoutGossip(t *testing.T) {
 	t.Parallel()
 	leader := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
 	leaderOf(t, leader)
@@ -186,7 +186,7 @@ func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
 	})
 }
 
-func TestAGoodbyeShowsAsLeft(t *testing.T) {
+func TestGracefullyStoppedNodeIsReportedAsLeft(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	leader := leaderOf(t, nodes...)
@@ -202,7 +202,7 @@ func TestAGoodbyeShowsAsLeft(t *testing.T) {
 	})
 }
 
-func TestNoStepLeavesVotersWithoutAMajority(t *testing.T) {
+func TestMembershipChangeIsRefusedIfItWouldLoseQuorum(t *testing.T) {
 	voting := func(answer ...bool) electorate {
 		e := electorate{}
 		for i, a := range answer {

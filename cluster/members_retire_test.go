@@ -53,7 +53,7 @@ func rejoins(t *testing.T, n, leader *Node, retiredID string) {
 	})
 }
 
-func TestARetiredNodeStaysOutUntilItIsAdmitted(t *testing.T) {
+func TestRetiredNodeIsLockedOutUntilItIsAdmitted(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		out, other := followers[0], followers[1]
@@ -78,7 +78,7 @@ func TestARetiredNodeStaysOutUntilItIsAdmitted(t *testing.T) {
 	})
 }
 
-func TestANodeThatWasRetiredWhileDownStaysOutEvenWithAnEmptyDirectory(t *testing.T) {
+func TestNodeRetiredWhileDownIsLockedOutEvenAfterAWipe(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		out, other := followers[0], followers[1]

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-func TestFoundersAreChosenAlikeEverywhere(t *testing.T) {
+func TestChooseFoundersSelectsBootstrapNodesDeterministically(t *testing.T) {
 	m := func(id string, expect int) Member {
 		return Member{ID: id, Name: id, RaftAddress: id + ":1", Expect: expect}
 	}
@@ -43,7 +43,7 @@ func TestFoundersAreChosenAlikeEverywhere(t *testing.T) {
 	}
 }
 
-func TestTwoNodesOfOneNameFoundNothingAndBothSaySo(t *testing.T) {
+func TestDuplicateNodeNamesBlockBootstrapAndAreReported(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		var logs [2]lockedBuffer
 		var nodes []*Node
@@ -69,7 +69,7 @@ func TestTwoNodesOfOneNameFoundNothingAndBothSaySo(t *testing.T) {
 	})
 }
 
-func TestTheLongestNamesTravelByGossip(t *testing.T) {
+func TestGossipCarriesTheLongestNamesAndAddresses(t *testing.T) {
 	const seed = 1
 	random := rand.New(rand.NewPCG(seed, seed))
 	name := func(length int) string {
@@ -101,7 +101,7 @@ func TestTheLongestNamesTravelByGossip(t *testing.T) {
 	})
 }
 
-func TestAClusterGrowsWithoutARestartAndSaysWhyANodeHasNoVote(t *testing.T) {
+func TestClusterGrowsWithoutRestartAndExplainsNonVoters(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		first := leaderOf(t, start(t, testConfig(t, "n1", t.TempDir(), 1)))
 		var nodes []*Node
@@ -126,7 +126,7 @@ func TestAClusterGrowsWithoutARestartAndSaysWhyANodeHasNoVote(t *testing.T) {
 	})
 }
 
-func TestNodesOfAnotherClusterNameOrKeyStayOut(t *testing.T) {
+func TestNodeWithAnotherClusterNameOrGossipKeyCannotJoin(t *testing.T) {
 	for name, set := range map[string]func(c *Config){
 		"name": func(c *Config) { c.ClusterName = "other" },
 		"key":  func(c *Config) { c.GossipKeys = [][]byte{make([]byte, gossipKeyLen)} },

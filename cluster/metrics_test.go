@@ -10,7 +10,7 @@ import (
 
 // The alert rule for leader changes needs a counter that exists before the first change and is never reset. A go-metrics
 // counter is unsuitable, because it is dropped some time after its last update.
-func TestLeadershipsAreCountedFromTheStart(t *testing.T) {
+func TestLeadershipCounterStartsAtZeroAndIsNeverReset(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	m, err := newMetrics(registry)
 	if err != nil {

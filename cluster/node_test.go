@@ -227,7 +227,7 @@ func TestFourthNodeStaysNonVoterWhileThreeVotersExist(t *testing.T) {
 	})
 }
 
-func TestNonVoterIsPromotedWhereAVoterIsMissing(t *testing.T) {
+func TestNonVoterIsPromotedIfAVoterIsMissing(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
@@ -251,7 +251,7 @@ func TestNonVoterIsPromotedWhereAVoterIsMissing(t *testing.T) {
 
 // Raft's messages do not name their recipient. Without an extra check, a voter that restarts at its old address with an emptied
 // data directory would acknowledge entries under its old server ID.
-func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
+func TestWipedNodeNeverActsUnderItsOldServerID(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
@@ -297,7 +297,7 @@ func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 	})
 }
 
-func TestLeaderCrashStartsANewEpochAndTimeGoesOn(t *testing.T) {
+func TestLeaderCrashStartsANewEpochAndClusterTimeContinues(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
@@ -368,7 +368,7 @@ func TestRestartKeepsTheIDAndAnEmptiedDirectoryGetsANewOne(t *testing.T) {
 	})
 }
 
-func TestNodeMovesToAnotherAddressAndIsFollowed(t *testing.T) {
+func TestLeaderUpdatesTheAddressOfAMovedNode(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)

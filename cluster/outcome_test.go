@@ -11,7 +11,7 @@ import (
 )
 
 // A leader that loses its leadership cannot know whether the next leader will commit the change.
-func TestNobodyClaimsThatAChangeOfMembersWasNotMadeWhereNobodyKnows(t *testing.T) {
+func TestInterruptedMembershipChangeReportsUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
@@ -53,7 +53,7 @@ func TestNobodyClaimsThatAChangeOfMembersWasNotMadeWhereNobodyKnows(t *testing.T
 	}
 }
 
-func TestALoneNodeKeepsLeadership(t *testing.T) {
+func TestLeadershipTransferFailsOnASingleNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
@@ -70,7 +70,7 @@ type answered struct{ error }
 
 func (a answered) Error() error { return a.error }
 
-func TestWhatRaftSaysOfAChangeIsOneOfTheOutcomes(t *testing.T) {
+func TestAwaitChangeMapsRaftErrorsToOutcomes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)

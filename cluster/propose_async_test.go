@@ -78,7 +78,7 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestManyCommandsAreQueuedAllOrNone(t *testing.T) {
+func TestSubmissionIsQueuedCompletelyOrNotAtAll(t *testing.T) {
 	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		if _, err := p.submitMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("three commands for a queue of two: %v", err)
@@ -92,7 +92,7 @@ func TestManyCommandsAreQueuedAllOrNone(t *testing.T) {
 	})
 }
 
-func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
+func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -135,7 +135,7 @@ func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
 }
 
 // The checkout is refused immediately because the disk is full. The other commands of the same submission are still applied.
-func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
+func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		full := &fullError{"full"}
 		p.full.Store(full)
@@ -167,7 +167,7 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 	})
 }
 
-func TestAnOutcomeThatComesAfterGivingUpIsNotDelivered(t *testing.T) {
+func TestLateOutcomeOfAnAbandonedSubmissionIsNotDelivered(t *testing.T) {
 	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		var got []Proposed
 		w := &submission{answered: func(_ int, answers []Proposed) { got = append(got, answers...) }}

@@ -114,7 +114,7 @@ func TestWaitingHeartbeatsJoinTheEntryOfACheckout(t *testing.T) {
 	})
 }
 
-func TestManyHeartbeatsDoNotWaitForTheTick(t *testing.T) {
+func TestFullBatchOfHeartbeatsIsProposedImmediately(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
 		expectMany(p, 1)
@@ -128,7 +128,7 @@ func TestManyHeartbeatsDoNotWaitForTheTick(t *testing.T) {
 
 // Each client waits for a response before it sends its next command. Batching must not slow such clients down, regardless of
 // their number. With regroupThreshold clients or more, they must share entries.
-func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
+func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 	t.Parallel()
 	for name, cmd := range map[string]lease.Command{"check-ins": lease.CheckIn{}, "checkouts": lease.Checkout{}} {
 		for _, clients := range []int{1, 2, 4, 8, 16, 31, 64, 200} {
@@ -163,7 +163,7 @@ func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 
 // Under high concurrency, the proposer waits for the callers that just got a response to send their next commands. The wait is
 // limited to maxRegroupDelay, because those callers may not come back.
-func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
+func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
 		var all sync.WaitGroup
@@ -209,7 +209,7 @@ func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
 
 // Commands that arrive while an entry is in flight also wait for that entry's callers to send their next commands, so that both
 // groups share the next entry.
-func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
+func TestQueuedCommandsWaitForCallersOfThePreviousEntry(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 5 * time.Millisecond
 		var all sync.WaitGroup
@@ -235,7 +235,7 @@ func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
 }
 
 // A checkout that joins a batch of waiting heartbeats is proposed at its own deadline, not at their later one.
-func TestACheckoutInACrowdWaitsNoLongerThanCheckoutsDo(t *testing.T) {
+func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
 		expectMany(p, 1000)
@@ -254,7 +254,7 @@ func TestACheckoutInACrowdWaitsNoLongerThanCheckoutsDo(t *testing.T) {
 }
 
 // A hung entry does not prevent the next entry from being passed to Raft.
-func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
+func TestBatchWaitsAtMostMaxEntryWaitForAnEntryInFlight(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -277,7 +277,7 @@ func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 }
 
 // A large command justifies an entry of its own, even if many more commands are expected.
-func TestLargeCommandsWaitForNoOthers(t *testing.T) {
+func TestLargeCommandIsProposedImmediately(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.answerAfter(0) // entries never complete
 		expectMany(p, 1000)
@@ -293,7 +293,7 @@ func TestLargeCommandsWaitForNoOthers(t *testing.T) {
 }
 
 // Heartbeats are proposed after heartbeatTick, no matter how long the previous entry takes.
-func TestHeartbeatsWaitNoLongerThanTheyMayBehindAnEntry(t *testing.T) {
+func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 2 * time.Millisecond
 		r.answerAfter(0) // entries never complete
@@ -316,7 +316,7 @@ func TestHeartbeatsWaitNoLongerThanTheyMayBehindAnEntry(t *testing.T) {
 	})
 }
 
-func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
+func TestHeartbeatCanceledWhileQueuedIsNotApplied(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 2 * time.Millisecond
 		expectMany(p, 1000)
@@ -340,7 +340,7 @@ func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
 
 // The proposer remembers a burst of concurrent calls for at least 100 ms. Sequential calls after the burst must not each wait
 // for concurrent callers that are gone.
-func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
+func TestOnlyTheFirstCallAfterABurstIsDelayed(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
 		expectMany(p, 4*regroupThreshold)
@@ -356,7 +356,7 @@ func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
 	})
 }
 
-func TestTheQuickestEntryOfTheLastSecondsCounts(t *testing.T) {
+func TestMinLatencyTracksTheFastestRecentEntry(t *testing.T) {
 	var q minLatency
 	if q.get() != 0 {
 		t.Errorf("%v before there was an entry", q.get())

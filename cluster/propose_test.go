@@ -122,7 +122,7 @@ func ask(ctx context.Context, p *proposer, n int) chan answer {
 	return answers
 }
 
-func TestProposerGathersWhileEntriesAreInFlight(t *testing.T) {
+func TestProposerBatchesCommandsWhileEntriesAreInFlight(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		first := ask(t.Context(), p, 1)
 		second := ask(t.Context(), p, 1)
@@ -164,7 +164,7 @@ func TestProposerGathersWhileEntriesAreInFlight(t *testing.T) {
 
 // A small entry that is proposed alongside a large one costs more than it saves its commands, so they wait. Commands do not
 // wait if nothing is in flight, or if there are as many of them as are already in flight.
-func TestFewCommandsWaitForTheManyInFlight(t *testing.T) {
+func TestSmallBatchWaitsWhileALargerBatchIsInFlight(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		sizes := func(want ...int) {
 			t.Helper()
@@ -242,7 +242,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 	})
 }
 
-func TestProposeOutcomes(t *testing.T) {
+func TestProposerMapsRaftResultsToOutcomes(t *testing.T) {
 	boom := errors.New("input/output error")
 	for _, tc := range []struct {
 		name   string
@@ -276,7 +276,7 @@ func TestProposeOutcomes(t *testing.T) {
 	}
 }
 
-func TestCommandGivenUpBeforeItWasEncodedIsTakenOut(t *testing.T) {
+func TestCommandCanceledBeforeEncodingIsRemovedFromTheQueue(t *testing.T) {
 	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ask(t.Context(), p, 1)
 		ask(t.Context(), p, 1) // the maximum number of entries is now in flight
@@ -306,7 +306,7 @@ func TestCommandGivenUpBeforeItWasEncodedIsTakenOut(t *testing.T) {
 	})
 }
 
-func TestEndOfEpochAnswersTheQueueAndLeavesEntriesOpen(t *testing.T) {
+func TestEndOfEpochFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) {
 	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, stop func()) {
 		inFlight := ask(t.Context(), p, 1)
 		second := ask(t.Context(), p, 1)
@@ -331,7 +331,7 @@ func TestEndOfEpochAnswersTheQueueAndLeavesEntriesOpen(t *testing.T) {
 	})
 }
 
-func TestOwnCommandsPassAFullQueue(t *testing.T) {
+func TestInternalCommandsBypassTheQueueLimit(t *testing.T) {
 	proposing(t, 1, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		for range 3 {
 			ask(t.Context(), p, 1) // two in flight, one waits

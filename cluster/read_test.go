@@ -70,7 +70,7 @@ func verifyAll(ctx context.Context, v *verifier, n int) chan error {
 
 func yes(uint64) bool { return true }
 
-func TestReadersShareTheCheckThatStartsAfterThem(t *testing.T) {
+func TestReadsShareALeaderCheckThatStartsAfterThem(t *testing.T) {
 	verifying(t, yes, func(t *testing.T, v *verifier, c *fakeChecker) {
 		first := verifyAll(t.Context(), v, 1)
 		late := verifyAll(t.Context(), v, 100)
@@ -100,7 +100,7 @@ func TestReadersShareTheCheckThatStartsAfterThem(t *testing.T) {
 	})
 }
 
-func TestReadOutcomes(t *testing.T) {
+func TestLeaderCheckResultDeterminesTheReadError(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		answer error
@@ -136,7 +136,7 @@ func TestReaderDoesNotWaitPastItsDeadlineForAHungCheck(t *testing.T) {
 	})
 }
 
-func TestCheckIsRepeatedUntilVotersHaveAnsweredIt(t *testing.T) {
+func TestLeaderCheckRepeatsUntilAQuorumOfVotersResponds(t *testing.T) {
 	answered := false
 	verifying(t, func(uint64) bool { return answered }, func(t *testing.T, v *verifier, c *fakeChecker) {
 		errs := verifyAll(t.Context(), v, 1)

@@ -27,7 +27,7 @@ func recoverNode(t *testing.T, o RecoverOptions) RecoveryPlan {
 
 // Two old nodes come back and at first reach only each other. They are a quorum of the old configuration, so they elect a
 // leader. However they later come into contact with the recovered cluster, they must exit and refuse to restart.
-func TestOldNodesThatFormTheLostClusterEndWhenEitherSideReachesTheOther(t *testing.T) {
+func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 	t.Parallel()
 	for name, meet := range map[string]struct {
 		moved  bool // the recovered node has a new Raft address
@@ -115,7 +115,7 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 // A cluster restores another cluster's backup by mistake, and then its own. Each restore changes the cluster ID and counts as a
 // recovery. A member that was down in the meantime has the cluster's ID and a lower recovery count, but it is still a member,
 // so it must catch up instead of exiting.
-func TestAMemberThatMissedATakeoverAndTheWayBackFollows(t *testing.T) {
+func TestMemberThatMissedTwoClusterIDChangesCatchesUp(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
 		cfg.Understands = 1 // a backup at log version 1 can be restored while a member is down
@@ -139,7 +139,7 @@ func TestAMemberThatMissedATakeoverAndTheWayBackFollows(t *testing.T) {
 	})
 }
 
-func TestASpentDirectoryIsNeverServedAgain(t *testing.T) {
+func TestInvalidatedDataDirectoryCannotBeStartedOrRecovered(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "n1")
 	ended := make(chan string, 1)

@@ -33,7 +33,7 @@ func endsUnserved(t *testing.T, recovered Config, why string) {
 
 // An operator tries a recovery on a copy of a running node's data directory. The recovery is refused whether or not the cluster
 // has a quorum, and the cluster is unaffected.
-func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
+func TestRecoveryRefusesACopyOfARunningNode(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
 	o := recoveryOf(nodes[0])
@@ -51,7 +51,7 @@ func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
 
 // The other nodes were down during the recovery, but have since formed a healthy cluster again. If the recovered node started
 // to serve, it would shut that cluster down.
-func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
+func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
 	recoverNode(t, recoveryOf(nodes[0]))
@@ -75,7 +75,7 @@ func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
 }
 
 // Both nodes were recovered while neither was running, so the second recovery could not detect the first.
-func TestOfTwoRecoveredNodesOnlyTheFirstServes(t *testing.T) {
+func TestOnlyTheFirstOfTwoRecoveredNodesServes(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
 	recoverNode(t, recoveryOf(nodes[0]))
@@ -89,7 +89,7 @@ func TestOfTwoRecoveredNodesOnlyTheFirstServes(t *testing.T) {
 }
 
 // Nodes with empty data directories wait at the old addresses for a cluster to join. They do not count toward the old quorum.
-func TestEmptiedNodesDoNotKeepOneFromRecovery(t *testing.T) {
+func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
 	var empty []*Node
@@ -109,7 +109,7 @@ func TestEmptiedNodesDoNotKeepOneFromRecovery(t *testing.T) {
 }
 
 // Nodes of the first release respond only to queries for their own server ID, and do not report a cluster ID.
-func TestVotersOfTheFirstReleaseCountAsThere(t *testing.T) {
+func TestFirstReleaseVotersCountTowardTheOldQuorum(t *testing.T) {
 	t.Parallel()
 	nodes := lostMajority(t)
 	recoverNode(t, recoveryOf(nodes[0]))

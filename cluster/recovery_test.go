@@ -32,7 +32,7 @@ func again(n *Node, join ...string) Config {
 	return cfg
 }
 
-func TestRecoveryNeedsAStoppedMemberAndALostMajority(t *testing.T) {
+func TestRecoveryRequiresAStoppedMemberAndALostQuorum(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	leaderOf(t, nodes...)
@@ -58,7 +58,7 @@ func TestRecoveryNeedsAStoppedMemberAndALostMajority(t *testing.T) {
 	checkLine(t, err, "was never a member")
 }
 
-func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
+func TestRecoveryRefusesCheckoutsAndKeepsExistingLeases(t *testing.T) {
 	t.Parallel()
 	n := start(t, testConfig(t, "solo", filepath.Join(t.TempDir(), "solo"), 1))
 	leaderOf(t, n)

@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestARehearsedRecoveryLeavesTheOriginalClusterAlone(t *testing.T) {
+func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		ended := &gaveUp{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
@@ -57,7 +57,7 @@ func clusterKeyOf(n *Node) (seed lease.ClusterSeed) {
 	return seed
 }
 
-func TestARestoreKeepsRehearsalsAndRealClustersApart(t *testing.T) {
+func TestRestoreRefusesToMixRehearsalsAndRealClusters(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		single := func(name string) *Node {
 			return leaderOf(t, start(t, testConfig(t, name, filepath.Join(t.TempDir(), name), 1)))

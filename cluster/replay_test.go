@@ -50,7 +50,7 @@ func replay(t *testing.T, dir string, r storage.Replay) (map[uint64]string, []st
 	return linesOf(t, out.Bytes())
 }
 
-func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
+func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	cfg.AuditLog = filepath.Join(t.TempDir(), "audit.jsonl")
 	n := start(t, cfg)
@@ -131,7 +131,7 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 	}
 }
 
-func TestReplayStopsWhereNothingShowsThatEntriesWereApplied(t *testing.T) {
+func TestReplayOmitsUnappliedEntriesUnlessTailIsSet(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	n := start(t, cfg)
 	leaderOf(t, n)
@@ -157,7 +157,7 @@ func TestReplayStopsWhereNothingShowsThatEntriesWereApplied(t *testing.T) {
 	}
 }
 
-func TestAuditLogThatCannotBeWrittenIsNoReasonToStop(t *testing.T) {
+func TestAuditLogWriteErrorIsToleratedButOpenErrorIsNot(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	cfg.AuditLog = "/dev/full"
 	if _, err := os.Stat(cfg.AuditLog); err != nil {

@@ -10,7 +10,7 @@ import (
 // A suite and a single feature have the same name, and the order in which their pools are stored differs from the order in
 // which they were created. A node that restarts from a snapshot must still evaluate the next checkout as the other nodes do.
 // When it becomes the leader, it must not grant seats that are in use.
-func TestARestartedNodeGivesNoSeatAwayTwice(t *testing.T) {
+func TestRestartedNodeKeepsPoolOrderAndGrantsNoSeatTwice(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leaderOf(t, nodes...)

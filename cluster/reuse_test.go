@@ -57,7 +57,7 @@ func (p *queryPeer) expect(t *testing.T, what string, responds bool, conns int64
 	}
 }
 
-func TestReusedConnectionHidesNoFailure(t *testing.T) {
+func TestReusedConnectionDoesNotHidePeerOrTLSFailures(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		roots, sign := raftCA(t)
 		otherRoots, otherSign := raftCA(t)
@@ -93,7 +93,7 @@ func TestReusedConnectionHidesNoFailure(t *testing.T) {
 	})
 }
 
-func TestReusedConnectionEndsWithItsCertificate(t *testing.T) {
+func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		roots, sign := raftCA(t) // valid for an hour
 		settings := raftTLS(roots, sign("node.test"))

@@ -77,7 +77,7 @@ func hasLicense(n *Node) (has bool) {
 	return has
 }
 
-func TestRevertedNodesWaitForTheNodeThatHasTheCommittedEntries(t *testing.T) {
+func TestRevertedNodesWaitForTheNodeWithCommittedEntries(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(map[bool]string{false: "the node comes back", true: "the node is lost"}[lost], func(t *testing.T) {
 			onWires(t, func(t *testing.T) {
@@ -131,7 +131,7 @@ func recoverFrom(t *testing.T, survivor *Node, others []*Node) *Node {
 	return leaderOf(t, start(t, again(survivor)))
 }
 
-func TestARevertedNodeDoesNotVoteInATermThatItForgot(t *testing.T) {
+func TestRevertedNodeDoesNotVoteAgainInAForgottenTerm(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		r := revertFollowers(t, true)
 		term := r.witness.raft.CurrentTerm()
@@ -153,7 +153,7 @@ func TestARevertedNodeDoesNotVoteInATermThatItForgot(t *testing.T) {
 	})
 }
 
-func TestANodeWithLostEntriesStaysOutAndKeepsThem(t *testing.T) {
+func TestForkedNodeIsExcludedAndKeepsItsCommittedEntries(t *testing.T) {
 	for name, c := range map[string]struct{ sameTerm, running, snapshot, noLandmarks bool }{
 		"stopped":                     {},
 		"term reused":                 {sameTerm: true},
@@ -221,7 +221,7 @@ func hideLandmarks(t *testing.T, nodes []*Node) {
 	}
 }
 
-func TestADirectoryThatWasInvalidatedBecauseOfAForkCanBeRecovered(t *testing.T) {
+func TestDirectoryInvalidatedByAForkCanBeRecovered(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		r := revertFollowers(t, false)
 		crash(t, r.witness)

@@ -63,7 +63,7 @@ func level(t *testing.T, n, leader *Node) {
 
 // Raft puts up to 64 entries of any size into one message, and resends the same entries if they do not arrive before its
 // timeout. With large entries on a slow link, Raft alone would repeat that forever.
-func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
+func TestLaggingNodeCatchesUpOverASlowLink(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		what string
@@ -96,7 +96,7 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 	}
 }
 
-func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
+func TestLargeEntriesOverSlowLinksCauseNoElection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newWiredBench(t, 3, func(*Config) {})
@@ -120,7 +120,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 
 // Raft pipelines its messages here, and starts each one where the previous one ended. The transport truncates many of them to
 // its size limit, which must not make the follower miss entries.
-func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
+func TestFollowerMissesNoEntriesOfTruncatedPipelinedMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newWiredBench(t, 3, func(c *Config) { c.EntriesInFlight = 32 })
@@ -147,7 +147,7 @@ func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
 
 // While the leader sends a snapshot of 8 MiB, it takes newer snapshots and compacts its log. It must keep the entries that the
 // follower needs after the first snapshot.
-func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
+func TestFollowerCatchesUpFromTheLogAfterALargeSnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newWiredBench(t, 3, func(c *Config) {
@@ -177,7 +177,7 @@ func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
 }
 
 // Raft's shutdown waits for all transfers in progress, so a stopping node must abort them.
-func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
+func TestNodeStopsDuringASnapshotTransfer(t *testing.T) {
 	t.Parallel()
 	for _, who := range []string{"who sends it", "who gets it"} {
 		t.Run(who, func(t *testing.T) {

@@ -43,7 +43,7 @@ func (s *sizedSnapshots) newest(t *testing.T) (index uint64) {
 
 // A restart replays all entries that are not in a snapshot. The time for that depends on the size of the entries, not only on
 // their number.
-func TestALogThatHasGrownLargeIsShortenedWhateverItsEntriesAre(t *testing.T) {
+func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
@@ -79,7 +79,7 @@ func TestALogThatHasGrownLargeIsShortenedWhateverItsEntriesAre(t *testing.T) {
 	})
 }
 
-func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
+func TestFewerEntriesAreKeptAfterASnapshotIfTheyAreLarge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
@@ -132,7 +132,7 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 
 // After a restart under load, a new leader must replay its log before it can apply its own first entry. If the watchdog stopped
 // the leader for that delay, no leader would ever finish replaying a long log.
-func TestWatchdogLeavesALeaderAloneThatAppliesWhatOthersWrote(t *testing.T) {
+func TestWatchdogDoesNotStopALeaderThatIsReplayingEntries(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)

@@ -113,7 +113,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 	})
 }
 
-func TestFollowerWithAFullDiskDoesNotSayThatTheLeaderHasOne(t *testing.T) {
+func TestFullDiskOnAFollowerRaisesOnlyItsOwnAlarm(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
@@ -132,7 +132,7 @@ func TestFollowerWithAFullDiskDoesNotSayThatTheLeaderHasOne(t *testing.T) {
 	})
 }
 
-func TestADiskIsNearlyFullByItsShareAndByItsBytes(t *testing.T) {
+func TestDiskFullnessDependsOnFreePercentageAndFreeBytes(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	usual := LowSpace{DefaultLowPercent, DefaultLowMiB}
 	for _, c := range []struct {
@@ -161,7 +161,7 @@ func TestADiskIsNearlyFullByItsShareAndByItsBytes(t *testing.T) {
 	}
 }
 
-func TestWhichDisksStopNewCheckouts(t *testing.T) {
+func TestCheckoutsStopOnlyIfTooManyVotersLackDiskSpace(t *testing.T) {
 	servers := []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}}
 	for _, c := range []struct{ low, full, gone, want string }{
 		{"", "", "", ""},
@@ -193,7 +193,7 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 }
 
 // One nearly full disk does not stop checkouts, as long as a node with space can become the leader.
-func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
+func TestLeaderWithoutDiskSpaceTransfersToANodeWithSpace(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		nodes := startThreeWith(t, fakeDisks(&disks))
@@ -241,7 +241,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 	})
 }
 
-func TestLeadershipStaysWhereThereIsSpace(t *testing.T) {
+func TestLeadershipMovesOnlyOnceWhenTheLeadersDiskFills(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
@@ -259,7 +259,7 @@ func TestLeadershipStaysWhereThereIsSpace(t *testing.T) {
 
 // If all disks fill up together, each node briefly believes that the others still have space. The resulting leadership
 // transfers must be rate limited.
-func TestLeadershipDoesNotBounceWhereNobodyKnowsOfTheOthersDisks(t *testing.T) {
+func TestLeadershipTransfersAreRateLimitedIfAllDisksFill(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
@@ -290,7 +290,7 @@ func TestNodeOnAFullDiskDoesNotStartUntilThereIsSpace(t *testing.T) {
 
 // At startup, the node creates the journal and moves existing journal entries to bolt before it checks the free space. A write
 // that fails at that stage must also be reported as a full disk.
-func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
+func TestNoSpaceForTheJournalIsReportedAsAFullDisk(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip(err)
 	}
@@ -307,7 +307,7 @@ func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
 	leaderOf(t, start(t, cfg))
 }
 
-func TestHungDiskDoesNotHoldUpTheEndOfANode(t *testing.T) {
+func TestHungDiskSpaceCheckDoesNotBlockShutdown(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		free := make(chan struct{})
 		defer close(free)

@@ -18,7 +18,7 @@ import (
 )
 
 // Under another name, a node would join as a new non-voter. Renaming two of three nodes would cost the cluster its quorum.
-func TestARenamedMemberIsToldItsOldName(t *testing.T) {
+func TestRenamedMemberRefusesToStartAndReportsItsOldName(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		for _, compacted := range []bool{false, true} {
 			cfg := testConfig(t, "before", filepath.Join(t.TempDir(), "data"), 1)
@@ -49,7 +49,7 @@ func TestARenamedMemberIsToldItsOldName(t *testing.T) {
 	})
 }
 
-func TestPortInUseIsSaidInOneLine(t *testing.T) {
+func TestPortInUseIsReportedInAOneLineError(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestPortInUseIsSaidInOneLine(t *testing.T) {
 	}
 }
 
-func TestLogThatBeginsAfterTheSnapshotIsRefused(t *testing.T) {
+func TestGapBetweenSnapshotAndLogIsRefused(t *testing.T) {
 	logs, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	for i := uint64(5); i < 8; i++ {
 		if err := logs.StoreLog(&raft.Log{Index: i}); err != nil {
@@ -119,7 +119,7 @@ func breakLog(t *testing.T, n *Node) {
 
 // Raft alone would retry a failed write forever, or step down and be elected again. After Raft has stopped, it never responds
 // to tasks that are waiting for it, and the node must be able to shut down anyway.
-func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
+func TestLogWriteFailureStopsTheNodeButNotTheCluster(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
 			onWires(t, func(t *testing.T) {

@@ -63,7 +63,7 @@ func raftTLS(roots *x509.CertPool, cert tls.Certificate) func() (dial, accept *t
 	return func() (*tls.Config, *tls.Config) { return dial, accept }
 }
 
-func TestNodesReplicateOverTLSAndStrangersStayOut(t *testing.T) {
+func TestNodesReplicateOverTLSAndRejectUntrustedPeers(t *testing.T) {
 	t.Parallel()
 	roots, sign := raftCA(t)
 	first := testConfig(t, "a", filepath.Join(t.TempDir(), "a"), 1)
@@ -157,7 +157,7 @@ func greetRaft(n *Node, settings *tls.Config, wait time.Duration) error {
 	return err
 }
 
-func TestGossipKeyIsReplacedWhileNodesGossip(t *testing.T) {
+func TestGossipKeyCanBeRotatedWithoutARestart(t *testing.T) {
 	old, fresh := []byte(strings.Repeat("o", gossipKeyLen)), []byte(strings.Repeat("n", gossipKeyLen))
 	first := testConfig(t, "a", filepath.Join(t.TempDir(), "a"), 1)
 	first.GossipKeys = [][]byte{old}

@@ -12,7 +12,7 @@ import (
 
 // After a power failure, only one of three nodes comes back. It has not applied any entries yet, but it must still enforce
 // authentication and accept the operator's access token.
-func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
+func TestAccessTokensAreEnforcedAfterRestartWithoutQuorum(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
@@ -61,7 +61,7 @@ func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
 	})
 }
 
-func TestTokensOfAnotherLifeGoWithTheLog(t *testing.T) {
+func TestNodeWithoutALogDeletesLeftoverAccessTokens(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "tokens"), []byte("left"), 0o600); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestANodeThatAdvertisesItsOldAddressSaysSo(t *testing.T) {
+func TestNodeAdvertisingAStaleAddressRaisesUnreachableAlarm(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		nodes := startThreeWith(t, func(*Config) {})
 		moved := others(nodes, leaderOf(t, nodes...))[0]

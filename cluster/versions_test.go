@@ -50,7 +50,7 @@ func atVersion(v uint32, nodes ...*Node) func() bool {
 
 // During a rolling upgrade, the log version is raised only when every member supports it, including members that are down and
 // non-voters. After that, a build that does not support the version cannot start, keep running or join.
-func TestLogVersionRisesWithTheLastMember(t *testing.T) {
+func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 	onWires(t, func(t *testing.T) {
 		dir, ended := t.TempDir(), &gaveUp{}
 		at := map[string][2]string{} // Raft and gossip addresses, kept across restarts
@@ -136,7 +136,7 @@ func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 	})
 }
 
-func TestVersionErrorNamesWhomToUpgrade(t *testing.T) {
+func TestVersionErrorNamesTheNodesToUpgrade(t *testing.T) {
 	e := &VersionError{What: "this operation", Needs: 2, Cluster: 1, Behind: []string{"node c-00000001 (version old, supports log version 1)"}}
 	if got, want := e.Error(), "this operation needs log version 2, but the cluster is at version 1: upgrade node c-00000001 (version old, supports log version 1)"; got != want {
 		t.Errorf("%q", got)

@@ -14,7 +14,7 @@ import (
 )
 
 // An aggregation that drops the labels identifying a cluster would let one cluster hide or trigger another cluster's alert.
-func TestEverySumOfTheRulesKeepsClustersApart(t *testing.T) {
+func TestAlertRulesAggregateEachClusterSeparately(t *testing.T) {
 	text, err := os.ReadFile("prometheus/rules.yml")
 	var file ruleFile
 	if err == nil {
@@ -34,7 +34,7 @@ func TestEverySumOfTheRulesKeepsClustersApart(t *testing.T) {
 
 // Each dashboard query runs against a cluster that is scraped once a minute. The query must return data if that cluster
 // is selected, and no data if another cluster is selected.
-func TestDashboardShowsTheChosenClusterWithAScrapeAMinute(t *testing.T) {
+func TestDashboardShowsOnlyTheSelectedClusterWithOneMinuteScrapes(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("promtool is missing: apt-get install prometheus")
 	}

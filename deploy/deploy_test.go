@@ -61,7 +61,7 @@ type ruleFile struct {
 	}
 }
 
-func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
+func TestAlertRulesUseExistingMetricsAndAreDocumentedAndTested(t *testing.T) {
 	kinds := documented(t)
 	text, err := os.ReadFile("prometheus/rules.yml")
 	if err != nil {
@@ -108,7 +108,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 }
 
 // The alert rules and the dashboard select the nodes by job name, so the documented scrape configuration must use that name.
-func TestDocumentedScrapeHasTheJobThatTheRulesAskFor(t *testing.T) {
+func TestDocumentedScrapeConfigUsesTheJobNameOfTheAlertRules(t *testing.T) {
 	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestAlertRulesFireWhenTheyShould(t *testing.T) {
 	}
 }
 
-func TestDashboardNamesMetricsThatExist(t *testing.T) {
+func TestDashboardUsesOnlyExistingMetrics(t *testing.T) {
 	kinds := documented(t)
 	text, err := os.ReadFile("grafana/seatkeeper.json")
 	if err != nil {
@@ -201,7 +201,7 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 }
 
 // The exposure threshold is so low that a service passes only if it gives up nearly all privileges that systemd can remove.
-func TestUnitsAreHardened(t *testing.T) {
+func TestSystemdUnitsAreHardened(t *testing.T) {
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
 		t.Skip("systemd-analyze is missing")
@@ -214,7 +214,7 @@ func TestUnitsAreHardened(t *testing.T) {
 	}
 }
 
-func TestSupervisorsNeverGiveUpOnANode(t *testing.T) {
+func TestSystemdAndComposeRestartANodeIndefinitely(t *testing.T) {
 	for file, lines := range map[string][]string{
 		"systemd/seatkeeper.service": {"StartLimitIntervalSec=0", "Restart=on-failure", "RestartSec=5", "CacheDirectory=seatkeeper"},
 		"compose/compose.yaml":       {"  restart: unless-stopped"},

@@ -24,7 +24,7 @@ var nextSteps = regexp.MustCompile(`To create a cluster, run: ([^\r\n]+)`)
 // manualConfigCommand writes the configuration of a node without TLS.
 const byHand = "seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
 
-func TestPackageNamesACommandThatSetsUpItsService(t *testing.T) {
+func TestPackagePrintsAWorkingSetupCommandAfterInstallation(t *testing.T) {
 	m := newMachine(t)
 	said := m.install(thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb"))
 	hint := nextSteps.FindStringSubmatch(said)
@@ -44,7 +44,7 @@ func TestPackageNamesACommandThatSetsUpItsService(t *testing.T) {
 // This test covers the whole lifecycle of the package on a machine that has only Debian's required packages. The
 // package is installed with that machine's dpkg, configured manually, started as its systemd unit specifies, upgraded
 // while the node runs, removed, reinstalled and purged.
-func TestDebianPackageLivesOnACleanMachine(t *testing.T) {
+func TestDebianPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	m := newMachine(t)
 	before := m.files()
 	deb := thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb")
@@ -223,7 +223,7 @@ func (m *machine) rpm(args ...string) string {
 
 // This test covers the RPM package as far as is possible without an RPM-based distribution. The real rpm command
 // installs the package and runs its scripts in a root that has a shell and useradd.
-func TestRPMPackageLivesOnACleanMachine(t *testing.T) {
+func TestRPMPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	m := newMachine(t)
 	if _, err := exec.LookPath("rpm"); err != nil {
 		t.Skip("rpm is missing: apt-get install rpm")

@@ -33,7 +33,7 @@ func unpacked(t *testing.T) string {
 	return root
 }
 
-func TestDebianPackageHasAllThatItsDocumentsName(t *testing.T) {
+func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
 	root := unpacked(t)
 	for _, name := range []string{
 		"usr/bin/seatkeeper", "usr/lib/systemd/system/seatkeeper.service", "usr/lib/sysusers.d/seatkeeper.conf", "etc/seatkeeper",
@@ -168,7 +168,7 @@ var inPackages = map[string]string{
 
 // The packages for every architecture must contain exactly the expected files, including a man page for every command.
 // All files must have the expected modes, belong to root and share one timestamp.
-func TestPackagesHoldTheseFilesAndNoOthers(t *testing.T) {
+func TestPackagesHoldExactlyTheExpectedFiles(t *testing.T) {
 	list, err := filepath.Glob("../bin/packages/*.[dr][ep][bm]")
 	if err != nil || len(list) == 0 {
 		t.Skip("no package has been built: run make packages")

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-func TestOnlySessionsFromBeforeAuthenticationAreExempt(t *testing.T) {
+func TestOnlySessionsThatPredateAuthenticationAreExemptFromIt(t *testing.T) {
 	early := lease.SessionRef{ID: lease.SessionID{1}, Digest: lease.SecretDigest{1}}
 	late := lease.SessionRef{ID: lease.SessionID{2}, Digest: lease.SecretDigest{2}}
 	checkout := func(s lease.SessionRef) lease.Checkout {

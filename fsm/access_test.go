@@ -67,7 +67,7 @@ func (l *tokenLog) goBackTo(file []byte, b *fsm.Backup) {
 	l.add(fsm.Restore{Sum: b.Sum, Size: uint64(len(file)), ClusterID: b.Header.ClusterID, BackupIndex: b.Header.Index})
 }
 
-func TestTokensSurviveASnapshotAndOnlyTheirDigestsAreInIt(t *testing.T) {
+func TestSnapshotKeepsAccessTokensButNotTheirSecrets(t *testing.T) {
 	l := newTokenLog(t, "c1")
 	var open bytes.Buffer
 	if _, err := l.WriteTo(&open); err != nil {
@@ -109,7 +109,7 @@ func TestTokensSurviveASnapshotAndOnlyTheirDigestsAreInIt(t *testing.T) {
 	}
 }
 
-func TestRestoreOfABackupBringsNoRevokedTokenBack(t *testing.T) {
+func TestBackupRestoreDoesNotReviveRevokedAccessTokens(t *testing.T) {
 	l := newTokenLog(t, "c1")
 	adminText, admin := newToken(1, access.Admin)
 	leakedText, leaked := newToken(2, access.Operator)
@@ -148,7 +148,7 @@ func TestOnlyAVendorTokenCanBeBoundToAVendor(t *testing.T) {
 }
 
 // An earlier build ignores a token's vendor field, so it must never accept a token that is scoped to a vendor.
-func TestAnEarlierBuildCannotAcceptABoundToken(t *testing.T) {
+func TestEarlierBuildRejectsVendorScopedAccessToken(t *testing.T) {
 	const earlier = 4
 	l := newTokenLog(t, "c1")
 	adminText, admin := newToken(1, access.Admin)

@@ -14,7 +14,7 @@ import (
 
 // A checker that reads the audit log must know which command served which waiter from the queue, and what a policy
 // contains. The audit log does not repeat as an event what a command's result already shows.
-func TestAuditTellsWhatACommandDidForOthers(t *testing.T) {
+func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	var told fsm.AuditEntry
 	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 		told = fsm.Audit(l, e, o, b, events)

@@ -151,7 +151,7 @@ func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
 }
 
 // A backup must be rejected if any one of its bytes has changed, or if it is truncated.
-func TestEveryByteOfABackupCounts(t *testing.T) {
+func TestCorruptOrTruncatedBackupIsRejected(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	for _, l := range logOf(t, 3, 30) {
 		f.Apply(l)

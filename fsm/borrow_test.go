@@ -42,7 +42,7 @@ func borrowing(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 }
 
 // The random logs that this package's tests use must produce every kind of snapshot record that borrowing needs.
-func TestHistoriesHaveBorrowedSeats(t *testing.T) {
+func TestRandomHistoriesProduceEveryBorrowingRecord(t *testing.T) {
 	found := map[string]int{}
 	for seed := range uint64(5) {
 		f := fsm.New(fsm.Options{})
@@ -72,7 +72,7 @@ func TestHistoriesHaveBorrowedSeats(t *testing.T) {
 }
 
 // Neither the audit record of an entry nor a dump of the whole state may contain a private key.
-func TestAuditShowsNoPrivateHalf(t *testing.T) {
+func TestAuditOutputOmitsPrivateKeys(t *testing.T) {
 	cmd := lease.RotateBorrowKey{Kid: "k1", By: "root"}
 	for i := range cmd.Seed {
 		cmd.Public[i], cmd.Seed[i] = byte(i), byte(0xc0+i)

@@ -56,7 +56,7 @@ func TestEveryFieldOfEveryRecordSurvivesASnapshot(t *testing.T) {
 	}
 }
 
-func TestZeroCommandsSurviveTheLog(t *testing.T) {
+func TestZeroValueCommandsSurviveTheLog(t *testing.T) {
 	for _, c := range fsm.EveryCommand() {
 		zero := reflect.Zero(reflect.TypeOf(c)).Interface().(lease.Command)
 		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{zero})
@@ -73,7 +73,7 @@ func TestZeroCommandsSurviveTheLog(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoEntryIsRefused(t *testing.T) {
+func TestMalformedOrUnsupportedEntryIsRejected(t *testing.T) {
 	good, _ := fsm.EncodeBatch(1, 1, 1, nil)
 	newer := bytes.Clone(good)
 	newer[0] = 2
@@ -106,7 +106,7 @@ func mustMarshal(t testing.TB, m proto.Message) []byte {
 	return b
 }
 
-func TestEntriesAreBounded(t *testing.T) {
+func TestEntriesAreLimitedInCommandCountAndSize(t *testing.T) {
 	cmds := make([]lease.Command, fsm.MaxBatch+1)
 	for i := range cmds {
 		cmds[i] = lease.Tick{}

@@ -15,7 +15,7 @@ import (
 )
 
 // A node that was restored from a snapshot must report the same state hash for each entry as a node that applied the whole log.
-func TestNodesSayTheSameOfEachEntry(t *testing.T) {
+func TestReplicasReportTheSameStateHashForEachEntry(t *testing.T) {
 	logs := logOf(t, 5, 300)
 	all, want := fsm.New(fsm.Options{}), map[uint64]fsm.Digest{}
 	if d := all.Digest(1); d != (fsm.Digest{}) {
@@ -46,7 +46,7 @@ func TestNodesSayTheSameOfEachEntry(t *testing.T) {
 	}
 }
 
-func TestDigestsAreKeptForAWhile(t *testing.T) {
+func TestStateHashesOfRecentEntriesAreKept(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	lead, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
 	if err != nil {

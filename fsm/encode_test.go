@@ -16,7 +16,7 @@ import (
 )
 
 // The packed encoding of RenewMany has been released and must not change.
-func TestPackedSessionsKeepTheirForm(t *testing.T) {
+func TestRenewManyEncodingIsStable(t *testing.T) {
 	const golden = "2a546a520a50" + // field 5 of the entry, field 13 of the command, field 1
 		"01000000000000000000000000000000" + "02000000000000000000000000000000" + "0000000000000003" +
 		"04000000000000000000000000000000" + "05000000000000000000000000000000" + "0000000000000000"
@@ -46,7 +46,7 @@ func TestPackedSessionsKeepTheirForm(t *testing.T) {
 }
 
 // The packed encoding of RenewAt has been released and must not change.
-func TestPackedPlacesKeepTheirForm(t *testing.T) {
+func TestRenewAtEncodingIsStable(t *testing.T) {
 	const golden = "2a1f721d0a1b" + // field 5 of the entry, field 14 of the command, field 1
 		"00000001" + "0000000000000002" + "ac02" + "00000004" + "0000000000000005" + "00"
 	at := lease.RenewAt{Sessions: []lease.SessionAt{{Slot: 1, Mark: 2, Incarnation: 300}, {Slot: 4, Mark: 5}}}
@@ -78,7 +78,7 @@ func TestPackedPlacesKeepTheirForm(t *testing.T) {
 
 // If the leader finds all sessions of a RenewMany, it proposes a RenewAt, which has slot numbers instead of session IDs.
 // Observers of the log must still see the session IDs.
-func TestHeartbeatsOfManyAreProposedByPlaceAndToldByName(t *testing.T) {
+func TestBatchedHeartbeatIsProposedBySlotAndObservedBySessionID(t *testing.T) {
 	var told fsm.AuditEntry
 	stepped := false
 	n := &node{t: t, f: fsm.New(fsm.Options{Named: true,
@@ -119,7 +119,7 @@ func TestHeartbeatsOfManyAreProposedByPlaceAndToldByName(t *testing.T) {
 	}
 }
 
-func TestOnlyAWholeBatchIsJoined(t *testing.T) {
+func TestJoinBatchRejectsTooManyCommandsOrBytes(t *testing.T) {
 	tick, err := fsm.EncodeCommand(lease.Tick{})
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestOnlyAWholeBatchIsJoined(t *testing.T) {
 }
 
 // Strings that come from files have not been validated by the API, so the encoder must keep invalid UTF-8 out of the log.
-func TestWhatComesOutOfFilesIsUTF8(t *testing.T) {
+func TestEncodeCommandRejectsInvalidUTF8(t *testing.T) {
 	for name, cmd := range map[string]lease.Command{
 		"a license":         lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
 		"a license removal": lease.RemoveLicense{Tenant: "default", ID: "a\xffb"},
@@ -156,7 +156,7 @@ func TestWhatComesOutOfFilesIsUTF8(t *testing.T) {
 
 // EncodeCommand returns its protobuf messages to a memory pool, so it must also take them from that pool. Otherwise the
 // pool would keep every message for two garbage collections, and each collection would scan all of them.
-func TestEncodedCommandsDoNotGatherInMemory(t *testing.T) {
+func TestEncodingCommandsDoesNotAccumulatePooledObjects(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	objects := func() uint64 {
 		var m runtime.MemStats

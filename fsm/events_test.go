@@ -84,7 +84,7 @@ func (n *node) queueUp(from, count int) {
 	}
 }
 
-func TestAReaderOfEndedWaitsMissesNoneUnknowingly(t *testing.T) {
+func TestDequeuedSinceReturnsNewEventsAndReportsGaps(t *testing.T) {
 	e := license().Entitlements[0]
 	e.Feature, e.Count = "cad", 1
 	n := newNode(t, e)

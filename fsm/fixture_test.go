@@ -61,7 +61,7 @@ func TestWriteFixtures(t *testing.T) {
 }
 
 // Every released format of commands and snapshots must still decode to the same state.
-func TestReleasedFormsStillDecode(t *testing.T) {
+func TestReleasedFormatsStillDecodeToTheSameState(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/v*")
 	if err != nil || len(dirs) == 0 {
 		t.Fatalf("no fixtures: %v", err)

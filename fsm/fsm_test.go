@@ -201,7 +201,7 @@ func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
 	}
 }
 
-func TestLeadStartsAnEpochWithoutMovingTime(t *testing.T) {
+func TestLeadEntryStartsAnEpochWithoutAdvancingClusterTime(t *testing.T) {
 	logs := logOf(t, 3, 30)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
@@ -271,7 +271,7 @@ func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 }
 
 // A snapshot captures the state at one instant, even if more entries are applied before it is written.
-func TestSnapshotIsFrozenWhileAppliesGoOn(t *testing.T) {
+func TestSnapshotIsUnaffectedByLaterEntries(t *testing.T) {
 	logs := logOf(t, 21, 300)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs[:150] {
@@ -300,7 +300,7 @@ func (*memorySink) ID() string    { return "test" }
 func (*memorySink) Cancel() error { return nil }
 func (*memorySink) Close() error  { return nil }
 
-func TestUsageRecordsAreWhatEnded(t *testing.T) {
+func TestEndedLeasesProduceValidUsageRecords(t *testing.T) {
 	var records []lease.UsageRecord
 	f := fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 		for _, e := range events {

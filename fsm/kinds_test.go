@@ -211,7 +211,7 @@ func setAll(m protoreflect.Message, fd protoreflect.FieldDescriptor, n *int64, d
 
 // Replicas compare their snapshots byte by byte, even if they run different builds during an upgrade. The generated
 // marshaling code must therefore produce the same bytes as the protobuf library.
-func TestGeneratedCodeWritesWhatTheLibraryWrites(t *testing.T) {
+func TestGeneratedMarshalerMatchesTheProtobufLibrary(t *testing.T) {
 	type generated interface {
 		proto.Message
 		UnmarshalVT([]byte) error

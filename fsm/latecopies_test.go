@@ -15,7 +15,7 @@ import (
 // Two clients compete for one seat, in every order of their requests. After each request, the state goes through a snapshot
 // and a change of leader, and all earlier requests and expirations arrive again. None of these duplicates may grant or end
 // a lease.
-func TestLateCopiesChangeNothingInAnyInterleaving(t *testing.T) {
+func TestDelayedDuplicatesHaveNoEffectInAnyInterleaving(t *testing.T) {
 	script := func(n int) []lease.Command {
 		seat := []lease.Item{{Feature: "cad", Count: 1}}
 		restarted := session(n, 1)

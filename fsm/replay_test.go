@@ -72,7 +72,7 @@ func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
 
 // The recordings of each log version must exercise the licensing features of that version. A feature counts only if a
 // command that uses it succeeded at that version.
-func TestRecordingsCoverTheSubjectsOfEachVersion(t *testing.T) {
+func TestRecordingsCoverTheFeaturesOfEachVersion(t *testing.T) {
 	firstVersion := map[string]uint32{
 		"variant": 1, "superseding entry": 1, "signed license": 1, "hidden rules": 1, "booking": 1,
 		"bound license": 3,

@@ -118,7 +118,7 @@ func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 
 // A cluster that restores another cluster's backup has the access tokens of both. Its snapshot must load even if the total
 // exceeds MaxTokens.
-func TestTheTokensOfTwoFullClustersLoad(t *testing.T) {
+func TestMergedAccessTokensAboveTheLimitCanBeReloaded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes thousands of tokens; make test-e2e runs it")
 	}
@@ -147,7 +147,7 @@ func TestTheTokensOfTwoFullClustersLoad(t *testing.T) {
 }
 
 // A pool has at most MaxSeats licensed seats, but an overdraft can add more. A snapshot with that many seats in use must load.
-func TestSeatsAboveTheLargestCountLoad(t *testing.T) {
+func TestOverdraftSeatsAboveMaxSeatsCanBeReloaded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs about 400 MB of memory")
 	}

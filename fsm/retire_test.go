@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestRetirementsSurviveSnapshotsRestoresAndRecoveries(t *testing.T) {
+func TestRetiredNodesSurviveSnapshotsRestoresAndRecoveries(t *testing.T) {
 	const first, second = "node-1-00000001", "node-10-00000002"
 	expect := func(when string, l *tokenLog, want ...string) {
 		t.Helper()
@@ -52,7 +52,7 @@ func TestRetirementsSurviveSnapshotsRestoresAndRecoveries(t *testing.T) {
 	expect("in a new cluster that restored the backup", fresh)
 }
 
-func TestRetirementsAreValidatedAndBounded(t *testing.T) {
+func TestRetiredNodesAreValidatedAndLimitedInNumber(t *testing.T) {
 	l := newTokenLog(t, "c1")
 	l.add(fsm.RaiseVersion{Version: fsm.RetirementVersion})
 	refused := func(id, want string) {

@@ -16,7 +16,7 @@ import (
 
 // Encoding and decoding reuse protobuf messages from a memory pool, and no data from an earlier use may show through. The
 // test alternates randomly between commands with all fields set and empty commands.
-func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
+func TestReusedMessagesKeepNoDataFromEarlierEntries(t *testing.T) {
 	every := fsm.EveryCommand()
 	first := make([][2]fsm.Encoded, len(every)) // the first encoding of each kind, full and empty
 	kinds := make([][2]lease.Command, len(every))
@@ -73,7 +73,7 @@ func TestNothingOfAnEarlierEntryIsLeft(t *testing.T) {
 }
 
 // A decoded command must not share memory with its entry, because that memory is reused for later entries.
-func TestACommandOutlivesItsEntry(t *testing.T) {
+func TestDecodedCommandDoesNotShareMemoryWithItsEntry(t *testing.T) {
 	for _, want := range fsm.EveryCommand() {
 		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{want})
 		if err != nil {
@@ -92,7 +92,7 @@ func TestACommandOutlivesItsEntry(t *testing.T) {
 }
 
 // Consecutive RenewMany commands are decoded into the same buffer, which grows only if it is too small.
-func TestHeartbeatsShareTheirRoom(t *testing.T) {
+func TestDecodingBatchedHeartbeatsReusesTheBuffer(t *testing.T) {
 	var room fsm.RoomForMany
 	for n, length := range []int{3, 1, 0, 2, 40, 2} {
 		var want lease.RenewMany

@@ -171,7 +171,7 @@ func value(rnd *rand.Rand, fd protoreflect.FieldDescriptor, old protoreflect.Val
 	return old
 }
 
-func TestRestoreSaysWhatIsWrong(t *testing.T) {
+func TestRestoreRejectsMalformedSnapshots(t *testing.T) {
 	snap := busy(t)
 	newer, _ := fsm.OpenSnapshot(snap)
 	newer[0].GetHeader().Version = fsm.LatestVersion + 1

@@ -14,7 +14,7 @@ import (
 
 // The Step callback sees the ledger as each command left it, together with that command's response and events. Setting the
 // callback must not change any result.
-func TestEachCommandOfAnEntryIsToldByItself(t *testing.T) {
+func TestStepCallbackSeesEachCommandSeparately(t *testing.T) {
 	live, several := 0, 0
 	var replies []lease.Reply
 	var told, all []lease.Event

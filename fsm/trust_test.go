@@ -20,7 +20,7 @@ func wantTrusted(t *testing.T, r *replica, want ...string) {
 	}
 }
 
-func TestTrustedKeysAfterARestore(t *testing.T) {
+func TestRestoreAdoptsTrustedKeysOnlyFromAnotherCluster(t *testing.T) {
 	source := newReplica(t, "source")
 	source.must(lease.TrustKey{Key: "stolen"}, lease.TrustKey{Key: "kept"}, lease.TrustKey{Key: "kept"})
 	wantTrusted(t, source, "kept", "stolen")

@@ -20,7 +20,7 @@ import (
 )
 
 // Every kind of command needs a row in the table in version.go, which gives the first log version that may propose it.
-func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
+func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 	kinds, since := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields(), fsm.Since()
 	known := map[protowire.Number]bool{139: true} // the extra command of builds with the nextversion tag
 	for i := range kinds.Len() {
@@ -93,7 +93,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 
 // Malformed data, or a command without a row in the table in version.go, must never be proposed. Both therefore require a
 // log version that no cluster can have.
-func TestWhatHasNoRowNeedsMoreThanAnyClusterHas(t *testing.T) {
+func TestUnknownOrMalformedCommandCanNeverBeProposed(t *testing.T) {
 	unknown := protowire.AppendBytes(protowire.AppendTag(nil, 5, protowire.BytesType), protowire.AppendBytes(protowire.AppendTag(nil, 138, protowire.BytesType), nil))
 	for name, e := range map[string]fsm.Encoded{"a kind without a row": unknown, "nothing": nil, "cut short": unknown[:1], "no kind": unknown[:2]} {
 		if got := e.Needs(); got <= fsm.LatestVersion+100 {
@@ -203,7 +203,7 @@ func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 
 // During a rolling upgrade, a cluster below AcceptVersion may ignore only those restrictions of a request that the SDK
 // verifies itself. A request with any other restriction still needs AcceptVersion.
-func TestAnUpgradingClusterIgnoresOnlyWhatTheProgramVerifies(t *testing.T) {
+func TestUpgradingClusterIgnoresOnlyRestrictionsThatTheSDKVerifies(t *testing.T) {
 	for accept, want := range map[lease.Accept]uint32{
 		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,
 		{Keys: "acme+01020304", Variant: "pro"}: fsm.AcceptVersion,

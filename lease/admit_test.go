@@ -32,7 +32,7 @@ func tokenFeature(name string, cost int) lease.Entitlement {
 	return e
 }
 
-func TestACapOnTokensDecidesBeforeALackOfSeats(t *testing.T) {
+func TestTokenCapIsReportedBeforeSeatShortage(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
 	w.setRules(ruleForAnn(lease.RuleMax, "units", 1))
 	w.must(as(checkout(1, "sim", 1), "ann", "ws"))
@@ -52,7 +52,7 @@ func TestWaitersDoNotKeepAJobFromItsBookedTokens(t *testing.T) {
 	w.must(withBooking(checkout(2, "sim", 1), "job"))
 }
 
-func TestAStepThatWaitsForItsBookedTokensClaimsNothing(t *testing.T) {
+func TestJobStepWaitingForBookedTokensDoesNotBlockOthers(t *testing.T) {
 	w := newWorld(t, feature("units", 3), tokenFeature("sim", 1))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 2}))
 	w.must(withBooking(checkout(1, "sim", 2), "job"))
@@ -60,7 +60,7 @@ func TestAStepThatWaitsForItsBookedTokensClaimsNothing(t *testing.T) {
 	w.must(checkout(3, "sim", 1))
 }
 
-func TestARequestThatExceedsOneCapDoesNotWaitForAnother(t *testing.T) {
+func TestRequestLargerThanACapIsRefusedInsteadOfQueued(t *testing.T) {
 	for _, first := range []string{"sim", "units"} {
 		w := newWorld(t, feature("units", 9), tokenFeature("sim", 1))
 		w.setRules(lease.Rule{Kind: lease.RuleMax, Feature: first, Per: lease.SubjectHost, Seats: 2}, ruleForAnn(lease.RuleMax, "units", 1))
@@ -85,7 +85,7 @@ func TestOwnersOfAReservationAreServedInOrderAcrossVersions(t *testing.T) {
 	w.refused(lease.InQueue, second)
 }
 
-func TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter(t *testing.T) {
+func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
 	cad := feature("cad", 2)
 	cad.LingerMin = time.Hour
 	w := newWorld(t, cad)
@@ -101,7 +101,7 @@ func TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter(t *testing.T) {
 }
 
 // The cap counts both the license tokens that pay for one item and those that another item requests directly, in either order.
-func TestACapCountsPaymentAndSeatsOfOneRequest(t *testing.T) {
+func TestCapCountsPaidAndDirectlyRequestedTokensTogether(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
 	w.refused(lease.MaxReached, as(and(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
 	w.refused(lease.MaxReached, as(and(checkout(1, "units", 2), "cad", 1), "ann", "ws"))
@@ -110,7 +110,7 @@ func TestACapCountsPaymentAndSeatsOfOneRequest(t *testing.T) {
 }
 
 // A checkout or booking requests two versions of a feature. Each policy rule counts only the versions that it applies to.
-func TestARuleCountsItsVersionsOfOneRequest(t *testing.T) {
+func TestRuleCountsOnlyMatchingVersionsOfARequest(t *testing.T) {
 	both := []lease.Item{{Feature: "cad", Version: "2026.0", Count: 1}, {Feature: "cad", Version: "2027.0", Count: 1}}
 	only := rule(lease.RuleInclude, "cad", user("bob"), 0)
 	for _, c := range []struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // A Belief is the client's own estimate of how long its lease remains valid.
-func TestBeliefFollowsTheClock(t *testing.T) {
+func TestBeliefGoesFromActiveToExpiringToGone(t *testing.T) {
 	at := func(s float64) lease.Instant { return lease.Instant(s * float64(time.Second)) }
 	var b lease.Belief
 	if b.State(0) != lease.Gone || b.Remaining(0) != 0 {
@@ -43,7 +43,7 @@ func TestBeliefFollowsTheClock(t *testing.T) {
 	}
 }
 
-func TestBeliefEndsBeforeTheClusterMayReclaim(t *testing.T) {
+func TestClientStopsUsingALeaseBeforeTheClusterCanReclaimIt(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		// The client sends its request at real time 0, and the cluster timestamps the grant later. The cluster's clock may run

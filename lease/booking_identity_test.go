@@ -26,7 +26,7 @@ func (w *world) leaseList() string {
 	return fmt.Sprint(list)
 }
 
-func TestARestrictionIsCheckedAgainstWhatTheProgramReports(t *testing.T) {
+func TestBookingRestrictionIsCheckedAgainstTheClientsIdentity(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	job := jobBooking("job", annsJob, 2)
 	job.Only = lease.Principal{User: "ann"}
@@ -93,7 +93,7 @@ func TestTheCapAndTheSettingsOfAJobApplyToItsLeases(t *testing.T) {
 	w.refused(lease.MaxReached, as(checkout(5, "cad", 1), "app", "pod")) // the lingering seat counts toward the cap of ann
 }
 
-func TestAVerifiedUserKeepsItsNameWhileItWaits(t *testing.T) {
+func TestVerifiedUserIsNotReplacedByTheJobsUserAfterWaiting(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(jobBooking("job", annsJob, 1))
 	w.must(jobStep(1, "app", "pod", "cad", 1))
@@ -165,7 +165,7 @@ func TestAMirroredJobIsCountedOnce(t *testing.T) {
 	s.must(booking("next", seatOf("cad")))
 }
 
-func TestAListedCheckoutBelongsOnlyToAJobThatFitsIt(t *testing.T) {
+func TestExternalCheckoutIsAttributedOnlyToAMatchingJob(t *testing.T) {
 	ann := lease.Principal{User: "ann"}
 	annOnNode := lease.Principal{User: "ann", Host: "node-1"}
 	for _, c := range []struct {
@@ -193,7 +193,7 @@ func TestAListedCheckoutBelongsOnlyToAJobThatFitsIt(t *testing.T) {
 	}
 }
 
-func TestAListedCheckoutPrefersTheJobOfItsUser(t *testing.T) {
+func TestExternalCheckoutPrefersTheJobOfTheSameUser(t *testing.T) {
 	s := newMirrorSite(t, cadPool(2))
 	s.must(jobBooking("first", lease.Principal{User: "ann"}, 1))
 	s.must(jobBooking("second", lease.Principal{User: "bob"}, 1))
@@ -201,7 +201,7 @@ func TestAListedCheckoutPrefersTheJobOfItsUser(t *testing.T) {
 	s.equal("used seats of the second booking", s.ListBookings("", 2)[1].Lines[0].Used, 1)
 }
 
-func TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool(t *testing.T) {
+func TestExternalCheckoutByAJobsUserIsCountedInItsOwnPool(t *testing.T) {
 	version := func(v string) lease.ExternalChange {
 		pool := cadPool(1)
 		pool.Version = v
@@ -228,7 +228,7 @@ func TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool(t *testing.T) {
 	}
 }
 
-func TestTheProcessesOfAJobShareItsSeatAlthoughAnotherPoolHasRoom(t *testing.T) {
+func TestJobProcessesShareTheBookedSeatEvenIfAnotherPoolIsFree(t *testing.T) {
 	w := newWorld(t, soldAs("basic", shared("cad", 1, 4)), soldAs("pro", shared("cad", 1, 4)))
 	job := jobBooking("job", annsJob, 1)
 	job.Items[0].Accept.Variant = "pro"
@@ -238,7 +238,7 @@ func TestTheProcessesOfAJobShareItsSeatAlthoughAnotherPoolHasRoom(t *testing.T) 
 	w.equal("seats in use", w.used("cad"), 1)
 }
 
-func TestAListedCheckoutIsCountedInTheLicenseOfItsVendor(t *testing.T) {
+func TestExternalCheckoutIsCountedAgainstItsVendorsLicense(t *testing.T) {
 	pool := cadPool(2)
 	pool.Version = "2026.0"
 	pool.UseLicense = true

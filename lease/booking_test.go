@@ -11,7 +11,7 @@ import (
 
 // An expired booking blocks nothing, even before the leader has removed it. A request with the same ID creates a new
 // booking, and other bookings can use its seats.
-func TestABookingThatIsOverIsInNobodysWay(t *testing.T) {
+func TestExpiredBookingDoesNotBlockNewBookings(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	book := lease.MakeBooking{ID: "job-7", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour}
 	w.must(book)
@@ -27,7 +27,7 @@ func TestABookingThatIsOverIsInNobodysWay(t *testing.T) {
 
 // A booking is refused if the policy would refuse the job's checkout. Rules that depend on something that the booking does
 // not specify, such as the host, are evaluated when the job checks out.
-func TestABookingIsRefusedWhereItsJobWouldBe(t *testing.T) {
+func TestBookingIsRefusedIfThePolicyWouldRefuseItsJob(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{
@@ -159,7 +159,7 @@ func TestABookingKeepsSeatsForItsJob(t *testing.T) {
 	w.must(checkout(2, "cad", 3))
 }
 
-func TestWhoMayUseABooking(t *testing.T) {
+func TestRestrictedBookingCanBeUsedOnlyByItsUser(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour, Only: lease.Principal{User: "ann"}})
 	job := as(checkout(1, "cad", 1), "bob", "ws")
@@ -171,7 +171,7 @@ func TestWhoMayUseABooking(t *testing.T) {
 	w.hold("cad", 1) // the existing lease is kept
 }
 
-func TestBadBookings(t *testing.T) {
+func TestInvalidBookingsAreRefused(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	item := []lease.Item{{Feature: "cad", Count: 1}}
 	for name, c := range map[string]struct {
@@ -198,7 +198,7 @@ func TestBadBookings(t *testing.T) {
 }
 
 // A job reuses its principal's lingering seats. The seat that it booked still counts as used.
-func TestAJobMayTakeUpALingeringSeat(t *testing.T) {
+func TestJobReusesItsPrincipalsLingeringSeats(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
 	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})

@@ -63,7 +63,7 @@ func TestBookedTokensPayOnlyForTheirJob(t *testing.T) {
 	w.equal("units in use", w.used("units"), 10)
 }
 
-func TestASuitesComponentIsNotBooked(t *testing.T) {
+func TestSuiteComponentCannotBeBooked(t *testing.T) {
 	e := feature("office", 3)
 	e.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "text", Count: 1}, {Feature: "draw", Count: 1}}}
 	w := newWorld(t, e)
@@ -74,7 +74,7 @@ func TestASuitesComponentIsNotBooked(t *testing.T) {
 }
 
 // If a feature is licensed both individually and in a suite, only the individual seats can be booked, whatever their version.
-func TestOfAFeatureSoldAloneAndInASuiteTheSingleSeatsAreBooked(t *testing.T) {
+func TestBookingUsesOnlySeatsLicensedOutsideASuite(t *testing.T) {
 	suite := feature("studio", 3)
 	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}, {Feature: "paint", Count: 1}}}
 	for _, version := range []string{"2025.0", "2026.0", "2027.0"} {
@@ -92,7 +92,7 @@ func TestOfAFeatureSoldAloneAndInASuiteTheSingleSeatsAreBooked(t *testing.T) {
 
 // The license tokens of version 2025 expire while a job has booked some, and those of 2026 are all in use. The job starts
 // later, with the new tokens. The old pool must be kept for as long as the booking refers to it.
-func TestAPoolThatABookingNamesIsKept(t *testing.T) {
+func TestPoolIsKeptWhileABookingRefersToIt(t *testing.T) {
 	old, next := feature("units", 4), feature("units", 4)
 	w := newWorld(t, priced("sim", 5, 4))
 	old.Version, old.Expiry = "2025.0", w.Calendar()+lease.Date(time.Minute/time.Millisecond)
@@ -112,7 +112,7 @@ func TestAPoolThatABookingNamesIsKept(t *testing.T) {
 
 // After any random sequence of bookings, checkouts and check-ins, the used and booked seats together must fit the license,
 // and every booking must be honored.
-func TestBookedTokensAreThereWhenTheJobStarts(t *testing.T) {
+func TestBookedSeatsAndTokensAreAlwaysAvailableToTheirJob(t *testing.T) {
 	for seed := range uint64(12) {
 		rnd := rand.New(rand.NewPCG(seed, 11))
 		w := newWorld(t, feature("units", 12), priced("sim", 4, 3), priced("post", 8, 1), feature("cad", 3))

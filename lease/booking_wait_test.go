@@ -63,7 +63,7 @@ func TestJobsThatWantTheSameFeaturesInOppositeOrderDoNotDeadlock(t *testing.T) {
 	w.bookingsAre("b")
 }
 
-func TestAKilledWaiterKeepsSeatsNoLongerThanItsPlace(t *testing.T) {
+func TestUncollectedBookingExpiresAtItsQueueDeadline(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(job("a", "cad"))
 	w.refused(lease.InQueue, job("killed", "cad"))
@@ -77,7 +77,7 @@ func TestAKilledWaiterKeepsSeatsNoLongerThanItsPlace(t *testing.T) {
 	w.equal("remaining once it is collected", w.must(job("c", "cad")).Booking.Remaining, time.Hour)
 }
 
-func TestHoldingExtendsABookingAndRevivesNone(t *testing.T) {
+func TestHoldBookingExtendsABookingButDoesNotReviveIt(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(job("a", "cad"))
 	for range 3 {
@@ -95,7 +95,7 @@ func TestHoldingExtendsABookingAndRevivesNone(t *testing.T) {
 	w.equal("free", w.Pools("")[0].Free, 1)
 }
 
-func TestABookingDoesNotWaitForWhatSeatsWouldNotMend(t *testing.T) {
+func TestBookingWaitsAtACapButNotAfterAFinalRefusal(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{
 		rule(lease.RuleExclude, "mesh", user("eve"), 0), rule(lease.RuleMax, "cad", user("ann"), 1),
 	}}, feature("cad", 2), feature("mesh", 1))
@@ -127,7 +127,7 @@ func TestJobsUnderACapAreBookedOneAfterAnother(t *testing.T) {
 	w.bookingsAre("ac")
 }
 
-func TestSeatsStayTheJobsBetweenItsPrograms(t *testing.T) {
+func TestSeatsStayBookedBetweenTheStepsOfAJob(t *testing.T) {
 	for _, linger := range []time.Duration{0, time.Minute} {
 		cad := feature("cad", 1)
 		cad.LingerMin = linger
@@ -146,7 +146,7 @@ func TestSeatsStayTheJobsBetweenItsPrograms(t *testing.T) {
 	}
 }
 
-func TestFreeSeatsAreThoseThatTokensPayFor(t *testing.T) {
+func TestFreeSeatCountIsLimitedByFreeLicenseTokens(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 3, Per: 1}
 	w := newWorld(t, draft, feature("units", 10))
@@ -155,7 +155,7 @@ func TestFreeSeatsAreThoseThatTokensPayFor(t *testing.T) {
 	w.equal("units", w.Pools("")[1].Free, 7)
 }
 
-func TestARestartedStepWaitsInsideItsBooking(t *testing.T) {
+func TestRestartedJobStepWaitsForItsOwnBookedSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 8))
 	w.must(bookingFor("ann", "job", "cad", 5))
 	w.must(withBooking(by(1, "ann", "cad", 5), "job")) // this step is killed
@@ -180,7 +180,7 @@ func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
 }
 
 // A booking does not overtake waiters, and waiters do not get booked seats.
-func TestBookingsAndTheQueue(t *testing.T) {
+func TestBookingsDoNotOvertakeWaitersOrLoseSeatsToThem(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
 	w.queued(1, waiting(checkout(2, "cad", 1)))

@@ -29,7 +29,7 @@ func TestBorrowedSeatsFitTheLicenseAtEveryDate(t *testing.T) {
 	w.refused(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
 }
 
-func TestBorrowingEndsWithALineThatWillBeSuperseded(t *testing.T) {
+func TestBorrowCannotOutlastAnEntryThatWillBeSuperseded(t *testing.T) {
 	next := lendable("cad", 1, 720)
 	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", launch+lease.Date(day.Milliseconds()), launch, []string{"cad"}
 	w := lendingWorld(t, lendable("cad", 5, 720), next)
@@ -47,7 +47,7 @@ func TestSeatsBorrowedUnderAnOldVersionCountAgainstTheNewOne(t *testing.T) {
 	w.must(borrow(2, "cad", 10*day))
 }
 
-func TestBorrowingFitsTheTokensThatPayForIt(t *testing.T) {
+func TestBorrowCannotOutlastTheLicenseTokensThatPayForIt(t *testing.T) {
 	w := lendingWorld(t, rented(feature("units", 10), day), tokenPriced("render", 5))
 	w.refused(lease.BorrowTooLong, borrow(1, "render", 2*day))
 	lent := w.must(borrow(1, "render", time.Hour)).Leases[0]
@@ -173,7 +173,7 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 }
 
 // The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use them.
-func TestSeatsBelowTheLowWaterMarkStayAtHome(t *testing.T) {
+func TestSeatsBelowTheLowWaterMarkCannotBeBorrowed(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, lendable("cad", 3, 48))
 	w.must(key("first"))
 	first := w.must(borrow(1, "cad", time.Hour)).Leases[0]
@@ -186,7 +186,7 @@ func TestSeatsBelowTheLowWaterMarkStayAtHome(t *testing.T) {
 }
 
 // The low-water mark counts the seats of all versions that its rule applies to, including versions that cannot be borrowed.
-func TestTheLowWaterMarkIsOfAllVersions(t *testing.T) {
+func TestLowWaterMarkCountsSeatsOfAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 2), lendable("cad", 3, 48)
 	old.Version, fresh.Version = "1.0", "2.0"
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 3)}}, old, fresh)

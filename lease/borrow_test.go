@@ -37,7 +37,7 @@ func borrow(n byte, feature string, term time.Duration) lease.Borrow {
 	return lease.Borrow{Session: c.Session, Principal: c.Principal, Item: c.Items[0], For: term}
 }
 
-func TestWhoMayBorrow(t *testing.T) {
+func TestBorrowIsGrantedOnlyIfValidAndWithinTheLicense(t *testing.T) {
 	with := func(change func(*lease.Borrow)) lease.Borrow {
 		b := borrow(1, "cad", 24*time.Hour)
 		change(&b)
@@ -81,11 +81,11 @@ func TestWhoMayBorrow(t *testing.T) {
 	}
 }
 
-func TestAClusterWithoutKeyLendsNothing(t *testing.T) {
+func TestBorrowIsRefusedWithoutASigningKey(t *testing.T) {
 	newWorld(t, lendable("cad", 2, 168)).refused(lease.Invalid, borrow(1, "cad", time.Hour))
 }
 
-func TestBorrowFindsThePoolThatAllowsIt(t *testing.T) {
+func TestBorrowSkipsPoolsThatForbidBorrowing(t *testing.T) {
 	low, high := feature("cad", 5), lendable("cad", 1, 8)
 	low.Version, high.Version = "1.0", "2.0"
 	w := lendingWorld(t, low, high)
@@ -94,7 +94,7 @@ func TestBorrowFindsThePoolThatAllowsIt(t *testing.T) {
 	w.equal("a plain checkout", w.must(checkout(3, "cad", 1)).Leases[0].Version, "1.0")
 }
 
-func TestBorrowedSeatIsChargedUntilItsEnd(t *testing.T) {
+func TestBorrowedSeatStaysInUseUntilTheBorrowPeriodEnds(t *testing.T) {
 	w := lendingWorld(t)
 	w.must(borrow(1, "cad", 24*time.Hour))
 	w.must(lease.CheckIn{Session: session(1), Close: true})
@@ -109,7 +109,7 @@ func TestBorrowedSeatIsChargedUntilItsEnd(t *testing.T) {
 
 // A process that checks in a seat may not know that another process of the same user has borrowed it. The seat can
 // therefore be returned only with its borrow token.
-func TestACheckInGivesNoBorrowedSeatBack(t *testing.T) {
+func TestCheckInDoesNotReturnABorrowedSeat(t *testing.T) {
 	w := lendingWorld(t, lendable("cad", 2, 168), feature("mesh", 1))
 	lent := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	w.must(borrow(1, "cad", time.Hour))
@@ -126,7 +126,7 @@ func TestACheckInGivesNoBorrowedSeatBack(t *testing.T) {
 
 // Borrowing a seat that the session already holds keeps the same lease. It never shortens the time that the holder was
 // already promised.
-func TestHeldSeatIsBorrowedAsItIs(t *testing.T) {
+func TestBorrowingAHeldSeatKeepsItsLeaseAndNeverShortensIt(t *testing.T) {
 	w := lendingWorld(t)
 	held := w.must(checkout(1, "cad", 1)).Leases[0]
 	l := w.must(borrow(1, "cad", 10*time.Second)).Leases[0]
@@ -139,7 +139,7 @@ func TestHeldSeatIsBorrowedAsItIs(t *testing.T) {
 	w.equal("asked again for less", l.Remaining, time.Hour)
 }
 
-func TestBorrowedTwiceByDuplicate(t *testing.T) {
+func TestDuplicateBorrowRequestIsReplayed(t *testing.T) {
 	w := lendingWorld(t)
 	c := borrow(1, "cad", time.Hour)
 	c.Session.Seq = 1
@@ -159,7 +159,7 @@ func TestBorrowedTwiceByDuplicate(t *testing.T) {
 }
 
 // A user who is excluded after borrowing keeps the seat until the borrow period ends, but cannot renew it.
-func TestRenewMovesTheEndAndNeverBack(t *testing.T) {
+func TestRenewBorrowExtendsThePeriodButNeverShortensIt(t *testing.T) {
 	w := lendingWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 	w.wait(12 * time.Hour)
@@ -179,7 +179,7 @@ func TestRenewMovesTheEndAndNeverBack(t *testing.T) {
 }
 
 // If the borrowed feature is a component of a package, the borrow token names the license that contains the package.
-func TestATokenNamesTheLicenseOfAPackage(t *testing.T) {
+func TestBorrowTokenNamesTheLicenseOfAPackageComponent(t *testing.T) {
 	studio := bundle("studio", 2, false, part("cad", 1))
 	studio.BorrowHours = 100
 	w := lendingWorld(t, studio)
@@ -188,7 +188,7 @@ func TestATokenNamesTheLicenseOfAPackage(t *testing.T) {
 
 // The borrow limit applies to a seat that the queue has offered and that its client has not yet collected, as it does to a
 // held seat.
-func TestASeatFromTheQueueIsNotBorrowedBeyondTheLimit(t *testing.T) {
+func TestBorrowLimitAppliesToASeatOfferedByTheQueue(t *testing.T) {
 	w := lendingWorld(t, lendable("cad", 2, 100))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, Expected: lease.AnyVersion})
 	w.must(checkout(1, "cad", 2))
@@ -221,7 +221,7 @@ func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 
 // After a license is removed, its seats can be neither borrowed nor renewed, even if they are already held or borrowed. No
 // heartbeat could stop their offline use.
-func TestWithoutItsLicenseASeatIsNotBorrowedOn(t *testing.T) {
+func TestBorrowAndRenewalAreRefusedAfterTheLicenseIsRemoved(t *testing.T) {
 	uncounted := lendable("mesh", 0, 100)
 	uncounted.Uncounted = true
 	w := lendingWorld(t, lendable("cad", 2, 100), uncounted)
@@ -246,7 +246,7 @@ func TestReturnEarlyFreesTheSeat(t *testing.T) {
 	w.refused(lease.Fenced, lease.ReturnEarly{Ref: l.Ref})
 }
 
-func TestRevokedSeatStaysChargedUntilItsEnd(t *testing.T) {
+func TestRevokedBorrowStaysInUseUntilItsPeriodEnds(t *testing.T) {
 	for _, how := range []string{"revoke", "kill"} {
 		t.Run(how, func(t *testing.T) {
 			w := lendingWorld(t, lendable("cad", 1, 168))
@@ -274,7 +274,7 @@ func TestRevokedSeatStaysChargedUntilItsEnd(t *testing.T) {
 }
 
 // A revoked seat is quarantined until its borrow period ends, but the holder of the borrow token may still return it earlier.
-func TestQuarantineEndsWithTheReturn(t *testing.T) {
+func TestEarlyReturnFreesARevokedBorrowedSeat(t *testing.T) {
 	w := lendingWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 	w.must(lease.RevokeBorrow{ID: l.ID})
@@ -282,7 +282,7 @@ func TestQuarantineEndsWithTheReturn(t *testing.T) {
 	w.equal("in use", w.used("cad"), 0)
 }
 
-func TestRevokedAtOnceIsAnOverdraft(t *testing.T) {
+func TestImmediateBorrowRevocationIsRecordedAsOverdraft(t *testing.T) {
 	w := lendingWorld(t, lendable("cad", 1, 168))
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 	w.must(lease.RevokeBorrow{ID: l.ID, AtOnce: true, By: "root"})
@@ -300,7 +300,7 @@ func TestRevokedAtOnceIsAnOverdraft(t *testing.T) {
 	w.refused(lease.Invalid, lease.RevokeBorrow{ID: l.ID, AtOnce: true})
 }
 
-func TestKeysRotate(t *testing.T) {
+func TestRotatedBorrowKeyIsKeptUntilItsTokensExpire(t *testing.T) {
 	w := lendingWorld(t)
 	kids := func() (out string) {
 		for _, k := range w.BorrowKeys() {
@@ -344,7 +344,7 @@ func TestKeysRotate(t *testing.T) {
 }
 
 // Formatting a key or a RotateBorrowKey command must not reveal the private key.
-func TestPrivateHalfIsNotPrinted(t *testing.T) {
+func TestPrivateBorrowKeyIsNeverPrinted(t *testing.T) {
 	cmd := key("first")
 	cmd.Seed = [32]byte{0xab, 0xcd, 0xef, 0x98}
 	k := lease.BorrowKey{Kid: "first", Seed: cmd.Seed}

@@ -25,7 +25,7 @@ func (w *world) restartOn(date lease.Date) {
 	w.must(lease.Tick{Agreed: date})
 }
 
-func TestADisputedJumpIsIgnoredUntilTheClocksReturn(t *testing.T) {
+func TestDisputedClockJumpIsIgnoredUntilTheClocksAreCorrected(t *testing.T) {
 	w := expiringWorld(t)
 	wrong := launch + ms(years)
 	w.Advance(w.Now(), wrong)
@@ -41,7 +41,7 @@ func TestADisputedJumpIsIgnoredUntilTheClocksReturn(t *testing.T) {
 	w.equal("alarm", w.hasAlarm(lease.AlarmCalendar), false)
 }
 
-func TestAnAcceptedJumpCanBeTakenBack(t *testing.T) {
+func TestConfirmDateUndoesAnAcceptedClockJump(t *testing.T) {
 	w := expiringWorld(t)
 	w.restartOn(launch + ms(years) - ms(time.Minute))
 	refusal := w.do(checkout(2, "cad", 1)).Refusal
@@ -56,7 +56,7 @@ func TestAnAcceptedJumpCanBeTakenBack(t *testing.T) {
 	w.must(checkout(3, "cad", 1))
 }
 
-func TestTheWayBackRevivesNoLicenseThatExpiredInClusterTime(t *testing.T) {
+func TestUndoingAClockJumpDoesNotReviveAnExpiredLicense(t *testing.T) {
 	w := expiringWorld(t)
 	w.restartOn(launch + ms(2*day))
 	w.wait(101 * day)
@@ -66,7 +66,7 @@ func TestTheWayBackRevivesNoLicenseThatExpiredInClusterTime(t *testing.T) {
 	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch})
 }
 
-func TestThereIsNoWayBackWithoutAJump(t *testing.T) {
+func TestConfirmDateCannotRewindWithoutAClockJump(t *testing.T) {
 	w := expiringWorld(t)
 	w.wait(101 * day)
 	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch})
@@ -80,7 +80,7 @@ func TestTheFirstDateCanBeCorrectedUntilASeatIsGranted(t *testing.T) {
 	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch - ms(60*day)})
 }
 
-func TestOnlyTheWrongJumpsAreTakenBack(t *testing.T) {
+func TestConfirmDateUndoesOnlyClockJumpsAfterTheGivenDate(t *testing.T) {
 	w := expiringWorld(t)
 	afterOutage := launch + ms(10*day)
 	w.restartOn(afterOutage)
@@ -92,7 +92,7 @@ func TestOnlyTheWrongJumpsAreTakenBack(t *testing.T) {
 	w.equal("latest date that was not undone", w.Rewind.Kept, since)
 }
 
-func TestAWrongDateInABackupCanBeTakenBack(t *testing.T) {
+func TestConfirmDateCorrectsAWrongDateFromABackup(t *testing.T) {
 	for name, known := range map[string]bool{"the same cluster": true, "a new cluster": false} {
 		t.Run(name, func(t *testing.T) {
 			w := expiringWorld(t)

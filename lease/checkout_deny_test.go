@@ -8,7 +8,7 @@ import (
 )
 
 // The Denied event has the same item, principal, vendor and Final flag as the refused request and its refusal.
-func TestDenialsSayWhatWasAskedAndWhetherItIsFinal(t *testing.T) {
+func TestDeniedEventDescribesTheRequestAndItsRefusal(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ask  lease.Checkout
@@ -41,7 +41,7 @@ func TestDenialsSayWhatWasAskedAndWhetherItIsFinal(t *testing.T) {
 }
 
 // Leases that share a seat have the same Charge number, and other leases have a different one.
-func TestLeasesOfAShareGroupNameOneCharge(t *testing.T) {
+func TestLeasesThatShareASeatReportTheSameCharge(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 4))
 	take := func(n byte, user string) lease.Lease {
 		return w.must(as(checkout(n, "cad", 1), user, "h")).Leases[0]
@@ -62,7 +62,7 @@ func TestLeasesOfAShareGroupNameOneCharge(t *testing.T) {
 	w.equal("leases returned by Together for a released lease", len(w.Together(a.ID)), 0)
 }
 
-func TestWhatAPartialCheckoutDoesNotGetIsDenied(t *testing.T) {
+func TestPartialCheckoutRecordsADenialForEachRefusedItem(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.TakeEvents()

@@ -45,7 +45,7 @@ func TestCheckoutOfSeveralFeaturesIsAllOrNothing(t *testing.T) {
 	}
 }
 
-func TestCheckoutIsRefusedForItsReason(t *testing.T) {
+func TestCheckoutRefusalHasTheRightReasonAndFinalFlag(t *testing.T) {
 	old := feature("old", 1)
 	old.Expiry = launch
 	soon := feature("soon", 1)
@@ -113,7 +113,7 @@ func TestCheckoutIsRefusedForItsReason(t *testing.T) {
 	}
 }
 
-func TestAskingAgainForWhatIsHeldGivesTheSameLease(t *testing.T) {
+func TestRepeatedCheckoutOfAHeldFeatureReturnsTheSameLease(t *testing.T) {
 	w := newWorld(t, feature("cad", 3), feature("mesh", 1))
 	a := w.must(checkout(1, "cad", 2)).Leases[0]
 	w.wait(time.Minute)
@@ -191,7 +191,7 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 	w.must(checkout(2, ents[0].Feature, 1))
 }
 
-func TestAReplacedLicenseOfFewerSeatsStillCountsTheSharedOnes(t *testing.T) {
+func TestNoSessionJoinsExcessSharedSeatsAfterADowngrade(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(as(checkout(1, "cad", 2), "ann", "ws1"))
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})
@@ -210,7 +210,7 @@ func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
 	}
 }
 
-func TestAPartialCheckoutTakesWhatThereIs(t *testing.T) {
+func TestPartialCheckoutGrantsTheAvailableItems(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	c := and(and(checkout(2, "cad", 1), "mesh", 1), "none", 1)

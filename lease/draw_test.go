@@ -52,7 +52,7 @@ func TestAFeaturePaidInTokensChargesTheSharedPool(t *testing.T) {
 }
 
 // Individually licensed seats are used first, because license tokens and suite seats can also serve other features.
-func TestASeatSoldAloneIsUsedBeforeOneThatCostsOthers(t *testing.T) {
+func TestIndividualSeatIsUsedBeforeTokensOrASuiteSeat(t *testing.T) {
 	alone := shared("cad", 1, 2) // it is preferred even though its other terms differ
 	alone.Serial = "alone"
 	for other, costs := range map[string][]lease.Entitlement{
@@ -65,7 +65,7 @@ func TestASeatSoldAloneIsUsedBeforeOneThatCostsOthers(t *testing.T) {
 	}
 }
 
-func TestASeatOfASuiteThatIsHeldIsUsedBeforeOneSoldAlone(t *testing.T) {
+func TestHeldSuiteSeatIsUsedBeforeAnIndividualSeat(t *testing.T) {
 	w := newWorld(t, bundle("studio", 1, true, part("cad", 1), part("paint", 1)), feature("cad", 1))
 	w.must(checkout(1, "paint", 1))
 	w.must(checkout(1, "cad", 1))
@@ -104,7 +104,7 @@ func TestAShareGroupPaysItsTokensOnce(t *testing.T) {
 	w.equal("units", w.used("units"), 0)
 }
 
-func TestTokensThatNobodyRenewsComeBackForWhoeverIsPaidFromThem(t *testing.T) {
+func TestCheckoutReclaimsTokensFromExpiredLeasesOfOtherFeatures(t *testing.T) {
 	w := newWorld(t, feature("units", 5), tokens("cad", 5, "units"), tokens("mesh", 3, "units"))
 	w.must(checkout(1, "cad", 1))
 	w.wait(5 * time.Minute)
@@ -115,7 +115,7 @@ func TestTokensThatNobodyRenewsComeBackForWhoeverIsPaidFromThem(t *testing.T) {
 	w.must(checkout(4, "units", 5))
 }
 
-func TestWithoutTokensAFeatureCannotBeHad(t *testing.T) {
+func TestTokenPricedFeatureIsRefusedWithoutATokenPool(t *testing.T) {
 	w := newWorld(t, tokens("cad", 5, "units"))
 	r := w.do(checkout(1, "cad", 1))
 	if r.Refusal == nil || r.Refusal.Reason != lease.NoFeature || !strings.Contains(r.Refusal.Message, "units") {
@@ -159,7 +159,7 @@ func TestAShareGroupHoldsOneSuiteSeat(t *testing.T) {
 	w.must(as(checkout(4, "mesh", 1), "bob", "ws"))
 }
 
-func TestAPackageBringsSeatsOfItsComponents(t *testing.T) {
+func TestPackageAddsSeatsToEachOfItsComponents(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), bundle("office", 3, false, part("cad", 1), part("mesh", 2), lease.Component{Feature: "old", Version: "1.5", Count: 1}))
 	w.equal("cad", w.pool("cad").Total, 4)
 	w.equal("mesh", w.pool("mesh").Total, 6)
@@ -172,7 +172,7 @@ func TestAPackageBringsSeatsOfItsComponents(t *testing.T) {
 	}
 }
 
-func TestAnotherVendorsTokensPayForNothing(t *testing.T) {
+func TestTokensOfAnotherVendorCannotPayForAFeature(t *testing.T) {
 	w := newWorld(t, tokens("cad", 5, "units"))
 	l := license("L-2", feature("units", 50))
 	l.Vendor = "other"
@@ -180,7 +180,7 @@ func TestAnotherVendorsTokensPayForNothing(t *testing.T) {
 	w.refused(lease.NoFeature, checkout(1, "cad", 1))
 }
 
-func TestASmallerLicenseTakesNoTokensAway(t *testing.T) {
+func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	first := w.must(checkout(1, "cad", 3)).Leases[0]
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("units", 8), tokens("cad", 4, "units"))})
@@ -196,7 +196,7 @@ func TestASmallerLicenseTakesNoTokensAway(t *testing.T) {
 	w.equal("units", w.used("units"), 8)
 }
 
-func TestADamagedDrawIsNotLoaded(t *testing.T) {
+func TestLoaderRejectsCorruptDrawRecords(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	w.must(checkout(1, "cad", 2))
 	for name, damage := range map[string]func(d *lease.DrawRecord){
@@ -250,7 +250,7 @@ func TestLingeringTokensAndSuiteSeatsAreReused(t *testing.T) {
 	}
 }
 
-func TestTheTermsOfLicenseTokensBindTheFeaturesTheyPayFor(t *testing.T) {
+func TestTermsOfLicenseTokensApplyToTheFeaturesTheyPayFor(t *testing.T) {
 	units := withLeaseTime(feature("units", 5), 30*time.Second)
 	units.LingerMin, units.MaxLeaseTime, units.NoBorrowReclaim = 5*time.Minute, time.Minute, true
 	w := lendingWorld(t, units, tokenPriced("render", 5))

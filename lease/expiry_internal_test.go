@@ -28,7 +28,7 @@ func one(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 
 
 // A node that never searches for expired leases still corrects the outdated keys in its expiry index. Each log entry
 // corrects a bounded number of them.
-func TestKeysArePutRightAsTimePasses(t *testing.T) {
+func TestEachLogEntryCorrectsABoundedNumberOfExpiryKeys(t *testing.T) {
 	const n = 3 * correctStep
 	ld := crowd(t, n)
 	ld.Advance(Time(100*time.Second), 0)
@@ -56,7 +56,7 @@ func TestKeysArePutRightAsTimePasses(t *testing.T) {
 }
 
 // DueStep does a bounded amount of work per call, and repeated calls still find the expired lease.
-func TestDueTakesShortSteps(t *testing.T) {
+func TestDueStepFindsExpiredLeasesInBoundedSteps(t *testing.T) {
 	const n = 4 * dueStep
 	ld := crowd(t, n)
 	ld.Advance(Time(100*time.Second), 0)
@@ -81,7 +81,7 @@ func TestDueTakesShortSteps(t *testing.T) {
 
 // Before it denies a request, the ledger reclaims expired leases in the requested pools. It starts with the lease that
 // expired first, whoever holds it, and stops when the request fits. Expired leases in other pools are left alone.
-func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
+func TestCheckoutReclaimsOldestExpiredLeasesOnlyInRequestedPools(t *testing.T) {
 	ld := crowd(t, 50)
 	ld.Advance(Time(10*time.Second), 0)
 	for i := range 50 {
@@ -122,7 +122,7 @@ func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 
 // If a checkout needs more expired leases than one command may reclaim, the client is told to retry and no denial is
 // recorded. A retry with the same sequence number continues the work.
-func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
+func TestOneCommandReclaimsABoundedNumberOfLeases(t *testing.T) {
 	const n = 2*maxReclaim + 1
 	ld := crowd(t, n)
 	ld.Advance(Time(700*time.Second), 0)
@@ -152,7 +152,7 @@ func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
 
 // A checkout can reclaim an expired lease of its own session. The response must be the same whether or not a snapshot was
 // just taken.
-func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
+func TestFreezeDoesNotAffectACheckoutThatReclaimsItsOwnLease(t *testing.T) {
 	run := func(freeze bool) Reply {
 		ld := NewLedger()
 		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -185,7 +185,7 @@ func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 
 // A checkout must never be denied while reclaiming an expired lease could help. This applies to leases in a requested
 // pool, in the pool that pays for it, and in any pool that is paid for with the same license tokens.
-func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
+func TestCheckoutIsNeverDeniedWhileARelevantLeaseHasExpired(t *testing.T) {
 	seeds, enough, refused := uint64(40), 1000, 0
 	if testing.Short() { // make test-e2e runs all seeds
 		seeds, enough = 12, 300

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestLeaseExpiresAfterLifespanAndGrace(t *testing.T) {
+func TestLeaseExpiresAfterItsTTLAndGracePeriod(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	p := lease.DefaultProfile
 	w.must(checkout(1, "cad", 1))
@@ -37,7 +37,7 @@ func TestLeaseExpiresAfterLifespanAndGrace(t *testing.T) {
 	w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
 }
 
-func TestDueSeatsComeBackBeforeADenial(t *testing.T) {
+func TestExpiredLeasesAreReclaimedBeforeACheckoutIsDenied(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace)
@@ -47,7 +47,7 @@ func TestDueSeatsComeBackBeforeADenial(t *testing.T) {
 	}
 }
 
-func TestExpireIsJudgedAgain(t *testing.T) {
+func TestExpireIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	setup := func() (*world, lease.Expire) {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))
@@ -69,7 +69,7 @@ func TestExpireIsJudgedAgain(t *testing.T) {
 	w.refused(lease.Fenced, e) // the command refers to the seat's previous lease
 }
 
-func TestAFullShareGroupReclaimsBeforeADenial(t *testing.T) {
+func TestFullShareGroupReclaimsAnExpiredLeaseBeforeDenying(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(1); err != nil { // in later log versions, the session would take another seat instead
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestAFullShareGroupReclaimsBeforeADenial(t *testing.T) {
 }
 
 // The lease that expired first is reclaimed first, and no more leases are reclaimed than the request needs.
-func TestReclaimTakesTheLongestDueFirst(t *testing.T) {
+func TestCheckoutReclaimsOnlyTheOldestExpiredLease(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Second)
@@ -100,7 +100,7 @@ func TestReclaimTakesTheLongestDueFirst(t *testing.T) {
 
 // A checkout also counts as a heartbeat. It renews the session's expired leases in other pools if they have not been
 // reclaimed yet, as a heartbeat would if it came before the Expire command in the log.
-func TestARequestRevivesWhatIsDueInOtherPools(t *testing.T) {
+func TestCheckoutRenewsItsSessionsUnreclaimedLeasesInOtherPools(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "mesh", 1))
@@ -132,7 +132,7 @@ func TestEachProfileHasItsOwnDeadline(t *testing.T) {
 	}
 }
 
-func TestDueIsBoundedAndComesToAnEnd(t *testing.T) {
+func TestDueRespectsItsLimitAndEventuallyExpiresEverything(t *testing.T) {
 	w := newWorld(t, feature("cad", 20))
 	for n := range byte(20) {
 		w.must(checkout(n+1, "cad", 1))
@@ -152,7 +152,7 @@ func TestDueIsBoundedAndComesToAnEnd(t *testing.T) {
 
 // A heartbeat does not extend a borrowed or lingering lease. It therefore does not cancel the lease's Expire command, even
 // if it comes first in the log.
-func TestAHeartbeatDoesNotKeepWhatEndsAtAFixedTime(t *testing.T) {
+func TestHeartbeatDoesNotPreventExpiryOfAPinnedLease(t *testing.T) {
 	expire := func(w *world) {
 		t.Helper()
 		due := w.Due(10)

@@ -125,7 +125,7 @@ func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
 
 // After a restore, checkouts are refused until the fence ends, but renewals continue.
 // The cluster simulator checks the same rule as invariant D1.
-func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
+func TestFenceBlocksCheckoutsUntilUnknownLeasesHaveExpired(t *testing.T) {
 	wan := feature("cad", 2)
 	wan.Profile = lease.Profiles["wan"]
 	w := newWorld(t, wan)
@@ -148,7 +148,7 @@ func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
 
-func TestARestartedProgramAdoptsNoLeaseWhoseCheckInMayBeLost(t *testing.T) {
+func TestRestartedProgramCannotResumeALeaseWhoseCheckInMayBeLost(t *testing.T) {
 	restarted := session(1)
 	restarted.Incarnation++
 	for name, known := range map[string]bool{"the later state is lost": false, "the later state is known": true} {

@@ -65,7 +65,7 @@ func (n *named) handles() map[Handle]bool {
 	return seen
 }
 
-func TestLeasesAndPlacesHaveHandlesOfOneSeries(t *testing.T) {
+func TestLeasesAndQueueEntriesShareOneHandleSequence(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 5)
 	for i := range 12 {
 		n.ask(i)
@@ -76,7 +76,7 @@ func TestLeasesAndPlacesHaveHandlesOfOneSeries(t *testing.T) {
 }
 
 // An operator may still be looking at a listing that shows the old handle.
-func TestAHandleThatIsFreeAgainIsNotGivenSoon(t *testing.T) {
+func TestFreedHandleIsNotReusedSoon(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1)
 	given := map[Handle]bool{}
 	for range 3000 {
@@ -120,7 +120,7 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 }
 
 // When the handle sequence wraps around, existing leases keep their handles and the sequence skips them.
-func TestTheSeriesPassesHandlesInSight(t *testing.T) {
+func TestHandleSequenceSkipsHandlesInUseAfterWrapping(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1000)
 	for i := range 500 {
 		n.ask(i)
@@ -137,7 +137,7 @@ func TestTheSeriesPassesHandlesInSight(t *testing.T) {
 	}
 }
 
-func TestManyLeasesHaveALongerSeries(t *testing.T) {
+func TestHandleSequenceWrapsLaterWithManyLeases(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1)
 	n.Handles, n.leaseIndex.live = lastHandle, MaxLeases
 	if h := n.nextHandle(); h <= lastHandle {

@@ -20,7 +20,7 @@ func replace(ents ...lease.Entitlement) lease.InstallLicense {
 
 // A replacement license may put its seats in other pools. Leases in the old pools then remain valid, are shown as overuse,
 // and count against the new pools until they are checked in.
-func TestSeatsOutOfAReplacedLicenseCountAgainstItsNewOnes(t *testing.T) {
+func TestLeasesOfAReplacedLicenseCountAgainstItsNewPools(t *testing.T) {
 	changed := func(change func(e *lease.Entitlement)) []lease.Entitlement {
 		e := feature("cad", 3)
 		change(&e)
@@ -73,7 +73,7 @@ func TestSeatsOutOfAReplacedLicenseCountAgainstItsNewOnes(t *testing.T) {
 	}
 }
 
-func TestALargerReplacementBringsOnlyWhatItAdds(t *testing.T) {
+func TestLargerReplacementLicenseFreesOnlyTheAdditionalSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.must(checkout(1, "cad", 3))
 	w.must(replace(inVersion(feature("cad", 5), "2027.0")))
@@ -87,7 +87,7 @@ func TestALargerReplacementBringsOnlyWhatItAdds(t *testing.T) {
 }
 
 // Seats in use count against the successor whether the old license expired, was superseded or was removed.
-func TestSeatsOfALicenseThatEndedCountAgainstItsSuccessor(t *testing.T) {
+func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 	ending, next := feature("cad", 2), inVersion(feature("cad", 2), "2027.0")
 	ending.Expiry = launch + lease.Date(day/time.Millisecond)
 	next.Start = ending.Expiry
@@ -123,7 +123,7 @@ func TestSeatsOfALicenseThatEndedCountAgainstItsSuccessor(t *testing.T) {
 
 // To make up for overuse, seats of the same version are held back first, then those of the next higher versions, and then
 // those of lower versions. Another vendor's seats are never held back.
-func TestWhichSeatsAreHeldBack(t *testing.T) {
+func TestOveruseHoldsBackSameThenHigherThenLowerVersions(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
 	w.must(checkout(7, "cad", 1))
@@ -157,7 +157,7 @@ func TestWhichSeatsAreHeldBack(t *testing.T) {
 	is(0, 0, 0, 0, 0)
 }
 
-func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenseComesBack(t *testing.T) {
+func TestWaiterIsServedWhenASeatOfAReplacedLicenseIsReleased(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 2))
@@ -172,7 +172,7 @@ func TestWhoWaitsIsServedWhenASeatOfAReplacedLicenseComesBack(t *testing.T) {
 }
 
 // Expired leases of the old license are reclaimed before a request for a seat of the new license is denied.
-func TestADenialReclaimsSeatsOfAReplacedLicense(t *testing.T) {
+func TestCheckoutReclaimsExpiredLeasesOfAReplacedLicense(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(replace(inVersion(feature("cad", 1), "2027.0")))

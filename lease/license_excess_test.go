@@ -19,7 +19,7 @@ func (w *world) lingerFor(d time.Duration) {
 	w.policy(span(lease.RuleLinger, "cad", lease.Subject{}, d))
 }
 
-func TestASmallerLicenseEndsOnlyTheProgramsOnOneSeat(t *testing.T) {
+func TestRemovingOneSharedSeatEndsOnlyTheProgramsOnThatSeat(t *testing.T) {
 	for _, version := range []string{"2026.0", "2027.0"} {
 		t.Run(version, func(t *testing.T) {
 			w := newWorld(t, strict(shared("cad", 10, 4)))
@@ -103,7 +103,7 @@ func TestAProgramThatNeedsFewerSeatsThanItsSharerKeepsRunning(t *testing.T) {
 	w.equal("the program with four seats", w.survivors(1), 0)
 }
 
-func TestTwoExcessSeatsDoNotShareTheSameRoom(t *testing.T) {
+func TestTwoExcessLeasesCannotBothKeepTheLastLicensedSeat(t *testing.T) {
 	for _, endsLeases := range []bool{false, true} {
 		e := shared("cad", 4, 4)
 		e.EndAtExpiry = endsLeases
@@ -143,7 +143,7 @@ func TestALingerRuleDoesNotDefeatARevocation(t *testing.T) {
 	w.equal("programs that start again", granted, 1)
 }
 
-func TestASeatThatLingersByTheLicenseIsNotGrantedAgainWhileThePoolIsOverused(t *testing.T) {
+func TestSeatLingeringByLicenseIsNotReusedInAnOverusedPool(t *testing.T) {
 	lingering := func(count int) lease.Entitlement {
 		e := feature("cad", count)
 		e.LingerMin = time.Hour

@@ -77,7 +77,7 @@ func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
 	w.equal("vendor of the seat from the queue", w.must(lease.Renew{Session: session(2)}).Leases[0].Vendor, "zeta")
 }
 
-func TestARefusalSaysWhatWasNotAccepted(t *testing.T) {
+func TestRefusalReasonSaysWhichAcceptConditionFailed(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("a", variant("basic", feature("cad", 2))), 1))
 	ended := feature("cad", 2)
@@ -155,7 +155,7 @@ func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
 	w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 4, 5, 6), Replace: true})
 }
 
-func TestAnotherSignatureMovesNoSeatsThatAreInUse(t *testing.T) {
+func TestAddingASignatureDoesNotMoveSeatsInUse(t *testing.T) {
 	w := newWorld(t)
 	first, second := license("first", feature("cad", 1)), license("second", feature("cad", 1))
 	w.replace(signedBy(first, 1))

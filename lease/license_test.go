@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestInstallRefusesWhatItCannotCount(t *testing.T) {
+func TestInstallRefusesInvalidLicenses(t *testing.T) {
 	set := func(f func(e *lease.Entitlement)) lease.License {
 		l := license("L-2", feature("mesh", 1))
 		f(&l.Entitlements[0])
@@ -59,7 +59,7 @@ func TestInstallRefusesWhatItCannotCount(t *testing.T) {
 	}
 }
 
-func TestFewerSeatsThanInUseLeaveThemUntilTheyAreReturned(t *testing.T) {
+func TestLeasesSurviveAReducedOrRemovedLicenseUntilCheckIn(t *testing.T) {
 	for name, shrink := range map[string]lease.Command{
 		"replaced": lease.InstallLicense{Licence: license("L-1", feature("cad", 1)), Replace: true},
 		"removed":  lease.RemoveLicense{Tenant: "default", ID: "L-1"},
@@ -92,7 +92,7 @@ func TestFewerSeatsThanInUseLeaveThemUntilTheyAreReturned(t *testing.T) {
 
 // Existing leases keep their pool, but the feature is unlicensed. A request for a higher version is therefore refused with
 // NoFeature, not BadVersion.
-func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
+func TestRemovedLicenseIsRefusedAsNoFeatureForAnyVersion(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
@@ -103,7 +103,7 @@ func TestARemovedLicenseIsNoLicenseOfAnyVersion(t *testing.T) {
 }
 
 // Each tenant has its own licenses, seats, queues and bookings, even if the names are the same.
-func TestTenantsShareNothing(t *testing.T) {
+func TestTenantsHaveSeparateLicensesQueuesAndBookings(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	theirs := license("L-1", feature("cad", 2), feature("mesh", 1))
 	theirs.Tenant = "other"
@@ -156,7 +156,7 @@ func TestAPoolHasABoundedNumberOfSeats(t *testing.T) {
 	w.equal("total", w.Pools("")[0].Total, lease.MaxSeats)
 }
 
-func TestLicenseDatesAreKept(t *testing.T) {
+func TestSeatsAreAvailableOnlyBetweenStartAndExpiry(t *testing.T) {
 	soon, later := feature("cad", 2), feature("cad", 3)
 	soon.Expiry = launch + lease.Date(day/time.Millisecond)
 	soon.Serial = "soon"
@@ -230,7 +230,7 @@ func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
 	w.equal("in use", w.used("viewer"), 0)
 }
 
-func TestALicenseInItsGraceStaysUsableAndSaysSo(t *testing.T) {
+func TestLicenseInItsGraceDaysIsUsableAndRaisesAnAlarm(t *testing.T) {
 	e := feature("cad", 2)
 	e.Expiry, e.GraceDays = launch+lease.Date(day/time.Millisecond), 3
 	w := newWorld(t, e)
@@ -247,7 +247,7 @@ func TestALicenseInItsGraceStaysUsableAndSaysSo(t *testing.T) {
 	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Expired)
 }
 
-func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
+func TestSupersedingEntryReplacesEarlierEntriesOfItsVendor(t *testing.T) {
 	hour := lease.Date(time.Hour / time.Millisecond)
 	older, newer, same := license("L-1", feature("cad", 10), feature("mesh", 4)), license("L-2", feature("cad", 3)), license("L-3", feature("cad", 1))
 	older.Issued, newer.Issued, same.Issued = launch-2*hour, launch-hour, launch-hour
@@ -272,7 +272,7 @@ func TestASupersedingLineDropsEarlierOnes(t *testing.T) {
 
 // License entries share a pool if and only if their pool keys are equal. Dates, serials, counts and overdraft are not part
 // of the key.
-func TestTermsKeepSeatsApart(t *testing.T) {
+func TestEntriesWithDifferentTermsGetSeparatePools(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(l *lease.License, e *lease.Entitlement)
 		pools  int
@@ -306,7 +306,7 @@ func TestTermsKeepSeatsApart(t *testing.T) {
 	}
 }
 
-func TestTermsThatMeanNothingAreRefused(t *testing.T) {
+func TestInstallRefusesInvalidLicenseTerms(t *testing.T) {
 	set := func(e lease.Entitlement, f func(e *lease.Entitlement)) lease.Entitlement { f(&e); return e }
 	cad := feature("cad", 1)
 	for name, e := range map[string]lease.Entitlement{

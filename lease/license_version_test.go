@@ -23,7 +23,7 @@ func TestVersionsCompareAsDecimals(t *testing.T) {
 	}
 }
 
-func TestOnlyDecimalsAreVersions(t *testing.T) {
+func TestCheckVersionAcceptsOnlyDecimalNumbers(t *testing.T) {
 	for v, ok := range map[string]bool{
 		"": true, "1": true, "1.0": true, ".5": true, "2026.0": true, strings.Repeat("9", 20): true,
 		".": false, "1.": false, "1.2.3": false, "v1": false, "1,0": false, "-1": false, "1e3": false, " 1": false, "١": false, strings.Repeat("9", 21): false,

@@ -7,7 +7,7 @@ import (
 )
 
 // Loading refuses duplicate records, because no index would lead to the seats of the second one.
-func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
+func TestLoaderRejectsDuplicateSessionsAndShareKeys(t *testing.T) {
 	ld := NewLedger()
 	if err := ld.SetLogVersion(1); err != nil { // from log version 2, one principal may have several charges
 		t.Fatal(err)

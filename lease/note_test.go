@@ -13,7 +13,7 @@ func setNote(tenant, key, text string, keep time.Duration) lease.SetNote {
 	return lease.SetNote{Note: lease.Note{Tenant: tenant, Key: key, Text: text}, Keep: keep}
 }
 
-func TestANoteStaysUntilItIsReplacedRemovedOrOver(t *testing.T) {
+func TestNoteIsKeptUntilItIsReplacedRemovedOrExpired(t *testing.T) {
 	w := newWorld(t)
 	want := func(texts string) {
 		t.Helper()

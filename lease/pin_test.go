@@ -43,7 +43,7 @@ func (ld *Ledger) pass(d time.Duration) (ended []Event) {
 	return ended
 }
 
-func TestPinnedLeaseEndsAtItsTime(t *testing.T) {
+func TestPinnedLeaseExpiresExactlyAtItsFixedEnd(t *testing.T) {
 	term := DefaultProfile.Lifespan + DefaultProfile.Grace
 	for _, c := range []struct {
 		name  string
@@ -75,7 +75,7 @@ func TestPinnedLeaseEndsAtItsTime(t *testing.T) {
 	}
 }
 
-func TestNoHeartbeatMovesAPin(t *testing.T) {
+func TestHeartbeatDoesNotExtendAPinnedLease(t *testing.T) {
 	ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(100 * time.Second)})
 	ld.pass(90 * time.Second)
 	r := ld.Apply(3, Renew{Session: one(1)})
@@ -113,7 +113,7 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 }
 
 // A lingering or quarantined lease no longer belongs to its session.
-func TestUnclaimedLeaseIsNotHeld(t *testing.T) {
+func TestSessionDoesNotHoldALingeringOrQuarantinedLease(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
 		ld := pinned(t, p)
 		l := ld.showLease(1)
@@ -133,7 +133,7 @@ func TestUnclaimedLeaseIsNotHeld(t *testing.T) {
 	}
 }
 
-func TestUnpinnedLeaseGoesByTheHeartbeatAgain(t *testing.T) {
+func TestUnpinnedLeaseExpiresByItsTTLAgain(t *testing.T) {
 	ld := pinned(t, Pin{Kind: PinLingering, End: Time(time.Hour)})
 	ld.unpin(1)
 	check(t, ld)
@@ -145,7 +145,7 @@ func TestUnpinnedLeaseGoesByTheHeartbeatAgain(t *testing.T) {
 	}
 }
 
-func TestDamagedPinsAreRefused(t *testing.T) {
+func TestLoaderRejectsCorruptPinRecords(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		pins []PinRecord

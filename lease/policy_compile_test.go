@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestNamesWithColonsAreToldFromSelectorsAndVersions(t *testing.T) {
+func TestColonsInFeatureNamesAreDistinguishedFromSelectors(t *testing.T) {
 	for text, want := range map[string][3]string{
 		"a:b": {"a:b"}, "a:b:sn=x:y=z": {"a:b", "SN", "x:y=z"}, "a:2:VENDOR=v": {"a:2", "VENDOR", "v"}, "a:2.0": {"a", "2.0"}, "a:version": {"a", "VERSION"},
 	} {
@@ -22,7 +22,7 @@ func TestNamesWithColonsAreToldFromSelectorsAndVersions(t *testing.T) {
 	}
 }
 
-func TestPackagesColonsAndEmptyDisplaysWaitForLogVersion4(t *testing.T) {
+func TestPackageRulesColonsAndDisplayFallbackNeedLogVersion4(t *testing.T) {
 	tug := feature("tug", 9)
 	tug.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskDisplay, MaxSessions: 8}
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "kit", user("eve"), 0)}}, bundle("kit", 5, false, part("hook", 1)), tug)
@@ -44,7 +44,7 @@ func TestPackagesColonsAndEmptyDisplaysWaitForLogVersion4(t *testing.T) {
 	w.equal("seats once sessions share by host", w.used("tug"), 4)
 }
 
-func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
+func TestPackageRuleAppliesToAPoolWhileThePackageSuppliesIt(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "kit", user("ann"), 1)}}, feature("hook", 5))
 	w.must(as(checkout(1, "hook", 1), "ann", "a"))
 	kit := bundle("kit", 5, false, part("hook", 1), part("rope", 1))
@@ -59,7 +59,7 @@ func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
 	w.must(as(checkout(2, "hook", 1), "ann", "b"))
 }
 
-func TestSeatsInUseAreReadAnewWhenTheLogVersionRisesTo4(t *testing.T) {
+func TestSeatsInUseAreRecountedOnUpgradeToLogVersion4(t *testing.T) {
 	studio := bundle("studio", 4, true, part("paint", 1), part("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskDisplay, MaxSessions: 2, Total: 2}
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "kit", user("ann"), 1), rule(lease.RuleReserve, "kit", user("bob"), 2)}},

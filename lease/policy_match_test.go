@@ -9,7 +9,7 @@ import (
 )
 
 // Applying a policy matches all leases within one log entry, so a prefilter must skip most patterns that cannot match.
-func TestFewPatternsAreCompared(t *testing.T) {
+func TestPatternPrefilterSkipsMostNonMatchingPatterns(t *testing.T) {
 	has, compared := pairsOf("workstation-t123-berlin"), 0
 	for i := range MaxPolicyPatterns {
 		if p := pairsOf(fmt.Sprintf("*-t%d-*", i)); p.in(&has) {
@@ -21,7 +21,7 @@ func TestFewPatternsAreCompared(t *testing.T) {
 	}
 }
 
-func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
+func TestPatternPrefilterNeverSkipsAMatchingPattern(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	random := func(letters string, n int) string {
 		text := make([]byte, rnd.IntN(n))
@@ -46,7 +46,7 @@ func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
 }
 
 // Check recomputes the counters for caps and reservations from the charges alone, so it detects any counter that is wrong.
-func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
+func TestCheckDetectsCorruptPolicyCounters(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		wrong func(ld *Ledger)

@@ -10,7 +10,7 @@ import (
 
 // By Hall's theorem, the number of unfilled reserved seats equals the largest shortfall of any set of reservations. The
 // test computes that by brute force over all sets.
-func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
+func TestReservationsAreFilledAsFullyAsPossible(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		want, held := make([]int, 1+rnd.IntN(6)), map[class]int{}
@@ -45,7 +45,7 @@ func TestReservationsAreFilledAsFarAsCanBe(t *testing.T) {
 
 // Whichever versions the reservations of a feature apply to, a checkout must not take a seat that is reserved for another
 // user, unless another pool can hold that reservation.
-func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
+func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
 		ld, index := NewLedger(), uint64(0)
@@ -99,7 +99,7 @@ func TestNoCheckoutTakesWhatIsKeptForAnother(t *testing.T) {
 // Each combination of groups with reservations forms its own class of holders, and there may be thousands of classes.
 // Every checkout runs this computation on every node. It should take a millisecond or two, but takes minutes if failed
 // searches are repeated.
-func TestManyClassesOfHoldersAreCountedQuickly(t *testing.T) {
+func TestFillingReservationsIsFastWithThousandsOfHolderClasses(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want, held := make([]int, MaxReservations), map[class]int{}
 	for r := range want {

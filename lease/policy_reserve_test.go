@@ -9,7 +9,7 @@ import (
 
 // A booking that names no user is for ann's job, and ann has a reserved seat. When the job starts, its seat fills
 // the reservation, so another seat becomes available.
-func TestAJobThatFillsAReservationLetsWaitersIn(t *testing.T) {
+func TestWaiterIsServedWhenAJobFillsAReservation(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(as(checkout(1, "cad", 1), "zoe", "ws"))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
@@ -23,7 +23,7 @@ func TestAJobThatFillsAReservationLetsWaitersIn(t *testing.T) {
 
 // A booking that names no user is for Ann's job, and Ann has reserved license tokens. When the job starts, its tokens fill
 // the reservation, so other tokens become available.
-func TestAJobWhoseTokensFillAReservationLetsWaitersIn(t *testing.T) {
+func TestWaiterIsServedWhenAJobsTokensFillAReservation(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 2)}}, feature("units", 6), draft)
@@ -38,7 +38,7 @@ func TestAJobWhoseTokensFillAReservationLetsWaitersIn(t *testing.T) {
 
 // A reservation applies to the feature, not to one version. A seat of any version fills it, and the unfilled part is held
 // in the highest version, which can serve every request.
-func TestAReservationIsOneForAllVersions(t *testing.T) {
+func TestReservationCountsOnceAcrossAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	fresh2027 := func(c lease.Checkout) lease.Checkout { c.Items[0].Version = "2027.0"; return c }
 	reserved := func(feature, who string) lease.Rule { return rule(lease.RuleReserve, feature, user(who), 1) }
@@ -69,7 +69,7 @@ func TestAReservationIsOneForAllVersions(t *testing.T) {
 
 // A seat that fills the requester's reservation is exempt from INCLUDE rules. This also holds if the seat is reused while
 // it lingers, or is shared.
-func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
+func TestReservedSeatOverridesIncludeWhenLingeringOrShared(t *testing.T) {
 	rules := []lease.Rule{
 		rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleInclude, "cad", user("bob"), 0),
 		span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute),
@@ -101,7 +101,7 @@ func TestALingeringOrSharedSeatThatIsReservedNeedsNoOtherLeave(t *testing.T) {
 
 // Ann waits for two features and has reached her cap on the second. She claims no seats of the first feature until
 // she is below that cap.
-func TestACapOnOneItemKeepsTheOthersFromNobody(t *testing.T) {
+func TestWaiterAtACapDoesNotBlockItsOtherFeatures(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 2), feature("mesh", 3))
 	held := w.must(as(and(checkout(1, "mesh", 1), "cad", 1), "ann", "ws")).Leases[0]
 	w.must(as(checkout(3, "cad", 1), "zoe", "ws"))
@@ -120,7 +120,7 @@ func TestACapOnOneItemKeepsTheOthersFromNobody(t *testing.T) {
 }
 
 // If a waiter has reached its cap by the time its client repeats the request, later waiters overtake it immediately.
-func TestAPlaceThatACapReachesLetsOthersPass(t *testing.T) {
+func TestWaiterThatReachesItsCapIsOvertaken(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 3), feature("mesh", 3))
 	w.must(as(checkout(3, "cad", 2), "zoe", "ws"))
 	w.queued(1, waiting(and(as(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
@@ -131,7 +131,7 @@ func TestAPlaceThatACapReachesLetsOthersPass(t *testing.T) {
 }
 
 // A waiter that could not be served even if all seats were released claims no seats.
-func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
+func TestUnsatisfiableWaiterDoesNotBlockOthers(t *testing.T) {
 	tokens := func(name string, cost int) lease.Entitlement {
 		e := feature(name, 0)
 		e.Uncounted, e.Draw = true, lease.Draw{Of: "units", Cost: cost, Per: 1}
@@ -158,7 +158,7 @@ func TestWhoCanNeverBeServedKeepsNothingFromOthers(t *testing.T) {
 	}
 }
 
-func TestWhoWaitsForWhatIsReservedGetsItWhenItIsNot(t *testing.T) {
+func TestWaiterIsServedWhenAPolicyRemovesAReservation(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 3)}}, feature("cad", 5))
 	w.queued(1, waiting(checkout(1, "cad", 3)))
 	w.must(lease.ApplyPolicy{Expected: lease.AnyVersion})
@@ -166,7 +166,7 @@ func TestWhoWaitsForWhatIsReservedGetsItWhenItIsNot(t *testing.T) {
 }
 
 // A user who is not on the allow list may wait for a seat that is reserved for the user's group, but claims no other seats.
-func TestAFilledReservationIsWaitedFor(t *testing.T) {
+func TestUserOutsideTheAllowListWaitsOnlyForReservedSeats(t *testing.T) {
 	w := ruled(t, lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleInclude, "cad", user("zoe"), 0)}}, feature("cad", 2))
 	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
@@ -176,7 +176,7 @@ func TestAFilledReservationIsWaitedFor(t *testing.T) {
 	w.hold("cad", 2, 3)
 }
 
-func TestARefusalSaysHowManySeatsCanBeHad(t *testing.T) {
+func TestRefusalSaysHowManySeatsAreAvailable(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, feature("cad", 5))
 	for n, want := range []string{
 		"feature cad: the request needs 4 free seats, but only 3 are available (1 reserved for others: user vip); request fewer, or try again later",
@@ -189,7 +189,7 @@ func TestARefusalSaysHowManySeatsCanBeHad(t *testing.T) {
 
 // One of the two seats is reserved, whichever version it has. A waiter that needs both versions cannot be served, so it
 // claims neither.
-func TestWhoWaitsForAllVersionsKeepsNoneThatOthersMayHave(t *testing.T) {
+func TestWaiterForAllVersionsDoesNotBlockTheUnreservedSeat(t *testing.T) {
 	old, next := feature("cad", 1), feature("cad", 1)
 	old.Version, next.Version = "1.0", "2.0"
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, old, next)
@@ -201,7 +201,7 @@ func TestWhoWaitsForAllVersionsKeepsNoneThatOthersMayHave(t *testing.T) {
 
 // A suite may have the same name as an individually licensed feature. A reservation for that name applies to the feature
 // if the feature has seats.
-func TestSeatsOfASuiteAreNotReservedForThoseWhoUseTheFeature(t *testing.T) {
+func TestReservationPrefersAFeatureToASuiteOfTheSameName(t *testing.T) {
 	suite := inVersion(feature("studio", 2), "2027.0")
 	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
 	reserved := lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "studio", user("ann"), 1)}}
@@ -237,7 +237,7 @@ func TestSeatsOfASuiteAreNotReservedForThoseWhoUseTheFeature(t *testing.T) {
 	})
 }
 
-func TestReservedTokensAreKeptForWhomTheyAreReserved(t *testing.T) {
+func TestReservationsAndCapsApplyToLicenseTokens(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 5), rule(lease.RuleMax, "units", user("bob"), 6)}},
 		feature("units", 12), tokens("cad", 3, "units"))
 	w.must(as(checkout(1, "cad", 2), "bob", "ws"))

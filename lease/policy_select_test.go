@@ -52,7 +52,7 @@ func TestAReservationPrefersABoundLicenseToATrial(t *testing.T) {
 	w.must(accepting(by(2, "boss", "cad", 1), bound))
 }
 
-func TestThePolicyCheckWarnsOfAReservationThatItsOwnerMayNotGet(t *testing.T) {
+func TestPolicyCheckWarnsIfAReservationMayBeUnusableByItsOwner(t *testing.T) {
 	cad := feature("cad", 2)
 	twoEditions := []lease.License{license("a", editions(cad, "2026.0")...)}
 	twoVersions := []lease.License{license("a", cad, inVersion(cad, "2027.0"))}

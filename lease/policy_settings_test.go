@@ -13,7 +13,7 @@ func span(k lease.RuleKind, feature string, who lease.Subject, d time.Duration) 
 	return lease.Rule{Kind: k, Feature: feature, Who: who, Time: d}
 }
 
-func TestThePolicySetsHowLongLeasesLive(t *testing.T) {
+func TestPolicySetsTheTTLAndGracePeriodOfNewLeases(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		{Kind: lease.RuleProfile, Who: group("designers"), Time: 10 * time.Second, Grace: 5 * time.Second},
 		{Kind: lease.RuleProfile, Feature: "cad", Who: user("bob"), Time: 40 * time.Second, Grace: 0},
@@ -77,7 +77,7 @@ func TestASeatLingersForItsPrincipal(t *testing.T) {
 	}
 }
 
-func TestAShortCheckoutIsChargedForItsLeastTime(t *testing.T) {
+func TestSeatStaysInUseForTheMinimumCheckoutTime(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wait(40 * time.Second)
@@ -91,7 +91,7 @@ func TestAShortCheckoutIsChargedForItsLeastTime(t *testing.T) {
 	w.equal("seats in use after a checkout longer than the minimum", w.used("cad"), 0)
 }
 
-func TestAnIdleSeatIsTakenBackButNotBelowTheVendorsFloor(t *testing.T) {
+func TestIdleSeatIsReclaimedButNotBeforeTheVendorsMinimum(t *testing.T) {
 	strict := feature("mesh", 2)
 	strict.IdleFloor = time.Hour
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute)}}, feature("cad", 2), strict)
@@ -106,7 +106,7 @@ func TestAnIdleSeatIsTakenBackButNotBelowTheVendorsFloor(t *testing.T) {
 	w.equal("held", len(idle(time.Hour).Leases), 0)
 }
 
-func TestALeaseIsNotKilledTooSoon(t *testing.T) {
+func TestKillIsRefusedBeforeTheMinimumKillTime(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleMinKill, "cad", lease.Subject{}, 2*time.Minute)}}, feature("cad", 2), feature("mesh", 1))
 	a := w.must(checkout(1, "mesh", 1)).Leases[0].Ref
 	b := w.must(checkout(2, "cad", 1)).Leases[0].Ref
@@ -119,7 +119,7 @@ func TestALeaseIsNotKilledTooSoon(t *testing.T) {
 	w.equal("killed", len(w.must(lease.Kill{Refs: []lease.Ref{b}}).Released), 1)
 }
 
-func TestOverdraftIsWhatLicenseAndPolicyAllow(t *testing.T) {
+func TestOverdraftMustBeAllowedByBothLicenseAndPolicy(t *testing.T) {
 	ent := feature("cad", 2)
 	ent.Overdraft = 2
 	w := newWorld(t, ent)
@@ -151,7 +151,7 @@ func TestOverdraftIsAllowedOnceForAllVersions(t *testing.T) {
 	}
 }
 
-func TestASoftLimitOnlyAlarms(t *testing.T) {
+func TestSoftLimitRaisesAnAlarmButRefusesNothing(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 1)}}, feature("cad", 3))
 	w.must(checkout(1, "cad", 1))
 	w.equal("alarms", len(w.Alarms("")), 0)
@@ -159,7 +159,7 @@ func TestASoftLimitOnlyAlarms(t *testing.T) {
 	w.equal("alarms", strings.Join(w.Alarms(""), "\n"), "feature cad of tenant default: 2 seats in use, above the soft limit of 1")
 }
 
-func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
+func TestExplainPolicyDescribesEachRulesCurrentEffect(t *testing.T) {
 	groups := []lease.PolicyGroup{designers, {Name: "idle", Members: []string{"x"}}}
 	ent := feature("cad", 4)
 	ent.Overdraft, ent.LingerMin, ent.MinCheckout, ent.MaxLeaseTime = 1, time.Hour, 2*time.Hour, 3*time.Hour

@@ -53,7 +53,7 @@ func TestAPolicyIsAppliedAsAWholeOrNotAtAll(t *testing.T) {
 	w.equal("policy version of the default tenant", w.Policy("").Version, uint64(2))
 }
 
-func TestAWrongPolicyIsRefusedInOneLine(t *testing.T) {
+func TestInvalidPolicyIsRefusedWithAOneLineMessage(t *testing.T) {
 	groups := []lease.PolicyGroup{designers, {Name: "lab", Hosts: true, Members: []string{"10.0.0.0/8"}}}
 	for _, c := range []struct {
 		rule lease.Rule
@@ -81,7 +81,7 @@ func TestAWrongPolicyIsRefusedInOneLine(t *testing.T) {
 	}
 }
 
-func TestPrecedence(t *testing.T) {
+func TestRulePrecedenceIsExcludeReserveMaxInclude(t *testing.T) {
 	groups := []lease.PolicyGroup{designers}
 	include := rule(lease.RuleInclude, "cad", user("zoe"), 0)
 	for _, c := range []struct {
@@ -119,7 +119,7 @@ func TestPrecedence(t *testing.T) {
 }
 
 // A vendor's own attributes, such as VENDOR_STRING, distinguish the sites of one customer. A rule can select seats by them.
-func TestARuleMeansTheSeatsOfAVariant(t *testing.T) {
+func TestRuleSelectsSeatsByVariantAttributes(t *testing.T) {
 	a, b := feature("cad", 1), feature("cad", 1)
 	a.Variant, a.Serial, b.Variant, b.Serial = "HOSTID=any VENDOR_STRING=site A", "a", "VENDOR_STRING=site A B", "b"
 	for selector, left := range map[string]int{
@@ -139,7 +139,7 @@ func TestARuleMeansTheSeatsOfAVariant(t *testing.T) {
 	}
 }
 
-func TestNamesMatch(t *testing.T) {
+func TestRuleSubjectsMatchByNameWildcardAndNetwork(t *testing.T) {
 	who := lease.Principal{User: "ann", Host: "ws-17", IP: "10.1.2.3", Display: ":0", Project: "apollo"}
 	hosts := func(members ...string) []lease.PolicyGroup {
 		return []lease.PolicyGroup{{Name: "lab", Hosts: true, Members: members}}
@@ -214,7 +214,7 @@ func (w *world) reserved(feature string, want int) {
 
 // Ann matches both her own reservation and her group's. Her seat fills only one of them, and the group's seat must remain
 // available to Bob.
-func TestASeatFillsOneReservation(t *testing.T) {
+func TestSeatFillsOnlyOneOfSeveralMatchingReservations(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1),
 	}}

@@ -69,7 +69,7 @@ func TestARenewalOfTwoEditionsGrantsTheLicensedSeatsOfEach(t *testing.T) {
 	t.Run("the other edition", func(t *testing.T) { renewed(t).must(edition(2, "basic")) })
 }
 
-func TestARenewalThatWasInstalledInAdvanceKeepsTheProgramsOfEachEdition(t *testing.T) {
+func TestRenewalInstalledInAdvanceKeepsProgramsOfItsEdition(t *testing.T) {
 	thisYear, nextYear := strict(feature("cad", 1)), strict(feature("cad", 1))
 	thisYear.Expiry = launch + ms(time.Minute)
 	nextYear.Start = thisYear.Expiry
@@ -158,7 +158,7 @@ func TestSeatsFromBeforeAChangeToTokensHoldBackTokens(t *testing.T) {
 	w.refused(lease.NoSeats, checkout(6, "mesh", 1))
 }
 
-func TestASecondWindowSharesItsUsersSeatInAnyPool(t *testing.T) {
+func TestSecondSessionSharesItsUsersSeatInAnyPool(t *testing.T) {
 	w := newWorld(t, inVersion(shared("cad", 1, 4), "2025.0"), shared("cad", 1, 4))
 	w.must(by(1, "bob", "cad", 1))
 	w.must(by(2, "ann", "cad", 1))
@@ -168,14 +168,14 @@ func TestASecondWindowSharesItsUsersSeatInAnyPool(t *testing.T) {
 	w.must(by(4, "cy", "cad", 1))
 }
 
-func TestASecondWindowDoesNotShareASeatThatCannotServeIt(t *testing.T) {
+func TestSecondSessionDoesNotShareASeatOfAnotherEdition(t *testing.T) {
 	w := newWorld(t, editions(shared("cad", 1, 4), "2026.0")...)
 	w.must(as(edition(1, "basic"), "ann", "ws"))
 	second := w.must(as(edition(2, "pro"), "ann", "ws")).Leases[0]
 	w.equal("variant", second.Origin.Variant, "pro")
 }
 
-func TestASecondWindowSharesARenewedSeatOnlyIfTheRenewalAllowsIt(t *testing.T) {
+func TestSecondSessionSharesAnOldSeatOnlyIfTheRenewalAllowsSharing(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
 	w.must(by(1, "ann", "cad", 1))
 	w.must(replace(inVersion(shared("cad", 1, 4), "2027.0")))

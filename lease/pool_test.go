@@ -7,7 +7,7 @@ import (
 
 // Pools that differ in any field of their key must compare as unequal. Otherwise their order would depend on when they
 // were added, which a ledger that was loaded from a snapshot does not know.
-func TestPoolsThatDifferHaveAnOrder(t *testing.T) {
+func TestPoolKeyComparisonUsesEveryField(t *testing.T) {
 	differ := func(part string, change func(v reflect.Value), path ...int) {
 		var k, other PoolKey
 		change(reflect.ValueOf(&other).Elem().FieldByIndex(path))

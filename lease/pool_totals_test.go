@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestSeatsEndUnlessTheyAreRenewed(t *testing.T) {
+func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 	type lines = []lease.Entitlement
 	on := func(days int) lease.Date { // days from today; 0 means no date
 		if days == 0 {

@@ -76,7 +76,7 @@ func handlesWith(w *world, h lease.Handle) (found []lease.Lease) {
 	return found
 }
 
-func TestSearchKnowsLettersOfAllKinds(t *testing.T) {
+func TestLeaseSearchIgnoresCaseOfNonASCIILetters(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	w.must(as(checkout(1, "cad", 1), "Jörg.Ölçer", "ws-01"))
 	for text, want := range map[string]int{"jörg": 1, "JÖRG": 1, "ölÇER": 1, "g.ö": 1, "jorg": 0, "ÖÖ": 0, "Jörg.Ölçer und noch mehr als das": 0} {
@@ -101,7 +101,7 @@ func TestPoolsAreListedInOrder(t *testing.T) {
 	w.equal("expiring", w.Pools("default")[0].Expiring, 1)
 }
 
-func TestVerifyWantsTheCurrentToken(t *testing.T) {
+func TestVerifyRequiresTheCurrentFencingToken(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	a := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	for r, ok := range map[lease.Ref]bool{a: true, {ID: a.ID, Token: a.Token + 1}: false, {ID: a.ID}: false, {ID: a.ID + 1<<24, Token: a.Token}: false, {}: false} {
@@ -143,7 +143,7 @@ func TestPreviewSaysWhatEachItemWouldGet(t *testing.T) {
 }
 
 // Each page continues where the previous one ended, even if that is in the middle of the lease table.
-func TestPagesOfManyLeases(t *testing.T) {
+func TestPagingListsEveryLeaseExactlyOnce(t *testing.T) {
 	w := newWorld(t, feature("cad", 300))
 	for i := range 200 {
 		c := checkout(byte(i+1), "cad", 1)
@@ -164,7 +164,7 @@ func TestPagesOfManyLeases(t *testing.T) {
 }
 
 // A pool reports the expiry and time zone of its license entry that expires last, even after that entry has expired.
-func TestAPoolEndsOnTheClockOfTheLicenseThatEndsLast(t *testing.T) {
+func TestPoolReportsTheTimeZoneOfItsLatestExpiry(t *testing.T) {
 	ends := func(serial string, zone int, after time.Duration) lease.Entitlement {
 		e := feature("cad", 1)
 		e.Serial, e.Zone, e.Expiry = serial, zone, launch+ms(after)
@@ -179,7 +179,7 @@ func TestAPoolEndsOnTheClockOfTheLicenseThatEndsLast(t *testing.T) {
 	}
 }
 
-func TestAPreviewSaysWhereOneWouldStand(t *testing.T) {
+func TestPreviewReportsTheExpectedQueuePosition(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))

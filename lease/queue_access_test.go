@@ -12,7 +12,7 @@ func ofVersion(e lease.Entitlement, version string) lease.Entitlement {
 	return e
 }
 
-func TestAWaiterKeepsNoSeatIdleInAPoolThatThePolicyClosesToIt(t *testing.T) {
+func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
 	const newer = "cad:VERSION=2027.0"
 	rules := map[string]lease.Rule{
 		"exclude": rule(lease.RuleExclude, newer, user("ann"), 0),
@@ -39,7 +39,7 @@ func TestAWaiterKeepsNoSeatIdleInAPoolThatThePolicyClosesToIt(t *testing.T) {
 	}
 }
 
-func TestAWaiterKeepsNoSeatIdleInAnotherVendorsPoolThatThePolicyClosesToIt(t *testing.T) {
+func TestWaiterDoesNotClaimAnotherVendorsForbiddenPool(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	other := license("Z-1", feature("cad", 1))
 	other.Vendor = "zeta"
@@ -63,7 +63,7 @@ func TestAWaiterClaimsAPoolOnlyWhileItsCapThereHasRoom(t *testing.T) {
 	w.refused(lease.NoSeats, by(5, "bob", "cad", 1))
 }
 
-func TestAWaiterKeepsNoSeatIdleInAPoolWhoseSessionLimitItReaches(t *testing.T) {
+func TestWaiterAtAPoolsSessionLimitDoesNotClaimThatPool(t *testing.T) {
 	limited := ofVersion(shared("cad", 2, 1), "2027.0")
 	limited.Share.Total = 1
 	w := newWorld(t, feature("cad", 1), limited)
@@ -76,7 +76,7 @@ func TestAWaiterKeepsNoSeatIdleInAPoolWhoseSessionLimitItReaches(t *testing.T) {
 	w.hold("cad", 1, 3, 5)
 }
 
-func TestAWaiterKeepsNoLicenseTokensIdleThatItMayNotSpend(t *testing.T) {
+func TestWaiterDoesNotClaimLicenseTokensThatItMayNotSpend(t *testing.T) {
 	const newer = "units:VERSION=2027.0"
 	w := newWorld(t, feature("units", 2), ofVersion(feature("units", 2), "2027.0"), tokenPriced("draft", 2))
 	w.policy(rule(lease.RuleExclude, newer, user("ann"), 0))
@@ -85,7 +85,7 @@ func TestAWaiterKeepsNoLicenseTokensIdleThatItMayNotSpend(t *testing.T) {
 	w.must(by(3, "bob", "draft", 1))
 }
 
-func TestAWaiterKeepsNoLicenseTokensIdleForAPoolThatItMayNotUse(t *testing.T) {
+func TestWaiterDoesNotClaimLicenseTokensForAForbiddenPool(t *testing.T) {
 	w := newWorld(t, feature("units", 2), feature("cad", 1), ofVersion(tokenPriced("cad", 2), "2027.0"))
 	w.policy(rule(lease.RuleExclude, "cad:VERSION=2027.0", user("ann"), 0))
 	w.must(by(1, "carl", "cad", 1))

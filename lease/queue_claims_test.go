@@ -12,7 +12,7 @@ func waitingBooking(name, id string, count int) lease.HoldBooking {
 	return lease.HoldBooking{MakeBooking: bookingFor(name, id, "cad", count), Wait: lease.MaxBookingWait}
 }
 
-func TestAHolderPassesAWaiterThatNeedsItsSeats(t *testing.T) {
+func TestHolderOvertakesAWaiterThatNeedsItsSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(and(checkout(2, "cad", 1), "solver", 1)))
@@ -167,7 +167,7 @@ func TestAReservationThatReopensServesItsOwnerFromAnotherVersion(t *testing.T) {
 	}
 }
 
-func TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach(t *testing.T) {
+func TestWaiterDropsItsClaimsWhenABorrowMakesItUnservable(t *testing.T) {
 	w := lendingWorld(t, lendable("cad", 3, 168), feature("mesh", 1))
 	w.policy(rule(lease.RuleReserve, "cad", user("cy"), 1))
 	lent := borrow(1, "cad", day)
@@ -211,7 +211,7 @@ func TestAWaiterThatGotOneItemWaitsForTheNext(t *testing.T) {
 	}
 }
 
-func TestAWaiterReusesItsLingeringSeatOnceTheBookingOfItsTokensEnds(t *testing.T) {
+func TestWaiterReusesItsLingeringSeatWhenItsTokenBookingEnds(t *testing.T) {
 	cad := tokenFeature("cad", 1)
 	cad.LingerMin = time.Hour
 	w := newWorld(t, feature("units", 1), cad)

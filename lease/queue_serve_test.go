@@ -9,7 +9,7 @@ import (
 
 // If a session checks in an item of its queued request, the queue entry claims that item again, ahead of all later
 // entries. This also applies to the license tokens that pay for the item.
-func TestAPlaceClaimsAgainWhatItsSessionGaveBack(t *testing.T) {
+func TestQueueEntryClaimsAnItemAgainAfterItsSessionReleasesIt(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := newWorld(t, feature("units", 2), draft, feature("mesh", 1))
@@ -31,7 +31,7 @@ func TestAPlaceClaimsAgainWhatItsSessionGaveBack(t *testing.T) {
 
 // If a session gets one item of its queued request through another request, the queue entry is served as soon as its other
 // items are free.
-func TestAPlaceIsServedWithWhatItsSessionHasByNow(t *testing.T) {
+func TestQueueEntryCountsItemsThatItsSessionAlreadyHolds(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 		w.must(checkout(1, "cad", 1))
@@ -52,7 +52,7 @@ func TestAPlaceIsServedWithWhatItsSessionHasByNow(t *testing.T) {
 }
 
 // A waiter claims only pools that are large enough for its request. Free seats in smaller pools remain available to others.
-func TestAPoolTooSmallForARequestIsNotKeptForIt(t *testing.T) {
+func TestWaiterDoesNotClaimAPoolThatIsTooSmallForIt(t *testing.T) {
 	small, large := feature("cad", 2), feature("cad", 3)
 	small.Version, large.Version = "1.0", "2.0"
 	w := newWorld(t, small, large)
@@ -68,7 +68,7 @@ func TestAPoolTooSmallForARequestIsNotKeptForIt(t *testing.T) {
 
 // Expired queue entries are removed before a request is denied. A client that repeats its own request keeps its entry,
 // even if the entry has expired.
-func TestAPlaceThatIsOverHoldsNobodyUp(t *testing.T) {
+func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
 	large := checkout(2, "cad", 2)
@@ -117,7 +117,7 @@ func TestACheckInOfAnotherLeaseDoesNotCollectAnOffer(t *testing.T) {
 	}
 }
 
-func TestACheckInOfEverythingGivesOffersBackToo(t *testing.T) {
+func TestCheckInOfAllLeasesAlsoReleasesUncollectedOffers(t *testing.T) {
 	for _, end := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))

@@ -58,7 +58,7 @@ func (w *world) hold(feature string, want ...byte) {
 	}
 }
 
-func TestWhoCameFirstIsServedFirst(t *testing.T) {
+func TestQueueIsServedFirstInFirstOut(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))
@@ -77,7 +77,7 @@ func TestWhoCameFirstIsServedFirst(t *testing.T) {
 	w.waits()
 }
 
-func TestANewcomerDoesNotOvertake(t *testing.T) {
+func TestNewRequestDoesNotOvertakeAWaiter(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.must(checkout(1, "cad", 2))
 	w.queued(1, waiting(checkout(2, "cad", 3))) // one seat is free, which is not enough
@@ -106,7 +106,7 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 
 // A request that waits for two features claims the free seats that it needs of the available one, so that nobody takes
 // them in the meantime. Seats beyond that claim remain available to others.
-func TestAllItemsTogetherWithoutDeadlock(t *testing.T) {
+func TestMultiFeatureWaiterGetsAllItemsAtOnceWithoutDeadlock(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.queued(1, waiting(and(checkout(2, "cad", 1), "mesh", 1)))
@@ -123,7 +123,7 @@ func TestAllItemsTogetherWithoutDeadlock(t *testing.T) {
 	w.hold("cad", 3, 5)
 }
 
-func TestAPlaceEndsAtItsDeadline(t *testing.T) {
+func TestQueueEntryExpiresAtItsDeadline(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))
@@ -145,7 +145,7 @@ func TestAPlaceEndsAtItsDeadline(t *testing.T) {
 	}
 }
 
-func TestAPlaceLivesWithItsSessionsHeartbeat(t *testing.T) {
+func TestQueueEntryExpiresIfItsSessionStopsSendingHeartbeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 1)) // the TTL and the grace period are 120 s each
 	w.must(checkout(1, "cad", 1))
 	for _, n := range []byte{2, 3} {
@@ -163,7 +163,7 @@ func TestAPlaceLivesWithItsSessionsHeartbeat(t *testing.T) {
 }
 
 // A session that has borrowed a seat is kept after its heartbeats stop, but its queue entry must still expire.
-func TestAPlaceEndsWithASilentSessionThatIsRemembered(t *testing.T) {
+func TestQueueEntryOfASilentSessionExpiresDespiteABorrowedSeat(t *testing.T) {
 	w := lendingWorld(t, lendable("van", 1, 168), feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(borrow(2, "van", 24*time.Hour))
@@ -179,7 +179,7 @@ func TestAPlaceEndsWithASilentSessionThatIsRemembered(t *testing.T) {
 	w.hold("van", 2)
 }
 
-func TestAGrantWaitsOneLifespanForItsClient(t *testing.T) {
+func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
 	w := newWorld(t, feature("cad", 1)) // the TTL and the grace period are 120 s each
 	w.must(checkout(1, "cad", 1))
 	for n := byte(2); n <= 4; n++ {
@@ -211,7 +211,7 @@ func TestAGrantWaitsOneLifespanForItsClient(t *testing.T) {
 	w.hold("cad", 3)
 }
 
-func TestAHeartbeatOfManyDoesNotCollect(t *testing.T) {
+func TestBatchedHeartbeatDoesNotCollectAnOffer(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(checkout(2, "cad", 1)))
@@ -224,7 +224,7 @@ func TestAHeartbeatOfManyDoesNotCollect(t *testing.T) {
 	w.hold("cad")
 }
 
-func TestLeavingTheQueue(t *testing.T) {
+func TestLeaveCloseAndNonWaitingRetryRemoveAQueueEntry(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
 	w.queued(1, waiting(checkout(2, "cad", 2)))
@@ -243,7 +243,7 @@ func TestLeavingTheQueue(t *testing.T) {
 	w.hold("cad")
 }
 
-func TestALicenseChangeServesAndDrops(t *testing.T) {
+func TestLicenseChangeServesWaitersAndDropsUnlicensedOnes(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "mesh", 1))
@@ -255,7 +255,7 @@ func TestALicenseChangeServesAndDrops(t *testing.T) {
 	w.refused(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
 }
 
-func TestAPriorityGoesAhead(t *testing.T) {
+func TestQueueIsOrderedByGroupPriority(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{
 		{Name: "vip", Members: []string{"zoe"}, Priority: 5}, {Name: "late", Members: []string{"bob"}, Priority: -1}}}})
@@ -270,7 +270,7 @@ func TestAPriorityGoesAhead(t *testing.T) {
 }
 
 // A request that can never be granted is refused immediately, not when the first seat becomes free.
-func TestAFinalRefusalIsNotWaitedFor(t *testing.T) {
+func TestRequestThatCanNeverBeGrantedIsNotQueued(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("ann"), 0)}}, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.refused(lease.NoFeature, waiting(and(checkout(2, "cad", 1), "mseh", 1)))
@@ -295,7 +295,7 @@ func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 
 // A ledger that was loaded from a snapshot must emit the same events in the same order as the original, even if a
 // session's queue entries have different priorities.
-func TestPlacesOfASessionEndInOneOrder(t *testing.T) {
+func TestReloadedLedgerDequeuesASessionsEntriesInTheSameOrder(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(and(checkout(1, "cad", 1), "mesh", 1))
 	w.queued(1, waiting(as(checkout(2, "cad", 1), "ann", "ws")))
@@ -312,7 +312,7 @@ func TestPlacesOfASessionEndInOneOrder(t *testing.T) {
 }
 
 // A free seat that is reserved for a waiter goes to that waiter. Earlier waiters can neither take it nor block it.
-func TestAReservedSeatPassesTheQueue(t *testing.T) {
+func TestWaiterGetsItsReservedSeatAheadOfEarlierWaiters(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
@@ -327,7 +327,7 @@ func TestAReservedSeatPassesTheQueue(t *testing.T) {
 }
 
 // Other waiters overtake a waiter that is blocked by its own cap, but it keeps its queue entry.
-func TestACapDoesNotHoldUpOthers(t *testing.T) {
+func TestWaiterBlockedByItsCapDoesNotBlockOthers(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{
 		{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}}}})
@@ -345,7 +345,7 @@ func TestACapDoesNotHoldUpOthers(t *testing.T) {
 }
 
 // A cap counts all versions of a feature, so a capped waiter for one version is served when its user releases another.
-func TestACapIsOverWhenAnotherVersionComesBack(t *testing.T) {
+func TestCappedWaiterIsServedWhenAnotherVersionIsReleased(t *testing.T) {
 	newer := feature("cad", 1)
 	newer.Version, newer.Serial = "2027.0", "newer"
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 1), newer)
@@ -399,7 +399,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 
 // One command serves a bounded number of waiters, even if seats are free for all of them. The next command continues the
 // work, even on a ledger that was loaded from a snapshot.
-func TestOneCommandServesABoundedNumber(t *testing.T) {
+func TestOneCommandServesABoundedNumberOfWaiters(t *testing.T) {
 	const places = 48
 	seats := func(n int) (ents []lease.Entitlement) {
 		for _, it := range manyItems(lease.MaxItems, 0) {
@@ -428,7 +428,7 @@ func TestOneCommandServesABoundedNumber(t *testing.T) {
 	w.equal("waiting in the reloaded ledger", other.QueueCounts(), 0)
 }
 
-func TestAReconnectKeepsThePlace(t *testing.T) {
+func TestReconnectingClientKeepsItsQueuePosition(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, numbered(waiting(checkout(2, "cad", 1)), 1))
@@ -442,7 +442,7 @@ func TestAReconnectKeepsThePlace(t *testing.T) {
 }
 
 // A request that fits only with the overdraft keeps its queue entry when the ledger is loaded from a snapshot.
-func TestAPlaceForTheOverdraftSurvivesARestore(t *testing.T) {
+func TestWaiterThatNeedsTheOverdraftSurvivesASnapshot(t *testing.T) {
 	e := feature("cad", 2)
 	e.Overdraft = 1
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 1)}}, e)
@@ -457,7 +457,7 @@ func TestAPlaceForTheOverdraftSurvivesARestore(t *testing.T) {
 	w.hold("cad", 2)
 }
 
-func TestAMintedSessionGoesWithItsPlace(t *testing.T) {
+func TestEphemeralSessionIsRemovedWithItsQueueEntry(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	c := waiting(checkout(2, "cad", 1))
@@ -471,7 +471,7 @@ func TestAMintedSessionGoesWithItsPlace(t *testing.T) {
 
 // A waiter that can share a seat, or reuse its own lingering seat, needs no free seat. It is served even if earlier
 // waiters are still waiting for one.
-func TestWhoNeedsNoFreeSeatIsNotLeftWaiting(t *testing.T) {
+func TestWaiterThatNeedsNoFreeSeatIsServedOutOfOrder(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 2))
 	w.must(as(checkout(1, "cad", 1), "bob", "ws"))
 	for n, user := range []string{"ann", "eve", "ann", "ann"} {

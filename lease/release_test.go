@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestCheckInGivesBackWhatItNames(t *testing.T) {
+func TestCheckInReleasesOnlyTheLeasesThatItLists(t *testing.T) {
 	setup := func(t *testing.T) (w *world, cad, mesh lease.Ref) {
 		w = newWorld(t, feature("cad", 1), feature("mesh", 1))
 		l := w.must(and(checkout(1, "cad", 1), "mesh", 1)).Leases
@@ -49,7 +49,7 @@ func TestCheckInGivesBackWhatItNames(t *testing.T) {
 }
 
 // A client whose lease was killed cannot check in the lease of the seat's next holder.
-func TestCheckInNeverTouchesASuccessor(t *testing.T) {
+func TestFormerHolderCannotCheckInTheNextHoldersLease(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	old := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	w.must(lease.Kill{Refs: []lease.Ref{old}})
@@ -60,7 +60,7 @@ func TestCheckInNeverTouchesASuccessor(t *testing.T) {
 	w.equal("seats", w.used("cad"), 1)
 }
 
-func TestCheckInSaysWhy(t *testing.T) {
+func TestCheckInRecordsTheClientsReleaseReason(t *testing.T) {
 	for in, want := range map[lease.Release]lease.Release{
 		0: lease.ReleasedNormal, lease.ReleasedNormal: lease.ReleasedNormal, lease.ReleasedClientExit: lease.ReleasedClientExit,
 		lease.ReleasedByAdmin: lease.ReleasedNormal, // a client may not give this reason
@@ -75,7 +75,7 @@ func TestCheckInSaysWhy(t *testing.T) {
 	}
 }
 
-func TestCheckInOfNothingHeldIsDone(t *testing.T) {
+func TestCheckInWithoutLeasesSucceeds(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
@@ -83,7 +83,7 @@ func TestCheckInOfNothingHeldIsDone(t *testing.T) {
 	w.refused(lease.SessionUnknown, lease.CheckIn{Session: session(2)})
 }
 
-func TestKillFreesAtOnceAndTheHolderIsTold(t *testing.T) {
+func TestKillFreesTheSeatImmediatelyAndNotifiesTheHolder(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	a := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	r := w.must(lease.Kill{Refs: []lease.Ref{a, a}, By: "root"})

@@ -7,7 +7,7 @@ import (
 )
 
 // A restore keeps any extension that an offline borrower received after the backup, and never ends a borrow period early.
-func TestRestoredLedgerKeepsPins(t *testing.T) {
+func TestRestoreNeverShortensABorrowPeriod(t *testing.T) {
 	for _, c := range []struct {
 		known     bool
 		was, want time.Duration // the end in the later ledger, and the end after the restore
@@ -51,7 +51,7 @@ func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 }
 
 // A borrow token stays valid regardless of the backup's licenses and seat holders.
-func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
+func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
 	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: DefaultProfile, Share: ShareRule{By: MaskUser, MaxSessions: 1}, Terms: Terms{BorrowHours: 5}},
@@ -96,7 +96,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupHas(t *testing.T) {
 }
 
 // A restore empties the queue, and clients repeat their requests. A Dequeued event records that the old entry ended.
-func TestARestoreTellsThatPlacesEnded(t *testing.T) {
+func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 	ledger := func() *Ledger {
 		ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
 		if r := ld.Apply(9, Checkout{Session: one(7), Items: []Item{{Feature: "cad", Count: 2}}, Wait: time.Hour}); r.Place == nil {

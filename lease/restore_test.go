@@ -43,7 +43,7 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 
 // The cluster is lost, and its week-old backup is restored into a new one. The restored ledger uses the new cluster's
 // date, so the backup's license has expired.
-func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
+func TestRestoreIntoANewClusterUsesTheNewClustersDate(t *testing.T) {
 	w := expiring(t)
 	today := launch + ms(7*day)
 	fresh := lease.NewLedger()
@@ -61,7 +61,7 @@ func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
 
 // A seat is borrowed in the running cluster, which then restores a backup without a borrow key from another cluster. The
 // old key is kept to verify that borrow token, but cannot sign new ones.
-func TestAKeyThatOnlyVerifiesSignsNothing(t *testing.T) {
+func TestBorrowKeyKeptForVerificationCannotSignAfterARestore(t *testing.T) {
 	here, backup := lendingWorld(t), newWorld(t, lendable("cad", 2, 168))
 	here.must(borrow(1, "cad", 24*time.Hour))
 	backup.Resume(here.Ledger, false)

@@ -11,7 +11,7 @@ func beat(r lease.SessionRef) lease.Heartbeat {
 	return lease.Heartbeat{ID: r.ID, Digest: r.Digest, Incarnation: r.Incarnation}
 }
 
-func TestRenewManyJudgesEachSessionByItself(t *testing.T) {
+func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
 	lan := feature("mesh", 1)
 	lan.Profile = lease.Profiles["lan"]
 	w := newWorld(t, feature("cad", 9), lan)
@@ -54,7 +54,7 @@ func TestRenewManyJudgesEachSessionByItself(t *testing.T) {
 
 // The leader looks up the table slots of a batched heartbeat's sessions before it proposes the command. By the time the
 // command is applied, a session may be closed, or another one may have its slot.
-func TestSessionsThatWereFoundAreJudgedWhenTheirHeartbeatIsApplied(t *testing.T) {
+func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	many := lease.RenewMany{}
 	for n := byte(1); n <= 5; n++ {
@@ -93,7 +93,7 @@ func TestSessionsThatWereFoundAreJudgedWhenTheirHeartbeatIsApplied(t *testing.T)
 
 // The response to a batched heartbeat has a checksum of the leases that a full Renew would list. A client uses it to
 // detect that the ledger has lost one of its leases, for example in a restore, or has an additional one.
-func TestRenewManySumsTheLeasesThatAreHeld(t *testing.T) {
+func TestRenewManyReturnsAChecksumOfTheHeldLeases(t *testing.T) {
 	w := newWorld(t, feature("cad", 9), feature("mesh", 9))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
@@ -121,7 +121,7 @@ func TestRenewManySumsTheLeasesThatAreHeld(t *testing.T) {
 }
 
 // A heartbeat in a batch has the same effect on the ledger as a single heartbeat.
-func TestRenewManyExtendsAsRenewDoes(t *testing.T) {
+func TestRenewManyExtendsLeasesLikeRenew(t *testing.T) {
 	ends := func(renew func(w *world)) (at []time.Duration) {
 		w := newWorld(t, feature("cad", 9))
 		for i := range 3 {
@@ -175,7 +175,7 @@ func BenchmarkRenewMany(b *testing.B) {
 
 // After a restore, a client may rely on a lease that the ledger has lost. An ordinary batch response would confirm that
 // lease, although its seat can go to another client when the fence ends.
-func TestTheHeartbeatOfManySendsHoldersToAskAfterARestore(t *testing.T) {
+func TestRenewManyRequestsAFullHeartbeatAfterARestore(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	news := func() bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestRenewCarriesAllLeasesForward(t *testing.T) {
+func TestRenewExtendsAllLeasesOfASession(t *testing.T) {
 	lan := feature("mesh", 1)
 	lan.Profile = lease.Profiles["lan"]
 	w := newWorld(t, feature("cad", 1), lan)
@@ -22,7 +22,7 @@ func TestRenewCarriesAllLeasesForward(t *testing.T) {
 	w.equal("heartbeat", w.must(lease.Renew{Session: session(1)}).Session.Heartbeat, 40*time.Second)
 }
 
-func TestWhatIsLostIsToldOnceAndAgainWhileItIsBelieved(t *testing.T) {
+func TestLostLeaseIsReportedUntilTheClientStopsListingIt(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	a := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	w.must(lease.Kill{Refs: []lease.Ref{a}})
@@ -45,7 +45,7 @@ func TestWhatIsLostIsToldOnceAndAgainWhileItIsBelieved(t *testing.T) {
 	}
 }
 
-func TestAWrongTokenIsToldAsLost(t *testing.T) {
+func TestLeaseWithAWrongFencingTokenIsReportedAsLost(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	a := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	forged := lease.Ref{ID: a.ID, Token: a.Token + 1}
@@ -55,7 +55,7 @@ func TestAWrongTokenIsToldAsLost(t *testing.T) {
 	}
 }
 
-func TestWhatIsToldIsBounded(t *testing.T) {
+func TestRenewReportsABoundedNumberOfLostLeases(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	var last lease.Ref
 	for range lease.MaxLost + 10 {
@@ -69,7 +69,7 @@ func TestWhatIsToldIsBounded(t *testing.T) {
 	w.refused(lease.Invalid, lease.Renew{Session: session(1), Held: make([]lease.Ref, lease.MaxLeasesPerSession+lease.MaxLost+1)})
 }
 
-func TestRenewOfNobody(t *testing.T) {
+func TestRenewOfAnUnknownSessionIsRefused(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestTheSameNumberHasOneEffectAndTheSameAnswer(t *testing.T) {
+func TestDuplicateRequestTakesEffectOnceAndGetsTheSameResponse(t *testing.T) {
 	w := newWorld(t, feature("cad", 5))
 	ask := numbered(checkout(1, "cad", 2), 1)
 	first := w.must(ask)
@@ -32,7 +32,7 @@ func TestTheSameNumberHasOneEffectAndTheSameAnswer(t *testing.T) {
 	w.equal("seats", w.used("cad"), 5)
 }
 
-func TestReplayTellsWhatWasLostSince(t *testing.T) {
+func TestReplayedCheckoutReportsLeasesLostInTheMeantime(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	ask := numbered(checkout(1, "cad", 1), 1)
 	first := w.must(ask).Leases[0]
@@ -44,7 +44,7 @@ func TestReplayTellsWhatWasLostSince(t *testing.T) {
 	}
 }
 
-func TestNumbersOutOfOrderOrOfAnotherKindHaveNoEffect(t *testing.T) {
+func TestStaleOrReusedSequenceNumbersAreRefused(t *testing.T) {
 	w := newWorld(t, feature("cad", 5), feature("mesh", 1))
 	w.must(numbered(checkout(1, "cad", 1), 1))
 	w.must(numbered(checkout(1, "mesh", 1), 5)) // gaps are fine
@@ -59,7 +59,7 @@ func TestNumbersOutOfOrderOrOfAnotherKindHaveNoEffect(t *testing.T) {
 	w.equal("seats", w.used("cad")+w.used("mesh"), 2)
 }
 
-func TestARefusedNumberIsNeverGrantedLater(t *testing.T) {
+func TestDuplicateOfARefusedCheckoutIsNeverGranted(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	for _, ask := range []lease.Checkout{
@@ -77,7 +77,7 @@ func TestARefusedNumberIsNeverGrantedLater(t *testing.T) {
 	w.must(numbered(checkout(2, "cad", 1), 3))
 }
 
-func TestATentativeRefusalLeavesItsNumberUnused(t *testing.T) {
+func TestTentativeRefusalDoesNotConsumeItsSequenceNumber(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	ask := numbered(checkout(2, "cad", 1), 1)
@@ -95,7 +95,7 @@ func TestATentativeRefusalLeavesItsNumberUnused(t *testing.T) {
 	w.equal("a final refusal is remembered", w.do(final).Replayed, true)
 }
 
-func TestANewIncarnationResumesAndFencesTheOlder(t *testing.T) {
+func TestNewIncarnationResumesTheSessionAndLocksOutTheOldOne(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	first := w.must(numbered(checkout(1, "cad", 2), 1)).Leases[0]
 	w.must(numbered(checkout(1, "mesh", 1), 2))
@@ -120,7 +120,7 @@ func TestANewIncarnationResumesAndFencesTheOlder(t *testing.T) {
 	w.equal("incarnation when the request gives none", w.must(lease.Renew{Session: current}).Session.Incarnation, uint64(2))
 }
 
-func TestAClosedSessionIsRememberedUntilItWouldHaveRunOut(t *testing.T) {
+func TestClosedSessionIsKeptUntilItWouldHaveExpired(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	ask := numbered(checkout(1, "cad", 1), 1)
 	w.must(ask)
@@ -151,7 +151,7 @@ func TestAnEphemeralSessionIsForgottenAtOnce(t *testing.T) {
 	w.equal("sessions kept", n, 0)
 }
 
-func TestASessionIsKeptFromOthers(t *testing.T) {
+func TestSessionRejectsAWrongSecretOrTenant(t *testing.T) {
 	thief := session(1)
 	thief.Digest[3]++
 	stolen := checkout(1, "cad", 1)
@@ -173,7 +173,7 @@ func TestASessionIsKeptFromOthers(t *testing.T) {
 	w.refused(lease.Forbidden, lease.Renew{Session: thief}) // even after the session is closed
 }
 
-func TestExpireSessionIsJudgedAgain(t *testing.T) {
+func TestExpireSessionIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
@@ -199,7 +199,7 @@ func TestARequestNumberCannotBeReusedForAnotherFeature(t *testing.T) {
 	w.equal("replayed", w.must(numbered(checkout(1, "cad", 1), 1)).Replayed, true)
 }
 
-func TestSessionIDsAreReadStrictly(t *testing.T) {
+func TestParseSessionIDAcceptsOnlyValidHexIDs(t *testing.T) {
 	hex := "00112233445566778899aabbccddeeff"
 	for s, ok := range map[string]bool{
 		hex: true, strings.ToUpper(hex): true, "00112233-4455-6677-8899-aabbccddeeff": true,

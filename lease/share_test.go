@@ -36,7 +36,7 @@ func (w *world) onSeat(seat int, n byte) lease.Lease {
 	return l
 }
 
-func TestTheNextSessionBeginsTheNextSeat(t *testing.T) {
+func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 2))
 	for n := byte(1); n <= 5; n++ {
 		w.onSeat(int(n+1)/2, n)
@@ -54,7 +54,7 @@ func TestTheNextSessionBeginsTheNextSeat(t *testing.T) {
 }
 
 // Among the share groups that have room, a session joins the one with the most seats, because that needs the fewest new seats.
-func TestASessionJoinsWhereItCostsLeast(t *testing.T) {
+func TestSessionJoinsTheShareGroupWithTheMostSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
 		t.Helper()
@@ -85,7 +85,7 @@ func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
 
 // A new session replaces a session whose TTL has passed, even if other seats are free. It never replaces a session that is
 // within its TTL.
-func TestWhoIsNotHeardMakesRoomFirst(t *testing.T) {
+func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 2))
 	silent := w.onSeat(1, 1)
 	w.wait(time.Second)
@@ -109,7 +109,7 @@ func TestWhoIsNotHeardMakesRoomFirst(t *testing.T) {
 
 // A replaced session may keep using its seat until its grace period ends. No other user gets the seat before then, even if
 // all other sharers have checked in.
-func TestASeatStaysChargedWhileSomebodyMayBelieveInIt(t *testing.T) {
+func TestSeatOfAReplacedSessionStaysInUseUntilItsGraceEnds(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 1))
 	for n := byte(1); n <= 2; n++ {
 		w.onSeat(1, n)
@@ -126,7 +126,7 @@ func TestASeatStaysChargedWhileSomebodyMayBelieveInIt(t *testing.T) {
 	w.must(as(checkout(9, "cad", 1), "bob", "ws1"))
 }
 
-func TestALicenseMayBoundTheSessionsOfAUserAltogether(t *testing.T) {
+func TestLicenseCanLimitTheTotalSessionsOfAUser(t *testing.T) {
 	e := shared("cad", 9, 2)
 	e.Share.Total = 4
 	w := newWorld(t, e)
@@ -147,7 +147,7 @@ func TestALicenseMayBoundTheSessionsOfAUserAltogether(t *testing.T) {
 	w.refused(lease.SessionsExceeded, as(checkout(7, "cad", 1), "ann", "ws1"))
 }
 
-func TestTheNextSessionTakesTheNextSeatOfASuite(t *testing.T) {
+func TestSessionTakesAnotherSuiteSeatWhenTheSharedOneIsFull(t *testing.T) {
 	studio := bundle("studio", 3, true, part("cad", 1), part("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, studio)
@@ -180,7 +180,7 @@ func TestTheNextSessionTakesTheNextSeatOfASuite(t *testing.T) {
 	w.equal("suite seats after the sixth session", w.used("studio"), 3)
 }
 
-func TestTheNextSeatCostsItsTokens(t *testing.T) {
+func TestEachAdditionalSharedSeatCostsLicenseTokens(t *testing.T) {
 	cad := tokens("cad", 3, "units")
 	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, feature("units", 7), cad)
@@ -192,7 +192,7 @@ func TestTheNextSeatCostsItsTokens(t *testing.T) {
 }
 
 // Until all nodes support log version 2, the cluster responds as its oldest node does and refuses the extra session.
-func TestSessionsBeginTheNextSeatOnceTheLogVersionHasRisen(t *testing.T) {
+func TestFullShareGroupTakesAnotherSeatFromLogVersion2(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
@@ -221,7 +221,7 @@ func TestSessionsBeginTheNextSeatOnceTheLogVersionHasRisen(t *testing.T) {
 	w.equal("studio", w.used("studio"), 2)
 }
 
-func TestAShareGroupChargesItsLargestMember(t *testing.T) {
+func TestShareGroupUsesAsManySeatsAsItsLargestLease(t *testing.T) {
 	w := newWorld(t, shared("cad", 5, 4))
 	ann := func(n byte, count int) lease.Lease {
 		return w.must(as(checkout(n, "cad", count), "ann", "ws1")).Leases[0]
@@ -250,7 +250,7 @@ func TestAShareGroupChargesItsLargestMember(t *testing.T) {
 	w.equal("after the last", w.used("cad"), 2)
 }
 
-func TestWhoSharesWithWhom(t *testing.T) {
+func TestSessionsShareASeatOnlyIfTheSelectedFieldsMatch(t *testing.T) {
 	full := lease.Principal{User: "ann", Host: "ws1", Display: ":0", VendorDefined: "x"}
 	for _, c := range []struct {
 		name   string
@@ -280,7 +280,7 @@ func TestWhoSharesWithWhom(t *testing.T) {
 	}
 }
 
-func TestStrangersWithoutANameNeverShare(t *testing.T) {
+func TestSessionsWithAnEmptyUserOrHostNeverShare(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 4))
 	for n, who := range [][2]string{{"", ""}, {"", ""}, {"", "ws1"}, {"", "ws1"}, {"ann", ""}, {"ann", ""}} {
 		w.must(as(checkout(byte(n+1), "cad", 1), who[0], who[1]))
@@ -288,7 +288,7 @@ func TestStrangersWithoutANameNeverShare(t *testing.T) {
 	}
 }
 
-func TestAKilledMemberLeavesTheOthersTheirSeat(t *testing.T) {
+func TestKillingOneSharerKeepsTheSeatForTheOthers(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
 	a := w.must(as(checkout(1, "cad", 1), "ann", "ws1")).Leases[0]
 	b := w.must(as(checkout(2, "cad", 1), "ann", "ws1")).Leases[0]
@@ -303,7 +303,7 @@ func TestAKilledMemberLeavesTheOthersTheirSeat(t *testing.T) {
 
 // A new session can replace a lingering lease in a full share group. This also applies if the session is on another
 // display, or if another pool pays for the feature.
-func TestWhatLingersLeavesRoomInAShareGroup(t *testing.T) {
+func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, part("cad", 1), part("post", 1))
 	cad.Share, studio.Share = two, two
@@ -333,7 +333,7 @@ func TestWhatLingersLeavesRoomInAShareGroup(t *testing.T) {
 
 // A job's lingering seat does not belong to the user's share group, so reusing it must not add a session to that group. A
 // snapshot with an overfull group could not be loaded. The new session reuses the seat as a separate one instead.
-func TestAJobsLingeringSeatLetsNobodyIntoAFullShareGroup(t *testing.T) {
+func TestReusingAJobsLingeringSeatDoesNotOverfillAShareGroup(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
 	job := as(checkout(1, "cad", 1), "ann", "ws")

@@ -32,7 +32,7 @@ func TestRowsFillTheirPages(t *testing.T) {
 }
 
 // Sessions with equal refusals share one stored copy, so a flood of refusals costs only one pointer per session.
-func TestEqualRefusalsAreKeptOnce(t *testing.T) {
+func TestEqualRefusalsAreStoredOnce(t *testing.T) {
 	ld := NewLedger()
 	for i := range byte(10) {
 		c := Checkout{Session: SessionRef{ID: SessionID{1, i}, Seq: 1}, Items: []Item{{Feature: "cad", Count: 1}}}
@@ -57,7 +57,7 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 
 // Clients choose their session IDs, so each ledger hashes them with its own random seed. Ledgers with different index
 // layouts must still produce the same responses, events and records.
-func TestNothingDependsOnPlacesInTheIndex(t *testing.T) {
+func TestResultsDoNotDependOnTheIndexHashSeed(t *testing.T) {
 	const sessions, steps = 600, 6000
 	ledgers := []*Ledger{NewLedger(), NewLedger(), NewLedger()}
 	if ledgers[0].sessionIndex.byID.Seed() == ledgers[1].sessionIndex.byID.Seed() {
@@ -162,7 +162,7 @@ func end(ld *Ledger) {
 }
 
 // Data that is stored outside a row must be removed together with the row.
-func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
+func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
 	ld := busy(t)
 	used := func() (n int) {
 		ld.owners.All(func(_ sessionSlot, o *owner) bool { n += len(*o); return true })
@@ -190,7 +190,7 @@ func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
 }
 
 // A valid name never contains the field separator (NUL), but a name in a corrupt snapshot may. That must not crash the node.
-func TestAnOwnerWithTooManyFieldsIsRead(t *testing.T) {
+func TestOwnerWithEmbeddedSeparatorsDoesNotPanic(t *testing.T) {
 	p := Principal{User: "a\x00b", Host: "c\x00d", IP: "e", Display: "f", VendorDefined: "g", Project: "h"}
 	if f := packOwner("t", p, "i").fields(); f[ownerTenant] != "t" || f[ownerUser] != "a" {
 		t.Errorf("read as %q", f)

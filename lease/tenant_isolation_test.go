@@ -210,7 +210,7 @@ func TestSurplusReservationsAreRefused(t *testing.T) {
 	w.tooLarge("257 reservations", install("default", "P", packageLines(1, 1)...))
 }
 
-func TestPolicyCheckWarnsThatAReservationDoesNotKeepItsPayer(t *testing.T) {
+func TestPolicyCheckWarnsIfAReservationOmitsItsTokensOrSuite(t *testing.T) {
 	render, suite := feature("render", 10), packageLines(1, 2)[0]
 	render.Draw, suite.Package.Suite = lease.Draw{Of: "units", Cost: 5, Per: 1}, true
 	w := newWorld(t, feature("units", 10), render, suite)

@@ -91,7 +91,7 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 }
 
 // All tenants without a license share one session limit, which does not affect licensed tenants.
-func TestInventedTenantsShareOneBoundOfSessions(t *testing.T) {
+func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("opens 100,000 sessions; make test-e2e runs it")
 	}

@@ -16,7 +16,7 @@ func expiring(t *testing.T) *world {
 	return newWorld(t, e)
 }
 
-func TestWindingTheClockBackRevivesNothing(t *testing.T) {
+func TestSettingTheClockBackDoesNotReviveAnExpiredLicense(t *testing.T) {
 	w := expiring(t)
 	w.wait(day)
 	w.refused(lease.LicenseExpired, checkout(1, "cad", 1))
@@ -28,7 +28,7 @@ func TestWindingTheClockBackRevivesNothing(t *testing.T) {
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
 
-func TestAJumpAheadIsHeldThenBelieved(t *testing.T) {
+func TestForwardClockJumpIsAcceptedOnlyAfterTheHoldTime(t *testing.T) {
 	w := expiring(t)
 	jumped := launch + ms(400*day)
 	w.wait(time.Minute)
@@ -46,7 +46,7 @@ func TestAJumpAheadIsHeldThenBelieved(t *testing.T) {
 }
 
 // All nodes were down for four days. A license that started in the meantime is valid as soon as their clocks agree on the date.
-func TestADateOnWhichTheClocksAgreeIsBelievedAtOnce(t *testing.T) {
+func TestDateThatAllClocksAgreeOnIsAcceptedImmediately(t *testing.T) {
 	w := newWorld(t)
 	begins := feature("cad", 1)
 	begins.Start = launch + ms(day)
@@ -63,7 +63,7 @@ func TestADateOnWhichTheClocksAgreeIsBelievedAtOnce(t *testing.T) {
 	w.equal("calendar when no clock jump is pending", w.Calendar(), now)
 }
 
-func TestAJumpThatIsPutRightIsForgotten(t *testing.T) {
+func TestCorrectedClockJumpHasNoLastingEffect(t *testing.T) {
 	w := expiring(t)
 	for range 200 {
 		w.Advance(w.Now().Add(time.Minute), launch+ms(400*day))
@@ -74,7 +74,7 @@ func TestAJumpThatIsPutRightIsForgotten(t *testing.T) {
 	w.equal("calendar", w.Calendar(), launch+ms(400*time.Minute))
 }
 
-func TestTimeLostInAnOutageIsBelievedWithinTheSlack(t *testing.T) {
+func TestSmallClockJumpIsAcceptedUpToCalendarSlack(t *testing.T) {
 	w := newWorld(t)
 	w.Advance(w.Now(), launch+ms(lease.CalendarSlack))
 	w.equal("calendar", w.Calendar(), launch+ms(lease.CalendarSlack))
@@ -84,7 +84,7 @@ func TestTimeLostInAnOutageIsBelievedWithinTheSlack(t *testing.T) {
 }
 
 // Cluster time deliberately runs slightly slow. That alone must never raise an alarm or make the license calendar fall behind.
-func TestASlowClusterClockIsNoJump(t *testing.T) {
+func TestSlowClusterTimeIsNotTreatedAsAClockJump(t *testing.T) {
 	w := newWorld(t)
 	wall := launch
 	for range 30 * 24 * 6 { // a month
@@ -97,7 +97,7 @@ func TestASlowClusterClockIsNoJump(t *testing.T) {
 }
 
 // A clock that moves ahead in many small jumps gains no more than CalendarSlack plus the allowed drift of 1%.
-func TestACreepingClockIsHeldToo(t *testing.T) {
+func TestRepeatedSmallClockJumpsCannotExceedTheDriftLimit(t *testing.T) {
 	w := newWorld(t)
 	for range 600 {
 		w.Advance(w.Now().Add(time.Second), w.Calendar()+ms(lease.CalendarSlack))
@@ -107,7 +107,7 @@ func TestACreepingClockIsHeldToo(t *testing.T) {
 	}
 }
 
-func TestTimeNeverRunsBack(t *testing.T) {
+func TestClusterTimeNeverDecreases(t *testing.T) {
 	w := newWorld(t)
 	w.wait(time.Hour)
 	now := w.Now()
@@ -117,7 +117,7 @@ func TestTimeNeverRunsBack(t *testing.T) {
 }
 
 // A pool whose license has expired shows that expiry date, and does not appear to be permanent.
-func TestAnExpiredPoolShowsWhenItEnded(t *testing.T) {
+func TestExpiredPoolShowsItsExpiryDate(t *testing.T) {
 	ends := launch + lease.Date(day/time.Millisecond)
 	e := feature("cad", 2)
 	e.Expiry = ends

@@ -8,7 +8,7 @@ import (
 
 // A session shares its list of lost leases with the views that were frozen earlier. When it loses more leases, those views
 // must not change.
-func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
+func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
 	ld := NewLedger()
 	l := License{ID: "L", Vendor: "v", Tenant: "default"}
 	var items []Item
@@ -46,7 +46,7 @@ func TestAFrozenViewKeepsWhatWasLostUntilThen(t *testing.T) {
 	}
 }
 
-func TestFrozenViewStaysAsItIs(t *testing.T) {
+func TestFrozenViewIsUnaffectedByLaterCommands(t *testing.T) {
 	ld := busy(t)
 	dump := func(f *View) (out []any) {
 		f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })

@@ -112,7 +112,7 @@ func namesOthers(text string) bool {
 	return strings.Contains(text, "zoltan") || strings.Contains(text, "zelda")
 }
 
-func TestAUsersTokenReadsThatUsersRecords(t *testing.T) {
+func TestUserScopedTokenReadsOnlyThatUsersRecords(t *testing.T) {
 	o := startOffice(t, nil)
 	for _, a := range []*api{o.leader, o.follower} {
 		for _, path := range []string{"/v1/leases", "/v1/queue", "/v1/denials", "/v1/usage"} {
@@ -128,7 +128,7 @@ func TestAUsersTokenReadsThatUsersRecords(t *testing.T) {
 	}
 }
 
-func TestFiltersDoNotWidenAUsersListing(t *testing.T) {
+func TestFiltersDoNotRevealOtherUsersToAUserScopedToken(t *testing.T) {
 	o := startOffice(t, nil)
 	other := o.leader.getAs(t, o.admin, "/v1/leases?user=zoltan")
 	for _, query := range []string{
@@ -151,7 +151,7 @@ func TestFiltersDoNotWidenAUsersListing(t *testing.T) {
 }
 
 // The test calls every method, so that it also covers those that are added later.
-func TestNoCallShowsAClientAnotherUser(t *testing.T) {
+func TestNoMethodRevealsOtherUsersToAClient(t *testing.T) {
 	o := startOffice(t, nil)
 	o.allow(t, false, "127.0.0.1=default")
 	for _, a := range []*api{o.leader, o.follower} {
@@ -181,7 +181,7 @@ func TestNoCallShowsAClientAnotherUser(t *testing.T) {
 	}
 }
 
-func TestASiteCanShowClientsWhoHoldsSeats(t *testing.T) {
+func TestShowHoldersLetsClientsSeeWhoHoldsSeats(t *testing.T) {
 	o := startOffice(t, nil)
 	o.allow(t, true, "127.0.0.1=default")
 	for _, a := range []*api{o.leader, o.follower} {
@@ -210,7 +210,7 @@ func TestASiteCanShowClientsWhoHoldsSeats(t *testing.T) {
 	}
 }
 
-func TestClientsGetNoAlarmsAboutOtherUsersAndNoCommands(t *testing.T) {
+func TestClientAlarmsOmitOtherUsersAndAdminCommands(t *testing.T) {
 	all := []lease.Alarm{
 		{Kind: lease.AlarmMirror, Text: "zelda has taken a seat"},
 		{Kind: lease.AlarmBookingUnused, Text: "seats have been booked by zoltan-1"},
@@ -225,7 +225,7 @@ func TestClientsGetNoAlarmsAboutOtherUsersAndNoCommands(t *testing.T) {
 	}
 }
 
-func TestAListedNetworkUsesSeatsWithoutAToken(t *testing.T) {
+func TestClientNetworkCanUseSeatsWithoutAToken(t *testing.T) {
 	o := startOffice(t, nil)
 	const checkout = `{"feature":"cad","user":"bob"}`
 	wantRefusal(t, o.leader.post(t, "/v1/checkout", checkout), 401, apierror.Unauthenticated)
@@ -255,7 +255,7 @@ func TestAListedNetworkUsesSeatsWithoutAToken(t *testing.T) {
 	}
 }
 
-func TestANetworkIsThatOfTheRealClient(t *testing.T) {
+func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
 	proxied := startOffice(t, trustLoopback)
 	proxied.allow(t, false, "198.51.100.0/24=lab", "127.0.0.1=default")
 	if got := proxied.leader.call(t, "GET", "/v1/whoami", "", auth.ForwardedForKey, "198.51.100.7"); got.str(t, "tenant") != "lab" {
@@ -282,7 +282,7 @@ func TestANetworkIsThatOfTheRealClient(t *testing.T) {
 	}
 }
 
-func TestAListedNetworkWaitsForASeatWithoutAToken(t *testing.T) {
+func TestClientNetworkCanWaitForASeatWithoutAToken(t *testing.T) {
 	o := startOffice(t, nil)
 	o.allow(t, false, "127.0.0.1=default")
 	o.leader.post(t, "/v1/checkout", `{"feature":"solver","count":5,"user":"carl"}`)
@@ -292,7 +292,7 @@ func TestAListedNetworkWaitsForASeatWithoutAToken(t *testing.T) {
 
 // A session that was opened before authentication was enabled needs no access token. It must still be able to renew if its
 // address is in a client network that is assigned to another tenant.
-func TestAnExemptSessionSurvivesInTheNetworkOfAnotherTenant(t *testing.T) {
+func TestPreAuthSessionRenewsFromAnotherTenantsNetwork(t *testing.T) {
 	node := newFakeNode(t)
 	networks, _ := auth.ParseNetworks([]string{"127.0.0.1=lab"})
 	a := startAPI(t, node, func(c *Config) { c.Clients.Networks = networks })

@@ -105,7 +105,7 @@ func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
 	}
 }
 
-func TestSessionsRenewOnANodeThatRequiresTokensBeforeTheFirstExists(t *testing.T) {
+func TestExistingSessionsRenewAfterTokensBecomeRequired(t *testing.T) {
 	node := newFakeNode(t)
 	id, secret, _ := startAPI(t, node, nil).checkout(t, "cad", "ann")
 	restarted := startAPI(t, node, func(c *Config) { c.TokensRequired = true })

@@ -64,7 +64,7 @@ func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.M
 
 // The test calls every API method on each of its routes, with tokens of several roles that are scoped to the tenant lab. The
 // requests include every identifier and secret that could have leaked from the default tenant.
-func TestNoRouteLeadsToAnotherTenant(t *testing.T) {
+func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
 	a := lendingAPI(t)
 	id, secret, held := a.checkout(t, "cad", "hidden-user")
 	rawID, _ := hex.DecodeString(id)

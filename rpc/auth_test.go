@@ -42,7 +42,7 @@ func fullName(m protoreflect.MethodDescriptor) string {
 	return fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 }
 
-func TestEveryMethodHasARowAndRoles(t *testing.T) {
+func TestEveryMethodIsListedInTheMethodAndRoleTables(t *testing.T) {
 	known := map[string]bool{}
 	for _, m := range ownMethods() {
 		name := fullName(m)
@@ -116,7 +116,7 @@ func withToken(ctx context.Context, text string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+text)
 }
 
-func TestRolesMayDoWhatTheTableSays(t *testing.T) {
+func TestEachRoleCanCallExactlyTheMethodsInItsRules(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	tokens := map[access.Role]string{access.Admin: node.give(t, access.Token{Role: access.Admin})}
@@ -163,7 +163,7 @@ func newRequest(t *testing.T, m protoreflect.MethodDescriptor) any {
 	return x.New().Interface()
 }
 
-func TestStreamsAreJudgedToo(t *testing.T) {
+func TestStreamingCallsAreAuthorized(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	admin := node.give(t, access.Token{Role: access.Admin})
@@ -229,7 +229,7 @@ func TestStreamsAreJudgedToo(t *testing.T) {
 	}
 }
 
-func TestTokensOverJSON(t *testing.T) {
+func TestJSONRoutesEnforceAccessTokens(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	if r := a.call(t, "GET", "/v1/leases", ""); r.status != http.StatusOK {
@@ -293,7 +293,7 @@ func TestTokensOverJSON(t *testing.T) {
 	}
 }
 
-func TestATokenOfOneTenantStaysThere(t *testing.T) {
+func TestTenantScopedAdminIsLimitedToItsTenant(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	node.give(t, access.Token{Role: access.Admin})
@@ -322,7 +322,7 @@ func TestATokenOfOneTenantStaysThere(t *testing.T) {
 	}
 }
 
-func TestServerMayAskForTokensFromTheStart(t *testing.T) {
+func TestTokensRequiredRefusesCallsBeforeBootstrap(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.TokensRequired = true })
 	if r := a.call(t, "GET", "/v1/status", ""); r.status != http.StatusUnauthorized || !strings.Contains(r.text, "seatkeeper acl bootstrap") {
 		t.Errorf("%d %s", r.status, r.text)
@@ -333,7 +333,7 @@ func TestServerMayAskForTokensFromTheStart(t *testing.T) {
 	}
 }
 
-func TestAFollowerLeavesATokenItDoesNotKnowToTheLeader(t *testing.T) {
+func TestFollowerRedirectsAnUnknownTokenToTheLeader(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	node.give(t, access.Token{Role: access.Admin})
@@ -350,7 +350,7 @@ func TestAFollowerLeavesATokenItDoesNotKnowToTheLeader(t *testing.T) {
 
 // A client may use the cluster's first token immediately after it was created, on a follower that has not replicated any
 // token yet.
-func TestAFollowerLeavesTheFirstTokenToTheLeader(t *testing.T) {
+func TestFollowerWithoutTokensRedirectsTheFirstToken(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
@@ -364,7 +364,7 @@ func TestAFollowerLeavesTheFirstTokenToTheLeader(t *testing.T) {
 }
 
 // A node that is new, or that has restarted without a quorum, cannot know whether the cluster has any tokens.
-func TestANodeWithoutALeaderDoesNotSayThatNoTokenWasMade(t *testing.T) {
+func TestLeaderlessNodeDoesNotSuggestACLBootstrap(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
 	node.set(func() { node.leading, node.known = false, false })
@@ -375,7 +375,7 @@ func TestANodeWithoutALeaderDoesNotSayThatNoTokenWasMade(t *testing.T) {
 	}
 }
 
-func TestCertificateHoldsAClientToItsUser(t *testing.T) {
+func TestClientCertificateRestrictsAClientToItsUser(t *testing.T) {
 	p := newPKI(t)
 	serve := p.serve(tls.RequireAndVerifyClientCert)
 	node := newFakeNode(t)
@@ -400,7 +400,7 @@ func TestCertificateHoldsAClientToItsUser(t *testing.T) {
 }
 
 // If the caller asks for forwarding, a follower passes a token that it does not know to the leader.
-func TestTokenUnknownToAFollowerIsJudgedByTheLeader(t *testing.T) {
+func TestLeaderValidatesATokenThatAFollowerDoesNotKnow(t *testing.T) {
 	leader, follower := startPair(t)
 	known := leader.node.give(t, access.Token{Role: access.Admin})
 	follower.node.mu.Lock()

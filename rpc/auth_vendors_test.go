@@ -147,7 +147,7 @@ var boundMayCall = map[string]bool{
 	"StatusLeader": false, "StatusPeers": false, "BorrowKeys": false, "WhoAmI": false, "SignOut": false,
 }
 
-func TestABoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
+func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 	v := startTwoVendors(t)
 	bound, unbound := v.token(`{"role":"vendor","vendor":"acme"}`), v.token(`{"role":"vendor"}`)
 	from := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
@@ -277,7 +277,7 @@ func TestABoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 }
 
 // A leader of an earlier release would ignore the vendor and create an unbound token.
-func TestABoundTokenIsNotRequestedFromALeaderThatMayBeOlder(t *testing.T) {
+func TestVendorBoundTokenIsNotRequestedFromAnOlderLeader(t *testing.T) {
 	leader, follower := startPair(t)
 	admin := leader.node.give(t, access.Token{Role: access.Admin})
 	before := leader.node.commands()

@@ -42,7 +42,7 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 	}
 }
 
-func TestAProgramIsCountedUnderItsJob(t *testing.T) {
+func TestBookedCheckoutIsAttributedToTheJobsUserAndProject(t *testing.T) {
 	for _, version := range []uint32{lease.JobsVersion, lease.LatestLogVersion} {
 		t.Run(fmt.Sprint("log version ", version), func(t *testing.T) { testProgramsOfAJob(t, version) })
 	}
@@ -79,13 +79,13 @@ func testProgramsOfAJob(t *testing.T, version uint32) {
 }
 
 // A booking for the user ann is checked against the user that the program reports, even if the booking's job belongs to ann.
-func TestOnlyTheReportedUserSatisfiesTheRestrictionOfABooking(t *testing.T) {
+func TestBookingForOneUserRefusesACheckoutByAnother(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","user":"ann","job":{"user":"ann"}}`)
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","booking":"job","user":"bob"}`), http.StatusForbidden, lease.Forbidden)
 }
 
-func TestTheProofOfABookedSeatNamesTheReportedUser(t *testing.T) {
+func TestProofOfABookedSeatNamesTheUserInTheRequest(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","job":{"user":"ann"}}`)
 	nonce := proof.NewNonce()
@@ -107,7 +107,7 @@ func TestTheProofOfABookedSeatNamesTheReportedUser(t *testing.T) {
 	}
 }
 
-func TestABookingGivesTheRightsOfItsJobOnlyForItsSeats(t *testing.T) {
+func TestJobsPolicyRightsApplyOnlyToItsBookedFeatures(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	onlyAnn := lease.Rule{Kind: lease.RuleInclude, Feature: "mesh", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}
 	applyTo(t, a.node, lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{onlyAnn}}})
@@ -116,7 +116,7 @@ func TestABookingGivesTheRightsOfItsJobOnlyForItsSeats(t *testing.T) {
 	wantRefusal(t, got, http.StatusForbidden, lease.NotIncluded)
 }
 
-func TestAMirroredJobThatReportsAnotherUserIsCountedOnce(t *testing.T) {
+func TestMirroredJobCountsOnceIfItsProgramReportsAnotherUser(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	claim := applyTo(t, a.node, lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "a", StaleAfter: time.Minute}).Claim
 	report := func(revision uint64, begun ...lease.ExternalCheckout) {

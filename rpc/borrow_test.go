@@ -43,7 +43,7 @@ func (a *api) jwks(t *testing.T) (offline.Keys, string) {
 	return set, got.text
 }
 
-func TestBorrowedSeatComesWithATokenThatTheKeysVerify(t *testing.T) {
+func TestBorrowTokenVerifiesWithThePublishedKeys(t *testing.T) {
 	a := lendingAPI(t)
 	if set, _ := a.jwks(t); len(set.Keys) != 0 {
 		t.Errorf("%d keys before anything was borrowed", len(set.Keys))
@@ -86,7 +86,7 @@ func TestBorrowedSeatComesWithATokenThatTheKeysVerify(t *testing.T) {
 	}
 }
 
-func TestTheTokenIsTheRightToRenewAndReturn(t *testing.T) {
+func TestBorrowTokenAuthorizesRenewalAndReturn(t *testing.T) {
 	a := lendingAPI(t)
 	token := a.post(t, "/v1/borrow", anHour).str(t, "token")
 	say := func(path, token, more string) answer {
@@ -111,7 +111,7 @@ func TestTheTokenIsTheRightToRenewAndReturn(t *testing.T) {
 	wantRefusal(t, say("/v1/borrow/return", token, ""), 409, lease.Fenced)
 }
 
-func TestRefusalsOfBorrowing(t *testing.T) {
+func TestBorrowRefusalsHaveTheExpectedReasons(t *testing.T) {
 	a := lendingAPI(t)
 	ask := func(body string) answer { return a.post(t, "/v1/borrow", body) }
 	wantRefusal(t, ask(`{"feature":"cad","host":"ws1","term_ms":"1000"}`), 403, lease.BorrowOff, "cad")
@@ -128,7 +128,7 @@ func TestRefusalsOfBorrowing(t *testing.T) {
 	}
 }
 
-func TestRevokedBorrowIsQuarantinedOrOverdrawn(t *testing.T) {
+func TestRevokedBorrowIsQuarantinedOrFreedWithAnAlarm(t *testing.T) {
 	a := lendingAPI(t)
 	first, second := a.post(t, "/v1/borrow", anHour), a.post(t, "/v1/borrow", anHour)
 	got := a.post(t, "/v1/borrow/revoke", fmt.Sprintf(`{"lease_id":%q}`, first.str(t, "lease", "id")))
@@ -171,7 +171,7 @@ func TestRotatedKeySignsAndTheOldOneStaysPublished(t *testing.T) {
 	}
 }
 
-func TestNoAnswerShowsThePrivateHalf(t *testing.T) {
+func TestNoResponseRevealsThePrivateBorrowKey(t *testing.T) {
 	a := lendingAPI(t)
 	a.post(t, "/v1/borrow", anHour)
 	var seed [32]byte

@@ -54,7 +54,7 @@ func startCluster(t *testing.T, trusted ...string) (addresses []string) {
 	return addresses
 }
 
-func TestRealClusterAnswersOnEveryNode(t *testing.T) {
+func TestRealClusterServesRequestsOnEveryNode(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)

@@ -115,7 +115,7 @@ func TestNoCallFailsWhileManyClientsShareFewConnections(t *testing.T) {
 	}
 }
 
-func TestWaitingRequestsLeaveConnectionsForHeartbeats(t *testing.T) {
+func TestWaitingCheckoutsLeaveAConnectionFreeForHeartbeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 3 })
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	// Another node's connection stays open permanently, and must not use up the one that is kept for heartbeats.
@@ -194,7 +194,7 @@ func TestTheSDKKeepsOneConnection(t *testing.T) {
 	})
 }
 
-func TestASessionTicketOfOneNodeWorksOnAnother(t *testing.T) {
+func TestTLSSessionTicketOfOneNodeWorksOnAnother(t *testing.T) {
 	p := newPKI(t)
 	first, other := startAPI(t, newFakeNode(t), p.serve(tls.VerifyClientCertIfGiven)), newFakeNode(t)
 	other.id, other.peers = "n2-00000002", []cluster.Peer{{ID: first.node.id, APIAddress: first.addr}}
@@ -216,7 +216,7 @@ func TestASessionTicketOfOneNodeWorksOnAnother(t *testing.T) {
 	}
 }
 
-func TestOnlyNodesGetTheTicketKeys(t *testing.T) {
+func TestOnlyNodesGetTheTLSTicketKeys(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.VerifyClientCertIfGiven))
 	resuming := p.client(p.sign("n2", true))
@@ -237,7 +237,7 @@ func TestOnlyNodesGetTheTicketKeys(t *testing.T) {
 	}
 }
 
-func TestARetiredNodeGetsNoTicketKeys(t *testing.T) {
+func TestRetiredNodeGetsNoTLSTicketKeys(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.VerifyClientCertIfGiven))
 	for id, allowed := range map[string]bool{"n2-00000002": true, "retired-00000009": false} {

@@ -40,7 +40,7 @@ func lineNext(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse]) st
 	return m.GetLine()
 }
 
-func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
+func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
 	log, logs, out := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	for i := range 5 {
@@ -93,7 +93,7 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 
 // A log line can quote invalid UTF-8 from an untrusted client, or be truncated in the middle of a character. Neither may
 // break a reader's stream.
-func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
+func TestMonitorHandlesLinesWithInvalidUTF8(t *testing.T) {
 	log, logs, _ := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	log.Info("noise \xff\xfe here")
@@ -111,7 +111,7 @@ func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
 	}
 }
 
-func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
+func TestSlowLogReaderIsDisconnectedAndToldHowManyLinesItMissed(t *testing.T) {
 	log, logs, _ := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	// Small flow-control windows keep the connection from buffering many unread lines.
@@ -160,7 +160,7 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	eventually(t, "the reader is unregistered", func() bool { return logs.Watchers() == 0 })
 }
 
-func TestCollectSendsProfilesAndRefusesTheRest(t *testing.T) {
+func TestCollectSendsProfilesAndRefusesInvalidRequests(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) {
 		c.Diagnosis.Settings = func() []diagnosis.Setting { return []diagnosis.Setting{{Key: "name", Value: "n1", Source: "default"}} }
 	})
@@ -202,7 +202,7 @@ func TestCollectSendsProfilesAndRefusesTheRest(t *testing.T) {
 	}
 }
 
-func TestProfilesAskForAnOperator(t *testing.T) {
+func TestProfilesRequireTheOperatorOrAdminRole(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	node.give(t, access.Token{Role: access.Admin})
@@ -217,7 +217,7 @@ func TestProfilesAskForAnOperator(t *testing.T) {
 	}
 }
 
-func TestRealNodesExamineEachOther(t *testing.T) {
+func TestExamineProbesTheOtherNodesOfARealCluster(t *testing.T) {
 	_, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)

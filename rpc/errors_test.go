@@ -50,7 +50,7 @@ unknown_outcome 503 UNKNOWN 0
 version 409 FAILED_PRECONDITION -21
 `
 
-func TestReasonsLookAsPublished(t *testing.T) {
+func TestErrorCodesMatchThePublishedTable(t *testing.T) {
 	var lines []string
 	for reason, look := range apierror.Forms {
 		lines = append(lines, fmt.Sprintf("%s %d %s %d", reason, look.HTTP, apierror.CodeName(look.Code), reason.FlexNetNumber()))
@@ -64,7 +64,7 @@ func TestReasonsLookAsPublished(t *testing.T) {
 	}
 }
 
-func TestRefusalsOfEveryReasonReachBothDoors(t *testing.T) {
+func TestEveryRefusalReasonMapsToItsHTTPStatusAndGRPCCode(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	for reason, look := range apierror.Forms {
@@ -82,7 +82,7 @@ func TestRefusalsOfEveryReasonReachBothDoors(t *testing.T) {
 	}
 }
 
-func TestOutcomesStayApart(t *testing.T) {
+func TestClusterErrorsMapToDistinctOutcomes(t *testing.T) {
 	leader := func() (fsm.Epoch, bool) {
 		return fsm.Epoch{Index: 9, Node: "n2-00000002", APIAddress: "10.0.0.2:7800"}, true
 	}

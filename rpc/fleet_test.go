@@ -38,7 +38,7 @@ func TestSlowCommitsDoNotLimitHeartbeatsAndCheckIns(t *testing.T) {
 	})
 }
 
-func TestAProgramsMemberListComesFromLocalState(t *testing.T) {
+func TestMemberListForAnSDKClientComesFromLocalState(t *testing.T) {
 	leader, follower := startPair(t)
 	follower.node.set(func() {
 		p := &follower.node.peers[0]

@@ -41,7 +41,7 @@ func TestCurlIsForwardedWhereARedirectWouldFail(t *testing.T) {
 	}
 }
 
-func TestAForwardedCallLeavesAFrozenLeaderWhenAnotherIsElected(t *testing.T) {
+func TestForwardedCallAbandonsAFrozenLeaderAfterAnElection(t *testing.T) {
 	const session = `"session_id":"0123456789abcdef0123456789abcdef","session_secret":"0123456789abcdef0123456789abcdef","seq":1,`
 	for _, c := range []struct {
 		name, session string
@@ -106,7 +106,7 @@ func TestAForwardedWaitDoesNotDelayShutdown(t *testing.T) {
 	}
 }
 
-func TestTheSDKNeedsOnlyAFollower(t *testing.T) {
+func TestSDKWorksIfItCanReachOnlyAFollower(t *testing.T) {
 	leader, follower := startPair(t)
 	c := onlyReaches(t, follower)
 	s, err := c.OpenSession(t.Context(), sdk.SessionConfig{})

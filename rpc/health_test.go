@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 )
 
-func TestHealthInEachState(t *testing.T) {
+func TestHealthEndpointsReflectTheNodesState(t *testing.T) {
 	tests := []struct {
 		name               string
 		change             func(*fakeNode)
@@ -85,7 +85,7 @@ func TestMetricsCountRequestsAndRefusals(t *testing.T) {
 	}
 }
 
-func TestConfigNamesTheWrongField(t *testing.T) {
+func TestInvalidConfigErrorNamesTheField(t *testing.T) {
 	for name, c := range map[string]Config{
 		"Node":           {},
 		"InFlight":       {Node: newFakeNode(t), Limits: admission.Limits{InFlight: -1}},

@@ -26,7 +26,7 @@ func keys(v any) []string {
 	return out
 }
 
-func TestMinimalCurlCheckoutHasTheListedNames(t *testing.T) {
+func TestMinimalCurlCheckoutReturnsTheDocumentedFields(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	got := a.post(t, "/v1/checkout", `{"feature":"cad","user":"ann","host":"ws1"}`,
 		"X-Forwarded-For", "6.6.6.6", "Grpc-Metadata-X-Forwarded-For", "6.6.6.6")
@@ -65,7 +65,7 @@ func TestMinimalCurlCheckoutHasTheListedNames(t *testing.T) {
 }
 
 // A script can always take the session ID and secret from the latest response, whatever kind it is, and keep its seat.
-func TestEveryAnswerAboutASessionIsEnoughToGoOnWithIt(t *testing.T) {
+func TestEverySessionResponseIncludesTheSessionIDAndSecret(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "eve") // the only seat
 	_, secret, newest := a.checkout(t, "cad", "ann")
@@ -88,7 +88,7 @@ func TestEveryAnswerAboutASessionIsEnoughToGoOnWithIt(t *testing.T) {
 	}
 }
 
-func TestRenewVerifyAndCheckinOfACurlSession(t *testing.T) {
+func TestCurlSessionCanRenewVerifyAndCheckIn(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, got := a.checkout(t, "cad", "ann")
 	lid, token := got.str(t, "leases", 0, "id"), got.str(t, "leases", 0, "fencing_token")
@@ -121,7 +121,7 @@ func TestWrongSecretIsForbidden(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, id)), 400, lease.Invalid, "session_secret")
 }
 
-func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
+func TestBadRequestsAreRefusedWithAOneLineMessage(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	long := strings.Repeat("x", lease.MaxNameLen+1)
 	tests := []struct {
@@ -178,7 +178,7 @@ func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
 	a.checkout(t, "cad", "ann") // the node still serves requests
 }
 
-func TestUnknownPathsMethodsAndParameters(t *testing.T) {
+func TestUnknownPathsMethodsAndParametersAreRefused(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	wantRefusal(t, a.get(t, "/v1/nope"), 404, lease.Invalid, "/v1/nope")
 	wantRefusal(t, a.get(t, "/v1/checkout"), 405, lease.Invalid, "GET")
@@ -194,7 +194,7 @@ func TestUnknownPathsMethodsAndParameters(t *testing.T) {
 	wantRefusal(t, a.get(t, "/v1/usage?from=yesterday"), 400, lease.Invalid, "from")
 }
 
-func TestWrongMethodIsToldTheRightOnes(t *testing.T) {
+func TestWrongHTTPMethodGetsAnAllowHeader(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	before := a.node.commands()
 	for path, want := range map[string]string{"/v1/status": "GET, HEAD", "/v1/checkout": "POST", "/v1/policy": "GET, POST, PUT, HEAD",
@@ -209,7 +209,7 @@ func TestWrongMethodIsToldTheRightOnes(t *testing.T) {
 }
 
 // A doubled slash results when a client appends a path to a base URL that ends in a slash.
-func TestAnAddressMayEndInASlash(t *testing.T) {
+func TestPathMayStartWithTwoSlashes(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	if got := a.get(t, "//v1/status"); got.status != http.StatusOK || got.str(t, "leader") == "" {
 		t.Errorf("//v1/status: %d %s", got.status, got.text)
@@ -219,7 +219,7 @@ func TestAnAddressMayEndInASlash(t *testing.T) {
 	}
 }
 
-func TestHeadIsAnsweredWhereGetIs(t *testing.T) {
+func TestHEADIsServedOnGETRoutes(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for path, want := range map[string]int{"/v1/status": 200, "/v1/leases?page_size=1": 200, "/livez": 200, "/v1/nope": 404, "/v1/checkout": 405} {
 		if got := a.call(t, http.MethodHead, path, ""); got.status != want || got.text != "" || got.header.Get("Content-Length") == "" {
@@ -228,7 +228,7 @@ func TestHeadIsAnsweredWhereGetIs(t *testing.T) {
 	}
 }
 
-func TestStatusHasTheListedNames(t *testing.T) {
+func TestStatusReturnsTheDocumentedFields(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "cad", "ann")
 	got := a.get(t, "/v1/status")
@@ -261,7 +261,7 @@ func TestStatusHasTheListedNames(t *testing.T) {
 	}
 }
 
-func TestLeasesComeInPages(t *testing.T) {
+func TestLeaseListIsPaginated(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for i := range 7 {
 		a.checkout(t, "cad", fmt.Sprintf("user%d", i))
@@ -292,7 +292,7 @@ func TestLeasesComeInPages(t *testing.T) {
 	}
 }
 
-func TestKillShowsThenTakesBack(t *testing.T) {
+func TestKillSupportsDryRunAndRevokesOnlySelectedLeases(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, got := a.checkout(t, "cad", "ann")
 	handle := dig(got.body, "leases", 0, "handle")
@@ -366,7 +366,7 @@ func TestKillByHandleFreesASharedSeat(t *testing.T) {
 }
 
 // A queue entry holds no seat that could be revoked, and its handle must not select another client's seat.
-func TestAHandleOfAPlaceInTheQueueTakesNothingBack(t *testing.T) {
+func TestKillAndRevokeRefuseTheHandleOfAQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
 	a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)
@@ -381,7 +381,7 @@ func TestAHandleOfAPlaceInTheQueueTakesNothingBack(t *testing.T) {
 	}
 }
 
-func TestPreviewTakesNothing(t *testing.T) {
+func TestPreviewDoesNotCheckOutSeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	got := a.post(t, "/v1/preview", `{"items":[{"feature":"mesh"},{"feature":"nope"}]}`)
 	if got.body["granted"] != false || dig(got.body, "items", 0, "granted") != true ||
@@ -393,7 +393,7 @@ func TestPreviewTakesNothing(t *testing.T) {
 	}
 }
 
-func TestLicenseFromFileToSeats(t *testing.T) {
+func TestSignedLicenseCanBeInstalledUsedAndRemoved(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
@@ -427,7 +427,7 @@ func TestLicenseFromFileToSeats(t *testing.T) {
 }
 
 // A renewed license can be installed before its start date, but it cannot replace the license that is in use until then.
-func TestALicenseIsInstalledAheadOfItsTime(t *testing.T) {
+func TestFutureLicenseInstallsButCannotReplaceTheActiveOne(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
@@ -456,7 +456,7 @@ func TestALicenseIsInstalledAheadOfItsTime(t *testing.T) {
 	}
 }
 
-func TestUsageIsAnsweredFromOwnState(t *testing.T) {
+func TestFollowerServesUsageFromItsLocalHistory(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading = false
 	site := simulated.NewSite("c1", fakeDay.Time())

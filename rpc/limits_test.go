@@ -117,7 +117,7 @@ func openConns(a *api) int {
 }
 
 // Connections that send no request must not lock out new clients. A client that has been served keeps its connection.
-func TestConnectionsAreCapped(t *testing.T) {
+func TestConnectionLimitEvictsTheOldestUnusedConnection(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 20 })
 	served := a.dial(t)
 	if _, err := pb.NewSeatsClient(served).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann"}); err != nil {
@@ -138,7 +138,7 @@ func TestConnectionsAreCapped(t *testing.T) {
 	}
 }
 
-func TestIdleGRPCConnectionIsNotSniffedForLong(t *testing.T) {
+func TestIdleHTTP2ConnectionGetsSettingsWithoutARequest(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	c := dialTCP(t, a)
 	_, _ = io.WriteString(c, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
@@ -149,7 +149,7 @@ func TestIdleGRPCConnectionIsNotSniffedForLong(t *testing.T) {
 	}
 }
 
-func TestOverloadRefusesCheckoutsAndKeepsHeartbeats(t *testing.T) {
+func TestOverloadRefusesCheckoutsButServesHeartbeats(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 3, time.Millisecond })
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -206,7 +206,7 @@ func TestNodeOverloadIsRetryable(t *testing.T) {
 	}
 }
 
-func TestRequestsAreBoundedInTime(t *testing.T) {
+func TestRequestTimeoutReportsAnUnknownOutcome(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 20 * time.Millisecond })
 	node.set(func() { node.hold = make(chan struct{}) })
@@ -214,7 +214,7 @@ func TestRequestsAreBoundedInTime(t *testing.T) {
 }
 
 // A panic in a handler is reported as an unknown outcome, and the node keeps serving requests.
-func TestBugInOneRequestDoesNotEndTheNode(t *testing.T) {
+func TestPanicInOneRequestDoesNotCrashTheNode(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.Logger = hclog.NewNullLogger() })
 	bug := func() { panic("a bug") } // called once, right after the next refusal

@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestAutopilotStateHasConsulsWords(t *testing.T) {
+func TestAutopilotStateReportsHealthInConsulsFormat(t *testing.T) {
 	n := newFakeNode(t)
 	since := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	n.health = cluster.Autopilot{Healthy: false, FailureTolerance: 1, Leader: n.id, Voters: []string{n.id}, Servers: []cluster.ServerHealth{
@@ -39,7 +39,7 @@ func TestAutopilotStateHasConsulsWords(t *testing.T) {
 	}
 }
 
-func TestMembershipRefusalsAreOneLineAndFinal(t *testing.T) {
+func TestMembershipCallsValidateInputAndReportFailures(t *testing.T) {
 	n := newFakeNode(t)
 	s := startAPI(t, n, nil)
 	for path, body := range map[string]string{
@@ -73,7 +73,7 @@ func TestMembershipRefusalsAreOneLineAndFinal(t *testing.T) {
 }
 
 // Only a definite refusal by the node is final. An unknown outcome, or a change that was not applied, is reported as such.
-func TestWhatBecameOfAChangeOfMembersIsToldAsItIs(t *testing.T) {
+func TestMembershipChangeErrorsMapToDistinctOutcomes(t *testing.T) {
 	n := newFakeNode(t)
 	s := startAPI(t, n, nil)
 	n.set(func() {

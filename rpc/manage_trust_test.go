@@ -34,7 +34,7 @@ func keyRequest(key string) string {
 	return string(body)
 }
 
-func TestAKeyInTheConfigStaysTrusted(t *testing.T) {
+func TestTrustedKeyFromTheConfigCannotBeRemovedByTheAPI(t *testing.T) {
 	a, signer, key := trustingAPI(t, lease.TrustVersion, true)
 	wantRefusal(t, a.post(t, "/v1/trusted-keys/remove", keyRequest(key)), http.StatusBadRequest, lease.Invalid, "remove it from trusted_keys")
 
@@ -67,7 +67,7 @@ func fileRequest(t *testing.T, signer, more string) string {
 	return `{"file":"` + base64.StdEncoding.EncodeToString(file) + `"` + more + `}`
 }
 
-func TestKeysAreNotStoredBeforeTheirLogVersion(t *testing.T) {
+func TestTrustedKeysAreRefusedBelowTheirLogVersion(t *testing.T) {
 	a, signer, key := trustingAPI(t, lease.TrustVersion-1, false)
 	if got := a.post(t, "/v1/trusted-keys", keyRequest(key)); !strings.Contains(got.text, string(apierror.NotUpgraded)) || !strings.Contains(got.text, "needs log version 5") {
 		t.Error(got.text)
@@ -75,7 +75,7 @@ func TestKeysAreNotStoredBeforeTheirLogVersion(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/licenses", fileRequest(t, signer, "")), http.StatusForbidden, lease.Forbidden, "trusted_keys on every node")
 }
 
-func TestOnlyAnAdminChecksALicenseWithAnotherKey(t *testing.T) {
+func TestOnlyClusterAdminCanCheckALicenseWithAnUntrustedKey(t *testing.T) {
 	a, signer, key := trustingAPI(t, lease.TrustVersion, false)
 	request := fileRequest(t, signer, `,"trust_key":"`+key+`"`)
 	check := func(token access.Token) answer {

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestUnknownNamesAreRefusedWithTheValidOnes(t *testing.T) {
+func TestUnknownFieldErrorListsTheValidFields(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	long := strings.Repeat("x", 2000)
 	for _, c := range []struct{ method, path, body, want string }{
@@ -32,7 +32,7 @@ func TestUnknownNamesAreRefusedWithTheValidOnes(t *testing.T) {
 	}
 }
 
-func TestQueuedResponseHasTheTicketThatLeavesTheQueue(t *testing.T) {
+func TestTicketInAQueuedResponseCanBeUsedToLeaveTheQueue(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann") // the only seat
 	queued := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)
@@ -49,7 +49,7 @@ func TestQueuedResponseHasTheTicketThatLeavesTheQueue(t *testing.T) {
 }
 
 // Released clients may send query parameters to these routes, for example to bypass a cache.
-func TestRoutesWithoutParametersStillIgnoreThem(t *testing.T) {
+func TestRoutesWithoutParametersIgnoreTheQueryString(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	if got := a.get(t, "/v1/status/leader?stale"); got.status != http.StatusOK {
 		t.Error(got.text)

@@ -58,7 +58,7 @@ func frames(all []byte) (messages, pings int) {
 
 // A server gets occasional heartbeats from each of thousands of clients. A ping with each heartbeat or its response would
 // roughly double the cost.
-func TestAHeartbeatComesAndGoesWithoutPings(t *testing.T) {
+func TestHeartbeatsCauseNoHTTP2Pings(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	var tap *tapped
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {

@@ -14,7 +14,7 @@ import (
 
 // Checkouts on a pipeline have the same concurrency limit as unary calls. Heartbeats and check-ins on the pipeline bypass
 // it.
-func TestPipelinedCheckoutsKeepToTheLimitsOfTheirTenant(t *testing.T) {
+func TestPipelinedCheckoutsObeyTheTenantLimit(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 3, 20*time.Millisecond })
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -64,7 +64,7 @@ func (a *api) empty(t *testing.T) {
 }
 
 // A checkout in the admission queue continues as soon as a slot is free. The other calls on its stream do not wait for it.
-func TestPipelinedCheckoutsWaitInLine(t *testing.T) {
+func TestPipelinedCheckoutsWaitInTheAdmissionQueue(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, patience })
 	hold := make(chan struct{})
@@ -91,7 +91,7 @@ func (a *api) inLine() int {
 
 // If a refused client retries immediately, its checkout is delayed until its Retry-After time. The other calls on the stream
 // are not delayed.
-func TestPipelinedCheckoutOfARefusedClientIsHeld(t *testing.T) {
+func TestEarlyRetryOnAPipelineDelaysOnlyThatCheckout(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, time.Millisecond })
 	hold := make(chan struct{})
@@ -117,7 +117,7 @@ func TestPipelinedCheckoutOfARefusedClientIsHeld(t *testing.T) {
 }
 
 // A canceled stream frees everything that its calls hold, whether they are in flight, queued or delayed as early retries.
-func TestPipelineThatIsCutGivesItsPlacesBack(t *testing.T) {
+func TestCanceledPipelineReleasesItsConcurrencySlots(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 2, patience })
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -137,7 +137,7 @@ func TestPipelineThatIsCutGivesItsPlacesBack(t *testing.T) {
 }
 
 // If the node cannot accept all commands of a message, it refuses the checkouts and accepts the heartbeats.
-func TestPipelineKeepsBeforeItAsks(t *testing.T) {
+func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -164,7 +164,7 @@ func TestPipelineKeepsBeforeItAsks(t *testing.T) {
 
 // All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is
 // canceled while it waits, the slots of its checkouts are freed.
-func TestPipelineWaitsForItsTurnAmongTheStreams(t *testing.T) {
+func TestPipelineWaitsForTheSharedRenewalLimit(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	if !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {

@@ -14,7 +14,7 @@ import (
 // A stream reuses the memory of earlier calls for its requests and responses. The test sends the same calls on one stream
 // and on a new stream for each call, and expects the same commands and responses. The calls alternate between many and few
 // fields. The commands are compared only at the end, so that a later call has the chance to overwrite them.
-func TestNothingOfAnEarlierCallIsLeft(t *testing.T) {
+func TestPipelineMemoryReuseLeaksNothingBetweenCalls(t *testing.T) {
 	session := func(digit string) (id, secret string) { return strings.Repeat(digit, 32), strings.Repeat(digit, 32) }
 	a, aSecret := session("a")
 	b, bSecret := session("b")
@@ -71,7 +71,7 @@ func TestNothingOfAnEarlierCallIsLeft(t *testing.T) {
 
 // A new session's secret is sent only to the caller that opened the session. It must not appear in a later response that
 // reuses the same memory.
-func TestASecretIsToldToItsSessionOnly(t *testing.T) {
+func TestPipelineDoesNotLeakASessionSecretIntoLaterResponses(t *testing.T) {
 	p := startAPI(t, newFakeNode(t), nil).pipe(t)
 	id, secret := strings.Repeat("a", 32), strings.Repeat("b", 32)
 	p.send(asks(1, &pb.CheckoutRequest{Feature: "cad", User: "ann", SessionId: id, SessionSecret: secret, Seq: 1}))

@@ -130,7 +130,7 @@ func pack(t *testing.T, sessions ...[2]string) *pb.RenewBatchRequest {
 	return b
 }
 
-func TestPipelineAnswersEveryCallByNumberAndGoesOn(t *testing.T) {
+func TestPipelineRespondsToEveryCallAndSurvivesRefusals(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	id2, secret2, _ := a.checkout(t, "solver", "bob")
@@ -165,7 +165,7 @@ func TestPipelineAnswersEveryCallByNumberAndGoesOn(t *testing.T) {
 	}
 }
 
-func TestPipelineRepeatsTheAnswerOfANumberedCheckout(t *testing.T) {
+func TestPipelineReplaysACheckoutWithTheSameSequenceNumber(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	p := a.pipe(t)
 	r := &pb.CheckoutRequest{Feature: "cad", SessionId: fmt.Sprintf("%032x", 7), SessionSecret: "s", Incarnation: 1, Seq: 1}
@@ -182,7 +182,7 @@ func TestPipelineRepeatsTheAnswerOfANumberedCheckout(t *testing.T) {
 }
 
 // Calls that arrive together are proposed together, and at most pipeWindow calls are in flight at once.
-func TestPipelineKeepsToItsWindow(t *testing.T) {
+func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -229,7 +229,7 @@ func TestPipelineKeepsToItsWindow(t *testing.T) {
 	}
 }
 
-func TestPipelineTakesNoEmptyAndNoOversizedMessage(t *testing.T) {
+func TestPipelineRefusesEmptyAndOversizedMessages(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, n := range []int{0, pipeWindow + 1} {
 		p := a.pipe(t)
@@ -240,7 +240,7 @@ func TestPipelineTakesNoEmptyAndNoOversizedMessage(t *testing.T) {
 	}
 }
 
-func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
+func TestPipelineOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	a.pipelineTimes.tick = 50 * time.Millisecond
@@ -289,7 +289,7 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	leads(err)
 }
 
-func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
+func TestPipelineReportsAnUnknownOutcomeAndStaysOpen(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 30 * time.Millisecond })
 	a.pipelineTimes.tick = 10 * time.Millisecond
@@ -312,7 +312,7 @@ func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 	})
 }
 
-func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
+func TestPipelinesAreLimitedPerNodeAndPerConnection(t *testing.T) {
 	full := func(err error) {
 		t.Helper()
 		if p, _ := apierror.Details(status.Convert(err)); p.GetReason() != string(lease.Overloaded) || p.GetRetryAfterMs() == 0 {
@@ -347,7 +347,7 @@ func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 }
 
 // If a client sends calls but does not read the responses, the server closes the stream and reports an unknown outcome.
-func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
+func TestPipelineIsClosedIfItsResponsesAreNotRead(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.unread = 5*time.Millisecond, 50*time.Millisecond
 	p := a.pipe(t)
@@ -372,7 +372,7 @@ func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 	}
 }
 
-func TestIdlePipelineEndsWithoutError(t *testing.T) {
+func TestIdlePipelineClosesWithoutError(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.idle = 5*time.Millisecond, time.Second
 	p := a.pipe(t)
@@ -383,7 +383,7 @@ func TestIdlePipelineEndsWithoutError(t *testing.T) {
 	}
 }
 
-func TestPipelineOfAStoppingNodeAnswersWhatIsOnItsWay(t *testing.T) {
+func TestShutdownCompletesPipelinedCallsInFlight(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -411,7 +411,7 @@ func TestPipelineOfAStoppingNodeAnswersWhatIsOnItsWay(t *testing.T) {
 	}
 }
 
-func TestRenewBatchJudgesEachSessionByItself(t *testing.T) {
+func TestRenewBatchReturnsASeparateResultForEachSession(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	client := pb.NewSeatsClient(a.dial(t))
 	id, secret, _ := a.checkout(t, "cad", "ann")

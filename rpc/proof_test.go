@@ -14,7 +14,7 @@ import (
 )
 
 // The node has no cluster key, as is the case during an upgrade.
-func TestEveryWayToASeatAnswersItsNonce(t *testing.T) {
+func TestUnaryAndPipelinedCallsReturnAProofForTheirNonce(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	seats, stream := pb.NewSeatsClient(a.dial(t)), a.pipe(t)
 	_, key, _ := license.GenerateKey("acme")

@@ -86,7 +86,7 @@ func TestAGRPCBodyIsReadOnlyAsFastAsItsHandlerReceives(t *testing.T) {
 	})
 }
 
-func TestTheSDKSaysThatAProxyDoesNotPassGRPC(t *testing.T) {
+func TestSDKReportsAProxyThatDoesNotSupportGRPC(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	plain, secure := httptest.NewServer(http.NotFoundHandler()), httptest.NewTLSServer(http.NotFoundHandler())
 	defer plain.Close()
@@ -147,7 +147,7 @@ func TestAddressRulesSeeTheClientBehindATrustedProxy(t *testing.T) {
 	}
 }
 
-func TestThePROXYProtocolIsReadOnlyFromTrustedProxies(t *testing.T) {
+func TestPROXYProtocolIsAcceptedOnlyFromTrustedProxies(t *testing.T) {
 	p := newPKI(t)
 	trusting := startAPI(t, newFakeNode(t), func(c *Config) { p.serve(tls.NoClientCert)(c); trustLoopback(c) })
 	other := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))

@@ -67,7 +67,7 @@ func TestFollowerRedirectsJSONWith307(t *testing.T) {
 	}
 }
 
-func TestFollowerForwardsForCallersThatMayNotFollow(t *testing.T) {
+func TestFollowerForwardsForClientsThatMayNotFollowRedirects(t *testing.T) {
 	_, follower := startPair(t)
 	for agent, want := range map[string]int{
 		"Python-urllib/3.11": 200, "python-requests/2.32": 200, "Java-http-client/17": 200, "node": 200, "": 200,
@@ -82,7 +82,7 @@ func TestFollowerForwardsForCallersThatMayNotFollow(t *testing.T) {
 	}
 }
 
-func TestFollowerGivesGRPCTheTypedLeader(t *testing.T) {
+func TestFollowerNamesTheLeaderInGRPCErrorDetails(t *testing.T) {
 	leader, follower := startPair(t)
 	_, err := pb.NewSeatsClient(follower.dial(t)).Checkout(context.Background(), &pb.CheckoutRequest{Feature: "cad"})
 	if status.Code(err) != codes.Unavailable {
@@ -109,7 +109,7 @@ func TestNoLeaderIs503WithRetryAfter(t *testing.T) {
 	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.NotLeader)
 }
 
-func TestFollowerAnswersStaleReads(t *testing.T) {
+func TestFollowerServesStaleReads(t *testing.T) {
 	leader, follower := startPair(t)
 	for _, path := range []string{"/v1/status?stale", "/v1/status?stale=true", "/v1/leases?stale=true", "/v1/status/leader", "/v1/status/peers"} {
 		if got := follower.get(t, path); got.status != 200 {
@@ -121,7 +121,7 @@ func TestFollowerAnswersStaleReads(t *testing.T) {
 	}
 }
 
-func TestForwardHeaderIsAnsweredInPlace(t *testing.T) {
+func TestFollowerForwardsARequestWithTheForwardHeader(t *testing.T) {
 	leader, follower := startPair(t)
 	got := follower.post(t, "/v1/checkout", `{"feature":"cad","user":"ann"}`, "X-Seatkeeper-Forward", "1")
 	if got.status != 200 || got.str(t, "leases", 0, "feature") != "cad" {
@@ -141,7 +141,7 @@ func TestForwardHeaderIsAnsweredInPlace(t *testing.T) {
 }
 
 // By default, gRPC limits a response to 4 MiB.
-func TestALargeAnswerArrivesFromTheLeaderAndThroughAFollower(t *testing.T) {
+func TestLargeResponseArrivesCompressedWithAndWithoutForwarding(t *testing.T) {
 	leader, follower := startPair(t)
 	const files, lines = 13, lease.MaxEntitlements
 	for i := range files {
@@ -184,7 +184,7 @@ func TestALargeAnswerArrivesFromTheLeaderAndThroughAFollower(t *testing.T) {
 
 // Address rules and the audit log must see the original caller instead of the forwarding node. Only another node may state
 // who the original caller is.
-func TestAForwardedCallIsThatOfItsCaller(t *testing.T) {
+func TestForwardedCallIsAttributedToTheOriginalCaller(t *testing.T) {
 	leader, follower := startPair(t)
 	killedBy := func(kill func() error) string {
 		leader.checkout(t, "cad", "eve")
@@ -250,7 +250,7 @@ func TestForwardToADeadLeaderIsNotApplied(t *testing.T) {
 	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.NotLeader, "not applied")
 }
 
-func TestStatusGathersNodesAndBoundsTheWait(t *testing.T) {
+func TestStatusListsAllNodesEvenIfOneHangs(t *testing.T) {
 	leader, follower := startPair(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -309,7 +309,7 @@ func TestTransferLeadershipChecksTheSuccessor(t *testing.T) {
 	}
 }
 
-func TestRemovePeerTakesOnlyWhatIsGone(t *testing.T) {
+func TestRemovePeerAcceptsOnlyNodesThatAreDown(t *testing.T) {
 	leader, follower := startPair(t)
 	post := func(body string) answer { return leader.post(t, "/v1/operator/remove-peer", body) }
 	gone := []cluster.Peer{{ID: "n3-1", Name: "n3", Health: "failed"}, {ID: "n4-1", Name: "n4", Health: "failed"}, {ID: "n4-2", Name: "n4", Health: "unknown"}}

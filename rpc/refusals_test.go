@@ -25,7 +25,7 @@ func TestARefusalNamesItsRule(t *testing.T) {
 	}
 }
 
-func TestADetailTellsTheCausesOfAReasonApart(t *testing.T) {
+func TestRefusalDetailDistinguishesCausesOfNoSeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	want := func(got answer, reason lease.Reason, detail any) {
 		t.Helper()
@@ -47,7 +47,7 @@ func TestADetailTellsTheCausesOfAReasonApart(t *testing.T) {
 	want(a.post(t, "/v1/checkout", `{"feature":"fem","user":"bob"}`), lease.NoSeats, "stale_mirror")
 }
 
-func TestADetailNamesABorrowedSeatAndAFence(t *testing.T) {
+func TestRefusalDetailNamesABorrowedSeatOrAFence(t *testing.T) {
 	a := lendingAPI(t)
 	want := func(got answer, reason lease.Reason, detail string) {
 		t.Helper()

@@ -79,7 +79,7 @@ func nameOf(request proto.Message) string {
 	return strings.TrimSuffix(string(proto.MessageName(request).Name()), "Request")
 }
 
-func TestTheSDKAndAFollowerRepeatTheSameRequests(t *testing.T) {
+func TestSDKAndFollowerAgreeOnWhichRequestsToRetry(t *testing.T) {
 	_, follower := startPair(t)
 	for _, c := range []struct {
 		when     string
@@ -177,7 +177,7 @@ func TestAFailedReadNeverHasAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestARefusedRetryDoesNotHideThatTheFirstAttemptMayHaveSucceeded(t *testing.T) {
+func TestRefusedRetryKeepsTheFirstAttemptsOutcomeUnknown(t *testing.T) {
 	refusal := status.Error(codes.InvalidArgument, "refused")
 	for _, c := range []struct {
 		request proto.Message

@@ -58,7 +58,7 @@ func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 	}
 }
 
-func TestSeatThatComesFreeDuringTheRefusalIsNotMissed(t *testing.T) {
+func TestWaitDoesNotMissASeatFreedRightAfterTheRefusal(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
@@ -74,7 +74,7 @@ func TestSeatThatComesFreeDuringTheRefusalIsNotMissed(t *testing.T) {
 	}
 }
 
-func TestWaitEndsWithNoSeats(t *testing.T) {
+func TestWaitTimesOutWithNoSeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
 	start := time.Now()
@@ -90,7 +90,7 @@ func TestWaitEndsWithNoSeats(t *testing.T) {
 
 // A waiting request keeps its sequence number however often it is proposed. The refusals while it waits are temporary, so it
 // can still be granted. A refusal becomes final only when the wait times out.
-func TestWaitKeepsItsNumberUntilTheAnswerIsFinal(t *testing.T) {
+func TestWaitKeepsItsSequenceNumberUntilTheResultIsFinal(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
@@ -109,12 +109,12 @@ func TestWaitKeepsItsNumberUntilTheAnswerIsFinal(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 0)), http.StatusConflict, lease.NoSeats)
 }
 
-func TestWaitIsForSeatsOnly(t *testing.T) {
+func TestCheckoutDoesNotWaitForAnUnknownFeature(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"nope","wait_ms":60000}`), 404, lease.NoFeature)
 }
 
-func TestWaitersAreBounded(t *testing.T) {
+func TestNumberOfWaitingRequestsIsLimited(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Waiters = 1 })
 	a.checkout(t, "mesh", "ann")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -127,7 +127,7 @@ func TestWaitersAreBounded(t *testing.T) {
 	eventually(t, "the canceled request no longer counts as waiting", func() bool { return !waiting(a) })
 }
 
-func TestATenantLeavesPlacesToWaitForOthers(t *testing.T) {
+func TestOneTenantCannotUseAllWaitingSlots(t *testing.T) {
 	w := newTenantLimit(8)
 	for i := range 7 {
 		if got := w.enter("greedy"); got != (i < 6) {
@@ -146,7 +146,7 @@ func TestATenantLeavesPlacesToWaitForOthers(t *testing.T) {
 }
 
 // If a token is revoked while its request waits, the request fails. A seat that was granted in the meantime is released.
-func TestARevokedTokenWaitsForNothing(t *testing.T) {
+func TestWaitFailsIfItsTokenIsRevoked(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	admin, user := node.give(t, access.Token{Role: access.Admin}), node.give(t, access.Token{Role: access.Client})
@@ -170,7 +170,7 @@ func TestARevokedTokenWaitsForNothing(t *testing.T) {
 
 // A waiting session has a queue entry, whatever the result of its last attempt. If the client were told only that nothing
 // was applied, it would abandon the entry, and the next free seat would be offered to a client that never collects it.
-func TestShutdownSendsWaitersHome(t *testing.T) {
+func TestShutdownEndsWaitsAndReportsRemainingQueueEntries(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		session string
@@ -211,7 +211,7 @@ func TestShutdownSendsWaitersHome(t *testing.T) {
 	}
 }
 
-func TestAQueuedAnswerHasThePositionAndTheSession(t *testing.T) {
+func TestQueuedResponseHasThePositionAndTheSession(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	first := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)
@@ -240,7 +240,7 @@ func TestAQueuedAnswerHasThePositionAndTheSession(t *testing.T) {
 	}
 }
 
-func TestACallerWhoGoesAwayWithoutASessionLosesItsPlace(t *testing.T) {
+func TestDisconnectedCallerWithoutASessionLosesItsQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -259,7 +259,7 @@ func TestACallerWhoGoesAwayWithoutASessionLosesItsPlace(t *testing.T) {
 	})
 }
 
-func TestBookingsOverHTTP(t *testing.T) {
+func TestBookingsCanBeCreatedUsedAndCanceledOverHTTP(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	const job = `{"id":"job-7","feature":"cad","count":9,"for_ms":"60000","user":"ann"}`
 	made := a.post(t, "/v1/bookings", job)
@@ -288,7 +288,7 @@ func TestBookingsOverHTTP(t *testing.T) {
 }
 
 // Schedulers have thousands of jobs, and job IDs can contain any characters.
-func TestListsOfBookingsAndOfTheQueueHavePages(t *testing.T) {
+func TestBookingAndQueueListsArePaginated(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, job := range []string{"a/b", "c d", "é"} {
 		if got := a.post(t, "/v1/bookings", fmt.Sprintf(`{"id":%q,"feature":"cad","for_ms":"60000"}`, job)); got.status != 200 {
@@ -328,7 +328,7 @@ func TestListsOfBookingsAndOfTheQueueHavePages(t *testing.T) {
 	}
 }
 
-func TestAPartialCheckoutOverHTTP(t *testing.T) {
+func TestPartialCheckoutGrantsAvailableItemsAndListsTheRest(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	got := a.post(t, "/v1/checkout", `{"items":[{"feature":"cad"},{"feature":"old"},{"feature":"mesh","count":2}],"partial":true}`)
 	if got.status != 200 || dig(got.body, "leases", 1) != nil || got.str(t, "refused", 0, "reason") != "license_expired" || got.str(t, "refused", 1, "reason") != "too_many_requested" {
@@ -345,7 +345,7 @@ func (w *tenantLimit) count() int {
 
 // Requests that are blocked by a policy's seat limit may fill only half of a wait queue. Further requests wait without a
 // queue entry.
-func TestWaitOutlastsACapWithoutAQueueEntry(t *testing.T) {
+func TestRequestBlockedByASeatLimitCanWaitWithoutAQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	propose := func(cmd lease.Command) {
 		t.Helper()

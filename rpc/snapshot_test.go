@@ -81,7 +81,7 @@ func download(t *testing.T, a *api) ([]byte, error) {
 	}
 }
 
-func TestBackupGoesOutAndBackIn(t *testing.T) {
+func TestBackupCanBeDownloadedAndRestored(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	file, err := download(t, a)
 	if err != nil {
@@ -105,7 +105,7 @@ func TestBackupGoesOutAndBackIn(t *testing.T) {
 	}
 }
 
-func TestBadUploadIsRefusedForGood(t *testing.T) {
+func TestCorruptUploadGetsAFinalRefusal(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	file, err := download(t, a)
 	if err != nil {
@@ -122,7 +122,7 @@ func TestBadUploadIsRefusedForGood(t *testing.T) {
 	}
 }
 
-func TestOutcomesOfARestoreStayApart(t *testing.T) {
+func TestRestoreErrorsMapToDistinctOutcomes(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	for _, c := range []struct {
@@ -142,7 +142,7 @@ func TestOutcomesOfARestoreStayApart(t *testing.T) {
 	}
 }
 
-func TestBackupsAreTheLeadersBusiness(t *testing.T) {
+func TestFollowerRedirectsBackupsToTheLeader(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading, node.epoch = false, fsm.Epoch{Index: 3, Term: 2, Node: "n2-00000002", APIAddress: "n2:7800"}
 	a := startAPI(t, node, nil)
@@ -160,7 +160,7 @@ func TestBackupsAreTheLeadersBusiness(t *testing.T) {
 }
 
 // A client that does not read its backup keeps one of the few download slots. If all are in use, the next client is refused.
-func TestBackupsAtOnceAreBounded(t *testing.T) {
+func TestConcurrentBackupsAreLimited(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for range maxSaves {
 		a.operator.saves <- struct{}{}

@@ -32,7 +32,7 @@ func inventLicense(t *testing.T, n *fakeNode, tenant string) {
 
 // A tenant gets its own admission bucket if it has a license or an access token. All other tenant names share the bucket for
 // unknown tenants.
-func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
+func TestOnlyKnownTenantsGetTheirOwnAdmissionBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t)
 		registry := prometheus.NewRegistry()
@@ -96,7 +96,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 	})
 }
 
-func TestStatusOfATenantIsItsOwn(t *testing.T) {
+func TestStatusIsFilteredByTenant(t *testing.T) {
 	n := newFakeNode(t)
 	l := testLicense()
 	l.ID, l.Tenant, l.Entitlements = "west", "acme", l.Entitlements[:1]
@@ -119,7 +119,7 @@ func TestStatusOfATenantIsItsOwn(t *testing.T) {
 	}
 }
 
-func TestTenantListSaysWhoHasAndUsesWhat(t *testing.T) {
+func TestTenantListReportsLicensesAndUsagePerTenant(t *testing.T) {
 	n := newFakeNode(t)
 	inventLicense(t, n, "acme")
 	a := startAPI(t, n, nil)

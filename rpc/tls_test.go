@@ -162,7 +162,7 @@ func TestRedirectOverTLSStaysOverTLS(t *testing.T) {
 	}
 }
 
-func TestClientWithoutCertificateOfTheCAIsCutOff(t *testing.T) {
+func TestClientWithoutATrustedCertificateIsRejected(t *testing.T) {
 	p, other := newPKI(t), newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.RequireAndVerifyClientCert))
 	for name, c := range map[string]struct {
@@ -192,7 +192,7 @@ func TestClientWithoutCertificateOfTheCAIsCutOff(t *testing.T) {
 	}
 }
 
-func TestPlainTextOnATLSPortIsToldSo(t *testing.T) {
+func TestPlaintextRequestToATLSPortGetsAHelpfulError(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))
 	r := a.call(t, "GET", "/v1/status", "")
@@ -204,7 +204,7 @@ func TestPlainTextOnATLSPortIsToldSo(t *testing.T) {
 	}
 }
 
-func TestSlowHandshakeHoldsNobodyUp(t *testing.T) {
+func TestStalledHandshakesDoNotBlockOtherClients(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))
 	for range 20 {
@@ -222,7 +222,7 @@ func TestSlowHandshakeHoldsNobodyUp(t *testing.T) {
 	resp.Body.Close()
 }
 
-func TestOversizedBodyOverTLSReadsItsRefusal(t *testing.T) {
+func TestOversizedBodyOverTLSGetsA413Response(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))
 	conn, err := tls.Dial("tcp", a.addr, p.client())
@@ -290,7 +290,7 @@ func metricValue(t *testing.T, a *api, name string) (sum float64) {
 // Closing the write side of a TLS connection after a response must leave the read side open. The purpose is to let the
 // client read its refusal before a reset. A test on one machine cannot show that, because Linux keeps the data that arrived
 // before a reset.
-func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
+func TestHalfCloseOverTLSLeavesTheReadSideOpen(t *testing.T) {
 	p := newPKI(t)
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	m, unregistered := metrics.NewAPI(prometheus.NewRegistry())

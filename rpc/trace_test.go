@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-func TestTracingThatIsOffCostsNothing(t *testing.T) {
+func TestDisabledTracingAddsNoAllocations(t *testing.T) {
 	m, err := metrics.NewAPI(prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)

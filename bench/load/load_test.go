@@ -32,7 +32,7 @@ func runStep(t *testing.T, s Step, do func(ctx context.Context, m *Meter) error)
 	return rows, closed, err
 }
 
-func TestClosedLoopSendsWhenAnswered(t *testing.T) {
+func TestClosedLoopSendsTheNextRequestAfterEachResponse(t *testing.T) {
 	rows, closed, err := runStep(t, Step{Name: "x", Clients: 4, Warmup: time.Second, Duration: 10 * time.Second}, func(context.Context, *Meter) error {
 		time.Sleep(100 * time.Millisecond)
 		return nil
@@ -52,7 +52,7 @@ func TestClosedLoopSendsWhenAnswered(t *testing.T) {
 	}
 }
 
-func TestOpenLoopCountsFromWhenAnOperationShouldHaveBegun(t *testing.T) {
+func TestOpenLoopMeasuresLatencyFromTheScheduledStart(t *testing.T) {
 	// At 100 operations per second, one stall of two seconds delays 200 operations
 	// by one second on average.
 	var stalled bool
@@ -77,7 +77,7 @@ func TestOpenLoopCountsFromWhenAnOperationShouldHaveBegun(t *testing.T) {
 	}
 }
 
-func TestOpenLoopCountsWhatItNeverSent(t *testing.T) {
+func TestOpenLoopCountsUnsentOperations(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "x", Clients: 2, Duration: 10 * time.Second, Rate: 20}, func(context.Context, *Meter) error {
 		time.Sleep(time.Second) // achieves a tenth of the requested rate
 		return nil
@@ -91,7 +91,7 @@ func TestOpenLoopCountsWhatItNeverSent(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreCountedApartAndPausedFor(t *testing.T) {
+func TestRefusalsAreCountedSeparatelyAndPauseTheClient(t *testing.T) {
 	var calls atomic.Int64
 	rows, _, err := runStep(t, Step{Name: "x", Clients: 1, Duration: 10 * time.Second}, func(context.Context, *Meter) error {
 		calls.Add(1)
@@ -105,7 +105,7 @@ func TestRefusalsAreCountedApartAndPausedFor(t *testing.T) {
 	}
 }
 
-func TestFatalErrorEndsTheStep(t *testing.T) {
+func TestFatalErrorStopsTheStep(t *testing.T) {
 	_, closed, err := runStep(t, Step{Name: "x", Clients: 3, Duration: time.Hour}, func(ctx context.Context, m *Meter) error {
 		time.Sleep(time.Second)
 		return Fatal(errors.New("the disk is gone"))
@@ -115,7 +115,7 @@ func TestFatalErrorEndsTheStep(t *testing.T) {
 	}
 }
 
-func TestCancelEndsTheStepWithAnError(t *testing.T) {
+func TestCancellationStopsTheStepWithAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -129,7 +129,7 @@ func TestCancelEndsTheStepWithAnError(t *testing.T) {
 	})
 }
 
-func TestWorkersThatCannotBeMadeAreAnError(t *testing.T) {
+func TestRunFailsIfAWorkerCannotBeCreated(t *testing.T) {
 	var closed atomic.Int64
 	_, err := Run(t.Context(), Step{Name: "x", Clients: 5, Duration: time.Second}, func(_ context.Context, i int) (Worker, error) {
 		if i == 4 {
@@ -142,7 +142,7 @@ func TestWorkersThatCannotBeMadeAreAnError(t *testing.T) {
 	}
 }
 
-func TestStepsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidStepsAreRejected(t *testing.T) {
 	for name, s := range map[string]Step{
 		"no clients":       {Duration: time.Second},
 		"too many clients": {Clients: MaxClients + 1, Duration: time.Second},
@@ -156,7 +156,7 @@ func TestStepsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-func TestPartsAndUnitsHaveRowsOfTheirOwn(t *testing.T) {
+func TestMeterReportsPartsAsRowsAndCountsUnits(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "cycle", Clients: 1, Duration: 10 * time.Second}, func(_ context.Context, m *Meter) error {
 		began := m.Start()
 		time.Sleep(400 * time.Millisecond)
@@ -182,7 +182,7 @@ func TestPartsAndUnitsHaveRowsOfTheirOwn(t *testing.T) {
 }
 
 // Readers of stored reports depend on these names.
-func TestReportKeepsItsNames(t *testing.T) {
+func TestReportJSONFieldNamesAreStable(t *testing.T) {
 	r := NewReport("cycle", "seatkeeper", "v1", t.TempDir())
 	r.Rows = append(r.Rows, Row{Name: "cycle", Clients: 2, Errors: map[string]int64{"overloaded": 1}, Latency: Latency{P99: 7}})
 	r.Add("x", 1.5, "us")
@@ -215,7 +215,7 @@ func TestReportOmitsARatioToAnEmptyRow(t *testing.T) {
 	}
 }
 
-func TestMachineIsMeasured(t *testing.T) {
+func TestDiskProbeAndMachineDescriptionReturnResults(t *testing.T) {
 	dir := t.TempDir()
 	disk, err := OpenDisk(dir)
 	if err != nil {

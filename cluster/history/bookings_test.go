@@ -97,7 +97,7 @@ func (n *node) wantRequests(want string) {
 	}
 }
 
-func TestABookingIsOneRequestAcrossMidnightAndAShrink(t *testing.T) {
+func TestBookingStaysOneRecordAcrossMidnightAndShrinking(t *testing.T) {
 	f := newFarm(t, monday.Add(22*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -139,7 +139,7 @@ func TestABookingBeginsWhenItsWaitEnds(t *testing.T) {
 	}
 }
 
-func TestSeatsBeyondABookingAndAfterItCountOnce(t *testing.T) {
+func TestSeatsExceedingOrOutlivingABookingAreCountedOnce(t *testing.T) {
 	f := newFarm(t, monday.Add(21*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -171,7 +171,7 @@ func TestBookedLicenseTokensCountOnce(t *testing.T) {
 	f.wantTotals(hv1.Part_PART_FEATURE, "cfd 2 4 9, units 2 90 240")
 }
 
-func TestABookingWithoutAJobIsChargedToItsProgram(t *testing.T) {
+func TestBookingWithoutAJobIsAttributedToItsCheckout(t *testing.T) {
 	f := newFarm(t, monday)
 	anonymous := booking("job", "cad", 2)
 	anonymous.Job = lease.Job{}
@@ -182,7 +182,7 @@ func TestABookingWithoutAJobIsChargedToItsProgram(t *testing.T) {
 	f.wantTotals(hv1.Part_PART_PROJECT, "cad 1 2 2, cad bridge 0 2 6")
 }
 
-func TestABookingThatChangesAndEndsInOneEntryKeepsItsEnd(t *testing.T) {
+func TestBookingShrunkAndCanceledInOneEntryIsRecordedAsEnded(t *testing.T) {
 	ledger := lease.NewLedger()
 	view := func() history.View { return history.View{Cluster: "c", Index: 3, Ledger: ledger.Freeze()} }
 	n := &node{Store: history.Open(history.Config{Dir: t.TempDir(), View: view, Wall: func() time.Time { return monday }}), t: t}
@@ -207,7 +207,7 @@ func TestABookingThatChangesAndEndsInOneEntryKeepsItsEnd(t *testing.T) {
 	n.wantRequests("4 cad for 2")
 }
 
-func TestABackupCutsALiveBooking(t *testing.T) {
+func TestBookingLiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
 	f := newFarm(t, monday)
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -224,7 +224,7 @@ func TestABackupCutsALiveBooking(t *testing.T) {
 	restored.wantRequests("4 cad for 3")
 }
 
-func TestBookingsAreRightAgainAfterTheCalendarIsTakenBack(t *testing.T) {
+func TestBookingTotalsAreCorrectAfterTheClocksAreSetBack(t *testing.T) {
 	f := newFarm(t, monday.Add(20*time.Hour))
 	f.site.Outage(clockError)
 	f.apply(booking("job", "cad", 4))

@@ -85,7 +85,7 @@ func (o *oldHistory) left() int {
 	return len(must(filepath.Glob(o.dir+"/*.rec"))) + len(must(filepath.Glob(o.dir+"/denials/*.rec")))
 }
 
-func TestMigratedRecordsGiveRightTotals(t *testing.T) {
+func TestMigratedRecordsGiveCorrectTotals(t *testing.T) {
 	const h, down = time.Hour, 60 * time.Hour
 	o := newOldHistory(t)
 	o.lease("00000001.rec", "cad", "bob", 9*h, 10*h, 0, 0)
@@ -109,7 +109,7 @@ func TestMigratedRecordsGiveRightTotals(t *testing.T) {
 	}
 }
 
-func TestMigrationStatesWhatTheOldFilesLacked(t *testing.T) {
+func TestMigrationReportsGapsInTheOldFiles(t *testing.T) {
 	const h = time.Hour
 	o := newOldHistory(t)
 	o.lease("00000005.rec", "cad", "ann", 1*h, 2*h, 0, 0) // the first four files were deleted
@@ -130,7 +130,7 @@ func TestMigrationStatesWhatTheOldFilesLacked(t *testing.T) {
 }
 
 // An upgrade deletes nothing, even if the records are past the retention age and take more space than before.
-func TestAnInterruptedMigrationEndsWhole(t *testing.T) {
+func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 	const records = 9000
 	o := newOldHistory(t)
 	for i := range records {

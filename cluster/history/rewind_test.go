@@ -44,7 +44,7 @@ func workAcrossAJump(t *testing.T, site *simulated.Site, gain time.Duration, bef
 	site.Pass(24 * time.Hour)
 }
 
-func TestTheHistoryIsRightAgainAfterTheCalendarIsTakenBack(t *testing.T) {
+func TestHistoryIsCorrectAfterTheClocksAreSetBack(t *testing.T) {
 	start := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	rightSite := simulated.NewSite("c", start)
 	right := open(t, rightSite, history.Config{})

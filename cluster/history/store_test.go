@@ -126,7 +126,7 @@ func (n *node) contents() contents {
 	return c
 }
 
-func TestRangesAgreeWithASetOfPositions(t *testing.T) {
+func TestRangesMatchANaiveSetOfDates(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	pick := func() history.Range {
 		return history.Dates(lease.Date(1+random.IntN(40)), lease.Date(1+random.IntN(40)))
@@ -159,7 +159,7 @@ func TestRangesAgreeWithASetOfPositions(t *testing.T) {
 	}
 }
 
-func TestASizeLimitDeletesTheOldestRecordsAndKeepsTheirTotals(t *testing.T) {
+func TestSizeLimitDeletesOldestRecordsButKeepsTheirTotals(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	small, full := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1}}), open(t, site, history.Config{})
 	license(site)
@@ -184,7 +184,7 @@ func TestASizeLimitDeletesTheOldestRecordsAndKeepsTheirTotals(t *testing.T) {
 	}
 }
 
-func TestAFloodOfDenialsDisplacesNoUsage(t *testing.T) {
+func TestFloodOfDenialsDoesNotEvictUsageRecords(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1, DenialsMiB: 1}})
 	license(site)
@@ -205,7 +205,7 @@ func TestAFloodOfDenialsDisplacesNoUsage(t *testing.T) {
 	}
 }
 
-func TestTheHistoryGivesUpDiskSpaceAndFetchesItsRecordsAgain(t *testing.T) {
+func TestHistoryShrinksOnLowDiskSpaceAndRefetchesLater(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the history must grow beyond the 16 MiB that it always keeps")
 	}
@@ -285,7 +285,7 @@ func TestADamagedDatabaseIsReplacedAndSalvaged(t *testing.T) {
 	}
 }
 
-func TestAFailedWriteLeavesAStatedGap(t *testing.T) {
+func TestFailedWriteIsReportedAsAGapInTheHistory(t *testing.T) {
 	site, dir := simulated.NewSite("c1", monday), t.TempDir()+"/history"
 	if err := os.WriteFile(dir, nil, 0o600); err != nil { // the directory cannot be created
 		t.Fatal(err)
@@ -308,7 +308,7 @@ func TestAFailedWriteLeavesAStatedGap(t *testing.T) {
 	}
 }
 
-func TestHistoryOfAnotherClusterAndMalformedRecordsAreRefused(t *testing.T) {
+func TestImportRefusesForeignClustersAndMalformedRecords(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{})
 	license(site)

@@ -91,7 +91,7 @@ func (d *smallDisk) Write(p []byte) (int, error) {
 }
 
 // Lines that did not fit on the disk are missing from the log. Verification must not mistake that for tampering.
-func TestAuditLogGoesOnAfterAFullDisk(t *testing.T) {
+func TestAuditLogStaysVerifiableAfterAFullDisk(t *testing.T) {
 	file, err := os.OpenFile(filepath.Join(t.TempDir(), "applied.jsonl"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestAuditLogGoesOnAfterAFullDisk(t *testing.T) {
 	}
 }
 
-func TestChainsAreCutOffWhole(t *testing.T) {
+func TestCutChainSplitsOffOnlyAValidChainHash(t *testing.T) {
 	var c chain
 	line := []byte(`{"a":"x\"}","chain":"not this one"}`)
 	object, got, ok := cutChain(c.appendChained(nil, line))
@@ -129,7 +129,7 @@ func TestChainsAreCutOffWhole(t *testing.T) {
 }
 
 // A killed process may leave a partial last line. The next process must not append to that line.
-func TestAuditLogLosesTheLineThatAKillTore(t *testing.T) {
+func TestAuditLogDropsATornLastLineWhenOpened(t *testing.T) {
 	long := strings.Repeat("x", 100<<10)
 	for _, c := range []struct{ was, want string }{
 		{"", ""}, {"one\n", "one\n"}, {"one\ntw", "one\n"}, {"on", ""}, {"one\n" + long, "one\n"}, {long, ""}, {long + "\n" + long, long + "\n"},
@@ -148,7 +148,7 @@ func TestAuditLogLosesTheLineThatAKillTore(t *testing.T) {
 	}
 }
 
-func TestAuditLogCountsWhatItLeavesOut(t *testing.T) {
+func TestAuditLogCountsDroppedLines(t *testing.T) {
 	text := auditOf(t, []string{auditEntry(1, "aa"), strings.Repeat("x", auditBuffer)})
 	if r, err := VerifyAudit(strings.NewReader(text), nil); err != nil || r.Entries != 1 || r.Dropped != 1 {
 		t.Errorf("%+v, %v", r, err)

@@ -58,7 +58,7 @@ func move(kind lease.EventKind, user string, count int) lease.Event {
 }
 
 // The expected lines follow the example of FlexNet's debug log format.
-func TestDebugLogIsThatOfTheFormat(t *testing.T) {
+func TestDebugLogMatchesTheFlexNetFormat(t *testing.T) {
 	l := openLogbook(t, t.TempDir(), time.UTC)
 	day := func(h, m, s int) time.Time { return time.Date(2025, 2, 10, h, m, s, 0, time.UTC) }
 	l.entry(1, day(8, 0, 0))
@@ -138,7 +138,7 @@ func readDebugLog(text string) (open map[string]int, err error) {
 
 // A crash may cut off the end of the file. After the restarted node has replayed its entries, the log must be the same as
 // without the crash, apart from the TIMESTAMP lines that each start adds.
-func TestDebugLogIsWholeAfterCrashes(t *testing.T) {
+func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 	zone := time.FixedZone("here", 2*3600)
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -228,7 +228,7 @@ func TestDebugLogIsWholeAfterCrashes(t *testing.T) {
 }
 
 // logrotate's copytruncate option empties the file while the node is running.
-func TestDebugLogIsWholeAfterACrashBehindARotation(t *testing.T) {
+func TestDebugLogIsCompleteAfterRotationAndCrash(t *testing.T) {
 	dir := t.TempDir()
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
 	l := openLogbook(t, dir, time.UTC)
@@ -277,7 +277,7 @@ func withoutStamps(text string) string {
 
 // Daylight saving time ends while the log is being written, and the node restarts shortly afterward. The times in the log must
 // never go backward.
-func TestDebugLogTimeStandsStillWhenClocksAreSetBack(t *testing.T) {
+func TestDebugLogTimeNeverGoesBackAtEndOfDaylightSaving(t *testing.T) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Skip("no time zones here")
@@ -308,7 +308,7 @@ func TestDebugLogTimeStandsStillWhenClocksAreSetBack(t *testing.T) {
 
 // A node that receives a snapshot does not see the entries in it. The debug log adds the IN and OUT lines that are needed to
 // match the live leases.
-func TestDebugLogIsBalancedAfterAStretchNotSeen(t *testing.T) {
+func TestDebugLogMatchesLiveLeasesAfterASnapshot(t *testing.T) {
 	l := openLogbook(t, t.TempDir(), time.UTC)
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
 	l.entry(1, at, move(lease.Granted, "ann", 1), move(lease.Granted, "bob", 2), move(lease.Granted, "bob", 2))
@@ -329,7 +329,7 @@ func TestDebugLogIsBalancedAfterAStretchNotSeen(t *testing.T) {
 	}
 }
 
-func TestDebugLogCatchesUpAfterLeavingEntriesOut(t *testing.T) {
+func TestDebugLogCatchesUpAfterDroppingEntries(t *testing.T) {
 	l := openLogbook(t, t.TempDir(), time.UTC)
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
 	l.entry(1, at, move(lease.Granted, "ann", 1))

@@ -111,7 +111,7 @@ func policyOfRules(rules ...lease.Rule) lease.ApplyPolicy {
 
 // The monitor checks each command against the states before and after that command, not those before and after its whole entry.
 // These cases are valid, but would look like violations if only the state after the entry were checked.
-func TestEntriesOfSeveralCommandsAreJudgedOneByOne(t *testing.T) {
+func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(j *judgedLog)
@@ -146,7 +146,7 @@ func TestEntriesOfSeveralCommandsAreJudgedOneByOne(t *testing.T) {
 }
 
 // The monitor sees a grant that no correct ledger makes, so the test builds the states before and after it.
-func TestTheMonitorReportsOvertakingUnlessTheSeatsAreBorrowed(t *testing.T) {
+func TestMonitorReportsQueueJumpingUnlessSeatsAreBorrowed(t *testing.T) {
 	for state, overtakes := range map[lease.State]bool{lease.Active: true, lease.Borrowed: false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(Config{Seed: 1, Ruled: true})
@@ -168,7 +168,7 @@ func TestTheMonitorReportsOvertakingUnlessTheSeatsAreBorrowed(t *testing.T) {
 }
 
 // A lease or queue entry that is never expired is a violation, no matter which leader should have expired it.
-func TestWhatIsNotEndedInTimeIsFound(t *testing.T) {
+func TestMonitorReportsOverdueLeasesAndQueueEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJudgedLog(t)
 		j.entry(asking(1, 0, "mesh"))

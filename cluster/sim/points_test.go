@@ -27,7 +27,7 @@ func pointsOf(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 
 // A power failure during any write of any node must not violate an invariant, regardless of what that write leaves on the disk.
 // Each script yields a few hundred crash points for the leader and for a follower.
-func TestNoCrashPointLosesAnything(t *testing.T) {
+func TestPowerFailureAtAnyWriteViolatesNoInvariant(t *testing.T) {
 	wanted := *points
 	if testing.Short() { // make test-e2e runs the full number
 		wanted = min(wanted, 12)

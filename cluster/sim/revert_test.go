@@ -22,7 +22,7 @@ func revertWorld(seed uint64) Config {
 	return cfg
 }
 
-func TestRevertedNodesLoseNothing(t *testing.T) {
+func TestRevertedNodesLoseNoCommittedEntries(t *testing.T) {
 	injected := 0
 	for i := range uint64(*reverts) {
 		r := play(t, revertWorld(*first+i))
@@ -50,7 +50,7 @@ func TestRevertedNodesLoseEntriesWithoutTheGuard(t *testing.T) {
 	}
 }
 
-func TestAServingQuorumKeepsServingWhenNodesReturnAfterAFork(t *testing.T) {
+func TestQuorumKeepsServingWhenForkedNodesReturn(t *testing.T) {
 	for i := range uint64(8 * *reverts) {
 		f := Fork{ReturningHasHigherTerm: i&1 != 0, Running: i&2 != 0, Compacted: i&4 != 0, LostLease: i&8 != 0}
 		synctest.Test(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestAServingQuorumKeepsServingWhenNodesReturnAfterAFork(t *testing.T) {
 }
 
 // Without fork detection, Raft would send such a node the same snapshot again and again.
-func TestANodeWhoseLogIsLongerThanTheLeadersSnapshotStaysOut(t *testing.T) {
+func TestForkedNodeWithLogBeyondLeadersSnapshotIsExcluded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if r := RunFork(*first, Fork{Compacted: true, Longer: true}); len(r.Violations) > 0 {
 			t.Error(r)

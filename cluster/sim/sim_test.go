@@ -166,7 +166,7 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 }
 
 // Each defect that the simulator introduces on purpose must be reported by the invariant check that is responsible for it.
-func TestSabotageIsFound(t *testing.T) {
+func TestSimulatorDetectsDeliberateDefects(t *testing.T) {
 	for _, c := range []struct {
 		what   Sabotage
 		by     string
@@ -196,7 +196,7 @@ func TestSabotageIsFound(t *testing.T) {
 
 // With a stopped clock, the seats of vanished holders are never reclaimed. The liveness check must report the clients that wait
 // for those seats.
-func TestWaitingInVainIsFound(t *testing.T) {
+func TestLivenessCheckDetectsUnreclaimedSeats(t *testing.T) {
 	for seed := range uint64(20) { // with some seeds, no client vanishes while it holds a seat
 		r := play(t, Config{Seed: 1 + seed, Length: time.Minute, Mode: Liveness, Sabotage: StoppedClock})
 		if slices.ContainsFunc(r.Violations, func(v string) bool { return strings.HasPrefix(v, "LIVE") && strings.Contains(v, "were not reclaimed") }) {

@@ -181,7 +181,7 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 	}
 }
 
-func TestCutOffLogIsRefused(t *testing.T) {
+func TestTruncatedLogIsRefused(t *testing.T) {
 	dir, want := usedDir(t)
 	file, err := os.ReadFile(filepath.Join(dir, logFile))
 	must(t, err)
@@ -236,7 +236,7 @@ func indexKey(i uint64) []byte {
 	return []byte{byte(i >> 56), byte(i >> 48), byte(i >> 40), byte(i >> 32), byte(i >> 24), byte(i >> 16), byte(i >> 8), byte(i)}
 }
 
-func TestLogThatIsNotWholeIsRefused(t *testing.T) {
+func TestIncompleteOrInconsistentLogIsRefused(t *testing.T) {
 	used, _ := usedDir(t)
 	drop := func(from, to uint64) func(t *testing.T, dir string) {
 		return func(t *testing.T, dir string) {
@@ -304,7 +304,7 @@ func TestLogThatIsNotWholeIsRefused(t *testing.T) {
 	}
 }
 
-func TestALostTailIsNoticed(t *testing.T) {
+func TestOpenDetectsLossOfTheMostRecentWrites(t *testing.T) {
 	for what, write := range map[string]func(s *Dir) error{
 		"entries":      func(s *Dir) error { return s.Log.StoreLog(entry(193, 4, 40)) },
 		"a vote":       func(s *Dir) error { return s.Log.SetUint64([]byte("LastVoteTerm"), 5) },
@@ -334,7 +334,7 @@ func TestALostTailIsNoticed(t *testing.T) {
 	}
 }
 
-func TestFoundingThatWasNeverFinishedGoesOn(t *testing.T) {
+func TestInterruptedDirectoryInitializationIsResumed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	s, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
@@ -378,7 +378,7 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 	}
 }
 
-func TestFailedVoteOrTermEndsRaftWithoutAPanic(t *testing.T) {
+func TestFailedTermWriteStopsRaftWithoutAPanic(t *testing.T) {
 	s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
 	must(t, err)
 	defer s.Close()
@@ -401,7 +401,7 @@ func TestFailedVoteOrTermEndsRaftWithoutAPanic(t *testing.T) {
 	}
 }
 
-func TestFullDiskIsNamed(t *testing.T) {
+func TestWriteErrorDistinguishesAFullDiskFromAnIOError(t *testing.T) {
 	for _, tc := range []struct {
 		err  error
 		want string
@@ -431,7 +431,7 @@ func TestFailedSnapshotLeavesNothingBehind(t *testing.T) {
 }
 
 // On Windows, a sync calls FlushFileBuffers, which fails on a file that is open only for reading.
-func TestASnapshotIsSyncedByAFileThatIsOpenForWriting(t *testing.T) {
+func TestSnapshotIsSyncedThroughAWritableFileHandle(t *testing.T) {
 	s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
 	must(t, err)
 	defer s.Close()
@@ -465,7 +465,7 @@ func reopened(t *testing.T, dir string, want content, what string) (found bool) 
 	return false
 }
 
-func TestReplayRefusesDamageAndWhatIsNoDataDirectory(t *testing.T) {
+func TestReplayRefusesDamagedOrEmptyDirectory(t *testing.T) {
 	checkLine(t, ReplayLog(t.TempDir(), Replay{}, &bytes.Buffer{}), "is not a node's data directory")
 	dir, _ := usedDir(t)
 	must(t, os.Truncate(filepath.Join(dir, logFile), 9000))

@@ -27,7 +27,7 @@ func checkLine(t *testing.T, err error, want string) {
 	}
 }
 
-func TestDataDirectoryTrouble(t *testing.T) {
+func TestOpenExplainsWhyADataDirectoryIsUnusable(t *testing.T) {
 	root := t.TempDir()
 	write := func(t *testing.T, path, content string) {
 		t.Helper()
@@ -68,7 +68,7 @@ func TestDataDirectoryTrouble(t *testing.T) {
 	}
 }
 
-func TestUnreadableDataDirectory(t *testing.T) {
+func TestOpenRefusesAnUnreadableDataDirectory(t *testing.T) {
 	if os.Getuid() == 0 {
 		t.Skip("root reads everything")
 	}
@@ -80,7 +80,7 @@ func TestUnreadableDataDirectory(t *testing.T) {
 	checkLine(t, err, "cannot be used: permission denied")
 }
 
-func TestDataDirectoryIsPrivateAndNamedOnce(t *testing.T) {
+func TestDataDirectoryIsPrivateLockedAndKeepsItsID(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	s, err := Open(dir, "a-b", hclog.NewNullLogger())
 	if err != nil {
@@ -107,7 +107,7 @@ func TestDataDirectoryIsPrivateAndNamedOnce(t *testing.T) {
 	s.Close()
 }
 
-func TestAnEmptyNoteCountsToo(t *testing.T) {
+func TestEmptySpentFileInvalidatesTheDirectory(t *testing.T) {
 	dir := t.TempDir()
 	checkSpent := func(want bool) {
 		t.Helper()
@@ -120,7 +120,7 @@ func TestAnEmptyNoteCountsToo(t *testing.T) {
 	checkSpent(true)
 }
 
-func TestSpaceOfARealDirectoryIsMeasured(t *testing.T) {
+func TestDiskSpaceMeasuresARealDirectory(t *testing.T) {
 	if free, total, err := DiskSpace(t.TempDir()); err != nil || total == 0 || free > total {
 		t.Errorf("%d of %d free, error %v", free, total, err)
 	}

@@ -235,7 +235,7 @@ func (w *journalWorld) step() {
 // The crashes include a power failure during the first write to a reused half of the journal, which leaves only some of its old
 // records. Power may also fail between a record's write and its sync, and again at the next start. None of these may prevent
 // the node from starting.
-func TestJournalHoldsWhatWasAcknowledgedWhereverItCrashes(t *testing.T) {
+func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 	crashes, turns := 0, 0
 	for seed := range uint64(20) {
 		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), want: map[uint64]string{}}
@@ -272,7 +272,7 @@ func TestJournalHoldsWhatWasAcknowledgedWhereverItCrashes(t *testing.T) {
 	}
 }
 
-func TestAnAppendGoesToTheJournalAsLongAsItFitsIntoAHalf(t *testing.T) {
+func TestAppendBypassesTheJournalOnlyIfLargerThanOneHalf(t *testing.T) {
 	const half = 128 << 10
 	w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0)), want: map[uint64]string{}}
 	w.open(&leftovers{file: newMediumInMemory(make([]byte, 2*half)), bolt: map[uint64]*raft.Log{}})
@@ -298,7 +298,7 @@ func TestAnAppendGoesToTheJournalAsLongAsItFitsIntoAHalf(t *testing.T) {
 
 // All nodes write the same entries. If they all moved their journals to bolt at the same time, no node would be free to commit
 // in the meantime.
-func TestNodesHaveBoltTakeOverAtDifferentTimes(t *testing.T) {
+func TestNodesMoveTheirJournalsToBoltAtDifferentTimes(t *testing.T) {
 	s, _ := storageInUse(t)
 	other, _ := storageInUse(t)
 	j := s.Log.journal
@@ -330,7 +330,7 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 
 // Appends share the disk with the background move to bolt. The move therefore pauses between transactions, unless an append
 // needs the half of the journal that is being moved.
-func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
+func TestMoveToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
 		w.open(&leftovers{file: newMediumInMemory(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
@@ -362,7 +362,7 @@ func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
 	})
 }
 
-func TestBoltThatCannotTakeOverEndsTheNode(t *testing.T) {
+func TestFailedMoveToBoltIsFatal(t *testing.T) {
 	s, said := storageInUse(t)
 	must(t, s.Log.bolt.Close())
 	var err error
@@ -441,7 +441,7 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 	}
 }
 
-func TestAJournalThatIsNotWholeIsRefused(t *testing.T) {
+func TestMissingOrIncompleteJournalIsRefused(t *testing.T) {
 	used, _ := killedWithJournal(t)
 	for what, tc := range map[string]struct {
 		damage func(path string) error
@@ -464,7 +464,7 @@ func TestAJournalThatIsNotWholeIsRefused(t *testing.T) {
 }
 
 // Builds without journal support read only raft.db.
-func TestAfterAnOrderlyStopTheLogIsWholeWithoutItsJournal(t *testing.T) {
+func TestLogIsCompleteWithoutTheJournalAfterACleanShutdown(t *testing.T) {
 	dir, want := killedWithJournal(t)
 	looked, err := inspectLog(dir, "", 150)
 	must(t, err)
@@ -521,7 +521,7 @@ func leaves(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 // An append has to wait for a bolt transaction that deletes old entries, so those transactions are kept short. The newest
 // entries, which are deleted if they conflict with a new leader's log, must go in one transaction. Otherwise a gap could
 // remain.
-func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
+func TestOldEntriesAreDeletedInSmallTransactions(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
 	transactions := func(lo, hi uint64) uint64 {
@@ -544,7 +544,7 @@ func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
 
 // Old entries can be deleted later, so a stopping node does not wait for all of them to be deleted. Any other deletion is
 // completed even while the node is stopping.
-func TestANodeThatStopsLeavesOldEntries(t *testing.T) {
+func TestShutdownInterruptsOnlyTheDeletionOfOldEntries(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
 	log.OnFailure(func(reason string) { t.Error(reason) }, func() bool { return true })

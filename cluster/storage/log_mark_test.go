@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestMarksAreInTheFileAtOnceWithAMapAndWithout(t *testing.T) {
+func TestHighWaterMarkIsVisibleImmediatelyWithOrWithoutMmap(t *testing.T) {
 	path := filepath.Join(t.TempDir(), markFile)
 	file, err := os.Create(path)
 	must(t, err)

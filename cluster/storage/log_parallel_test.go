@@ -55,7 +55,7 @@ func storeAll(t *testing.T, p *ParallelLog, logs ...*raft.Log) {
 	}
 }
 
-func TestALeadersEntriesAreReadBeforeTheyAreWritten(t *testing.T) {
+func TestLeadersEntriesAreReadableBeforeTheyAreOnDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1), command(2))
@@ -94,7 +94,7 @@ func TestALeadersEntriesAreReadBeforeTheyAreWritten(t *testing.T) {
 	})
 }
 
-func TestWhatIsNoCommandOfALeaderIsWrittenBeforeItIsStored(t *testing.T) {
+func TestFollowerAndNonCommandEntriesAreWrittenSynchronously(t *testing.T) {
 	for name, l := range map[string]*raft.Log{
 		"first entry of a term": {Index: 2, Term: 1, Type: raft.LogNoop},
 		"change of members":     {Index: 2, Term: 1, Type: raft.LogConfiguration},
@@ -128,7 +128,7 @@ func TestWhatIsNoCommandOfALeaderIsWrittenBeforeItIsStored(t *testing.T) {
 	}
 }
 
-func TestEntriesThatAreQueuedAreCutOffWhenTheyAreWritten(t *testing.T) {
+func TestDeletingAQueuedEntryWaitsUntilItIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1))
@@ -159,7 +159,7 @@ func TestEntriesThatAreQueuedAreCutOffWhenTheyAreWritten(t *testing.T) {
 	})
 }
 
-func TestAfterAFailedWriteNothingQueuedIsApplied(t *testing.T) {
+func TestNoQueuedEntryIsAppliedAfterAFailedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1))
@@ -181,7 +181,7 @@ func TestAfterAFailedWriteNothingQueuedIsApplied(t *testing.T) {
 	})
 }
 
-func TestAQueueHasABound(t *testing.T) {
+func TestAppendBlocksWhileTheWriteQueueIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		for i := uint64(1); i <= maxUnwritten; i++ {
@@ -207,7 +207,7 @@ func (forgetfulLog) StoreLogs([]*raft.Log) error { return nil }
 
 // Raft passes pointers to entries that are embedded in their futures, and the futures also hold the responses. The response to
 // 512 checkouts takes hundreds of kilobytes, and the cache holds the last 128 entries, so it must not keep the futures alive.
-func TestTheCacheOfTheLogKeepsEntriesAndNoAnswers(t *testing.T) {
+func TestLogCacheDoesNotRetainResponses(t *testing.T) {
 	cache := NewParallelLog(forgetfulLog{})
 	answered := func() weak.Pointer[[1 << 16]byte] {
 		future := &struct {
@@ -239,7 +239,7 @@ func TestADeletedEntryIsNotReadFromTheCache(t *testing.T) {
 	}
 }
 
-func TestAWriteThatHungWhileTheNodeStoppedDoesNotCount(t *testing.T) {
+func TestWriteThatCompletesAfterRefuseWritesIsNotDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1))

@@ -27,7 +27,7 @@ func recovered(t *testing.T) Recovered {
 	return r
 }
 
-func TestRecoveryCutShortAnywhereIsMadeGoodAtTheNextStart(t *testing.T) {
+func TestInterruptedRecoveryIsCompletedAtTheNextStart(t *testing.T) {
 	for name, used := range map[string]func(*testing.T) (string, content){"bolt": usedDir, "wal": usedWAL} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -81,7 +81,7 @@ func imported(t *testing.T, dir string, want content) *Dir {
 	return d
 }
 
-func TestALogInSegmentsIsImportedAndGoesOn(t *testing.T) {
+func TestRaftWALLogIsImportedAndAcceptsNewEntries(t *testing.T) {
 	for name, c := range map[string]struct{ first, last, next uint64 }{
 		"new": {0, 0, 1}, "used": {121, 192, 193}, "longer": {121, 800, 801}, "emptied": {0, 0, 501}, "resumed": {501, 502, 503},
 	} {
@@ -97,7 +97,7 @@ func TestALogInSegmentsIsImportedAndGoesOn(t *testing.T) {
 	}
 }
 
-func TestAnImportCutShortAnywhereLosesNothing(t *testing.T) {
+func TestInterruptedWALImportLosesNoEntries(t *testing.T) {
 	want := readContent(t, walDir(t, "longer"))
 	for cut, steps := 0, 1; cut <= steps; cut++ {
 		dir := walDir(t, "longer")
@@ -139,7 +139,7 @@ func TestFlippedBitsInSegmentsAreNeverServed(t *testing.T) {
 	}
 }
 
-func TestSegmentsThatAreNotWholeAreRefused(t *testing.T) {
+func TestMissingOrDamagedWALSegmentsAreRefused(t *testing.T) {
 	for what, damage := range map[string]func(dir, first, last string) error{
 		"last append torn":       func(_, _, last string) error { return os.Truncate(last, int64(len(written(t, last))-20)) },
 		"emptied":                func(_, _, last string) error { return os.Truncate(last, 0) },
@@ -168,7 +168,7 @@ func TestSegmentsThatAreNotWholeAreRefused(t *testing.T) {
 }
 
 // Power failed during the last append, so the high-water mark does not include that append.
-func TestATornAppendThatWasNeverAcknowledgedIsLeftOut(t *testing.T) {
+func TestWALImportDropsATornUnacknowledgedAppend(t *testing.T) {
 	dir := walDir(t, "longer")
 	files := segmentsOf(t, dir)
 	last := files[len(files)-1]

@@ -15,7 +15,7 @@ import (
 
 // Gossip about a member can arrive out of order. Its leave message may be reordered with metadata that it published earlier, or
 // with a report that it is dead. The member must count as having left in every case.
-func TestAGoodbyeStandsAgainstLateNews(t *testing.T) {
+func TestLeaveMessageIsNotOverriddenByOutOfOrderGossip(t *testing.T) {
 	t.Parallel()
 	node := func(run, api string) *memberlist.Node {
 		meta, err := json.Marshal(Member{ID: "n1-0", APIAddress: api, Run: run})
@@ -60,14 +60,14 @@ func TestAGoodbyeStandsAgainstLateNews(t *testing.T) {
 	}
 }
 
-func TestGossipKeyIDTellsKeysApartAndNotTheKey(t *testing.T) {
+func TestGossipKeyIDIsShortStableAndDistinguishesKeys(t *testing.T) {
 	one, two := []byte(strings.Repeat("o", 32)), []byte(strings.Repeat("n", 32))
 	if GossipKeyID(one) == GossipKeyID(two) || GossipKeyID(one) != GossipKeyID(slices.Clone(one)) || len(GossipKeyID(one)) != 8 {
 		t.Errorf("ids %s and %s", GossipKeyID(one), GossipKeyID(two))
 	}
 }
 
-func TestReachKnowsWhoIsNotWhoItLooksFor(t *testing.T) {
+func TestProbesReportWrongIDUnresolvedHostAndBlockedUDP(t *testing.T) {
 	t.Parallel()
 	// This address accepts TCP connections but does not respond on UDP.
 	l, err := net.Listen("tcp", "127.0.0.1:0")

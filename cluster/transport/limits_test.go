@@ -72,7 +72,7 @@ func dialFor(t *testing.T, addr string) net.Conn {
 	return conn
 }
 
-func TestSilentStrangersAtTheRaftPortMakeRoomForPeers(t *testing.T) {
+func TestRaftPortEvictsSilentConnectionsToAdmitPeers(t *testing.T) {
 	t.Parallel()
 	n, reg := openPorts(t, "a")
 	const more = 20
@@ -95,7 +95,7 @@ func TestSilentStrangersAtTheRaftPortMakeRoomForPeers(t *testing.T) {
 	eventually(t, "the remaining silent connections time out", func() bool { return refusedAt(t, reg, "raft", "greeting") >= maxRaftUngreeted-1 })
 }
 
-func TestPeersAtTheRaftPortAreCapped(t *testing.T) {
+func TestRaftPortLimitsTheNumberOfPeerConnections(t *testing.T) {
 	t.Parallel()
 	n, reg := openPorts(t, "a")
 	var kept []net.Conn
@@ -126,7 +126,7 @@ func TestPeersAtTheRaftPortAreCapped(t *testing.T) {
 	})
 }
 
-func TestOneAddressIsBoundedInEachSecond(t *testing.T) {
+func TestRateLimitAppliesPerAddressAndPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := rateLimit{most: 3}
 		from := func(i int) net.Addr { return &net.UDPAddr{IP: net.IPv4(10, 0, byte(i>>8), byte(i)), Port: i} }
@@ -151,7 +151,7 @@ func TestOneAddressIsBoundedInEachSecond(t *testing.T) {
 	})
 }
 
-func TestGossipPortsDropWhatIsTooMuch(t *testing.T) {
+func TestGossipPortsEnforceSizeRateAndConnectionLimits(t *testing.T) {
 	t.Parallel()
 	n, reg := openPorts(t, "a")
 	addr := n.gossip.Address()
@@ -192,7 +192,7 @@ type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
-func TestWhoTakesNothingOfAStateIsGivenUpSoon(t *testing.T) {
+func TestWriteTimesOutOnlyIfThePeerStopsReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()

@@ -13,7 +13,7 @@ import (
 )
 
 // The kernel accepts the whole message at once, so only TCP's acknowledgments show that it is still being delivered.
-func TestADeadlineWaitsForDataInTheKernelsBuffer(t *testing.T) {
+func TestDeadlineIsExtendedWhileTheKernelDeliversData(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("depends on how Linux sizes socket buffers")
 	}
@@ -83,7 +83,7 @@ func (b breakingTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddres
 	return io.ErrUnexpectedEOF
 }
 
-func TestSendingTheSameDataAgainAndAgainIsNotProgress(t *testing.T) {
+func TestRepeatedlyFailingSnapshotTransferIsNotProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		acks := &Acks{}
 		trans := Wrap(breakingTransport{acks: acks}, acks, nil)

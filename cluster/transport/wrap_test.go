@@ -26,7 +26,7 @@ func (s *spyTransport) SetHeartbeatHandler(func(raft.RPC)) { s.handler = true }
 // oldTransport is a transport that does not support pre-vote.
 type oldTransport struct{ raft.Transport }
 
-func TestHeartbeatHandlerNeverReachesTheTransport(t *testing.T) {
+func TestWrapDisablesRaftsHeartbeatFastPath(t *testing.T) {
 	_, inner := raft.NewInmemTransport("")
 	spy := &spyTransport{InmemTransport: inner}
 	rc := raft.DefaultConfig()
@@ -42,7 +42,7 @@ func TestHeartbeatHandlerNeverReachesTheTransport(t *testing.T) {
 	}
 }
 
-func TestWrappedTransportKnowsPreVoteIfTheInnerOneDoes(t *testing.T) {
+func TestWrapSupportsPreVoteOnlyIfTheInnerTransportDoes(t *testing.T) {
 	_, inner := raft.NewInmemTransport("")
 	if _, ok := Wrap(inner, &Acks{}, uncapped).(raft.WithPreVote); !ok {
 		t.Error("pre-vote was lost in the wrapper")
@@ -55,7 +55,7 @@ func TestWrappedTransportKnowsPreVoteIfTheInnerOneDoes(t *testing.T) {
 	}
 }
 
-func TestTransportNotesAcknowledgements(t *testing.T) {
+func TestWrapRecordsAcknowledgedEntries(t *testing.T) {
 	_, a := raft.NewInmemTransport("a")
 	_, b := raft.NewInmemTransport("b")
 	a.Connect("b", b)
@@ -111,7 +111,7 @@ func TestTransportNotesAcknowledgements(t *testing.T) {
 	}
 }
 
-func TestTheSizeOfAMessageIsLimited(t *testing.T) {
+func TestAppendEntriesIsTruncatedToTheMessageSizeLimit(t *testing.T) {
 	entries := func(sizes ...int) (list []*raft.Log) {
 		for i, size := range sizes {
 			list = append(list, &raft.Log{Index: uint64(i + 1), Data: make([]byte, size/2), Extensions: make([]byte, size-size/2)})
@@ -169,7 +169,7 @@ func TestTheSizeOfAMessageIsLimited(t *testing.T) {
 	}
 }
 
-func TestAcknowledgementsCountForWhatTheyProve(t *testing.T) {
+func TestAcksCountOnlyForTheirPeerTermAndRequest(t *testing.T) {
 	var a Acks
 	req := func(term, prev uint64, entries ...uint64) *raft.AppendEntriesRequest {
 		r := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: prev}

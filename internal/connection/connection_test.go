@@ -23,7 +23,7 @@ var example = String{
 	Tenant:    "lab",
 }
 
-func TestAStringSurvivesCopying(t *testing.T) {
+func TestParseAcceptsQuotedWrappedOrSplitStrings(t *testing.T) {
 	text := example.Encode()
 	if strings.ContainsAny(text, ",;: =+/\"'$&%") {
 		t.Errorf("%s needs quoting", text)
@@ -40,7 +40,7 @@ func TestAStringSurvivesCopying(t *testing.T) {
 	}
 }
 
-func TestADamagedStringIsRefusedAndNotQuoted(t *testing.T) {
+func TestParseRejectsADamagedStringWithoutRevealingIt(t *testing.T) {
 	text := example.Encode()
 	plain := example
 	plain.Addresses = []string{"10.0.0.1"}

@@ -2,7 +2,7 @@ package plaintext
 
 import "testing"
 
-func TestDecode(t *testing.T) {
+func TestDecodeConvertsKnownEncodingsToUTF8(t *testing.T) {
 	for data, want := range map[string]string{
 		"":                           "",
 		"Größe":                      "Größe",
@@ -23,7 +23,7 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-func TestTrimLines(t *testing.T) {
+func TestTrimLinesNormalizesWhitespaceAndLineEndings(t *testing.T) {
 	for text, want := range map[string]string{
 		" a \r\n\t\r\r\nb\u00a0c\u00a0\n\x1a": "a\n\nb c\n",
 		"a\rb\r":                              "a\nb\n",
@@ -36,7 +36,7 @@ func TestTrimLines(t *testing.T) {
 	}
 }
 
-func TestValueChangesNothingInsideASecret(t *testing.T) {
+func TestValueTrimsASecretWithoutChangingItsContent(t *testing.T) {
 	const secret = "p\xe4ss\u00a0word"
 	if got := Value([]byte("\ufeff " + secret + "\u00a0\u200b\r\n")); got != secret {
 		t.Errorf("got %q", got)

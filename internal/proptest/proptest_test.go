@@ -81,7 +81,7 @@ func TestShrinkingRemovesElementsOfAList(t *testing.T) {
 	}
 }
 
-func TestShrinkingRemovesStepsThatALaterChoiceCounts(t *testing.T) {
+func TestShrinkingRemovesStepsSpannedByALaterBackReference(t *testing.T) {
 	p := Property{Run: func(r *Run) {
 		var sent []int
 		for range r.Steps(100) {
@@ -191,7 +191,7 @@ func TestInvalidSettingsAreRefused(t *testing.T) {
 	}
 }
 
-func TestACaseThatIsTooRareFailsAFullRun(t *testing.T) {
+func TestFullRunFailsIfARequiredCaseOccursTooRarely(t *testing.T) {
 	p := Property{Seeds: 3, Cases: []string{"often", "seldom"}, MinCount: 4, Run: func(r *Run) {
 		r.Note("often", true)
 		r.Note("often", true)

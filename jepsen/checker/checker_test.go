@@ -43,7 +43,7 @@ func show(t *testing.T, rep Report) {
 	}
 }
 
-func TestAGoodRunIsValid(t *testing.T) {
+func TestCorrectRunPassesAllChecks(t *testing.T) {
 	seeds := uint64(8)
 	if testing.Short() {
 		seeds = 4
@@ -61,7 +61,7 @@ func TestAGoodRunIsValid(t *testing.T) {
 
 // If a clock fault makes the leader's clock run fast, the leader reclaims leases early. The checkers must not report that
 // while the fault lasts, or for one TTL plus grace period after it.
-func TestAFastClockIsExcusedByItsFault(t *testing.T) {
+func TestEarlyExpiryIsToleratedDuringAClockFault(t *testing.T) {
 	for seed := range uint64(6) {
 		_, rep := validate(t, newMini(seed, "fast", "clock fault"))
 		if bad := red(rep); len(bad) > 0 {
@@ -73,7 +73,7 @@ func TestAFastClockIsExcusedByItsFault(t *testing.T) {
 
 // Audit logs may be incomplete. They may lack secrets, the license calendar and the reclaimed leases. A restarted node
 // reports entries twice, a node that caught up from a snapshot starts late, and a log may end with an uncommitted entry.
-func TestAGoodRunIsValidWhateverNodesTell(t *testing.T) {
+func TestCorrectRunPassesWithIncompleteAuditLogs(t *testing.T) {
 	for seed := range uint64(4) {
 		test, ops, audits := newMini(20 + seed).run()
 		for n, a := range audits {
@@ -109,7 +109,7 @@ func TestAGoodRunIsValidWhateverNodesTell(t *testing.T) {
 	}
 }
 
-func TestARunThatDoesNothingIsNotConclusive(t *testing.T) {
+func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		empty func(tp *tape)
@@ -162,7 +162,7 @@ func TestARunThatDoesNothingIsNotConclusive(t *testing.T) {
 	}
 }
 
-func TestARunSaysWhatItLacks(t *testing.T) {
+func TestLacksListsMissingOperations(t *testing.T) {
 	for _, c := range []struct {
 		bug  string
 		want int // the minimum number of items, or 0 if the list must be empty
@@ -178,7 +178,7 @@ func TestARunSaysWhatItLacks(t *testing.T) {
 	}
 }
 
-func TestJudgingIsDeterministic(t *testing.T) {
+func TestVerdictsAreDeterministic(t *testing.T) {
 	times := 3
 	if testing.Short() { // make test-e2e runs all repetitions
 		times = 1
@@ -195,7 +195,7 @@ func TestJudgingIsDeterministic(t *testing.T) {
 }
 
 // A run that is written to files and read back must get the same report as the run in memory.
-func TestARunSurvivesItsFiles(t *testing.T) {
+func TestStoredRunGetsTheSameReport(t *testing.T) {
 	test, ops, audits := newMini(4).run()
 	var file bytes.Buffer
 	w := history.NewWriter(&file, timesOf(ops))

@@ -269,7 +269,7 @@ var mutations = []struct {
 // could succeed by luck, whereas three show that detection does not depend on what the clients happen to do.
 const mutationSeeds = 3
 
-func TestEveryMutationTurnsItsCheckersRed(t *testing.T) {
+func TestEveryMutationFailsTheExpectedChecks(t *testing.T) {
 	seeds := uint64(mutationSeeds)
 	if testing.Short() { // make test-e2e runs all seeds
 		seeds = 1
@@ -305,7 +305,7 @@ func TestEveryMutationTurnsItsCheckersRed(t *testing.T) {
 }
 
 // Each bug in the toy service must also be detected with other seeds, so that detection does not depend on one lucky run.
-func TestServiceBugsAreFoundInOtherRunsToo(t *testing.T) {
+func TestServiceBugsAreDetectedWithOtherSeeds(t *testing.T) {
 	for _, c := range []struct {
 		bug, name string
 	}{

@@ -105,7 +105,7 @@ func ruledRun(t *testing.T, ops []history.Op, steps ...any) *Run {
 	return r
 }
 
-func TestSmallRuledRuns(t *testing.T) {
+func TestRuleCheckersDetectViolationsInSmallLogs(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		steps     []any
@@ -186,7 +186,7 @@ func TestSmallRuledRuns(t *testing.T) {
 }
 
 // CheckQueue must also detect an unfair queue from the responses that clients received, without the log.
-func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
+func TestUnfairQueueIsDetectedFromClientResponses(t *testing.T) {
 	ask := func(at, done int64, p history.Process, client string, result history.Result) []history.Op {
 		v := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, QueueMS: 20_000}
 		op := history.Op{Time: at * sec, Process: p, Type: history.Invoke, F: history.FCheckout, Client: client, Request: client + "/1", Value: v}
@@ -251,7 +251,7 @@ func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 }
 
 // A client that was told that its booking succeeded relies on it, so CheckBooked must detect a violation without the log.
-func TestClientsSeeABookingThatIsNotHonoured(t *testing.T) {
+func TestUnhonoredBookingIsDetectedFromClientResponses(t *testing.T) {
 	op := func(at int64, f history.F, v, answer any) []history.Op {
 		x := history.Op{Time: at * sec, Type: history.Invoke, F: f, Client: "job", Value: v}
 		y := x

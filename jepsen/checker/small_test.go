@@ -9,7 +9,7 @@ import (
 )
 
 // In a full run, two checkers would detect each of these cases at once. These small histories test each checker separately.
-func TestSmallRuns(t *testing.T) {
+func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 	answered := func(at, done int64, p history.Process, f history.F, index uint64, v any) []history.Op {
 		op := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Value: v}
 		end := op
@@ -198,7 +198,7 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 }
 
 // A check-in whose response arrives late may have freed its seat before the window that contains the response.
-func TestAReleaseMayComeBeforeItsWindow(t *testing.T) {
+func TestSlowCheckinMayTakeEffectBeforeItsWindow(t *testing.T) {
 	back := answeredOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
 	for used, want := range map[int]Result{1: Valid, 2: Invalid} {
 		look := &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3, InUse: used}}}
@@ -212,7 +212,7 @@ func TestAReleaseMayComeBeforeItsWindow(t *testing.T) {
 
 // If the first response to a check-in is lost, the check-in has taken effect once its retry gets a response. From then on,
 // other clients may get the seat.
-func TestAReleaseToldAgainIsOverAfterwards(t *testing.T) {
+func TestReplayedCheckinFreesItsSeat(t *testing.T) {
 	lost := answeredOp(10, 20, 0, history.FCheckin, "a", &history.Checkin{})
 	lost[1].Type, lost[1].RaftIndex = history.Info, 0
 	for _, replayed := range []bool{true, false} {
@@ -234,7 +234,7 @@ func TestAReleaseToldAgainIsOverAfterwards(t *testing.T) {
 
 // A killed lease is gone once the kill gets a response. That also holds if an earlier attempt revoked the lease, so that
 // the response does not list it, and if the holder learns of its grant only after the kill.
-func TestWhatAKillTookIsGone(t *testing.T) {
+func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 	next := answeredOp(40, 50, 1, history.FCheckout, "b", seatOne(2))
 	for _, c := range []struct {
 		name string
@@ -282,7 +282,7 @@ func TestWhatAKillTookIsGone(t *testing.T) {
 
 // A checkout whose response was lost may have been granted a seat. The SDK discovers such a seat with its next heartbeat
 // and releases it, and the history does not record that release. Other clients do not release the seat.
-func TestTheSDKGivesBackWhatNobodyWasToldOf(t *testing.T) {
+func TestOnlyTheSDKMaySilentlyReleaseAnUnacknowledgedLease(t *testing.T) {
 	for transport, want := range map[string]Result{"sdk": Valid, "grpc": Invalid} {
 		op := func(at, done int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
 			x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: "a", Transport: transport, Value: v}
@@ -306,7 +306,7 @@ func TestTheSDKGivesBackWhatNobodyWasToldOf(t *testing.T) {
 
 // A checkout whose response was lost is retried. If a heartbeat before the retry already lists the lease, the seat must be
 // in use from then on.
-func TestAHeartbeatMayTellOfALeaseFirst(t *testing.T) {
+func TestHeartbeatMayRevealALeaseBeforeTheCheckoutResponse(t *testing.T) {
 	op := func(at, done int64, p history.Process, f history.F, session string, v any) []history.Op {
 		x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: session, Value: v}
 		y := x
@@ -343,7 +343,7 @@ func TestAHeartbeatMayTellOfALeaseFirst(t *testing.T) {
 
 // The server stores a request's denial just as it stores a grant. The response to a retry may therefore repeat the denial
 // of the first attempt, whose response was lost, even if seats are free by now.
-func TestARefusalToldAgainSaysNothingOfNow(t *testing.T) {
+func TestReplayedDenialIsValidEvenIfSeatsAreFree(t *testing.T) {
 	for first, want := range map[uint64]Result{2: Valid, 1: Invalid} {
 		refused := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}
 		lost := answeredOp(0, 5, 0, history.FCheckout, "b", &history.Checkout{Items: refused.Items})
@@ -360,7 +360,7 @@ func TestARefusalToldAgainSaysNothingOfNow(t *testing.T) {
 }
 
 // An operator may kill a lease whose holder never received the grant.
-func TestAKillMayEndWhatNobodyWasToldOf(t *testing.T) {
+func TestKillMayRevokeAnUnacknowledgedLease(t *testing.T) {
 	for owner, want := range map[string]Result{"a": Valid, "b": Invalid} {
 		op := func(at int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
 			x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Value: v}

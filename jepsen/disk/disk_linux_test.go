@@ -51,7 +51,7 @@ func syncDir(t *testing.T, path string) {
 	}
 }
 
-func TestBoltKeepsWhatItCommittedThroughAPowerFailure(t *testing.T) {
+func TestBoltKeepsSyncedCommitsAfterAPowerFailure(t *testing.T) {
 	// Garbage collection would deadlock, because Bolt reads through mmap and this same process serves the file system. A
 	// thread that waits for a page cannot be stopped for a collection, and the page cannot be served while all other
 	// threads are stopped.
@@ -141,7 +141,7 @@ func TestDiskFaultsReachTheProgramAndAreCounted(t *testing.T) {
 	d.SetFaults(Faults{})
 }
 
-func TestAHungDiskGoesOnWhenItIsHealed(t *testing.T) {
+func TestHungSyncCompletesWhenTheFaultIsCleared(t *testing.T) {
 	d := mounted(t)
 	f, err := os.Create(filepath.Join(d.Mountpoint, "file"))
 	if err != nil {
@@ -167,7 +167,7 @@ func TestAHungDiskGoesOnWhenItIsHealed(t *testing.T) {
 	}
 }
 
-func TestNothingCanBeWrittenBeneathTheMount(t *testing.T) {
+func TestMountPointIsNotWritableWhileUnmounted(t *testing.T) {
 	d := mounted(t)
 	if err := d.Unmount(); err != nil {
 		t.Fatal(err)

@@ -110,7 +110,7 @@ func (b *backing) durable(name, text string) *os.File {
 	return f
 }
 
-func TestSyncedBytesSurviveAndOthersGo(t *testing.T) {
+func TestPowerFailureLosesOnlyUnsyncedWrites(t *testing.T) {
 	b := newBacking(t)
 	f := b.durable("log", "abcdef")
 	b.put(f, "XY", 1)
@@ -121,7 +121,7 @@ func TestSyncedBytesSurviveAndOthersGo(t *testing.T) {
 	b.holds("log", "abcdef")
 }
 
-func TestAnFsyncOfTheFileDoesNotKeepItsName(t *testing.T) {
+func TestFileSyncDoesNotPersistTheDirectoryEntry(t *testing.T) {
 	b := newBacking(t)
 	f := b.create("log")
 	b.put(f, "abc", 0)
@@ -132,7 +132,7 @@ func TestAnFsyncOfTheFileDoesNotKeepItsName(t *testing.T) {
 	}
 }
 
-func TestAnFsyncOfTheDirectoryDoesNotKeepTheBytes(t *testing.T) {
+func TestDirectorySyncDoesNotPersistFileContents(t *testing.T) {
 	b := newBacking(t)
 	f := b.create("log")
 	b.put(f, "abc", 0)
@@ -143,7 +143,7 @@ func TestAnFsyncOfTheDirectoryDoesNotKeepTheBytes(t *testing.T) {
 
 // A directory is emptied and removed, and its parent is synced. The removal of its contents is then permanent too, although
 // the directory itself was not synced after it was emptied.
-func TestARemovalThatLastsTakesWhatWasInTheFolderAlong(t *testing.T) {
+func TestSyncedDirectoryRemovalAlsoPersistsRemovalOfItsFiles(t *testing.T) {
 	b := newBacking(t)
 	b.check(os.Mkdir(b.path("snapshot"), 0o700))
 	b.made(b.dir("."), "snapshot")
@@ -160,7 +160,7 @@ func TestARemovalThatLastsTakesWhatWasInTheFolderAlong(t *testing.T) {
 	b.holds("late", "x")
 }
 
-func TestRenamesRemovalsAndTruncationsAreTakenBack(t *testing.T) {
+func TestPowerFailureUndoesUnsyncedRenamesRemovalsAndTruncations(t *testing.T) {
 	b := newBacking(t)
 	b.durable("old", "old")
 	b.durable("gone", "gone")
@@ -178,7 +178,7 @@ func TestRenamesRemovalsAndTruncationsAreTakenBack(t *testing.T) {
 	b.holds("long", "0123456789")
 }
 
-func TestAMovedFolderComesBackWithWhatWasSyncedInIt(t *testing.T) {
+func TestUndoneDirectoryRenameKeepsSyncedContents(t *testing.T) {
 	b := newBacking(t)
 	b.check(os.Mkdir(b.path("snap.tmp"), 0o700))
 	b.made(b.dir("."), "snap.tmp")
@@ -192,7 +192,7 @@ func TestAMovedFolderComesBackWithWhatWasSyncedInIt(t *testing.T) {
 	b.holds("snap.tmp/state", "state")
 }
 
-func TestAPrefixKeepsTheOldestChanges(t *testing.T) {
+func TestPrefixPowerFailureKeepsTheOldestWrites(t *testing.T) {
 	b := newBacking(t)
 	f := b.durable("log", "")
 	const n = 50

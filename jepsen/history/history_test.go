@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestALineReadsBackAsItWas(t *testing.T) {
+func TestOperationsSurviveWritingAndReading(t *testing.T) {
 	ops := []Op{
 		{Index: 0, Time: 5, Process: 3, Type: Invoke, F: FCheckout, Client: "c3", Request: "r1", Session: "00ff", Incarnation: 1, Seq: 2,
 			Value: &Checkout{Items: []Item{{Feature: "cad", Count: 2}}, User: `a"n\n`, Host: "ws 1\n\té"}},
@@ -41,7 +41,7 @@ func TestALineReadsBackAsItWas(t *testing.T) {
 	}
 }
 
-func TestTheFormIsJepsens(t *testing.T) {
+func TestOperationsAreEncodedInJepsenFormat(t *testing.T) {
 	op := Op{Index: 2, Time: 12, Process: 1, Type: OK, F: FCheckout, Value: &Checkout{Items: []Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}}
 	want := `{:index 2, :time 12, :process 1, :type :ok, :f :checkout, :value {:items [{:feature "cad", :count 1}], :result :no_seats}}`
 	if got := string(MarshalEDN(op)); got != want {
@@ -52,7 +52,7 @@ func TestTheFormIsJepsens(t *testing.T) {
 	}
 }
 
-func TestEDNValues(t *testing.T) {
+func TestParseEDNAcceptsValidAndRejectsMalformedInput(t *testing.T) {
 	for _, c := range []struct {
 		text string
 		want any
@@ -91,7 +91,7 @@ func FuzzParseEDN(f *testing.F) {
 	})
 }
 
-func TestALineCutShortIsDropped(t *testing.T) {
+func TestReadDropsATruncatedLineOnlyAtTheEndOfTheFile(t *testing.T) {
 	ops, err := Read(strings.NewReader("{:index 0, :time 1, :process 0, :type :invoke, :f :renew, :value nil}\n{:index 1, :ti"))
 	if err != nil || len(ops) != 1 {
 		t.Errorf("%d operations, %v", len(ops), err)
@@ -101,7 +101,7 @@ func TestALineCutShortIsDropped(t *testing.T) {
 	}
 }
 
-func TestWriterIsSafeAndInOrder(t *testing.T) {
+func TestWriterKeepsConcurrentOperationsInOrder(t *testing.T) {
 	var file bytes.Buffer
 	start := time.Now()
 	w := NewWriter(&file, func() time.Duration { return time.Since(start) })
@@ -128,7 +128,7 @@ func TestWriterIsSafeAndInOrder(t *testing.T) {
 	}
 }
 
-func TestPairs(t *testing.T) {
+func TestPairsRejectsMalformedHistories(t *testing.T) {
 	line := func(i int64, p Process, ty Type) Op { return Op{Index: i, Time: i, Process: p, Type: ty, F: FRenew} }
 	for _, c := range []struct {
 		name string
@@ -150,7 +150,7 @@ func TestPairs(t *testing.T) {
 	}
 }
 
-func TestBeliefs(t *testing.T) {
+func TestBeliefsComputesWhenAClientHoldsALease(t *testing.T) {
 	believe := func(at, until int64) Op {
 		return Op{Process: Observer, Type: Info, F: FBelieve, Client: "c", Session: "s", Value: &Believe{Lease: Lease{ID: 1, Seats: []int{1}}, At: at, Until: until}}
 	}
@@ -180,7 +180,7 @@ func TestBeliefs(t *testing.T) {
 	}
 }
 
-func TestAnAuditIsTheSameInBothForms(t *testing.T) {
+func TestAuditIsTheSameInJSONAndEDN(t *testing.T) {
 	const asJSON = `{"index":"7","term":2,"epoch":5,"stamp_ns":"1000","now_ns":1000,"calendar_ms":1,"hash":"ab","has_ended":true,` +
 		`"commands":[{"kind":"checkout","session":"00ff","instance_id":"c1","items":[{"feature":"cad","count":1}],` +
 		`"result":{"leases":[{"id":"16777217","token":"7","feature":"cad","count":1,"seats":[1],"deadline_ns":"5000","grace_ns":10}]},"new_field":{"x":[1]}}]}` + "\n"

@@ -51,7 +51,7 @@ func story() []history.Entry {
 	return list
 }
 
-func TestModelFindsWrongAnswers(t *testing.T) {
+func TestModelDetectsIncorrectResults(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(e []history.Entry) // log entry n is e[n-1]

@@ -27,7 +27,7 @@ func restoredStory() []history.Entry {
 	return list
 }
 
-func TestModelFindsWrongRestores(t *testing.T) {
+func TestModelDetectsIncorrectRestores(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(e []history.Entry)
@@ -83,7 +83,7 @@ func recoveredStory() []history.Entry {
 		entry(at+3, now+7*s, take(2, history.CommandResult{Leases: []history.AuditLease{{ID: 30, Token: 2<<32 + 10, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{2}, DeadlineNS: now + 11*s}}})))
 }
 
-func TestModelFindsWrongRecoveries(t *testing.T) {
+func TestModelDetectsIncorrectRecoveries(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(e []history.Entry)

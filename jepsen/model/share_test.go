@@ -10,7 +10,7 @@ import (
 
 // Four sessions of one user check out one second apart, two on each seat, and never renew. When the first session is past
 // its deadline of 4 s, a fifth one replaces it.
-func TestModelKnowsWhoSharesASeat(t *testing.T) {
+func TestModelDetectsIncorrectSeatSharing(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		seats [5]int // the seat of each session, or 0 if it is denied

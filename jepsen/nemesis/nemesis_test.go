@@ -29,7 +29,7 @@ func attemptOn(t *testing.T, nodes int, seed uint64) *attempt {
 	return &attempt{World: &World{Cluster: c}, rng: rand.New(rand.NewPCG(seed, 0)), name: "test", free: c.Nodes}
 }
 
-func TestFamiliesHaveNamesOfTheirOwn(t *testing.T) {
+func TestFaultFamiliesAreCompleteAndUniquelyNamed(t *testing.T) {
 	seen := map[string]bool{}
 	for _, f := range All() {
 		if seen[f.Name] || f.Name == "" || f.For <= 0 || f.begin == nil {
@@ -67,7 +67,7 @@ func ringOf(a *attempt) rules {
 	return r
 }
 
-func TestInARingEveryNodeSeesAMajorityAndNoneSeesAll(t *testing.T) {
+func TestRingPartitionLetsEveryNodeReachAQuorumButNotAllNodes(t *testing.T) {
 	for _, n := range []int{5, 7} {
 		for seed := range uint64(20) {
 			a := attemptOn(t, n, seed)
@@ -84,7 +84,7 @@ func TestInARingEveryNodeSeesAMajorityAndNoneSeesAll(t *testing.T) {
 	}
 }
 
-func TestASplitCutsBothWaysAndNothingWithin(t *testing.T) {
+func TestSplitCutsOnlyLinksBetweenTheTwoSides(t *testing.T) {
 	a := attemptOn(t, 5, 1)
 	list := a.Cluster.Nodes
 	r := rules{}
@@ -99,7 +99,7 @@ func TestASplitCutsBothWaysAndNothingWithin(t *testing.T) {
 	}
 }
 
-func TestAMajorityIsMissedAsSoonAsItIsGone(t *testing.T) {
+func TestFaultIsMarkedWhenItCausesQuorumLoss(t *testing.T) {
 	a := attemptOn(t, 3, 1)
 	a.Cluster.Options.Nodes = 3
 	n := New(a.World, 1)
@@ -117,7 +117,7 @@ func TestAMajorityIsMissedAsSoonAsItIsGone(t *testing.T) {
 	}
 }
 
-func TestARepairTouchesOnlyWhatTheDamageLeft(t *testing.T) {
+func TestRepairKeepsBytesThatTheServerOverwrote(t *testing.T) {
 	a := attemptOn(t, 1, 3)
 	path := filepath.Join(t.TempDir(), "file")
 	before := []byte("abcdefghijklmnopqrstuvwxyz")
@@ -149,7 +149,7 @@ func TestARepairTouchesOnlyWhatTheDamageLeft(t *testing.T) {
 	}
 }
 
-func TestAFamilyThatNeverBitIsKnown(t *testing.T) {
+func TestHarmlessListsFaultFamiliesThatNeverTookEffect(t *testing.T) {
 	stop := func(family string, bit bool) Event {
 		return Event{F: history.FStop, Fault: &history.Fault{Family: family, Bit: bit}}
 	}
@@ -163,7 +163,7 @@ func TestAFamilyThatNeverBitIsKnown(t *testing.T) {
 	}
 }
 
-func TestAMixedPhaseWithoutFaultsIsRepeatedInSequence(t *testing.T) {
+func TestFaultsAreRetriedIfAMixedPhaseInjectedNone(t *testing.T) {
 	n := New(&World{Progress: t.Logf, Rec: workload.NewRecorder(history.NewWriter(io.Discard, func() time.Duration { return 0 }), 1)}, 1)
 	families := []Family{{Name: "a", Needs: func(*World) string { return "not yet" }}}
 	if err := n.Mixed(t.Context(), families, 2); err != nil {

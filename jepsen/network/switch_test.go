@@ -106,7 +106,7 @@ func TestPacketsReachTheirAddress(t *testing.T) {
 	}
 }
 
-func TestNothingPassesUnderAFalseOrUnknownAddress(t *testing.T) {
+func TestSpoofedUnroutableAndMalformedPacketsAreDropped(t *testing.T) {
 	s, a, _ := twoPorts(t)
 	a.out <- packet(addrB, addrA, 1)
 	a.out <- packet(addrA, netip.MustParseAddr("10.77.0.9"), 1)
@@ -117,7 +117,7 @@ func TestNothingPassesUnderAFalseOrUnknownAddress(t *testing.T) {
 	}
 }
 
-func TestACutWorksOneWayCountsAndHeals(t *testing.T) {
+func TestCutLinkDropsPacketsInOneDirectionUntilRemoved(t *testing.T) {
 	s, a, b := twoPorts(t)
 	s.Apply("cut", map[Link]Rule{{"a", "b"}: {Cut: true}})
 	a.out <- packet(addrA, addrB, 1)
@@ -133,7 +133,7 @@ func TestACutWorksOneWayCountsAndHeals(t *testing.T) {
 	}
 }
 
-func TestRulesOfTwoFaultsAddUp(t *testing.T) {
+func TestDelaysOfTwoFaultsAddUp(t *testing.T) {
 	s, a, b := twoPorts(t)
 	const each = 20 * time.Millisecond
 	link := Link{"a", "b"}
@@ -150,7 +150,7 @@ func TestRulesOfTwoFaultsAddUp(t *testing.T) {
 	}
 }
 
-func TestEqualDelaysKeepTheOrder(t *testing.T) {
+func TestConstantDelayPreservesPacketOrder(t *testing.T) {
 	s, a, b := twoPorts(t)
 	s.Apply("delay", map[Link]Rule{{"a", "b"}: {Delay: 5 * time.Millisecond}})
 	const n = 100
@@ -164,7 +164,7 @@ func TestEqualDelaysKeepTheOrder(t *testing.T) {
 	}
 }
 
-func TestLossAndDuplicationTakeTheirShare(t *testing.T) {
+func TestLossAndDuplicationFollowTheirProbabilities(t *testing.T) {
 	s, a, b := twoPorts(t)
 	s.Apply("bad", map[Link]Rule{{"a", "b"}: {Loss: 0.5, Duplicate: 0.5}})
 	const n = 1000
@@ -186,7 +186,7 @@ func TestLossAndDuplicationTakeTheirShare(t *testing.T) {
 	}
 }
 
-func TestLinksOfOneLineShareWhatItCarries(t *testing.T) {
+func TestLinksOnOneLineShareItsBandwidth(t *testing.T) {
 	s, a, b := twoPorts(t)
 	p := packet(addrA, addrB, 1)
 	line := &Line{Rate: 100 * len(p)} // a packet takes 10 ms

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-func TestARateTakenOffLeavesNoStep(t *testing.T) {
+func TestChangingTheClockRateCausesNoJump(t *testing.T) {
 	var r row
 	r = r.next(1000e9, 0.5)
 	if got := r.at(1000e9); got != 1000e9 {
@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func TestBentClocksOfARunningProcess(t *testing.T) {
+func TestBendSkewsTheClocksOfARunningProcess(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("clocks of another process can be skewed on amd64 only: NOT tested here")
 	}

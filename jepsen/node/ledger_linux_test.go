@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAProcessIsNamedByItsStartToo(t *testing.T) {
+func TestProcessIsIdentifiedByPIDAndStartTime(t *testing.T) {
 	self, err := ProcessOf(os.Getpid())
 	if err != nil || !self.Alive() {
 		t.Fatalf("%+v, %v", self, err)
@@ -16,7 +16,7 @@ func TestAProcessIsNamedByItsStartToo(t *testing.T) {
 	}
 }
 
-func TestUndoEndsOnlyWhatItNames(t *testing.T) {
+func TestUndoKillsOnlyTheRecordedProcesses(t *testing.T) {
 	sleeper := func() (*exec.Cmd, Process) {
 		t.Helper()
 		cmd := exec.Command("sleep", "60")

@@ -36,7 +36,7 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 	return got
 }
 
-func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
+func TestRatiosAreComputedWithinEachRound(t *testing.T) {
 	// The machine is twice as fast in the second round, and a different variant of etcd is the faster one. The ratios are 5
 	// and 4.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}
@@ -56,7 +56,7 @@ func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
 	}
 }
 
-func TestThePageSaysWhatIsSlower(t *testing.T) {
+func TestPageReportsWhereSeatkeeperIsSlower(t *testing.T) {
 	text := string(page(saved{"throughput": {Rounds: []map[string]*load.Report{round(100, 100, 200)}}}, "", "bench"))
 	for line, want := range map[string]bool{
 		"unary, 64 clients: slower than etcd":                       true,
@@ -104,7 +104,7 @@ func surged(ratio, failed float64) *load.Report {
 		Values: []load.Value{{Name: "p99, quiet tenant beside rude ones / alone", Value: ratio}, {Name: "refused or failed, quiet tenant beside rude ones", Value: failed}}}
 }
 
-func TestMedianIsOfAllRounds(t *testing.T) {
+func TestMedianIsCorrectAndDoesNotModifyItsInput(t *testing.T) {
 	for _, each := range []struct {
 		s    spread
 		want float64

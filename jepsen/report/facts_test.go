@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-func TestSeriesHoldsANumberUntilItIsSetAgain(t *testing.T) {
+func TestSeriesKeepsAValueUntilItIsSetAgain(t *testing.T) {
 	s := newSeries(newSpan(100, 4))
 	s.set(0, 1)
 	s.set(50, 3)
@@ -26,7 +26,7 @@ func TestSeriesHoldsANumberUntilItIsSetAgain(t *testing.T) {
 	}
 }
 
-func TestEntriesLieWhereAnswersSay(t *testing.T) {
+func TestEntryTimesAreEstimatedFromResponses(t *testing.T) {
 	m := &tape{}
 	m.lead(1, 2, 0, "n1")
 	m.entry(2, 2, 1*second)
@@ -62,7 +62,7 @@ func seats(t *testing.T, m *tape) *usage {
 	return seatsOverTime(r, log, p, p.order)[0]
 }
 
-func TestSeatsOverTime(t *testing.T) {
+func TestSeatChartTracksCommittedBelievedAndLicensedSeats(t *testing.T) {
 	u := seats(t, small(""))
 	at := func(s *series, sec float64) float64 { return s.mean[s.bucket(int64(sec*1e9))] }
 	for _, x := range []struct {
@@ -78,7 +78,7 @@ func TestSeatsOverTime(t *testing.T) {
 	}
 }
 
-func TestSeatIssuedTwiceIsSeen(t *testing.T) {
+func TestSeatChartWarnsOfOveruseUnlessTheSeatIsShared(t *testing.T) {
 	for share, over := range map[string]bool{"": true, "u": false} {
 		m := small("")
 		m.test.Pools[0].Total, m.test.Pools[0].ShareBy = 1, share
@@ -89,7 +89,7 @@ func TestSeatIssuedTwiceIsSeen(t *testing.T) {
 	}
 }
 
-func TestReclaimedLeaseThatNoResultNames(t *testing.T) {
+func TestSeatChartDropsAReclaimedLeaseThatNoResultLists(t *testing.T) {
 	m := &tape{test: checker.Test{Pools: []checker.Pool{{Feature: "cad", Total: 1}}}}
 	m.lead(3, 2, 0, "n1")
 	m.entry(4, 2, 1, history.Command{Kind: history.KindInstall, Tenant: "default", License: &history.LicenseFile{ID: "L", Tenant: "default",
@@ -107,7 +107,7 @@ func TestReclaimedLeaseThatNoResultNames(t *testing.T) {
 	}
 }
 
-func TestKilledLeaseIsBelievedInNoMore(t *testing.T) {
+func TestSeatChartStopsCountingAKilledLeaseAsHeld(t *testing.T) {
 	m := small("")
 	kill := &history.Kill{IDs: []uint64{12}}
 	done := *kill
@@ -122,7 +122,7 @@ func TestKilledLeaseIsBelievedInNoMore(t *testing.T) {
 	}
 }
 
-func TestWithoutALogStatusTellsTheUse(t *testing.T) {
+func TestSeatChartUsesStatusResponsesIfThereIsNoLog(t *testing.T) {
 	m := small("")
 	m.audit.Entries = nil
 	for i := range m.ops {
@@ -136,7 +136,7 @@ func TestWithoutALogStatusTellsTheUse(t *testing.T) {
 	}
 }
 
-func TestQuantilesAreCloseToTheTruth(t *testing.T) {
+func TestHistogramQuantilesAreAccurate(t *testing.T) {
 	var s histogram
 	for i := range int64(1000) {
 		s.add((i + 1) * 1e6)
@@ -148,7 +148,7 @@ func TestQuantilesAreCloseToTheTruth(t *testing.T) {
 	}
 }
 
-func TestLagIsBehindTheForemost(t *testing.T) {
+func TestLagIsMeasuredFromTheMostAdvancedNode(t *testing.T) {
 	f := raftOf(small("").run(t), nil, nil)
 	b := newSpan(10*second, lagBuckets).bucket(6*second + 2e6)
 	if f.lags["n1"][b] != 3 || f.lags["n2"][b] != 0 {
@@ -156,7 +156,7 @@ func TestLagIsBehindTheForemost(t *testing.T) {
 	}
 }
 
-func TestFamiliesHaveAColour(t *testing.T) {
+func TestFaultFamiliesMapToColorClasses(t *testing.T) {
 	for name, want := range map[string]string{"partition-ring": "network", "kill": "process", "power-all-torn": "power", "bit-flip-log": "disk",
 		"clock-rate": "clock", "leader-flap": "cluster", "client-delay": "network", "old-nodes-return": "cluster", "connection-limit": "network", "meteor": "other"} {
 		if got := classOfFamily(name); got != want {
@@ -165,7 +165,7 @@ func TestFamiliesHaveAColour(t *testing.T) {
 	}
 }
 
-func TestGapBeyondThePromiseIsMarked(t *testing.T) {
+func TestOutageAboveItsLimitIsMarked(t *testing.T) {
 	m := small("")
 	m.test.Limits.GapsNS = map[string]int64{"partition-one": second}
 	r := m.run(t)
@@ -175,7 +175,7 @@ func TestGapBeyondThePromiseIsMarked(t *testing.T) {
 	}
 }
 
-func TestCommandRepeatsTheRun(t *testing.T) {
+func TestGuessRepeatReturnsTheCommandThatRepeatsTheRun(t *testing.T) {
 	m := small("")
 	if got := guessRepeat(m.run(t)); got != "make jepsen SEED=7" {
 		t.Error(got)
@@ -188,7 +188,7 @@ func TestCommandRepeatsTheRun(t *testing.T) {
 	}
 }
 
-func TestTicksAreRound(t *testing.T) {
+func TestAxisTicksAreRoundNumbers(t *testing.T) {
 	labels := func(list []tick) (s string) {
 		for _, x := range list {
 			s += x.label + " "

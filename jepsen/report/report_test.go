@@ -44,7 +44,7 @@ func words(page string) string {
 	return strings.TrimSpace(blank.ReplaceAllString(html.UnescapeString(s), "\n")) + "\n"
 }
 
-func TestPageTellsTheRun(t *testing.T) {
+func TestPageTextMatchesTheGoldenFile(t *testing.T) {
 	m := small("")
 	got := words(page(t, m.run(t), &m.report, Extra{Parameters: []Parameter{{"rate", "4/s"}}}))
 	golden := filepath.Join("testdata", "small.golden")
@@ -104,7 +104,7 @@ func TestDrawingsAreWellFormed(t *testing.T) {
 	}
 }
 
-func TestTextsFromOutsideStayTexts(t *testing.T) {
+func TestUntrustedTextIsEscaped(t *testing.T) {
 	const evil = `</title></text></td></script><script>alert(1)</script><img src=x onerror="alert(1)">'"{{.}} javascript:x`
 	m := small(evil)
 	dir := t.TempDir()
@@ -148,7 +148,7 @@ func TestTextsFromOutsideStayTexts(t *testing.T) {
 	}
 }
 
-func TestScriptIsTheOneThatThePolicyAllows(t *testing.T) {
+func TestPageScriptMatchesItsCSPHashAndNothingIsRemote(t *testing.T) {
 	got := page(t, nil, nil, Extra{})
 	if !strings.Contains(got, "<script>"+pageScript+"</script>") {
 		t.Error("the script was changed on its way into the page: its hash is wrong")
@@ -164,7 +164,7 @@ func TestScriptIsTheOneThatThePolicyAllows(t *testing.T) {
 	}
 }
 
-func TestRunInWhichNothingHappenedHasAPage(t *testing.T) {
+func TestPageIsRenderedForAnEmptyRun(t *testing.T) {
 	empty, err := checker.NewRun(checker.Test{}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestRunInWhichNothingHappenedHasAPage(t *testing.T) {
 	}
 }
 
-func TestMalformedHistoryHasAPage(t *testing.T) {
+func TestPageIsRenderedForAMalformedHistory(t *testing.T) {
 	m := small("")
 	m.ops = append(m.ops[:0:0], m.ops...)
 	for i := range m.ops {
@@ -205,7 +205,7 @@ func TestMalformedHistoryHasAPage(t *testing.T) {
 	}
 }
 
-func TestVerdictIsShownAsItIs(t *testing.T) {
+func TestPageShowsTheVerdict(t *testing.T) {
 	for result, want := range map[checker.Result]string{checker.Valid: "valid", checker.Invalid: "INVALID", checker.Unknown: "inconclusive", "": "inconclusive"} {
 		got := page(t, nil, &checker.Report{Result: result}, Extra{})
 		if !strings.Contains(got, ">"+want+"</span>") {
@@ -270,7 +270,7 @@ func huge(calls int64) (*tape, *checker.Run) {
 	return t, r
 }
 
-func TestHugeRunHasASmallPageSoon(t *testing.T) {
+func TestPageOfAHugeRunIsSmallAndRendersQuickly(t *testing.T) {
 	const (
 		largest = 3 << 20
 		longest = 2 * time.Minute // catches quadratic running time; two seconds are usual
@@ -296,7 +296,7 @@ func TestHugeRunHasASmallPageSoon(t *testing.T) {
 	}
 }
 
-func TestPageIsWrittenWhole(t *testing.T) {
+func TestWriteFileWritesACompletePageThatLinksTheRunFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"test.edn", "history.edn", "audit-n1.edn", "vendor.signer.key", "nodes/n1/log", "nodes/n1/backing/data/raft.db"} {
 		path := filepath.Join(dir, name)

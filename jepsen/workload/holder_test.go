@@ -31,7 +31,7 @@ func (s lostCheckin) Checkin(context.Context, *pb.CheckinRequest) (*pb.CheckinRe
 
 // Once a client has sent a check-in, it must no longer record that it holds the lease. That applies even if the response is
 // lost and a renewal still lists the lease.
-func TestALeaseThatIsBeingReturnedIsNotBelievedInAgain(t *testing.T) {
+func TestLeaseIsNotRecordedAsHeldAfterAnUnacknowledgedCheckin(t *testing.T) {
 	for _, ids := range [][]uint64{{7}, nil} {
 		ops := recorded(t, 5, func(r *Recorder) {
 			service := lostCheckin{lease: &pb.Lease{Id: 7, Feature: "cad", FencingToken: 3, RemainingMs: 60_000}}
@@ -80,7 +80,7 @@ func (s *deafThenNobody) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb
 
 // If one attempt of a request may have been applied, its sequence number must not be given to another request, even if a
 // later attempt was certainly not applied.
-func TestANumberInDoubtStaysWithItsRequest(t *testing.T) {
+func TestRetriedCheckoutReusesItsSequenceNumber(t *testing.T) {
 	service := &deafThenNobody{}
 	recorded(t, 5, func(r *Recorder) {
 		w := &worker{cfg: &Config{}, recording: r.recording("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}

@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestErrorsAreAnswersOnlyWhenTheServiceGaveThem(t *testing.T) {
+func TestErrorsAreClassifiedAsDenialFailureOrUnknownOutcome(t *testing.T) {
 	for _, c := range []struct {
 		err    error
 		want   history.Type
@@ -52,7 +52,7 @@ func recorded(t *testing.T, concurrency int, do func(*Recorder)) []history.Op {
 	return ops
 }
 
-func TestAClientGoesOnUnderAnotherNumberWhenNobodyKnows(t *testing.T) {
+func TestClientGetsANewProcessNumberAfterAnUnknownOutcome(t *testing.T) {
 	const concurrency = 5
 	ops := recorded(t, concurrency, func(r *Recorder) {
 		first, second := r.recording("a", "grpc"), r.recording("b", "grpc")
@@ -84,7 +84,7 @@ func TestAClientGoesOnUnderAnotherNumberWhenNobodyKnows(t *testing.T) {
 	}
 }
 
-func TestARefusalKeepsTheRequestAndItsReason(t *testing.T) {
+func TestRecordedDenialKeepsTheRequestAndItsReason(t *testing.T) {
 	ask := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}}
 	ops := recorded(t, 1, func(r *Recorder) {
 		r.recording("a", "http").do(history.Op{F: history.FCheckout, Value: ask}, func() outcome {
@@ -100,7 +100,7 @@ func TestARefusalKeepsTheRequestAndItsReason(t *testing.T) {
 	}
 }
 
-func TestTheResourceTakesNoOlderToken(t *testing.T) {
+func TestResourceRejectsAnOlderFencingToken(t *testing.T) {
 	r := &Resource{Name: "press"}
 	for i, c := range []struct {
 		token uint64
@@ -116,7 +116,7 @@ func TestTheResourceTakesNoOlderToken(t *testing.T) {
 // here is a client location that connects directly from this machine.
 var here = Place{Name: "here", Dial: (&net.Dialer{}).DialContext}
 
-func TestPlainHTTPKnowsWhetherItWasHeard(t *testing.T) {
+func TestHTTPClientDistinguishesUnknownOutcomeFromUnreachable(t *testing.T) {
 	answer := http.StatusOK
 	body := `{"released":[],"raft_index":"7","term":"2"}`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -27,7 +27,7 @@ func must(t *testing.T) func(*Table, *lease.Refusal) *Table {
 	}
 }
 
-func TestClusterIsOpenUntilTheFirstTokenAndNeverAgain(t *testing.T) {
+func TestFirstAdminTokenEnablesAuthenticationPermanently(t *testing.T) {
 	var table *Table
 	_, admin := mint(1, Admin)
 	_, viewer := mint(2, Viewer)
@@ -61,7 +61,7 @@ func TestClusterIsOpenUntilTheFirstTokenAndNeverAgain(t *testing.T) {
 	}
 }
 
-func TestOnlyTheWholeTokenInItsTimeIsAccepted(t *testing.T) {
+func TestOnlyAnExactUnexpiredTokenIsAccepted(t *testing.T) {
 	text, admin := mint(1, Admin)
 	short, limited := mint(2, Client)
 	limited.Expires = 100
@@ -92,7 +92,7 @@ func TestOnlyTheWholeTokenInItsTimeIsAccepted(t *testing.T) {
 	}
 }
 
-func TestATableIsNeverChanged(t *testing.T) {
+func TestCreateAndRevokeDoNotModifyTheOriginalTable(t *testing.T) {
 	_, a := mint(1, Admin)
 	_, b := mint(2, Client)
 	first := must(t)((*Table)(nil).Create(a, true, 1))
@@ -121,7 +121,7 @@ func TestABackupDoesNotBringBackARevokedToken(t *testing.T) {
 	}
 }
 
-func TestTokensHaveLimits(t *testing.T) {
+func TestCreateRefusesInvalidTokens(t *testing.T) {
 	_, admin := mint(1, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 50))
 	for name, spoil := range map[string]func(*Token){
@@ -142,7 +142,7 @@ func TestTokensHaveLimits(t *testing.T) {
 	}
 }
 
-func TestLoadRefusesWhatCannotBe(t *testing.T) {
+func TestLoadRefusesInvalidTokenLists(t *testing.T) {
 	_, a := mint(1, Admin)
 	_, b := mint(2, Viewer)
 	for name, list := range map[string][]Token{"twice": {a, a}, "no admin": {b}, "invalid token": {a, {ID: "x"}}} {
@@ -155,7 +155,7 @@ func TestLoadRefusesWhatCannotBe(t *testing.T) {
 	}
 }
 
-func TestResetMakesAnAdminsTokenAndNothingElse(t *testing.T) {
+func TestResetAddsOnlyAnUnrestrictedAdminToken(t *testing.T) {
 	_, admin := mint(1, Admin)
 	_, fresh := mint(2, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 1))
@@ -199,7 +199,7 @@ func TestResetMakesAnAdminsTokenAndNothingElse(t *testing.T) {
 }
 
 // All replicas must refuse a command with the same message, even if several of its fields are invalid.
-func TestARefusalHasOneText(t *testing.T) {
+func TestRefusalMessageIsDeterministic(t *testing.T) {
 	long := strings.Repeat("x", lease.MaxNameLen+1)
 	_, admin := mint(1, Admin)
 	table, _ := (*Table)(nil).Create(admin, true, 1)

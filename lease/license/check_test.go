@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestCheck(t *testing.T) {
+func TestCheckValidatesTheClusterAndDatesOfALicense(t *testing.T) {
 	valid := func(start, expiry lease.Date) lease.Entitlement {
 		return lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Start: start, Expiry: expiry}
 	}
@@ -41,7 +41,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestCheckNamesTheDays(t *testing.T) {
+func TestCheckErrorStatesTheStartOrExpiryDate(t *testing.T) {
 	l := lease.License{ID: "L1", Vendor: "acme", Entitlements: []lease.Entitlement{
 		{Start: day(2026, 3, 1), Expiry: day(2027, 1, 1)},
 		{Start: day(2026, 2, 10), Expiry: day(2028, 1, 1)},

@@ -55,7 +55,7 @@ func accountText(m Import) string {
 }
 
 // The sample file uses every construct of the FlexNet format. The golden files record the result of importing each line.
-func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
+func TestImportReportCoversEveryLineOfAFlexNetFile(t *testing.T) {
 	m := importSample(t)
 	golden(t, "account.golden", accountText(m))
 	for _, d := range m.Documents {
@@ -99,7 +99,7 @@ func TestEveryLineOfAFlexNetFileIsAccountedFor(t *testing.T) {
 }
 
 // Installing the documents that were imported from the sample must give the seat totals that its lines specify.
-func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
+func TestImportedLicensesGiveTheSeatTotalsOfTheFlexNetFile(t *testing.T) {
 	b := lease.NewLedger()
 	b.Advance(0, day(2026, 2, 20))
 	for i, d := range importSample(t).Documents {
@@ -127,7 +127,7 @@ func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
 	}
 }
 
-func TestImportSaysWhichLimitIsBroken(t *testing.T) {
+func TestImportExplainsWhyOversizedOrSeatlessFilesAreRefused(t *testing.T) {
 	for _, c := range []struct{ data, want string }{
 		{strings.Repeat("#\n", MaxImportBytes), "the limit is 64 files and 16777216 bytes"},
 		{"SERVER a b\n", "these files contain no seats that can be imported"},
@@ -182,7 +182,7 @@ func FuzzImportFlexNet(f *testing.F) {
 }
 
 // In these files, several lines affect each other. A naive import would grant the seats to nobody or to everybody.
-func TestWhatCountsOfLinesThatMeet(t *testing.T) {
+func TestImportResolvesOverlappingFlexNetLines(t *testing.T) {
 	today := day(2026, 12, 21)
 	for _, c := range []struct {
 		name, file string
@@ -251,7 +251,7 @@ func poolsText(b *lease.Ledger) string {
 }
 
 // The share rule of a suite comes from the INCREMENT line that licenses it.
-func TestASuiteIsSharedAsItsLicenseSays(t *testing.T) {
+func TestImportedSuiteGetsItsShareRuleFromSuiteDupGroup(t *testing.T) {
 	m, err := ImportFlexNet([]Source{{Name: "x.lic", Data: []byte("PACKAGE s acme 1.0 COMPONENTS=\"sa sb\" OPTIONS=SUITE SIGN=0\n" +
 		"INCREMENT s acme 1.0 permanent 2 SUITE_DUP_GROUP=UH SN=2\n")}}, ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)})
 	if err != nil {

@@ -75,7 +75,7 @@ const (
 	kit   = "INCREMENT kit acme 1.0 permanent 2 SN=k\nPACKAGE kit acme 1.0 COMPONENTS=\"hook rope:3.0\""
 )
 
-func TestALicenseLineCountsWholeOrNotAtAll(t *testing.T) {
+func TestFlexNetLineIsImportedCompletelyOrRejected(t *testing.T) {
 	for name, c := range map[string]struct{ file, pools, rejection string }{
 		"no backslash":              {tower + "uncounted\n HOSTID=0011 SIGN=0A", "", "uncounted and node-locked"},
 		"double spaced":             {tower + "uncounted \\\n\n HOSTID=0011", "", "uncounted and node-locked"},
@@ -109,7 +109,7 @@ func TestALicenseLineCountsWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
-func TestImportedFilesJudgeAsFlexNetDoes(t *testing.T) {
+func TestImportedFilesGrantAndRefuseAsFlexNetDoes(t *testing.T) {
 	many := ""
 	for i := range 200 {
 		many += fmt.Sprint(" p", i)
@@ -171,13 +171,13 @@ func TestALargeFileKeepsTheAttributesThatRulesName(t *testing.T) {
 	s.try("eve f7 excluded, eve f8")
 }
 
-func TestTheLastOfRepeatedSettingsCounts(t *testing.T) {
+func TestLastOfRepeatedOptionsWins(t *testing.T) {
 	if rules := policyOf(t, "MAX_BORROW_HOURS a 9\nMAX_BORROW_HOURS b 5\nMAX_BORROW_HOURS a 2").Rules; len(rules) != 2 || rules[1].Seats != 2 {
 		t.Error(rules)
 	}
 }
 
-func TestAnOptionThatMayRestrictIsNeverSkipped(t *testing.T) {
+func TestInvalidOptionThatMayRestrictAccessIsAnError(t *testing.T) {
 	for _, text := range []string{
 		"EXLUDE a USER eve", "GRUOP g eve", "TIMOUT a 900", "DENY a HOST h", "GROUP g eve\n joe", "GROUP g eve, joe", "EXCLUDE a USER “eve”",
 		"EXCLUDE a USER ALL_USERS", "EXCLUDE a:VERSION=R1 USER eve", "EXCLUDE a:EXPDATE=soon USER eve", "EXCLUDE a,b USER eve", "FQDN_MATCHING lax",
@@ -188,7 +188,7 @@ func TestAnOptionThatMayRestrictIsNeverSkipped(t *testing.T) {
 	}
 }
 
-func TestOptionsFilesOfVendorsHoldSideBySide(t *testing.T) {
+func TestOptionsFilesOfSeveralVendorsMergeIntoOnePolicy(t *testing.T) {
 	s, names := newSite(t, crane+"INCREMENT f1 sampled 1.0 permanent 9", nil), VendorNames{"acme": {"crane"}, "sampled": {"f1"}}
 	apply := func(file, text string, wantRemoved int) {
 		t.Helper()

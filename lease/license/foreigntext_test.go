@@ -25,7 +25,7 @@ func savedAs(text string) map[string][]byte {
 	}
 }
 
-func TestFilesAreReadAsWindowsAndOldEditorsSaveThem(t *testing.T) {
+func TestFlexNetFilesAreReadInAnyCommonEncodingAndLineEnding(t *testing.T) {
 	license := "# Müller GmbH\nSERVER n1 ANY\nFEATURE cad acme 1.0 permanent 5 \\\n\tNOTICE=\"Müller GmbH\" SIGN=1\nINCREMENT cad acme 1.0 permanent 2 SIGN=2\n"
 	options := "# Who may what\nGROUP designers ann \\\n  jörg\nEXCLUDE cad USER eve\n"
 	o := ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)}
@@ -50,7 +50,7 @@ func TestFilesAreReadAsWindowsAndOldEditorsSaveThem(t *testing.T) {
 }
 
 // The vendor strings are "Moscow" and "Kazan" in Windows-1251. Only those non-ASCII bytes distinguish the lines.
-func TestLinesThatDifferInAnOldCodePageBothCount(t *testing.T) {
+func TestLinesThatDifferOnlyInLegacyEncodedTextAreBothImported(t *testing.T) {
 	file := "INCREMENT cad acme 1.0 permanent 5 VENDOR_STRING=\"\xcc\xee\xf1\xea\xe2\xe0\" SIGN=1\n" +
 		"INCREMENT cad acme 1.0 permanent 7 VENDOR_STRING=\"\xca\xe0\xe7\xe0\xed\xfc\" SIGN=2\n" +
 		"INCREMENT mesh acme 1.0 permanent 5 VENDOR_STRING=\"\xcc\xee\xf1\xea\xe2\xe0\" SIGN=3\n" +

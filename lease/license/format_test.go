@@ -40,7 +40,7 @@ func TestFormatRoundTrip(t *testing.T) {
 	}
 }
 
-func TestFormatIsTheSampleWithoutComments(t *testing.T) {
+func TestFormatReproducesTheSampleWithoutComments(t *testing.T) {
 	l, err := Parse([]byte(sample))
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestFormatIsTheSampleWithoutComments(t *testing.T) {
 	}
 }
 
-func TestFormatLeavesOutWhatIsNotGiven(t *testing.T) {
+func TestFormatOmitsUnsetFields(t *testing.T) {
 	l := lease.License{ID: "L1", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1"},
 	}}
@@ -67,7 +67,7 @@ func TestFormatLeavesOutWhatIsNotGiven(t *testing.T) {
 }
 
 // A field value that contains a newline must not produce a valid document with a different meaning.
-func TestFormatCannotSmuggleALine(t *testing.T) {
+func TestFormatCannotInjectALineThroughAFieldValue(t *testing.T) {
 	l := lease.License{ID: "L1\ncount: 9", Vendor: "acme", Tenant: "default", Issued: day(2026, 1, 1), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1"},
 	}}

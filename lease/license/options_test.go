@@ -24,7 +24,7 @@ func account(o *Options) string {
 }
 
 // The sample has 200 lines and uses every construct. The golden file records the released behavior for each line.
-func TestEveryLineOfAnOptionsFileIsAccountedFor(t *testing.T) {
+func TestImportReportCoversEveryLineOfAnOptionsFile(t *testing.T) {
 	file, err := os.ReadFile("testdata/options.opt")
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestOptionsBecomeRules(t *testing.T) {
 
 // A line that cannot be imported with its intended meaning is refused. A rule for other seats, or for a group with other
 // members, would silently lift a restriction.
-func TestARuleThatWouldMeanSomethingElseIsWrong(t *testing.T) {
+func TestOptionThatWouldChangeItsMeaningIsMalformed(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",
 		"EXCLUDE cad USER joe \"":                          "1:22 this quote is not closed: close it",
@@ -111,7 +111,7 @@ func TestARuleThatWouldMeanSomethingElseIsWrong(t *testing.T) {
 	}
 }
 
-func TestNoOptionsFile(t *testing.T) {
+func TestParseOptionsRefusesBinaryAndOversizedFiles(t *testing.T) {
 	for name, file := range map[string][]byte{
 		"binary": {'M', 0, 'X'}, "not UTF-8": {0xe9}, "too large": bytes.Repeat([]byte("#"), MaxOptionsBytes+1),
 	} {
@@ -122,7 +122,7 @@ func TestNoOptionsFile(t *testing.T) {
 }
 
 // Applying a file that contains no options would remove every rule of the current policy.
-func TestAFileWithoutOptionsIsNoPolicy(t *testing.T) {
+func TestFileWithoutOptionsOrCommentsIsMalformed(t *testing.T) {
 	for text, wrong := range map[string]int{
 		"": 1, " \n\t\n": 1, "SERVER n1 ANY\nFEATURE cad acme 1.0 permanent 5\n": 1, "# none just now\n": 0, "DEBUGLOG +x.log\n": 0, "MIX 1\nTIMEOUTALL 900\n": 0,
 	} {

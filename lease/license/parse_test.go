@@ -44,7 +44,7 @@ func TestParseReadsADocument(t *testing.T) {
 	}
 }
 
-func TestParseIsFreeInOrderAndAlignment(t *testing.T) {
+func TestParseAcceptsAnyFieldOrderAndAlignment(t *testing.T) {
 	got, err := Parse([]byte(`seatkeeper-license/1
 issued:  2026-02-10
 # Grüße
@@ -73,7 +73,7 @@ profile: lifespan 1s grace 0s`))
 	})
 }
 
-func TestParseRefusesWithPlace(t *testing.T) {
+func TestParseErrorsReportTheirLineAndColumn(t *testing.T) {
 	long := strings.Repeat("n", lease.MaxNameLen+1)
 	for _, tc := range []struct {
 		name, old, with string // one change to sample
@@ -173,7 +173,7 @@ func TestParseRefusesWithPlace(t *testing.T) {
 	}
 }
 
-func TestParseRefusesWholeFiles(t *testing.T) {
+func TestParseRefusesInvalidFilesWithTheRightCode(t *testing.T) {
 	header, _, _ := strings.Cut(sample, "\n# order")
 	for _, tc := range []struct {
 		name, document string
@@ -212,7 +212,7 @@ func features(n int) string {
 	return b.String()
 }
 
-func TestParseTakesTheMostFeatures(t *testing.T) {
+func TestParseAcceptsTheMaximumNumberOfFeatures(t *testing.T) {
 	l, err := Parse([]byte(features(lease.MaxEntitlements)))
 	if err != nil || len(l.Entitlements) != lease.MaxEntitlements {
 		t.Errorf("%d features, %v", len(l.Entitlements), err)

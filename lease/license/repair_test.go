@@ -96,7 +96,7 @@ func TestErrorsKeepTheirLineNumbersBelowEmptyLines(t *testing.T) {
 	}
 }
 
-func TestAnEmptyFileIsCalledEmpty(t *testing.T) {
+func TestEmptyFileIsReportedAsEmpty(t *testing.T) {
 	_, parseErr := Parse([]byte(utf8BOM + "\r\n"))
 	_, verifyErr := Verify(nil, nil)
 	for _, err := range []error{parseErr, verifyErr} {
@@ -106,7 +106,7 @@ func TestAnEmptyFileIsCalledEmpty(t *testing.T) {
 	}
 }
 
-func TestResavedKeysWork(t *testing.T) {
+func TestKeysWorkAfterEditorsChangeTheirEncoding(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := signed(t, sample, signer)
 	for how, key := range resaved(t, signer+"\n") {

@@ -10,7 +10,7 @@ import (
 
 var oneKey, otherKey = KeyName(bytes.Repeat([]byte{0xfb}, 32)), KeyName(bytes.Repeat([]byte{2}, 32))
 
-func TestRequestIsReadHoweverItTravelled(t *testing.T) {
+func TestParseRequestAcceptsReencodedAndQuotedText(t *testing.T) {
 	plain := string(Request(oneKey, "c1"))
 	wide := func(order binary.ByteOrder) string {
 		text, _ := binary.Append(nil, order, utf16.Encode([]rune("\ufeffGrüße, 李\r\n"+plain)))

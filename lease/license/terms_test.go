@@ -81,7 +81,7 @@ func TestParseSaysWhatIsWrongWithATerm(t *testing.T) {
 	}
 }
 
-func TestALicenseWithFarTooManyFeaturesSaysTheLimit(t *testing.T) {
+func TestErrorForTooManyFeaturesStatesTheLimit(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("seatkeeper-license/1\nlicense: L\nvendor: v\ntenant: t\ncluster: any\nissued: 2026-01-01\n")
 	for i := range 100_000 {

@@ -88,7 +88,7 @@ func replaced(file []byte, old, with string) []byte {
 	return bytes.Replace(file, []byte(old), []byte(with), 1)
 }
 
-func TestVerifyRefuses(t *testing.T) {
+func TestVerifyRefusesTamperedUntrustedAndInvalidFiles(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	otherSigner, otherTrusted := keyPair(t, "globex")
 	strangerSigner, _ := keyPair(t, "acme")
@@ -161,7 +161,7 @@ func TestVerifyRefusesEveryChangedByte(t *testing.T) {
 	}
 }
 
-func TestVerifyAcceptsWhatEditorsAndMailDo(t *testing.T) {
+func TestVerifyAcceptsChangedLineEndingsAndByteOrderMarks(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	crlf := func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n")) }
 	bom := func(b []byte) []byte { return slices.Concat([]byte(utf8BOM), b) }
@@ -198,7 +198,7 @@ func TestVerifyAcceptsWhatEditorsAndMailDo(t *testing.T) {
 	}
 }
 
-func TestVerifyAcceptsKeysAsPeopleKeepThem(t *testing.T) {
+func TestVerifyAcceptsDuplicatePaddedAndMultipleKeys(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	_, other := keyPair(t, "acme")
 	file := signed(t, sample, signer)
@@ -216,7 +216,7 @@ func TestVerifyAcceptsKeysAsPeopleKeepThem(t *testing.T) {
 
 // Base64 text with different padding bits decodes to the same signature. Verify must refuse it, so that each license has
 // exactly one valid text.
-func TestVerifyRefusesAnotherSpellingOfTheSignature(t *testing.T) {
+func TestVerifyRefusesNonCanonicalBase64Signatures(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := bytes.TrimSuffix(signed(t, sample, signer), []byte("=\n"))
 	alphabet := "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
@@ -233,7 +233,7 @@ func TestVerifyRefusesAnotherSpellingOfTheSignature(t *testing.T) {
 	}
 }
 
-func TestSignRefuses(t *testing.T) {
+func TestSignRefusesInvalidDocumentsAndKeys(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	other, _ := keyPair(t, "globex")
 	for _, tc := range []struct {
@@ -259,7 +259,7 @@ func TestSignRefuses(t *testing.T) {
 	}
 }
 
-func TestKeysAreOfOneVendor(t *testing.T) {
+func TestKeysCarryAValidVendorName(t *testing.T) {
 	for _, vendor := range []string{"", "a b", "a-b", "a+b", "ä", "a\n", strings.Repeat("v", lease.MaxNameLen+1)} {
 		_, _, err := GenerateKey(vendor)
 		wantCode(t, err, BadKey)
@@ -272,7 +272,7 @@ func TestKeysAreOfOneVendor(t *testing.T) {
 	wantCode(t, err, BadKey)
 }
 
-func TestInspectTrustsNobodyAndReadsEverything(t *testing.T) {
+func TestInspectReadsALicenseWithoutVerifyingItsSignature(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := signed(t, sample, signer)
 

@@ -37,7 +37,7 @@ func token(t *testing.T, private ed25519.PrivateKey, header string, c any) strin
 
 const goodHeader = `{"alg":"EdDSA","kid":"key-1","typ":"seat+jwt"}`
 
-func TestReadRefusesWhatIsNotWhole(t *testing.T) {
+func TestReadRefusesMalformedAndForgedTokens(t *testing.T) {
 	private, public := key(1)
 	other, otherPublic := key(2)
 	keys := offline.Keys{Keys: []offline.Key{otherPublic, public}}
@@ -83,7 +83,7 @@ func TestReadRefusesWhatIsNotWhole(t *testing.T) {
 	}
 }
 
-func TestEveryBitIsSigned(t *testing.T) {
+func TestChangingAnyBitInvalidatesAToken(t *testing.T) {
 	private, public := key(1)
 	keys := offline.Keys{Keys: []offline.Key{public}}
 	good := token(t, private, goodHeader, claims())
@@ -102,7 +102,7 @@ func TestEveryBitIsSigned(t *testing.T) {
 	}
 }
 
-func TestTimesOfAToken(t *testing.T) {
+func TestTokenIsValidFromItsStartMinusLeewayUntilItsExpiry(t *testing.T) {
 	c := claims()
 	for _, x := range []struct {
 		name string
@@ -121,7 +121,7 @@ func TestTimesOfAToken(t *testing.T) {
 	}
 }
 
-func TestWhoseATokenIs(t *testing.T) {
+func TestTokenIsValidOnlyForItsUserHostOrInstance(t *testing.T) {
 	person, domain, anybody, instance := claims(), claims(), claims(), claims()
 	domain.Host = "ws1.example.com"
 	anybody.User = ""
@@ -156,7 +156,7 @@ func TestWhoseATokenIs(t *testing.T) {
 	}
 }
 
-func TestKeysOfOtherKindsArePassedOver(t *testing.T) {
+func TestKeysOfOtherTypesOrUsesAreIgnored(t *testing.T) {
 	private, public := key(1)
 	set := `{"keys":[{"kty":"RSA","kid":"key-1","n":"x","e":"AQAB"},{"kty":"OKP","crv":"X25519","kid":"key-1","x":"` + public.X + `"},{"kty":"OKP","crv":"Ed25519","kid":"key-1","use":"enc","x":"` + public.X + `"}]}`
 	keys, err := offline.ParseKeys([]byte(set))

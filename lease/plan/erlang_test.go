@@ -146,7 +146,7 @@ func TestTheTargetSetsTheRecommendation(t *testing.T) {
 }
 
 // By day, 60 people offer about 16 erlangs. By night, 1,000 short jobs need only a few seats.
-func TestNightlyJobsDoNotHideThePeople(t *testing.T) {
+func TestNightlyJobsDoNotHideTheDemandOfInteractiveUsers(t *testing.T) {
 	for s := range uint64(3) {
 		rnd := rand.New(rand.NewPCG(*seed+s, 2))
 		var arrivals []arrival

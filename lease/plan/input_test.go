@@ -51,14 +51,14 @@ func longNames(i int) lease.Principal {
 	return lease.Principal{User: fmt.Sprintf("%0200d", i), Host: strings.Repeat("h", 200)}
 }
 
-func TestDistinctNamesAreLimitedToo(t *testing.T) {
+func TestInputLimitsTheMemoryOfDistinctNames(t *testing.T) {
 	in := inputOf(1)
 	if n := addNewestFirst(&in.Input, longNames); n < 10_000 || n*400 > 16<<20 {
 		t.Errorf("%d records with 400 bytes of names each were accepted", n)
 	}
 }
 
-func TestPeakHeap(t *testing.T) {
+func TestPlanAtTheRecordLimitUsesAtMost100MBOfHeap(t *testing.T) {
 	if !*measureHeap {
 		t.Skip("a measurement; run it with -heap")
 	}

@@ -76,7 +76,7 @@ func use(user string, from, to date) lease.UsageRecord {
 		StartDate: monday + from*hour, EndDate: monday + to*hour, Reason: lease.ReleasedNormal}
 }
 
-func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
+func TestReplayAppliesTheLedgersSharingAndPolicyRules(t *testing.T) {
 	policy := func(rules ...lease.Rule) *lease.Policy { return &lease.Policy{Rules: rules} }
 	ann := lease.Subject{Type: lease.SubjectUser, Name: "ann"}
 	linger := policy(lease.Rule{Kind: lease.RuleLinger, Who: ann, Time: 2 * time.Hour})
@@ -116,7 +116,7 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBePlannedIsRefused(t *testing.T) {
+func TestMakeRefusesInvalidInputAndACanceledContext(t *testing.T) {
 	for want, change := range map[string]func(*input){
 		"no license has":                   func(in *input) { in.Feature = "cam" },
 		"each from 1":                      func(in *input) { in.Counts = []int{0} },
@@ -177,7 +177,7 @@ func TestTheSeatsOfTwoVendorsAddUp(t *testing.T) {
 	}
 }
 
-func TestAGapIsNotUnusedTime(t *testing.T) {
+func TestGapInTheHistoryDoesNotCountAsUnusedTime(t *testing.T) {
 	in := inputOf(1, use("ann", 0, 4), use("bob", 100, 101))
 	in.Gaps = []plan.Gap{{To: monday}, {From: monday + day, To: monday + 3*day}, {From: monday + 9*day, To: monday + 20*day}}
 	r := mustPlan(t, in)
@@ -187,7 +187,7 @@ func TestAGapIsNotUnusedTime(t *testing.T) {
 	wantNote(t, r, "no data for 3 days")
 }
 
-func TestARequestQueuesForAsLongAsItAsked(t *testing.T) {
+func TestReplayedRequestWaitsOnlyForItsRecordedWaitLimit(t *testing.T) {
 	for wait, want := range map[time.Duration]string{0: "1 0", time.Hour: "1 1", 5 * time.Hour: "0 3"} {
 		in := inputOf(2, use("ann", 0, 4), use("bob", 1, 2))
 		in.Usage[0].Wait, in.Usage[1].Wait, in.Counts = time.Minute, wait, []int{1}
@@ -198,7 +198,7 @@ func TestARequestQueuesForAsLongAsItAsked(t *testing.T) {
 }
 
 // Ann holds the only seat. The account ci tries five times in five minutes.
-func TestAmbiguousAttemptsGiveARange(t *testing.T) {
+func TestAmbiguousRetriesGiveARangeOfRecommendedSeats(t *testing.T) {
 	for instances, want := range map[string]string{"": "2 4 4 2 6", "aaaaa": "2 4 0 2 2", "abcde": "6 0 0 6 6"} {
 		in := inputOf(1, use("ann", 0, 4))
 		in.Pools[0].Share = unshared

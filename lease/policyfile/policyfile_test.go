@@ -40,7 +40,7 @@ borrow_low_water: [{feature: cad, seats: 3}]
 `
 
 // A pipeline whose first command failed produces empty input, which must not remove all rules.
-func TestOnlyAnExplicitPolicyIsEmpty(t *testing.T) {
+func TestEmptyPolicyMustBeWrittenExplicitly(t *testing.T) {
 	for _, text := range []string{"", "# nothing\n", "---\n"} {
 		if _, err := Read("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "to remove all rules, write {}") {
 			t.Errorf("%q: %v", text, err)
@@ -51,7 +51,7 @@ func TestOnlyAnExplicitPolicyIsEmpty(t *testing.T) {
 	}
 }
 
-func TestAPolicyFileIsReadAndWrittenWhole(t *testing.T) {
+func TestEveryKindOfRuleSurvivesAWriteAndReadRoundTrip(t *testing.T) {
 	src, err := Read("p.yaml", []byte(everyRule))
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestAPolicyFileIsReadAndWrittenWhole(t *testing.T) {
 	}
 }
 
-func TestAWrongPolicyFileIsRefusedWithItsPlace(t *testing.T) {
+func TestInvalidPolicyFileIsRefusedWithLineAndColumn(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"max:\n  - {feature: cad, user: ann, seets: 1}\n", `p.yaml:2:31: unknown key "seets": did you mean "seats"?`},
 		{"maxx: []\n", `p.yaml:1:1: unknown key "maxx": did you mean "max"?`},
@@ -111,7 +111,7 @@ func TestAWrongPolicyFileIsRefusedWithItsPlace(t *testing.T) {
 	}
 }
 
-func TestATextFromTheNetworkIsBounded(t *testing.T) {
+func TestReadUntrustedLimitsSizeNestingAndAliases(t *testing.T) {
 	if _, wrong := ReadUntrusted(everyRule); wrong != nil {
 		t.Error(wrong.Message)
 	}

@@ -54,7 +54,7 @@ func TestAResavedPolicyIsTheSamePolicy(t *testing.T) {
 }
 
 // The limits must apply to the decoded text, so that another encoding cannot bypass them.
-func TestTheLimitsForNetworkInputSeeThroughEncodings(t *testing.T) {
+func TestReadUntrustedAppliesItsLimitsAfterDecoding(t *testing.T) {
 	nested := "max:\n" + strings.Repeat("- ", 100)
 	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(nested)
 	for _, text := range []string{strings.ReplaceAll(nested, " ", "\u00a0"), wide} {

@@ -45,7 +45,7 @@ func asReleased(st *Statement) {
 	}
 }
 
-func TestABorrowedSeatMustNotOutlastTheLinesThatBackIt(t *testing.T) {
+func TestBorrowedSeatMustNotOutlastItsLicenseEntries(t *testing.T) {
 	const weeks = 25 * 24 * time.Hour
 	for name, c := range map[string]struct {
 		version        uint32
@@ -78,7 +78,7 @@ func TestABorrowedSeatMustNotOutlastTheLinesThatBackIt(t *testing.T) {
 	}
 }
 
-func TestTheNumberOfABorrowedSeatMayExceedTheLastingLines(t *testing.T) {
+func TestBorrowedSeatMayHaveANumberAboveTheLongTermSeatCount(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", lastingSeat, expiringSeats)
 	s.take("ann")

@@ -78,7 +78,7 @@ func TestOverdraftIsGenuineAsFarAsItIsLicensed(t *testing.T) {
 	s.want("seat 3", s.take("eve"), lease.NotGenuine)
 }
 
-func TestSeatSaysWhoseItIsAndLicensesComeOnce(t *testing.T) {
+func TestProofGivesASeatsOriginAndSendsEachLicenseOnce(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1; variant: pro; expiry: 2026-06-30")
 	s.install(vendor, "b", "feature: cad; count: 1; variant: pro; expiry: 2026-12-31")
@@ -96,7 +96,7 @@ func TestSeatSaysWhoseItIsAndLicensesComeOnce(t *testing.T) {
 	}
 }
 
-func TestLicenseChangesWhileSeatsAreHeld(t *testing.T) {
+func TestLicenseReductionKeepsVerifiedSeatsButRefusesNewOnes(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 2")
 	ann, bob := s.take("ann"), s.take("bob")
@@ -118,7 +118,7 @@ func TestLicenseChangesWhileSeatsAreHeld(t *testing.T) {
 	}
 }
 
-func TestNoHonestSeatIsCalledForged(t *testing.T) {
+func TestSeatsOfGenuineLicensesAreNeverReportedAsForged(t *testing.T) {
 	blocks := []string{"feature: cad", "feature: cad; version: 2", "feature: cad; share: none", "feature: cad; tokens: 2 of units",
 		"feature: units", "suite: all; component: cad:1:2", "package: all; component: cad:2:2", "feature: cad; expiry: 2026-05-01",
 		"feature: cad; issued: 2026-02-01; supersedes: cad all"}
@@ -152,7 +152,7 @@ func TestNoHonestSeatIsCalledForged(t *testing.T) {
 	}
 }
 
-func TestWhichClusterLinesAreBelieved(t *testing.T) {
+func TestVerifierEnforcesTheClusterBindingOfALicense(t *testing.T) {
 	for cluster, want := range map[string][2]lease.Reason{
 		newKey(siteSeed).name:             {genuine, genuine},
 		"any":                             {genuine, lease.NotGenuine},
@@ -171,7 +171,7 @@ func TestWhichClusterLinesAreBelieved(t *testing.T) {
 }
 
 // A modified server can sign any statement, so the verifier must check each claim in it.
-func TestClusterThatLiesIsNotBelieved(t *testing.T) {
+func TestVerifierRejectsFalseStatementsSignedByTheCluster(t *testing.T) {
 	s := newSite(t)
 	const priced = "feature: cad; count: 2; tokens: 1 of units; start: 2026-02-01; expiry: "
 	earlier := s.install(vendor, "a", priced+"2026-11-30")
@@ -223,7 +223,7 @@ func TestClusterThatLiesIsNotBelieved(t *testing.T) {
 	}
 }
 
-func TestNoChangedProofIsAccepted(t *testing.T) {
+func TestVerifierRejectsEveryModifiedProof(t *testing.T) {
 	const seed = 25
 	changes := 100_000
 	if testing.Short() {
@@ -270,7 +270,7 @@ func changed(random *rand.Rand, text string) string {
 	return string(b)
 }
 
-func TestBorrowedSeatHasTheSameChain(t *testing.T) {
+func TestBorrowedSeatIsVerifiedAgainstTheVendorsLicense(t *testing.T) {
 	ofCheckout := func(token string) Request { return Request{Nonce: Hash(token)} }
 	ofAnother := func(token string) Request { return ForToken(token + "x") }
 	for name, c := range map[string]struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // In each case, only the last response contradicts the earlier ones.
-func TestTheLastAnswerShowsAFork(t *testing.T) {
+func TestMarkDetectsAClonedOrRolledBackCluster(t *testing.T) {
 	for name, answers := range map[string][]Position{
 		"rolled back":                              {{"h", 5, 50, "a"}, {"h", 5, 49, "a"}},
 		"two copies from the same position":        {{"h", 5, 10, "a"}, {"h", 5, 90, "b"}},
@@ -28,7 +28,7 @@ func TestTheLastAnswerShowsAFork(t *testing.T) {
 }
 
 // Leaders change and backups are restored, while responses arrive in any order and more than once.
-func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
+func TestMarkNeverReportsASingleClusterAsForked(t *testing.T) {
 	type answer struct {
 		asked Mark
 		at    Position

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCodePagesAndLineEndsGarbleNothing(t *testing.T) {
+func TestDecodeHandlesLegacyEncodingsAndLineEndings(t *testing.T) {
 	for text, want := range map[string]string{
 		"# B\xfcro\nname: jörg # \xfc\n":                       "jörg",
 		"# one\nname: j\xf6rg # two\n":                         "jörg",

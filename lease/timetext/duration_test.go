@@ -12,7 +12,7 @@ import (
 
 const day = 24 * time.Hour
 
-func TestDurations(t *testing.T) {
+func TestParseDurationAcceptsAllSupportedForms(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"0": 0, "0d": 0, "90s": 90 * time.Second, "1h30m": 90 * time.Minute, "1.5µs": 1500, "168h0m0s": 7 * day,
 		"7d": 7 * day, "1d12h": 36 * time.Hour, "2w": 14 * day, "1w2d3h4m5s6ms": 9*day + 3*time.Hour + 4*time.Minute + 5006*time.Millisecond,
@@ -47,7 +47,7 @@ func TestInvalidDurationsSayWhatIsAccepted(t *testing.T) {
 }
 
 // The expected sum is computed without overflow, and many of the sums do not fit in a time.Duration.
-func TestADurationIsTheSumOfItsTermsOrTooLong(t *testing.T) {
+func TestParseDurationSumsItsTermsOrReportsOverflow(t *testing.T) {
 	names := []string{"w", "weeks", "d", "days", "h", "min", "m", "s", "ms", "ns"}
 	lengths := []time.Duration{7 * day, 7 * day, day, day, time.Hour, time.Minute, time.Minute, time.Second, time.Millisecond, 1}
 	r := rand.New(rand.NewPCG(1, 2))

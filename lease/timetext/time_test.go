@@ -17,7 +17,7 @@ func zone(t testing.TB, name string) *time.Location {
 	return loc
 }
 
-func TestTimes(t *testing.T) {
+func TestParseTimeAcceptsAllSupportedForms(t *testing.T) {
 	for _, c := range []struct{ text, zone, want string }{
 		{"2026-12-25T12:00:00Z", "Europe/Berlin", "2026-12-25T12:00:00Z"},
 		{"2026-12-25t12:00:00.25z", "Europe/Berlin", "2026-12-25T12:00:00.25Z"},
@@ -62,7 +62,7 @@ func TestInvalidTimesSayWhatIsAccepted(t *testing.T) {
 	}
 }
 
-func TestPrintedTimesAreReadBack(t *testing.T) {
+func TestFormattedTimesCanBeParsedAgain(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, name := range []string{"UTC", "Europe/Berlin", "America/Sao_Paulo", "Australia/Lord_Howe", "Pacific/Apia", "Asia/Kolkata"} {
 		loc := zone(t, name)

@@ -103,7 +103,7 @@ func isOverloaded(err error) bool {
 	return errors.As(err, &r) && r.Reason == lease.Overloaded && r.RetryAfter > 0 && !r.Final
 }
 
-func TestATenantHasSixtyRequestsInFlightAndNoMore(t *testing.T) {
+func TestTenantIsLimitedToSixtyRequestsInFlight(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", wire.Asking, 60)
 		late := d.queued(d.ticket("a", wire.Asking, "late"))
@@ -132,7 +132,7 @@ func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 	})
 }
 
-func TestWhoGoesFirst(t *testing.T) {
+func TestQueuedCheckoutsGoFirstButDoNotStarveReads(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", wire.Asking, 60)
 		var order []string
@@ -167,7 +167,7 @@ func TestWhoGoesFirst(t *testing.T) {
 }
 
 // A client with many queued requests is not served again until each of the other clients has been served once.
-func TestClientsOfATenantTakeTurns(t *testing.T) {
+func TestQueueServesClientsOfATenantRoundRobin(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", wire.Asking, 60)
 		var order []string
@@ -201,7 +201,7 @@ func TestClientsOfATenantTakeTurns(t *testing.T) {
 	})
 }
 
-func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
+func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
 	limits := someLimits
 	limits.InFlight, limits.InFlightShared, limits.ClientInFlight = 3, 3, 5
 	atDoor(t, limits, func(d door) {
@@ -243,7 +243,7 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 	})
 }
 
-func TestTenantsThatAreActiveTogetherHaveLessEach(t *testing.T) {
+func TestTenantGetsFewerSlotsWhileAnotherTenantIsActive(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", wire.Asking, 60)
 		leaveAll(d.together("b", maxQuietRequests+1)) // tenant b is admitted immediately, although tenant a is at its limit
@@ -262,7 +262,7 @@ func TestTenantsThatAreActiveTogetherHaveLessEach(t *testing.T) {
 
 // A quiet tenant has only a few checkouts and reads in flight. A busy tenant would delay it, so the busy tenant is limited
 // to InFlightBesideQuiet slots while the quiet tenant is active.
-func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
+func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		has := func(want int, c wire.Class, why string) {
 			t.Helper()
@@ -311,7 +311,7 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 }
 
 // A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
-func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
+func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		const work = 2 * time.Millisecond // short enough that the gate does not throttle the slots
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
@@ -390,7 +390,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 // Clients that send requests back to back use all of the CPU time, however few slots they have. A slow request indicates
 // that the CPUs are busy. So while a lightly loaded ("quiet") tenant or client is active, the slots of slow requests stay
 // empty for a while, and then reopen together.
-func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
+func TestBusySlotsAreThrottledWhileAQuietCallerIsActive(t *testing.T) {
 	const entry = time.Millisecond // the value of fastCommitTime
 	for name, c := range map[string]struct {
 		other      string // the tenant of the competing requests; "loud" is the busy tenant itself
@@ -451,7 +451,7 @@ func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
 	}
 }
 
-func TestAllTenantsTogetherAreBoundedAndLeaveRoomForHeartbeats(t *testing.T) {
+func TestNodeLimitReservesCapacityForHeartbeats(t *testing.T) {
 	limits := someLimits
 	limits.MaxInFlight = 4
 	atDoor(t, limits, func(d door) {
@@ -468,7 +468,7 @@ func TestAllTenantsTogetherAreBoundedAndLeaveRoomForHeartbeats(t *testing.T) {
 }
 
 // A client gains nothing by ignoring Retry-After.
-func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
+func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 	limits := someLimits
 	limits.InFlight, limits.InFlightShared = 1, 1
 	atDoor(t, limits, func(d door) {
@@ -505,7 +505,7 @@ func TestAClientThatComesBackTooSoonIsHeld(t *testing.T) {
 
 // If a refused client retries many requests at once, the gate resumes them at different times. Otherwise they would all be
 // refused again at the same moment, which would take CPU time from all other clients.
-func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
+func TestEarlyRetriesOfOneClientAreSpreadOverTime(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		held := d.inside("a", wire.Asking, someLimits.InFlight)
 		greedy := func() *Ticket { return d.ticket("a", wire.Asking, "greedy") }
@@ -551,7 +551,7 @@ func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
 
 // Five hundred clients of one tenant send requests continuously. They either honor Retry-After, as the SDK does, or retry
 // without a pause. Every client is served, and another tenant is never refused and never waits for a slot.
-func TestFiveHundredClientsAreAllServedAndAnotherTenantNotesNothing(t *testing.T) {
+func TestFiveHundredClientsAreServedWithoutDelayingAnotherTenant(t *testing.T) {
 	for name, heed := range map[string]bool{"that heed Retry-After": true, "that ignore Retry-After": false} {
 		t.Run(name, func(t *testing.T) {
 			atDoor(t, someLimits, func(d door) {

@@ -39,7 +39,7 @@ func (d door) clients(ctx context.Context, tenant string, n int, work, pause tim
 }
 
 // A tenant may have 60 requests in flight. Other tenants can delay these requests, but cannot cause them to be refused.
-func TestNobodyIsRefusedWithinTheThresholdOfItsTenant(t *testing.T) {
+func TestRequestsWithinTheTenantLimitAreNeverRefused(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"four seats a second": 250 * time.Millisecond, "a hundred seats a second": 10 * time.Millisecond} {
 		t.Run("beside a tenant that takes "+name, func(t *testing.T) {
 			atDoor(t, someLimits, func(d door) {
@@ -65,7 +65,7 @@ func TestNobodyIsRefusedWithinTheThresholdOfItsTenant(t *testing.T) {
 }
 
 // A burst of 100 requests exceeds the tenant's limit of 60. At least 60 of them must be served.
-func TestOnlyWhatIsBeyondTheThresholdIsRefused(t *testing.T) {
+func TestBurstIsServedAtLeastUpToTheTenantLimit(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		leaveAll(d.inside("quiet", wire.Asking, 1))
 		var all sync.WaitGroup
@@ -92,7 +92,7 @@ func TestOnlyWhatIsBeyondTheThresholdIsRefused(t *testing.T) {
 }
 
 // The per-client limit applies only while the whole tenant is at its limit.
-func TestOneClientMayHaveAllThatItsTenantMay(t *testing.T) {
+func TestOneClientCanUseAllSlotsOfItsTenant(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		var in []*Ticket
 		for i := range someLimits.InFlight {
@@ -111,7 +111,7 @@ func TestOneClientMayHaveAllThatItsTenantMay(t *testing.T) {
 
 // If a tenant has more clients than slots, some requests are refused. Each client must still be served regularly, even if
 // requests are slow.
-func TestAThousandClientsAreServedInTurn(t *testing.T) {
+func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		const clients, work = 1000, 200 * time.Millisecond
 		turn := clients * work / time.Duration(someLimits.InFlight)
@@ -144,7 +144,7 @@ func TestAThousandClientsAreServedInTurn(t *testing.T) {
 	})
 }
 
-func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
+func TestRaisingATenantsLimitAdmitsItsQueuedRequests(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("acme", wire.Asking, someLimits.InFlight)
 		next := d.ticket("acme", wire.Asking, "next")
@@ -168,7 +168,7 @@ func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
 }
 
 // Tenants do not sign off. A tenant stops counting as active shortly after its last request has finished.
-func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
+func TestBusyTenantRegainsItsSlotsAfterAQuietTenantGoesIdle(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.together("busy", 30)
 		quiet := d.inside("quiet", wire.Asking, 1)
@@ -192,7 +192,7 @@ func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
 
 // All unknown tenants share a few slots, however many tenant names a caller invents. A known tenant keeps all of its slots,
 // is never refused and never waits.
-func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
+func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 	limits := someLimits
 	limits.InFlightStrangers = DefaultInFlightStrangers
 	lasts := 3 * time.Second // on virtual time
@@ -248,7 +248,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 
 // A tenant with 16 clients that check seats out and in sometimes has fewer than nine checkouts in flight. If the gate then
 // classified the tenant as lightly loaded ("quiet"), it would limit all other tenants to a few throttled slots.
-func TestALullDoesNotMakeABusyTenantQuiet(t *testing.T) {
+func TestBriefDropInLoadDoesNotMarkABusyTenantAsQuiet(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		leaveAll(d.together("busy", 2*maxQuietRequests))
 		asksLittleFor := func(span time.Duration) {

@@ -124,7 +124,7 @@ func until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func TestOneConnectionTooManyIsToldSo(t *testing.T) {
+func TestConnectionBeyondTheLimitGetsAnOverloadedResponse(t *testing.T) {
 	a, socket := servedAgent(t, unhurried, Settings{Connections: 2})
 	var idle []net.Conn
 	for range 2 {
@@ -146,7 +146,7 @@ func TestOneConnectionTooManyIsToldSo(t *testing.T) {
 	}
 }
 
-func TestOneUserLeavesConnectionsAndWaitsToOthers(t *testing.T) {
+func TestConnectionAndWaitLimitsApplyPerUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to connect as two different users")
 	}
@@ -184,7 +184,7 @@ func TestOneUserLeavesConnectionsAndWaitsToOthers(t *testing.T) {
 }
 
 // The agent disconnects a caller that sends nothing, sends only part of a request, or does not read its responses.
-func TestSlowCallersAreCut(t *testing.T) {
+func TestSlowCallersAreDisconnected(t *testing.T) {
 	a, socket := servedAgent(t, bounds{100 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}, Settings{})
 	for name, request := range map[string]string{
 		"nothing":        "",
@@ -219,7 +219,7 @@ func TestSlowCallersAreCut(t *testing.T) {
 	until(t, "all connections and calls are gone", func() bool { return a.conns.count() == 0 && a.calls.count() == 0 })
 }
 
-func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
+func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byTTL, TTLMillis: time.Hour.Milliseconds()})
 	armed := func() bool {
@@ -246,7 +246,7 @@ func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
 }
 
 // After the agent restarts, a caller may reconnect before the agent starts the timer that waits for that caller.
-func TestAConnectionThatIsBackEarlyIsNotWaitedFor(t *testing.T) {
+func TestNoReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
 	h.attach()
@@ -257,7 +257,7 @@ func TestAConnectionThatIsBackEarlyIsNotWaitedFor(t *testing.T) {
 
 // An agent that is stopping suspends its sessions, so that it can resume them after a restart. Their seats are not lost, so
 // callers must get a retryable error instead of a loss report. The same applies to a session that is still being released.
-func TestNothingIsSaidOfSeatsThatAreLeavingOrLeftToTheNextRun(t *testing.T) {
+func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	me := caller{uid: os.Getuid(), user: "me"}
 	h, made, err := a.claim(me, byTTL, &checkoutRequest{SessionID: strings.Repeat("a", 32)})
@@ -299,7 +299,7 @@ func TestNothingIsSaidOfSeatsThatAreLeavingOrLeftToTheNextRun(t *testing.T) {
 }
 
 // If the disk is temporarily full, running programs must still keep their seats.
-func TestASessionThatCannotBeRememberedIsResumedLater(t *testing.T) {
+func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	rec := sampleRecord()
 	rec.Kind, rec.Process = byTTL, process{}
@@ -335,7 +335,7 @@ func TestASessionThatCannotBeRememberedIsResumedLater(t *testing.T) {
 	}
 }
 
-func TestAProcessHasOneUsersSeatsAndKeepsThemAsAnother(t *testing.T) {
+func TestProcessSessionHasOneUserAndSurvivesAChangeOfUID(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	me, _, err := identify(os.Getpid())
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-func TestARequestOfTheWrongKindIsToldInTheCallersWords(t *testing.T) {
+func TestMalformedRequestErrorsUseJSONTerms(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"feature":"cad","pid":"4711"}`:         "pid must be a whole number, not a JSON string",
 		`{"feature":"cad","count":1.5}`:          "count must be a whole number, not a JSON number 1.5",
@@ -26,7 +26,7 @@ func TestARequestOfTheWrongKindIsToldInTheCallersWords(t *testing.T) {
 	}
 }
 
-func TestACallThatASessionsEndOvertookIsToldToCheckOutAgain(t *testing.T) {
+func TestCallOnAClosedSessionTellsTheCallerToCheckOutAgain(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	h, _, err := a.claim(caller{uid: os.Getuid(), user: "me"}, byTTL, &checkoutRequest{})
 	if err != nil {

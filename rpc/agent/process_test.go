@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-func TestTheEndOfAProcessIsNoticed(t *testing.T) {
+func TestProcessExitIsDetected(t *testing.T) {
 	for name, wait := range map[string]func(process, context.Context) error{"kernel notification": process.ended, "polling": process.poll} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -66,7 +66,7 @@ func init() {
 	_, _, _ = syscall.Syscall(syscall.SYS_EXIT, 0, 0, 0)
 }
 
-func TestAProcessGoesOnWithoutItsMainThread(t *testing.T) {
+func TestProcessCountsAsAliveAfterItsMainThreadExits(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TEST_END_MAIN_THREAD=1")
 	in, err := cmd.StdinPipe()
@@ -86,7 +86,7 @@ func TestAProcessGoesOnWithoutItsMainThread(t *testing.T) {
 	}
 }
 
-func TestAPidThatIsUsedAgainIsAnotherProcess(t *testing.T) {
+func TestReusedPIDCountsAsADifferentProcess(t *testing.T) {
 	p, _, err := identify(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestAPidThatIsUsedAgainIsAnotherProcess(t *testing.T) {
 	}
 }
 
-func TestGateHoldsLimitsInAllAndByUser(t *testing.T) {
+func TestLimiterEnforcesTotalAndPerUserLimits(t *testing.T) {
 	var g limiter
 	for i, c := range []struct {
 		uid  int

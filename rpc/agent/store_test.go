@@ -16,7 +16,7 @@ func sampleRecord() record {
 		Leases: []lostView{{ID: 1 << 40, FencingToken: 9, Feature: "cad", Count: 1}}}
 }
 
-func TestARecordIsPrivateAndSurvives(t *testing.T) {
+func TestSessionRecordIsPrivateAndSurvivesReopening(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	st, err := openStore(dir)
 	if err != nil {
@@ -49,7 +49,7 @@ func TestARecordIsPrivateAndSurvives(t *testing.T) {
 }
 
 // The agent starts whatever its state directory contains. It renames damaged records instead of deleting them.
-func TestADamagedRecordIsSetAside(t *testing.T) {
+func TestDamagedRecordsAreRenamedAndSkipped(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	st, err := openStore(dir)
 	if err != nil {

@@ -14,7 +14,7 @@ func licenseEdition(c *clienttest.Cluster, variant string) {
 	c.License("cad", 1, "license: "+variant, "serial: "+variant, "variant: "+variant)
 }
 
-func TestAProgramKeepsItsEditionWhenItRetakesOrBorrows(t *testing.T) {
+func TestCheckoutAndRetakeUseOnlyTheRequestedVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		licenseEdition(c, "pro")
@@ -30,7 +30,7 @@ func TestAProgramKeepsItsEditionWhenItRetakesOrBorrows(t *testing.T) {
 	})
 }
 
-func TestAServerThatIgnoresTheVariantIsNoticed(t *testing.T) {
+func TestCheckoutFailsIfTheServerIgnoresTheRequestedVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		r, relayed := startRelay(t, c)
@@ -60,7 +60,7 @@ func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
 	})
 }
 
-func TestATrialEndsWhileItsProgramRuns(t *testing.T) {
+func TestLeaseIsLostWhenAnEndAtExpiryLicenseExpires(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: "+time.Now().UTC().Format(time.DateOnly), "end-at-expiry: yes")
 		lic := granted(t, c.Option())
@@ -75,7 +75,7 @@ func TestATrialEndsWhileItsProgramRuns(t *testing.T) {
 	})
 }
 
-func TestABorrowedSeatMustHaveAnAcceptedBinding(t *testing.T) {
+func TestCheckoutRequiringABoundLicenseSkipsAnUnboundBorrowedSeat(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
 		c.Borrow("cad", time.Hour)
@@ -91,7 +91,7 @@ func TestABorrowedSeatMustHaveAnAcceptedBinding(t *testing.T) {
 	})
 }
 
-func TestARunForAnotherJobDoesNotResumeACrashedOne(t *testing.T) {
+func TestCrashedSessionIsResumedOnlyByTheSameJob(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "share: vendor max 8")
 		job := func(id string) client.Option {

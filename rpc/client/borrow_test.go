@@ -197,7 +197,7 @@ func TestBorrowedSeatIsUsedOffline(t *testing.T) {
 
 // File locks on two open handles in one process exclude each other just as the locks of two processes do, so this test
 // can simulate several programs.
-func TestABorrowedSeatIsForOneProgramAtATime(t *testing.T) {
+func TestBorrowedSeatIsUsedByOneProgramAtATime(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	two, err := c.Borrow(t.Context(), BorrowConfig{Item: Item{Feature: "cad", Count: 2}, For: time.Hour, Folder: dir})
@@ -241,7 +241,7 @@ func TestABorrowedSeatIsForOneProgramAtATime(t *testing.T) {
 	}
 }
 
-func TestWhatIsRefusedOffline(t *testing.T) {
+func TestOfflineVerificationRejectsInvalidBorrowedSeats(t *testing.T) {
 	now := time.Now()
 	for _, x := range []struct {
 		name   string
@@ -286,7 +286,7 @@ func TestWhatIsRefusedOffline(t *testing.T) {
 
 // A borrowed seat records the latest time that it has seen and rejects earlier times, so setting the clock back cannot
 // revive an expired seat.
-func TestClockWoundBackRevivesNothing(t *testing.T) {
+func TestBorrowedSeatIsRejectedWhileTheClockIsSetBack(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
 	borrowed(t, c, dir)
@@ -303,7 +303,7 @@ func TestClockWoundBackRevivesNothing(t *testing.T) {
 }
 
 // While a process runs, expiry is measured on the clock that keeps running during suspend.
-func TestRunningProcessNoticesTheEnd(t *testing.T) {
+func TestBorrowedSeatExpiresWhileTheProcessRuns(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
 	borrowed(t, c, dir)
@@ -319,7 +319,7 @@ func TestRunningProcessNoticesTheEnd(t *testing.T) {
 	}
 }
 
-func TestABorrowedSeatIsValidAtOnceAndAsLongAsItIsRenewed(t *testing.T) {
+func TestBorrowedSeatIsValidImmediatelyAndRenewalExtendsIt(t *testing.T) {
 	_, c := newLender(t)
 	s := borrowed(t, c, t.TempDir())
 	if !s.Valid() {
@@ -336,7 +336,7 @@ func TestABorrowedSeatIsValidAtOnceAndAsLongAsItIsRenewed(t *testing.T) {
 	}
 }
 
-func TestLostAnswerTakesNoSecondSeat(t *testing.T) {
+func TestBorrowRetriedAfterALostResponseTakesOnlyOneSeat(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	l.set(func() { l.lose = true })
@@ -359,7 +359,7 @@ func TestLostAnswerTakesNoSecondSeat(t *testing.T) {
 	}
 }
 
-func TestABorrowWithoutAnAnswerIsFinishedAndReturned(t *testing.T) {
+func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	unanswered := func() []*BorrowedSeat {
@@ -413,7 +413,7 @@ func TestABorrowWithoutAnAnswerIsFinishedAndReturned(t *testing.T) {
 	}
 }
 
-func TestRefusedBorrowLeavesNothingBehind(t *testing.T) {
+func TestDeniedBorrowLeavesNoFiles(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	l.set(func() { l.refuse = refusalOf(lease.BorrowOff) })
@@ -425,7 +425,7 @@ func TestRefusedBorrowLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-func TestBorrowedSeatIsRenewedAfterHalfItsTerm(t *testing.T) {
+func TestBorrowedSeatIsRenewedHalfwayThroughItsBorrowPeriod(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	s := borrowed(t, c, dir)
@@ -470,7 +470,7 @@ func TestBorrowedSeatIsRenewedAfterHalfItsTerm(t *testing.T) {
 
 // The program that learns of a revocation records it in the seat's file, so other programs on the machine reject the
 // seat too, even if they are offline by then.
-func TestARevokedSeatIsNotUsedAnyMore(t *testing.T) {
+func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	s := borrowed(t, c, dir)
@@ -504,7 +504,7 @@ func TestARevokedSeatIsNotUsedAnyMore(t *testing.T) {
 	}
 }
 
-func TestReturnEarly(t *testing.T) {
+func TestFailedReturnKeepsTheSeatUsableOnlyIfNothingWasSent(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	s := borrowed(t, c, dir)
@@ -541,7 +541,7 @@ func TestReturnEarly(t *testing.T) {
 
 // A heartbeat that is in flight while a lease is converted to a borrowed seat may still list that lease. If the client
 // trusted this response, it would check in the lease as unwanted while the seat is in use offline.
-func TestAHeartbeatUnderWayGivesNoBorrowedSeatBack(t *testing.T) {
+func TestInFlightHeartbeatDoesNotCheckInANewlyBorrowedSeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})

@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestLostAnswerIsAskedForAgainWithTheSameSeq(t *testing.T) {
+func TestCheckoutRetriedAfterALostResponseReusesItsSequenceNumber(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
 		_, s := f.open(t, f.config("a:1", "b:1"), SessionConfig{})
@@ -47,7 +47,7 @@ func TestLostAnswerIsAskedForAgainWithTheSameSeq(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestDeniedCheckoutReturnsItsReasonWithoutRetrying(t *testing.T) {
 	cases := []struct {
 		name  string
 		err   error
@@ -78,7 +78,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestRequestNoNodeWouldReadIsNotSent(t *testing.T) {
+func TestOversizedRequestIsRejectedWithoutBeingSent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		c, _ := f.open(t, f.config("a:1"), SessionConfig{})
@@ -91,7 +91,7 @@ func TestRequestNoNodeWouldReadIsNotSent(t *testing.T) {
 	})
 }
 
-func TestRefusedCheckoutCanBeAskedAgain(t *testing.T) {
+func TestDeniedCheckoutSucceedsOnceASeatIsFree(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -106,7 +106,7 @@ func TestRefusedCheckoutCanBeAskedAgain(t *testing.T) {
 	})
 }
 
-func TestRefusedSessionThatTheClusterForgotIsOpenedAgain(t *testing.T) {
+func TestUnknownSessionThatNeverHeldALeaseIsReopenedWithItsID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -121,7 +121,7 @@ func TestRefusedSessionThatTheClusterForgotIsOpenedAgain(t *testing.T) {
 	})
 }
 
-func TestWaitTakesTheSeatWhenItComesFree(t *testing.T) {
+func TestCheckoutWaitGetsAFreedSeatOrTimesOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -146,7 +146,7 @@ func TestWaitTakesTheSeatWhenItComesFree(t *testing.T) {
 	})
 }
 
-func TestRetryAfterIsHonouredWithJitter(t *testing.T) {
+func TestRetryAfterIsHonoredWithJitter(t *testing.T) {
 	for _, c := range []struct {
 		random   float64
 		min, max time.Duration
@@ -172,7 +172,7 @@ func TestRetryAfterIsHonouredWithJitter(t *testing.T) {
 	}
 }
 
-func TestRetryAfterBeyondTheDeadlineIsToldAtOnce(t *testing.T) {
+func TestCallFailsImmediatelyIfRetryAfterExceedsItsDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.before = func(string, any) error {
@@ -213,7 +213,7 @@ func (f *fakeCluster) busyAfterAGrant(refusals int) (tries *int) {
 
 // While the checkout waits to retry, a heartbeat reports the lease whose response was lost. If the client checked that
 // lease in, another client could take the seat before the retry.
-func TestASeatWhoseGrantWasNotHeardIsKeptForTheNextTry(t *testing.T) {
+func TestLeaseFromALostResponseIsKeptWhileTheCheckoutRetries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.busyAfterAGrant(2)
@@ -227,7 +227,7 @@ func TestASeatWhoseGrantWasNotHeardIsKeptForTheNextTry(t *testing.T) {
 
 // The reason "overloaded" tells the caller that no seat was taken. The client cannot promise that if the response to an
 // earlier attempt was lost.
-func TestANodeThatIsBusyDoesNotSayThatTheLastTryTookNothing(t *testing.T) {
+func TestOverloadAfterALostResponseIsReportedAsUnknownOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		tries := f.busyAfterAGrant(100)
@@ -260,7 +260,7 @@ func TestBackOffIsFullJitterWithinGrowingBounds(t *testing.T) {
 	}
 }
 
-func TestRedirectGoesToALearntMember(t *testing.T) {
+func TestRedirectIsFollowedToANodeFromTheMemberList(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		f.leader = "c:1"
@@ -291,7 +291,7 @@ func TestRedirectToAnUnknownAddressIsNotFollowed(t *testing.T) {
 	})
 }
 
-func TestASeatOutlivesTheReplacementOfEveryMachine(t *testing.T) {
+func TestLeaseStaysActiveWhileEveryNodeIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
@@ -308,7 +308,7 @@ func TestASeatOutlivesTheReplacementOfEveryMachine(t *testing.T) {
 	})
 }
 
-func TestLeaderMovesBetweenNodes(t *testing.T) {
+func TestLeaseStaysActiveAcrossLeaderChanges(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
@@ -357,7 +357,7 @@ func TestBlackHoledFirstAddressCostsOneAttempt(t *testing.T) {
 
 // Commands such as "seatkeeper status" and lmstat wait only a few seconds. If the first node accepts the request and
 // then hangs, there must still be time to try another node, or they would report that there is no leader.
-func TestAHangingNodeLeavesTimeForTheStatusOfOthers(t *testing.T) {
+func TestStatusWithAShortDeadlineFailsOverFromAHangingNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
 		f.before = func(string, any) error {
@@ -380,7 +380,7 @@ func TestAHangingNodeLeavesTimeForTheStatusOfOthers(t *testing.T) {
 
 // The client must not wait in turn for each node that drops connection attempts, or that accepts them and never
 // responds. It also must not skip a node that is only slow to connect in favor of such nodes.
-func TestHangingNodesDoNotHideTheOthers(t *testing.T) {
+func TestHangingNodesBarelyDelayConnectingToTheLeader(t *testing.T) {
 	const late = 600 * time.Millisecond
 	for name, test := range map[string]struct {
 		known []string
@@ -411,7 +411,7 @@ func TestHangingNodesDoNotHideTheOthers(t *testing.T) {
 }
 
 // While nodes hang, a program with many sessions must not accumulate an extra goroutine for each call and node.
-func TestWaitingForHangingNodesTakesNoGoroutines(t *testing.T) {
+func TestCallsWaitingForHangingNodesDoNotAccumulateGoroutines(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const calls = 200
 		f := newFake(t, "a:1", "b:1", "c:1")
@@ -433,7 +433,7 @@ func TestWaitingForHangingNodesTakesNoGoroutines(t *testing.T) {
 	})
 }
 
-func TestBlackHoleIsAskedLastDuringAnElection(t *testing.T) {
+func TestBlackHoledFormerLeaderIsTriedOnlyOnceDuringAnElection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		f.nodes["a:1"].blackhole, f.leader = true, "c:1"
@@ -454,7 +454,7 @@ func TestBlackHoleIsAskedLastDuringAnElection(t *testing.T) {
 }
 
 // The client avoids an unreachable node for a while, but for a shorter time if other nodes report it as the leader.
-func TestSilentLeaderThatOthersNameIsAskedAgainSoon(t *testing.T) {
+func TestUnresponsiveNodeIsRetriedSoonIfReportedAsLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		f.nodes["a:1"].blackhole, f.leader = true, "a:1"
@@ -470,7 +470,7 @@ func TestSilentLeaderThatOthersNameIsAskedAgainSoon(t *testing.T) {
 	})
 }
 
-func TestSilentConnectionIsReplaced(t *testing.T) {
+func TestUnresponsiveConnectionIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -494,7 +494,7 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 	})
 }
 
-func TestUnreachableClusterEndsWithTheContext(t *testing.T) {
+func TestCallToAnUnreachableClusterFailsAfterTheCallTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
 		f.nodes["a:1"].down, f.nodes["b:1"].blackhole = true, true
@@ -510,7 +510,7 @@ func TestUnreachableClusterEndsWithTheContext(t *testing.T) {
 	})
 }
 
-func TestNodesThatAllHangAreNamed(t *testing.T) {
+func TestErrorListsEveryHangingNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
 		f.nodes["a:1"].mute, f.nodes["b:1"].blackhole = true, true
@@ -522,7 +522,7 @@ func TestNodesThatAllHangAreNamed(t *testing.T) {
 	})
 }
 
-func TestLostMajorityIsNamedWhicheverNodeIsLeft(t *testing.T) {
+func TestErrorAfterQuorumLossMentionsTheMissingLeader(t *testing.T) {
 	for _, left := range []string{"a:1", "b:1", "c:1"} {
 		bubble(t, func(t *testing.T) {
 			f := newFake(t, "a:1", "b:1", "c:1")
@@ -539,7 +539,7 @@ func TestLostMajorityIsNamedWhicheverNodeIsLeft(t *testing.T) {
 	}
 }
 
-func TestRetryCountBoundsTheLaps(t *testing.T) {
+func TestRetryCountLimitsTheNumberOfAttempts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.leader = ""
@@ -555,7 +555,7 @@ func TestRetryCountBoundsTheLaps(t *testing.T) {
 	})
 }
 
-func TestGeneratedClientsAreRedirectedAndUnsafeCallsAreNotRepeated(t *testing.T) {
+func TestAdminCallsReachTheLeaderAndNonIdempotentOnesAreNotRetried(t *testing.T) {
 	for name, call := range map[string]func(ctx context.Context, c pb.ClusterClient) error{
 		"transfer": func(ctx context.Context, c pb.ClusterClient) error {
 			_, err := c.TransferLeadership(ctx, &pb.TransferLeadershipRequest{})

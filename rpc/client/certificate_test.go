@@ -21,7 +21,7 @@ import (
 
 // The client tries each node only once after a certificate error, because a retry a second later would fail in the same
 // way. Other connection errors are retried.
-func TestCertificateTroubleIsToldAtOnce(t *testing.T) {
+func TestCertificateErrorsFailTheCallWithoutRetries(t *testing.T) {
 	for said, atOnce := range map[string]bool{
 		"tls: failed to verify certificate: x509: certificate signed by unknown authority":              true,
 		"tls: failed to verify certificate: x509: certificate has expired or is not yet valid: at noon": true,
@@ -60,7 +60,7 @@ func TestCertificateTroubleIsToldAtOnce(t *testing.T) {
 }
 
 // Running programs must keep working while the CA is rotated.
-func TestTheCAIsReadAgainForEachConnection(t *testing.T) {
+func TestCAFileIsReloadedForEachConnection(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	now := time.Now()
 	// ca creates a self-signed certificate that acts as both the CA and the server certificate.

@@ -40,7 +40,7 @@ func twoClusters(t *testing.T, addrs ...string) (a, b *fakeCluster, cfg Config) 
 	return a, b, cfg
 }
 
-func TestAnotherClustersVerdictCostsNoSeat(t *testing.T) {
+func TestLeaseSurvivesASessionUnknownErrorFromAnotherCluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b, cfg := twoClusters(t, "a:1", "b:1")
 		_, s := a.open(t, cfg, SessionConfig{})
@@ -57,7 +57,7 @@ func TestAnotherClustersVerdictCostsNoSeat(t *testing.T) {
 	})
 }
 
-func TestAnInheritedBookingIsUsedWhereItExists(t *testing.T) {
+func TestBookingFromTheEnvironmentIsUsedOnlyWhereItExists(t *testing.T) {
 	t.Setenv(EnvBooking, "job")
 	bubble(t, func(t *testing.T) {
 		a, b, cfg := twoClusters(t, "a:1", "b:1")
@@ -85,7 +85,7 @@ func TestAnInheritedBookingIsUsedWhereItExists(t *testing.T) {
 	})
 }
 
-func TestClustersAreAskedInTurn(t *testing.T) {
+func TestCheckoutTriesEachClusterUntilOneHasTheFeature(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b, cfg := twoClusters(t, "b:1", "a:2", "down:1")
 		cfg.BatchHeartbeats = true
@@ -128,7 +128,7 @@ func TestASessionIsResumedAtTheClusterThatKnowsIt(t *testing.T) {
 	})
 }
 
-func TestAClusterThatWasFoundedAnewIsBelieved(t *testing.T) {
+func TestLeaseIsLostWhenItsClusterIsBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, _, cfg := twoClusters(t, "a:1", "a:2")
 		_, s := a.open(t, cfg, SessionConfig{})
@@ -143,7 +143,7 @@ func TestAClusterThatWasFoundedAnewIsBelieved(t *testing.T) {
 	})
 }
 
-func TestAnAnswerThatIsTooLargeIsNotAskedForAgain(t *testing.T) {
+func TestOversizedResponseFailsTheCallWithoutRetries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		c, _ := f.open(t, f.config("a:1"), SessionConfig{})
@@ -158,7 +158,7 @@ func TestAnAnswerThatIsTooLargeIsNotAskedForAgain(t *testing.T) {
 	})
 }
 
-func TestOptionsAddUp(t *testing.T) {
+func TestCheckoutOptionsAreMerged(t *testing.T) {
 	var o checkoutOptions
 	Options(WithApplication("cad"), WithVendorKeys("key"), WithSession(SessionConfig{Booking: "job"}), WithConfig(Config{Tenant: "x"}))(&o)
 	if o.session.Application != "cad" || !o.session.FreshIfInUse || o.session.Booking != "job" || len(o.config.VendorKeys) != 1 || o.config.Tenant != "x" {

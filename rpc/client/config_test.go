@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
-func TestAddresses(t *testing.T) {
+func TestParseAddressNormalizesValidFormsAndRejectsOthers(t *testing.T) {
 	for in, want := range map[string]string{
 		"n1":                  "n1:7800",
 		"N1:99":               "n1:99",
@@ -58,7 +58,7 @@ func lookupIn(env map[string]string) func(string) (string, bool) {
 	return func(name string) (string, bool) { v, ok := env[name]; return v, ok }
 }
 
-func TestEnvironmentFillsWhatIsEmpty(t *testing.T) {
+func TestEnvironmentSetsOnlyEmptyConfigFields(t *testing.T) {
 	env := map[string]string{EnvAddr: " https://a:1, https://b ,", EnvToken: "t\n", EnvTenant: "x", EnvCACert: "ca.pem",
 		EnvCheckInterval: "30", EnvRetryCount: "7", EnvRetryInterval: "2"}
 	c, err := Config{Tenant: "mine"}.withEnv(lookupIn(env))
@@ -74,7 +74,7 @@ func TestEnvironmentFillsWhatIsEmpty(t *testing.T) {
 	}
 }
 
-func TestSecondsAreHeldAboveTheirFloors(t *testing.T) {
+func TestTimingVariablesAreRaisedToTheirMinimumOrIgnoredIfInvalid(t *testing.T) {
 	c, err := Config{}.withEnv(lookupIn(map[string]string{EnvCheckInterval: "-1", EnvRetryCount: "0", EnvRetryInterval: "0"}))
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestSecondsAreHeldAboveTheirFloors(t *testing.T) {
 	}
 }
 
-func TestAVendorsVariablesComeFirst(t *testing.T) {
+func TestVendorPrefixedVariablesTakePrecedence(t *testing.T) {
 	for _, c := range []struct{ servers, token, want string }{
 		{"", "", "shared shared-token"},
 		{"", "own-token", "shared own-token"},
@@ -103,7 +103,7 @@ func TestAVendorsVariablesComeFirst(t *testing.T) {
 	}
 }
 
-func TestValidateSaysEachMistakeInOneLine(t *testing.T) {
+func TestValidateReportsEachErrorOnItsOwnLine(t *testing.T) {
 	cases := []struct {
 		name string
 		cfg  Config

@@ -58,7 +58,7 @@ func TestWatchDeadlineFollowsRenewalLossAndRetake(t *testing.T) {
 	})
 }
 
-func TestWatchDeadlineOfASharedLeaseEndsOnlyWithItsOwnCheckIn(t *testing.T) {
+func TestWatchDeadlineIgnoresTheCloseOfAnotherHandleToTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -70,7 +70,7 @@ func TestWatchDeadlineOfASharedLeaseEndsOnlyWithItsOwnCheckIn(t *testing.T) {
 	})
 }
 
-func TestWatchDeadlineEndsBeforeTheCheckInIsSent(t *testing.T) {
+func TestWatchDeadlineReportsExpiryBeforeTheCheckInIsSent(t *testing.T) {
 	for name, release := range map[string]func(*Lease) error{
 		"check-in":      (*Lease).Close,
 		"session close": func(l *Lease) error { return l.Session().Close(context.Background()) },

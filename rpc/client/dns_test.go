@@ -30,7 +30,7 @@ func (f *fakeCluster) behindName(records *atomic.Pointer[[]string]) Config {
 	return cfg
 }
 
-func TestEveryAddressOfANameIsAnEndpoint(t *testing.T) {
+func TestClientTriesEveryIPAddressOfADNSName(t *testing.T) {
 	for name, fault := range map[string]func(*fakeNode){
 		"the first node cannot forward":    func(*fakeNode) {},
 		"the first node drops all packets": func(n *fakeNode) { n.blackhole = true },

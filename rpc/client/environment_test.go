@@ -132,7 +132,7 @@ func TestConnectionErrorsNameTheSettingsOfTheProgram(t *testing.T) {
 	}
 }
 
-func TestAProgramWithoutSettingsSaysSo(t *testing.T) {
+func TestUnconfiguredClientReportsHowToSetTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "elsewhere:1")
 		err := statusError(t, Config{Dial: f.dial, ConnectionFile: "acme.txt"}, map[string]string{})

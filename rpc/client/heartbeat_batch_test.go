@@ -74,7 +74,7 @@ func (f *fakeCluster) openMany(t *testing.T, n int) []*Lease {
 	return leases
 }
 
-func TestHeartbeatsOfManySessionsAreOneMessage(t *testing.T) {
+func TestHeartbeatsOfManySessionsAreSentInOneBatch(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 200)
@@ -96,7 +96,7 @@ func TestHeartbeatsOfManySessionsAreOneMessage(t *testing.T) {
 	})
 }
 
-func TestASessionLearnsOfItsLossFromAMessageForMany(t *testing.T) {
+func TestBatchedHeartbeatDetectsARevokedLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 3)
@@ -118,7 +118,7 @@ func TestASessionLearnsOfItsLossFromAMessageForMany(t *testing.T) {
 
 // After a restore from a backup, the cluster may hold a different lease for the session than the client does, and have
 // no record of a loss. A batch response must not renew the client's lease in that case.
-func TestAShortAnswerAboutOtherLeasesConfirmsNothing(t *testing.T) {
+func TestBatchResponseWithAWrongChecksumDoesNotRenewTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 3)
@@ -136,7 +136,7 @@ func TestAShortAnswerAboutOtherLeasesConfirmsNothing(t *testing.T) {
 	})
 }
 
-func TestHeartbeatsGoOneByOneWhereNodesTakeNoneTogether(t *testing.T) {
+func TestHeartbeatsAreSentSinglyIfNodesLackBatchSupport(t *testing.T) {
 	for name, old := range map[string]func(f *fakeCluster){
 		"RenewBatch is unimplemented": func(f *fakeCluster) {
 			f.before = func(method string, _ any) error {
@@ -167,7 +167,7 @@ func TestHeartbeatsGoOneByOneWhereNodesTakeNoneTogether(t *testing.T) {
 	}
 }
 
-func TestSessionsInOneMessageOutliveAnOutage(t *testing.T) {
+func TestBatchedSessionsSurviveAnOutageWithinTheGracePeriod(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 20)
@@ -186,7 +186,7 @@ func TestSessionsInOneMessageOutliveAnOutage(t *testing.T) {
 	})
 }
 
-func TestARememberedSessionIsResumedAfterASuspend(t *testing.T) {
+func TestSuspendedSessionIsResumedFromItsSavedState(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		var kept SavedSession
@@ -220,7 +220,7 @@ func TestARememberedSessionIsResumedAfterASuspend(t *testing.T) {
 }
 
 // A batch cannot carry the idle time, so a session that reports it must send its own heartbeats.
-func TestASessionThatTellsIdleTimeAsksByItself(t *testing.T) {
+func TestSessionThatReportsIdleTimeIsNotBatched(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 3)

@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestHeartbeatKeepsLeaseActiveAtAThirdOfTheLifespan(t *testing.T) {
+func TestHeartbeatEveryThirdOfTheTTLKeepsLeasesActive(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -56,7 +56,7 @@ func TestHeartbeatJitterIsEarlyAndNeverLate(t *testing.T) {
 	}
 }
 
-func TestCheckIntervalMakesHeartbeatMoreFrequentWithinItsFloor(t *testing.T) {
+func TestCheckIntervalShortensTheHeartbeatIntervalDownToAMinimum(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		cfg := f.config("a:1")
@@ -70,7 +70,7 @@ func TestCheckIntervalMakesHeartbeatMoreFrequentWithinItsFloor(t *testing.T) {
 	})
 }
 
-func TestFrequentCheckoutsDoNotPutOffTheHeartbeat(t *testing.T) {
+func TestFrequentCheckoutsDoNotPostponeTheHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -84,7 +84,7 @@ func TestFrequentCheckoutsDoNotPutOffTheHeartbeat(t *testing.T) {
 	})
 }
 
-func TestDeadlineCountsFromSendNotFromReceipt(t *testing.T) {
+func TestLeaseDeadlineIsMeasuredFromWhenTheRequestWasSent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.lifespan, f.grace = 30*time.Second, 10*time.Second
@@ -116,7 +116,7 @@ func TestDeadlineCountsFromSendNotFromReceipt(t *testing.T) {
 	})
 }
 
-func TestLostChannelClosesWithoutAnybodyAsking(t *testing.T) {
+func TestLostChannelClosesOnExpiryWithoutPolling(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		var changes atomic.Int32
@@ -140,7 +140,7 @@ func TestLostChannelClosesWithoutAnybodyAsking(t *testing.T) {
 	})
 }
 
-func TestLeaseLostBySilenceComesBackWhenTheClusterStillHoldsIt(t *testing.T) {
+func TestLeaseLostInAnOutageRecoversIfTheClusterStillHoldsIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -163,7 +163,7 @@ func TestLeaseLostBySilenceComesBackWhenTheClusterStillHoldsIt(t *testing.T) {
 	})
 }
 
-func TestSuspendIsSeenAtTheFirstLook(t *testing.T) {
+func TestFirstValidityCheckAfterSystemSuspendDetectsExpiry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		clock := &bubbleClock{start: time.Now()}
@@ -182,7 +182,7 @@ func TestSuspendIsSeenAtTheFirstLook(t *testing.T) {
 	})
 }
 
-func TestAClockThatIsSetForwardCostsAHeartbeatAndNotTheSeat(t *testing.T) {
+func TestLeaseRecoversWithOneHeartbeatAfterTheClockJumpsForward(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		clock := &bubbleClock{start: time.Now()}
@@ -203,7 +203,7 @@ func TestAClockThatIsSetForwardCostsAHeartbeatAndNotTheSeat(t *testing.T) {
 	})
 }
 
-func TestSuspendIsNoticedWithoutALook(t *testing.T) {
+func TestSystemSuspendTriggersAHeartbeatWithoutAValidityCheck(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		clock := &bubbleClock{start: time.Now()}
@@ -221,7 +221,7 @@ func TestSuspendIsNoticedWithoutALook(t *testing.T) {
 	})
 }
 
-func TestKilledLeaseIsLostAtTheNextHeartbeat(t *testing.T) {
+func TestRevokedLeaseIsLostAtTheNextHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -237,7 +237,7 @@ func TestKilledLeaseIsLostAtTheNextHeartbeat(t *testing.T) {
 	})
 }
 
-func TestUnknownSessionLosesItsLeasesAndMintsANewId(t *testing.T) {
+func TestUnknownSessionLosesItsLeasesAndGetsANewID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -265,7 +265,7 @@ func TestCheckoutOnAnUnknownSessionRetriesWithANewOne(t *testing.T) {
 	})
 }
 
-func TestNewerRunFencesThisOne(t *testing.T) {
+func TestNewerIncarnationFencesTheSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -284,7 +284,7 @@ func TestNewerRunFencesThisOne(t *testing.T) {
 	})
 }
 
-func TestHeartbeatSurvivesRefusedToken(t *testing.T) {
+func TestHeartbeatsContinueAfterTheAccessTokenIsRejected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -326,7 +326,7 @@ func TestFailedHeartbeatIsRetriedWellBeforeTheDeadline(t *testing.T) {
 	})
 }
 
-func TestLeaseOfAnAbandonedCheckoutIsReturned(t *testing.T) {
+func TestLeaseOfAnAbandonedCheckoutIsCheckedIn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -356,7 +356,7 @@ func TestLeaseOfAnAbandonedCheckoutIsReturned(t *testing.T) {
 	})
 }
 
-func TestExpiringAnswerIsNotBelievedButRenewed(t *testing.T) {
+func TestLeaseThatIsAlreadyExpiringWhenGrantedIsRenewedImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -381,7 +381,7 @@ func TestExpiringAnswerIsNotBelievedButRenewed(t *testing.T) {
 }
 
 // With a TTL of one to three seconds, the heartbeat has no time to wait for any other call.
-func TestNothingElseDelaysTheHeartbeat(t *testing.T) {
+func TestHangingCallsDoNotDelayTheHeartbeat(t *testing.T) {
 	stays := func(t *testing.T, l *Lease) {
 		t.Helper()
 		for range 300 {

@@ -18,7 +18,7 @@ import (
 
 // Each heartbeat reports how long the user has been idle, if the application provides that time. A lease that the
 // cluster reclaims for being idle is lost with the reason "timeout".
-func TestHeartbeatTellsTheIdleTime(t *testing.T) {
+func TestHeartbeatReportsTheIdleTime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		var idle, told atomic.Int64
@@ -59,7 +59,7 @@ func TestHeartbeatTellsTheIdleTime(t *testing.T) {
 
 // A waiting checkout asks the cluster to keep its queue entry slightly longer than the wait. The last request does not
 // wait, and removes the entry. The entry therefore never expires first, which would be recorded as a separate denial.
-func TestThePlaceInTheQueueOutlivesTheWait(t *testing.T) {
+func TestQueueEntryLastsLongerThanTheCheckoutWaits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -111,7 +111,7 @@ func (f *fakeCluster) queue(free chan struct{}) (waiting *atomic.Int32) {
 	return waiting
 }
 
-func TestAWaitThatIsCancelledSaysSo(t *testing.T) {
+func TestInterruptedCheckoutWaitReturnsCanceledOrClosed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.queue(make(chan struct{}))
@@ -128,7 +128,7 @@ func TestAWaitThatIsCancelledSaysSo(t *testing.T) {
 	})
 }
 
-func TestWhoWaitsForSeatsKeepsNoOtherCallOfTheSessionWaiting(t *testing.T) {
+func TestWaitingCheckoutDoesNotBlockOtherCallsOfTheSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		free := make(chan struct{})

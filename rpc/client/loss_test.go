@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-func TestALostSeatNamesTheRefusalOfItsHeartbeats(t *testing.T) {
+func TestLostLeaseErrorSaysWhyItsHeartbeatsWereRejected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{Reacquire: true})
@@ -32,7 +32,7 @@ func TestALostSeatNamesTheRefusalOfItsHeartbeats(t *testing.T) {
 }
 
 // After the machine was suspended, only the cluster knows whether the lease still exists or was revoked.
-func TestReacquireAsksWhatBecameOfALease(t *testing.T) {
+func TestReacquireChecksForRevocationAfterSystemSuspend(t *testing.T) {
 	for _, revoked := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
 			f := newFake(t, "a:1")

@@ -22,7 +22,7 @@ func (n *oldNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse
 	return &pb.StatusResponse{Nodes: []*pb.NodeStatus{{Id: "n1", Version: n.version}}}, nil
 }
 
-func TestACallThatANodeIsTooOldForSaysSo(t *testing.T) {
+func TestCallUnsupportedByAnOldNodeSuggestsAnUpgrade(t *testing.T) {
 	for name, c := range map[string]struct {
 		version, want string
 	}{

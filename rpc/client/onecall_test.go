@@ -58,7 +58,7 @@ func withoutKeys(c *clienttest.Cluster) client.Option {
 	return client.Options(client.WithConfig(cfg), client.WithSession(c.SessionConfig()))
 }
 
-func TestReasonsAreErrors(t *testing.T) {
+func TestCheckoutFailuresMatchTheirSentinelErrors(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		refused(t, client.ErrNoFeature, c.Option())
 		c.License("cad", 1)
@@ -73,7 +73,7 @@ func TestReasonsAreErrors(t *testing.T) {
 	})
 }
 
-func TestStartAndCloseAreQuickWithoutAServer(t *testing.T) {
+func TestCheckoutAndCloseFailFastWithoutAServer(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		lic := granted(t, c.Option())
@@ -90,7 +90,7 @@ func TestStartAndCloseAreQuickWithoutAServer(t *testing.T) {
 	})
 }
 
-func TestARestartIsWaitedForByWhatRunsOrWaits(t *testing.T) {
+func TestWaitingCheckoutAndOpenSessionSurviveAServerRestart(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.License("mesh", 1)
@@ -107,7 +107,7 @@ func TestARestartIsWaitedForByWhatRunsOrWaits(t *testing.T) {
 	})
 }
 
-func TestASeatIsTakenAgainAfterALongAbsence(t *testing.T) {
+func TestRetakeRecoversAnExpiredLeaseButNotARevokedOne(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		lic := granted(t, c.Option())
@@ -128,7 +128,7 @@ func TestASeatIsTakenAgainAfterALongAbsence(t *testing.T) {
 	})
 }
 
-func TestASeatSaysWhoseItIs(t *testing.T) {
+func TestOnlineAndBorrowedLeasesReportTheirLicense(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 4, "variant: pro", "expiry: 2099-12-31")
 		c.Borrow("cad", time.Hour)
@@ -142,7 +142,7 @@ func TestASeatSaysWhoseItIs(t *testing.T) {
 	})
 }
 
-func TestABorrowedSeatComesFirstAndSparesRequests(t *testing.T) {
+func TestCheckoutPrefersABorrowedSeatAndSendsNoRequest(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 2)
 		c.Borrow("cad", time.Hour)
@@ -155,7 +155,7 @@ func TestABorrowedSeatComesFirstAndSparesRequests(t *testing.T) {
 	})
 }
 
-func TestALeaseEndsWithItsBorrowedSeat(t *testing.T) {
+func TestLeaseIsLostWhenItsBorrowedSeatExpiresOrIsRevoked(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.Borrow("cad", 20*time.Minute)
@@ -193,7 +193,7 @@ func TestABorrowedSeatIsFoundOfflineAfterACrash(t *testing.T) {
 	})
 }
 
-func TestBorrowedAndGrantedSeatsAreTakenTogetherOrNotAtAll(t *testing.T) {
+func TestCheckoutOfBorrowedAndOnlineSeatsIsAtomic(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.License("mesh", 1)
@@ -211,7 +211,7 @@ func TestBorrowedAndGrantedSeatsAreTakenTogetherOrNotAtAll(t *testing.T) {
 	})
 }
 
-func TestBorrowingABorrowedSeatMakesItLonger(t *testing.T) {
+func TestBorrowingABorrowedSeatExtendsItsBorrowPeriod(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		for _, term := range []time.Duration{time.Hour, 5 * time.Hour} {
@@ -226,7 +226,7 @@ func TestBorrowingABorrowedSeatMakesItLonger(t *testing.T) {
 	})
 }
 
-func TestACheckoutHearsThatItsBorrowedSeatWasRevoked(t *testing.T) {
+func TestCheckoutDetectsThatItsBorrowedSeatWasRevoked(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.Borrow("cad", time.Hour)

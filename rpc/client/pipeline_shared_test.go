@@ -199,7 +199,7 @@ func TestManySessionsShareOneStream(t *testing.T) {
 	})
 }
 
-func TestAnswerLostWithItsStreamIsAskedForAgainWithTheSameSeq(t *testing.T) {
+func TestCallOnABrokenStreamIsRetriedWithTheSameSequenceNumber(t *testing.T) {
 	for _, method := range []string{"checkout", "checkin", "renew"} {
 		t.Run(method, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -240,7 +240,7 @@ func TestAnswerLostWithItsStreamIsAskedForAgainWithTheSameSeq(t *testing.T) {
 }
 
 // The error that ends a stream names the new leader, but does not say whether the call in flight was applied.
-func TestLeaderChangeInTheMiddleOfAStreamedCheckoutKeepsItsSeq(t *testing.T) {
+func TestLeaderChangeDuringAStreamedCheckoutTakesOnlyOneSeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1", "b:1")
 		f.set(func() {
@@ -267,7 +267,7 @@ func TestLeaderChangeInTheMiddleOfAStreamedCheckoutKeepsItsSeq(t *testing.T) {
 }
 
 // If a stream ends with "not the leader", the client must not assume that the calls it had sent were not applied.
-func TestCallThatWasOnItsWayWhenLeadershipWasLostHasAnUnknownOutcome(t *testing.T) {
+func TestCallInFlightWhenLeadershipIsLostHasAnUnknownOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1", "b:1")
 		f.set(func() {
@@ -284,7 +284,7 @@ func TestCallThatWasOnItsWayWhenLeadershipWasLostHasAnUnknownOutcome(t *testing.
 	})
 }
 
-func TestCallThatIsGivenUpLeavesTheStreamUsable(t *testing.T) {
+func TestCanceledCallLeavesTheStreamUsable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, c, list := streaming(t, 2, "a:1")
 		held := make(chan struct{})
@@ -322,7 +322,7 @@ func TestCallThatIsGivenUpLeavesTheStreamUsable(t *testing.T) {
 	})
 }
 
-func TestStreamedRefusalsLookLikeUnaryOnes(t *testing.T) {
+func TestStreamedErrorsAreHandledLikeUnaryErrors(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1")
 		f.set(func() { f.total = 0 })
@@ -348,7 +348,7 @@ func TestStreamedRefusalsLookLikeUnaryOnes(t *testing.T) {
 }
 
 // If a node does not support streams or has reached its stream limit, the client only occasionally tries to open one again.
-func TestCallsAreUnaryWhereThereAreNoStreams(t *testing.T) {
+func TestCallsFallBackToUnaryIfNoStreamIsAvailable(t *testing.T) {
 	for name, set := range map[string]func(*streams){
 		"not offered": func(s *streams) { s.offered = false },
 		"full":        func(s *streams) { s.offered, s.full = true, true },
@@ -380,7 +380,7 @@ func TestCallsAreUnaryWhereThereAreNoStreams(t *testing.T) {
 }
 
 // The heartbeats of a single session are not enough traffic to keep a stream open.
-func TestQuietClientKeepsNoStream(t *testing.T) {
+func TestIdleClientClosesItsStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 1, "a:1")
 		take(t, list[0], "cad")
@@ -395,7 +395,7 @@ func TestQuietClientKeepsNoStream(t *testing.T) {
 	})
 }
 
-func TestPipelineSendsTogetherWhatComesTogether(t *testing.T) {
+func TestPipelineBatchesConcurrentCalls(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.streams.offered = true

@@ -92,7 +92,7 @@ func (r *relay) Checkin(ctx context.Context, req *pb.CheckinRequest) (*pb.Checki
 	return r.to.Checkin(ctx, req)
 }
 
-func TestAProofThatIsReplayedOrMissingIsNoPermission(t *testing.T) {
+func TestReplayedOrMissingProofIsRejectedAsNotGenuine(t *testing.T) {
 	for name, instead := range map[string]func(*relay) *pb.Proof{
 		"replayed": func(r *relay) *pb.Proof { return r.first },
 		"missing":  func(*relay) *pb.Proof { return nil },
@@ -113,7 +113,7 @@ func TestAProofThatIsReplayedOrMissingIsNoPermission(t *testing.T) {
 	}
 }
 
-func TestProofsAreAskedForHourlyAndOnlyWithKeys(t *testing.T) {
+func TestProofsAreRequestedHourlyAndOnlyWithVendorKeys(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 2)
 		plain, relayed := startRelay(t, c)
@@ -128,7 +128,7 @@ func TestProofsAreAskedForHourlyAndOnlyWithKeys(t *testing.T) {
 	})
 }
 
-func TestWhatIsNotSignedIsNotBelieved(t *testing.T) {
+func TestClientTrustsOnlyTheSignedDetailsOfALease(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.License("viewer", 1)
@@ -149,7 +149,7 @@ func TestWhatIsNotSignedIsNotBelieved(t *testing.T) {
 	})
 }
 
-func TestASeatFromTheQueueIsProved(t *testing.T) {
+func TestProofIsVerifiedForASeatGrantedFromTheQueue(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		wait := client.WithWait(time.Minute)
 		holdBriefly := func() {
@@ -167,7 +167,7 @@ func TestASeatFromTheQueueIsProved(t *testing.T) {
 	})
 }
 
-func TestOnlyGenuineSeatsOfACrashedRunAreAdopted(t *testing.T) {
+func TestResumedSessionAdoptsOnlyLeasesWithAValidProof(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.Forge("cad", 1)
 		c.License("mesh", 1)
@@ -199,7 +199,7 @@ func TestOnlyGenuineSeatsOfACrashedRunAreAdopted(t *testing.T) {
 	})
 }
 
-func TestAProgramMayInsistOnABoundLicense(t *testing.T) {
+func TestRequireBoundRejectsALicenseNotBoundToTheCluster(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		insist := client.WithConfig(client.Config{RequireBound: true})
 		c.License("cad", 2, "cluster: any")
@@ -210,7 +210,7 @@ func TestAProgramMayInsistOnABoundLicense(t *testing.T) {
 	})
 }
 
-func TestABorrowedSeatCountsByItsProofAlone(t *testing.T) {
+func TestBorrowedSeatIsVerifiedOnlyByItsOwnProofFile(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		folder := c.SessionConfig().BorrowFolder
 		proofs := func() []string {

@@ -153,7 +153,7 @@ func TestReacquireWaitsInTheQueueOfAFullPool(t *testing.T) {
 	})
 }
 
-func TestLeasesThatShareASeatGetItBackTogether(t *testing.T) {
+func TestLeasesThatShareASeatAreReacquiredTogether(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		var log changeLog
@@ -175,7 +175,7 @@ func TestLeasesThatShareASeatGetItBackTogether(t *testing.T) {
 	})
 }
 
-func TestClosingALostLeaseEndsItsWaitAndLeavesTheQueue(t *testing.T) {
+func TestClosingALostLeaseStopsReacquiringAndLeavesTheQueue(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.License("mesh", 1)
@@ -246,7 +246,7 @@ func TestReacquireStopsAtAFinalDenial(t *testing.T) {
 	})
 }
 
-func TestALostSeatTellsAnExpiredLicenseFromAWithdrawnOne(t *testing.T) {
+func TestLostLeaseErrorDistinguishesExpiredFromReducedLicenses(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		evening := time.Now().UTC().Truncate(24 * time.Hour).Add(46 * time.Hour)
 		c.Advance(time.Until(evening)) // without a client, this takes no time

@@ -25,7 +25,7 @@ func (n *fakeNode) Usage(ctx context.Context, r *pb.UsageRequest) (*pb.UsageResp
 	return &pb.UsageResponse{}, nil
 }
 
-func TestALongReportIsSentOnceToEachNodeAtMost(t *testing.T) {
+func TestSlowReportRequestIsSentAtMostOnceToEachNode(t *testing.T) {
 	for _, c := range []struct {
 		feature string
 		sent    int

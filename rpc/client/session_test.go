@@ -34,7 +34,7 @@ func readState(t *testing.T, path string) (s statefile.State) {
 	return s
 }
 
-func TestRestartAdoptsTheLeasesOfTheCrashedRun(t *testing.T) {
+func TestRestartedProcessAdoptsTheLeasesOfTheCrashedOne(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "deep", "app.json")
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -79,7 +79,7 @@ func TestRestartAdoptsTheLeasesOfTheCrashedRun(t *testing.T) {
 
 // The restarted process resumes the session. Unless it checks in the leases that it does not request again, its
 // heartbeats would renew them for as long as it runs.
-func TestWhatTheNextRunDoesNotAskForGoesBack(t *testing.T) {
+func TestResumedSessionReleasesLeasesThatAreNotRequestedAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	for name, c := range map[string]struct {
 		ask  Item
@@ -107,7 +107,7 @@ func TestWhatTheNextRunDoesNotAskForGoesBack(t *testing.T) {
 }
 
 // A machine image or a synchronized directory can put the same state file on many machines.
-func TestRunsThatBeginWithACopyOfTheStateDoNotShareASeat(t *testing.T) {
+func TestProcessesWithCopiesOfOneStateFileGetSeparateSessions(t *testing.T) {
 	dir := t.TempDir()
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -138,7 +138,7 @@ func TestRunsThatBeginWithACopyOfTheStateDoNotShareASeat(t *testing.T) {
 	})
 }
 
-func TestRestartAfterExpiryMintsANewSession(t *testing.T) {
+func TestRestartAfterExpiryCreatesANewSession(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -156,7 +156,7 @@ func TestRestartAfterExpiryMintsANewSession(t *testing.T) {
 	})
 }
 
-func TestDiscardedStateFileBelongsToTheNextSession(t *testing.T) {
+func TestSessionNeverTouchesItsStateFileAfterDiscardingIt(t *testing.T) {
 	cfg := SessionConfig{StateFile: filepath.Join(t.TempDir(), "app.json")}
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -181,7 +181,7 @@ func TestDiscardedStateFileBelongsToTheNextSession(t *testing.T) {
 	})
 }
 
-func TestCloseReturnsAllAndForgetsTheState(t *testing.T) {
+func TestSessionCloseReleasesAllLeasesAndDeletesTheStateFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -211,7 +211,7 @@ func TestCloseReturnsAllAndForgetsTheState(t *testing.T) {
 
 // A program may call Close twice, for example in a deferred call and in a signal handler. It may exit as soon as the
 // second call returns, so that call must wait for the check-in too.
-func TestASecondCloseWaitsUntilTheSeatIsReturned(t *testing.T) {
+func TestSecondCloseWaitsUntilTheSeatIsReleased(t *testing.T) {
 	for name, closing := range map[string]func(*Lease) error{
 		"of the lease":   (*Lease).Close,
 		"of the session": func(l *Lease) error { return l.Session().Close(context.Background()) },
@@ -241,7 +241,7 @@ func TestASecondCloseWaitsUntilTheSeatIsReturned(t *testing.T) {
 }
 
 // The state file may be on a network file system that hangs.
-func TestALeaseAnswersWhileTheStateIsWritten(t *testing.T) {
+func TestValidDoesNotBlockWhileTheSessionStateIsSaved(t *testing.T) {
 	f := newFake(t, "a:1")
 	var l *Lease
 	var kept []SavedSession
@@ -277,7 +277,7 @@ func TestNoSessionIsOpenedWhileTheClientCloses(t *testing.T) {
 	})
 }
 
-func TestCloseWithoutAClusterSaysSoAndStops(t *testing.T) {
+func TestCloseReportsAnUnreachableClusterAndStopsHeartbeats(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -351,7 +351,7 @@ func TestStateFileIsPrivateAndNotShared(t *testing.T) {
 	}
 }
 
-func TestALicenseIsHadWhereNothingCanBeWritten(t *testing.T) {
+func TestCheckoutSucceedsWithoutAWritableStateFile(t *testing.T) {
 	for _, home := range []string{"HOME", "XDG_CONFIG_HOME", "AppData"} {
 		t.Setenv(home, "")
 	}
@@ -388,7 +388,7 @@ func TestALicenseIsHadWhereNothingCanBeWritten(t *testing.T) {
 	}
 }
 
-func TestDamagedStateStartsAfresh(t *testing.T) {
+func TestCorruptStateFileStartsANewSession(t *testing.T) {
 	for name, text := range map[string]string{"empty": "", "torn": `{"version":1,"sess`, "short secret": `{"version":1,"session_id":"00000000000000000000000000000001","session_secret":"00","incarnation":1}`} {
 		path := filepath.Join(t.TempDir(), "app.json")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -423,7 +423,7 @@ func TestTwoCheckoutsShareALeaseUntilTheLastIsClosed(t *testing.T) {
 	})
 }
 
-func TestSeveralFeaturesAreTakenTogether(t *testing.T) {
+func TestOneCheckoutCanRequestSeveralFeatures(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -437,7 +437,7 @@ func TestSeveralFeaturesAreTakenTogether(t *testing.T) {
 	})
 }
 
-func TestUnreachableCheckInIsMadeGoodByTheHeartbeat(t *testing.T) {
+func TestFailedCheckInIsRetriedByTheHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -454,7 +454,7 @@ func TestUnreachableCheckInIsMadeGoodByTheHeartbeat(t *testing.T) {
 	})
 }
 
-func TestLicenseCheckFromTheEnvironment(t *testing.T) {
+func TestCheckoutUsesTheServerAddressFromTheEnvironment(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		t.Setenv(EnvAddr, "a:1")
 		f := newFake(t, "a:1")
@@ -480,7 +480,7 @@ func TestLicenseCheckFromTheEnvironment(t *testing.T) {
 
 // The last attempt was not applied, but an earlier one created a queue entry. Unless the client closes the session on
 // the cluster, the next free seat is offered to a client that no longer waits.
-func TestAPlaceInTheQueueEndsWithTheSessionWhateverBecameOfTheLastTry(t *testing.T) {
+func TestCloseRemovesTheQueueEntryEvenIfTheLastAttemptFailed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -510,7 +510,7 @@ func TestAPlaceInTheQueueEndsWithTheSessionWhateverBecameOfTheLastTry(t *testing
 
 // If a later request overtakes the one that opens the session, the cluster responds that the session is unknown. If the
 // client then switched to a new session ID, the first request would take a seat that no client knows about.
-func TestTheRequestThatOpensASessionMayBeOvertaken(t *testing.T) {
+func TestNoSeatLeaksIfTheRequestThatOpensASessionIsOvertaken(t *testing.T) {
 	for name, next := range map[string]func(*testing.T, *Session){
 		"by another checkout": func(t *testing.T, s *Session) { take(t, s, "solver") },
 		"by Close":            func(*testing.T, *Session) {},
@@ -545,7 +545,7 @@ func TestTheRequestThatOpensASessionMayBeOvertaken(t *testing.T) {
 
 // The cluster refuses a heartbeat that overtakes the request that opens the session. That response may arrive after
 // the session has been opened and has received a lease.
-func TestALateRefusalOfAnEarlyHeartbeatKeepsTheSession(t *testing.T) {
+func TestStaleSessionUnknownResponseToAHeartbeatIsIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -580,7 +580,7 @@ func TestALateRefusalOfAnEarlyHeartbeatKeepsTheSession(t *testing.T) {
 
 // The cluster refuses a checkout that overtakes the request that opens the session. A heartbeat may find the session
 // open before that response arrives.
-func TestALateRefusalOfAnEarlyCheckoutKeepsTheSession(t *testing.T) {
+func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -611,7 +611,7 @@ func TestALateRefusalOfAnEarlyCheckoutKeepsTheSession(t *testing.T) {
 
 // The program has no handle for the lease of an abandoned checkout, so it cannot check that lease in before it requests
 // a different count of the same feature. The client must do so itself.
-func TestASeatOfACheckoutThatWasGivenUpIsNotInTheWay(t *testing.T) {
+func TestAbandonedCheckoutDoesNotBlockOneWithADifferentCount(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Minute} {
 		t.Run(wait.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -22,7 +22,7 @@ func get(t *testing.T, h http.Handler, path string, headers ...string) *httptest
 	return w
 }
 
-func TestFilesAreServedWithTheirTypeAndUnderThePolicy(t *testing.T) {
+func TestAssetsAreServedWithContentTypeAndSecurityHeaders(t *testing.T) {
 	c := New(http.NotFoundHandler(), nil)
 	for path, kind := range map[string]string{"/ui/": "text/html", "/ui/app.js": "text/javascript", "/ui/style.css": "text/css", "/ui/icon.svg": "image/svg+xml"} {
 		w := get(t, c, path)
@@ -55,7 +55,7 @@ func TestFilesAreServedWithTheirTypeAndUnderThePolicy(t *testing.T) {
 	}
 }
 
-func TestTheManualIsServedUnderTheDashboardsPolicy(t *testing.T) {
+func TestManualIsServedWithTheDashboardsContentSecurityPolicy(t *testing.T) {
 	c := New(http.NotFoundHandler(), nil)
 	want := get(t, c, "/ui/").Header().Get("Content-Security-Policy")
 	for path, kind := range map[string]string{"/ui/docs/": "text/html", "/ui/docs/search?q=seat": "text/html", "/ui/docs/images/overview.png": "image/png"} {
@@ -91,7 +91,7 @@ func assets(t *testing.T, each func(name, text string)) {
 // security policy blocks.
 var markup = regexp.MustCompile(`(?i)innerHTML|outerHTML|insertAdjacentHTML|document\.write|DOMParser|createContextualFragment|setHTML|\beval\(|new Function|srcdoc|javascript:|\son[a-z]+="|\sstyle="|<style|<script>`)
 
-func TestNoFileTurnsTextIntoMarkup(t *testing.T) {
+func TestNoAssetTurnsStringsIntoHTMLOrCode(t *testing.T) {
 	assets(t, func(name, text string) {
 		if at := markup.FindStringIndex(text); at != nil {
 			t.Errorf("%s: %q: build elements and set textContent", name, text[max(0, at[0]-20):min(len(text), at[1]+20)])
@@ -99,7 +99,7 @@ func TestNoFileTurnsTextIntoMarkup(t *testing.T) {
 	})
 }
 
-func TestNothingForeignIsLoaded(t *testing.T) {
+func TestAssetsReferenceNoExternalURLs(t *testing.T) {
 	foreign := regexp.MustCompile(`(?i)(https?:)?//[a-z0-9-]+\.[a-z]`)
 	assets(t, func(name, text string) {
 		for _, found := range foreign.FindAllString(text, -1) {
@@ -111,7 +111,7 @@ func TestNothingForeignIsLoaded(t *testing.T) {
 }
 
 // WCAG 2 requires a contrast of at least 4.5:1 between each text color and every background that it appears on.
-func TestColoursAreReadableInBothModes(t *testing.T) {
+func TestColorsHaveEnoughContrastInLightAndDarkMode(t *testing.T) {
 	data, err := embedded.ReadFile("assets/style.css")
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +157,7 @@ func luminance(t *testing.T, hex string) float64 {
 	return 0.2126*part(16) + 0.7152*part(8) + 0.0722*part(0)
 }
 
-func TestChangesAreTakenFromOurOwnPageOnly(t *testing.T) {
+func TestCheckOriginRefusesCrossSiteWrites(t *testing.T) {
 	for _, c := range []struct {
 		name, method string
 		headers      map[string]string

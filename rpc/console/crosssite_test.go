@@ -11,7 +11,7 @@ import (
 
 // In a DNS rebinding attack, another site's domain name resolves to 127.0.0.1, so the browser treats that site and the node
 // as the same origin.
-func TestAPageOfAnotherNameIsNotTheNodesOwn(t *testing.T) {
+func TestCheckHostRefusesDNSRebinding(t *testing.T) {
 	loopback, other := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
 	for _, c := range []struct {
 		host string
@@ -37,7 +37,7 @@ func TestAPageOfAnotherNameIsNotTheNodesOwn(t *testing.T) {
 	}
 }
 
-func TestOriginCheckBehindAReverseProxy(t *testing.T) {
+func TestOriginCheckWorksBehindAReverseProxy(t *testing.T) {
 	for name, c := range map[string]struct {
 		host, origin, site string
 		want               error

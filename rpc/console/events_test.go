@@ -124,7 +124,7 @@ func (p *pipe) drain() (frames int) {
 	return frames
 }
 
-func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
+func TestEventStreamSendsChangesAtMostOncePerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true, index: 1}
 		p, leave := watch(t, New(api, nil))
@@ -163,7 +163,7 @@ func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 	})
 }
 
-func TestWithoutALeaderTheNodesOwnStateIsShownAsStale(t *testing.T) {
+func TestEventStreamShowsStaleLocalStateWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true, index: 1}
 		p, leave := watch(t, New(api, nil))
@@ -182,7 +182,7 @@ func TestWithoutALeaderTheNodesOwnStateIsShownAsStale(t *testing.T) {
 	})
 }
 
-func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
+func TestViewersShareOnePollerThatStopsWithTheLastViewer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true}
 		c := New(api, nil)
@@ -222,7 +222,7 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 	})
 }
 
-func TestAViewerSeesWithItsOwnTokenOnly(t *testing.T) {
+func TestEachViewerIsAuthorizedWithItsOwnToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true, token: "right"}
 		c := New(api, nil)
@@ -264,7 +264,7 @@ func TestAViewerSeesWithItsOwnTokenOnly(t *testing.T) {
 	})
 }
 
-func TestStreamsEndWhenTheNodeStops(t *testing.T) {
+func TestEventStreamsCloseWhenTheNodeStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stopping := make(chan struct{})
 		p, leave := watch(t, New(&fakeAPI{leader: true}, stopping))
@@ -276,7 +276,7 @@ func TestStreamsEndWhenTheNodeStops(t *testing.T) {
 	})
 }
 
-func TestALargeFrameComesMoreSeldom(t *testing.T) {
+func TestLargerFramesAreSentLessOften(t *testing.T) {
 	for size, want := range map[int]time.Duration{0: pollInterval, maxBytesPerSecond: pollInterval, 3 * maxBytesPerSecond: 3 * pollInterval, 1000 * maxBytesPerSecond: maxPollInterval} {
 		if got := pauseAfter(size); got != want {
 			t.Errorf("after %d bytes: %s, want %s", size, got, want)
@@ -284,7 +284,7 @@ func TestALargeFrameComesMoreSeldom(t *testing.T) {
 	}
 }
 
-func TestForeignPagesCannotWatch(t *testing.T) {
+func TestEventStreamRefusesCrossSiteRequests(t *testing.T) {
 	if w := get(t, New(&fakeAPI{leader: true}, nil), "/ui/events", "Sec-Fetch-Site", "cross-site"); w.Code != http.StatusForbidden {
 		t.Errorf("%d, want 403", w.Code)
 	}

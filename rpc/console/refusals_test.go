@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOnlyThePageIsToldOfARefusalByAHeader(t *testing.T) {
+func TestOnlyTheDashboardGetsErrorStatusesInAHeader(t *testing.T) {
 	for _, c := range []struct {
 		name, method, mark string
 		code               int

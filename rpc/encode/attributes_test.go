@@ -76,7 +76,7 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 
 // Each failure names a piece of code that must handle a new field of lease.Entitlement. The test is in this package because
 // encoding the API message is the last of those steps.
-func TestALicenseAttributeIsHandledEverywhere(t *testing.T) {
+func TestEveryEntitlementFieldIsHandledInEveryLayer(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
 	shown := []*pb.License{License(licenseWith(plain), nil, someDay)}
 	for _, name := range fieldNames(reflect.TypeFor[lease.Entitlement](), "") {

@@ -28,7 +28,7 @@ func (l oneConn) Accept() (net.Conn, error) {
 func (l oneConn) Close() error   { close(l.done); return nil }
 func (l oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 
-func TestALargeAnswerMayTakeLongToRead(t *testing.T) {
+func TestSlowReaderOfALargeResponseIsNotDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, piece = 4 << 20, 64 << 10
 		l := oneConn{make(chan net.Conn, 1), make(chan struct{})}

@@ -73,7 +73,7 @@ func servingOrder(t *testing.T, arrivals string, wait time.Duration) (order stri
 	return order
 }
 
-func TestTheOrderOfHandshakes(t *testing.T) {
+func TestHandshakeQueueServesPriorityClientsFirstWithoutStarvation(t *testing.T) {
 	for _, c := range []struct {
 		arrivals string
 		wait     time.Duration
@@ -89,7 +89,7 @@ func TestTheOrderOfHandshakes(t *testing.T) {
 	}
 }
 
-func TestAHandshakeThatGivesUpLosesNoSlot(t *testing.T) {
+func TestCanceledHandshakeDoesNotLeakASlot(t *testing.T) {
 	q := newHandshakeQueue(1, prometheus.NewGauge(prometheus.GaugeOpts{}))
 	_ = q.enter(t.Context(), new(handshakeTurn), false)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-func TestReadersOfTheLogAreBoundedAndSoIsWhatIsKept(t *testing.T) {
+func TestLogBufferLimitsItsReadersAndItsSize(t *testing.T) {
 	logs := New(hclog.Info)
 	for range Readers {
 		if _, w, full := logs.Recent(hclog.Info, 0, true); full || w == nil {

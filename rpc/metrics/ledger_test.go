@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestTheEndOfAPoolIsThatOfItsNextSeats(t *testing.T) {
+func TestPoolExpiryMetricsDescribeTheSeatsThatExpireFirst(t *testing.T) {
 	const soon, late = 2_000_000_000_000, 2_100_000_000_000
 	line := func(serial, variant string, count int, expiry lease.Date) lease.Entitlement {
 		return lease.Entitlement{Feature: "cad", Version: "1", Serial: serial, Count: count, Expiry: expiry, Profile: lease.DefaultProfile, Terms: lease.Terms{Variant: variant}}
@@ -31,7 +31,7 @@ func TestTheEndOfAPoolIsThatOfItsNextSeats(t *testing.T) {
 	}
 }
 
-func TestMirroredPoolsHaveMetricsAndNoInventedExpiry(t *testing.T) {
+func TestMirroredPoolsHaveMetricsAndOnlyReportedExpiryDates(t *testing.T) {
 	const features, soon = 1200, 2_000_000_000_000
 	pool := func(server, feature string, ends ...lease.ExternalEnd) lease.ExternalChange {
 		return lease.ExternalChange{ExternalKey: lease.ExternalKey{Server: server, Vendor: "acme", Feature: feature}, ExternalFacts: lease.ExternalFacts{Total: 2, Ends: ends}}

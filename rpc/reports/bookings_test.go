@@ -41,7 +41,7 @@ func TestBookedSeatsAreChargedToTheJob(t *testing.T) {
 	s.want("1 3 node1 3600000", len(records), records[0].Count, records[0].Host, records[0].DurationMs)
 }
 
-func TestARefusedBookingIsADenialOfItsJob(t *testing.T) {
+func TestRefusedBookingIsRecordedAsADenialOfItsJob(t *testing.T) {
 	s := newSite(t, 1)
 	s.ask("bob", "", 0)
 	farm := lease.Principal{User: "farm", Host: "head"}

@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestADatabaseErrorIsLoggedAndNamed(t *testing.T) {
+func TestDatabaseErrorIsLoggedAndReportedToTheCaller(t *testing.T) {
 	s := newSite(t, 1)
 	dir := t.TempDir()
 	var log strings.Builder

@@ -241,7 +241,7 @@ func (s *site) checkChart(truth []observed, request *pb.ConcurrencyRequest, end 
 }
 
 // The usage of a period that is over is the same whatever happens later, including changes of groups and outages.
-func TestAClosedPeriodNeverChanges(t *testing.T) {
+func TestUsageOfAPastPeriodNeverChanges(t *testing.T) {
 	s, random := newMixedSite(t), rand.New(rand.NewPCG(5, 1))
 	usage := func(until time.Time) *pb.UsageSumsResponse {
 		answer := &pb.UsageSumsResponse{}
@@ -296,7 +296,7 @@ func (s *site) wantSameReports(other *site) {
 	}
 }
 
-func TestANodeThatJoinsLateStatesItsGapAndThenFillsIt(t *testing.T) {
+func TestLateJoiningNodeReportsItsHistoryGapAndThenFillsIt(t *testing.T) {
 	old, random := newMixedSite(t), rand.New(rand.NewPCG(6, 1))
 	old.workRandomly(random, 300, func() {})
 	late, joined := old.node(history.Retention{}), old.Now()
@@ -314,7 +314,7 @@ func TestANodeThatJoinsLateStatesItsGapAndThenFillsIt(t *testing.T) {
 	}
 }
 
-func TestSummariesOutliveTheRecords(t *testing.T) {
+func TestSummariesStillServeReportsAfterRecordsExpire(t *testing.T) {
 	full := newMixedSite(t)
 	short := full.node(history.Retention{RecordDays: 2})
 	short.fetch(full)
@@ -375,7 +375,7 @@ func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 
 // A lease that is released during a gap in a node's history has no record there, so the time before the gap is incomplete
 // too. Once the gap is filled, the node must reevaluate whether a denial before the gap was later served.
-func TestAGapAffectsTheHoursBeforeIt(t *testing.T) {
+func TestHistoryGapMarksTheHoursBeforeItAsIncomplete(t *testing.T) {
 	full, dir := newEmptySite(t), t.TempDir()
 	start := func() *site {
 		n := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: dir})}

@@ -22,7 +22,7 @@ var planRecords = flag.Int("records", 3000, "how many requests TestPlanReproduce
 
 // With the licensed number of seats, the plan must reproduce the recorded refusals and waits. The logged duration covers the
 // whole call, from reading the history files to the response.
-func TestPlanOfARealHistory(t *testing.T) {
+func TestPlanReproducesTheRecordedHistory(t *testing.T) {
 	const seed, licensed = 1, 10
 	s, rnd := newSite(t, licensed), rand.New(rand.NewPCG(seed, 0))
 	leaving, refused := map[int][]func(){}, 0
@@ -66,7 +66,7 @@ func TestPlanOfARealHistory(t *testing.T) {
 	}
 }
 
-func TestAFeatureThatTokensPayForCanBePlanned(t *testing.T) {
+func TestPlanSupportsAFeaturePaidWithLicenseTokens(t *testing.T) {
 	s := newMixedSite(t)
 	for i := range 7 { // the license tokens pay for five seats
 		s.Pass(time.Minute)
@@ -80,7 +80,7 @@ func TestAFeatureThatTokensPayForCanBePlanned(t *testing.T) {
 	s.want("5 2 7", answer.Licensed, answer.Outcomes[0].Refused, answer.Recommended)
 }
 
-func TestANodeMakesOnePlanAtATimeAndNotForEver(t *testing.T) {
+func TestPlannerRunsOnePlanAtATimeWithATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p planner
 		var started atomic.Int32
@@ -129,7 +129,7 @@ func newSiteWithSim(t *testing.T) *site {
 	return s
 }
 
-func TestTwentyJobsNeedTwentySeats(t *testing.T) {
+func TestPlanRecommendsTwentySeatsForTwentyConcurrentJobs(t *testing.T) {
 	s := newSiteWithSim(t)
 	for i := range 20 {
 		s.submit("ci", fmt.Sprint("j", i))

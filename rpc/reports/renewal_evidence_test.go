@@ -105,7 +105,7 @@ func wantWarning(t *testing.T, warnings []string, want string) {
 	}
 }
 
-func TestAProgramThatRetriesIsOneRequest(t *testing.T) {
+func TestRepeatedDenialsOfARetryingProgramCountAsOneRequest(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"draw": 2})
 	l.everyDay("draw", 2, 9*hour)
@@ -121,7 +121,7 @@ func TestAProgramThatRetriesIsOneRequest(t *testing.T) {
 	})
 }
 
-func TestALoggedDenialThatIsGrantedAtOnceIsNoTrueDenial(t *testing.T) {
+func TestImportedDenialFollowedByAGrantIsNotCounted(t *testing.T) {
 	for _, held := range []int{1, 3} {
 		s := newEmptySite(t)
 		l := s.mirror("acme", "27000@lic", map[string]int{"view": 6})
@@ -138,7 +138,7 @@ func TestALoggedDenialThatIsGrantedAtOnceIsNoTrueDenial(t *testing.T) {
 	}
 }
 
-func TestEachRowHasItsOwnObservedDays(t *testing.T) {
+func TestEachRenewalRowHasItsOwnObservedDays(t *testing.T) {
 	s := newEmptySite(t)
 	month := s.mirror("acme", "27000@lic", map[string]int{"cad": 5, "idle": 5})
 	month.everyDay("cad", 2, 9*hour)
@@ -160,7 +160,7 @@ func TestEachRowHasItsOwnObservedDays(t *testing.T) {
 	})
 }
 
-func TestTimeWithoutRecordsIsNotObserved(t *testing.T) {
+func TestTimeWithoutRecordsDoesNotCountAsObservedDays(t *testing.T) {
 	s := newSite(t, 5)
 	s.Pass(10 * 24 * time.Hour)
 	s.Outage(15 * 24 * time.Hour)
@@ -176,7 +176,7 @@ func TestTimeWithoutRecordsIsNotObserved(t *testing.T) {
 	s.want("true true", rows["acme/cad/1"].Recommended == nil, rows["acme/cad/1"].ObservedDays <= 1)
 }
 
-func TestEachServerHasItsOwnRow(t *testing.T) {
+func TestEachServerHasItsOwnRenewalRow(t *testing.T) {
 	s := newEmptySite(t)
 	for server, from := range map[string]lease.Date{"27000@eu": 8 * hour, "27000@us": 15 * hour} {
 		l := s.mirror("acme", server, map[string]int{"cad": 3})
@@ -218,7 +218,7 @@ func TestLogsWithoutAServerAreToldApartByTheirHosts(t *testing.T) {
 	s.want("[27000@eu 5 2 28; 27000@us 5 3 28; 27000@without-log 5 0 0;]", describe())
 }
 
-func TestThePlanKeepsVendorsApart(t *testing.T) {
+func TestPlanKeepsVendorsOfTheSameFeatureSeparate(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "hpc", "1.0", 2)
 	l := s.mirror("zenith", "27000@lic", map[string]int{"hpc": 3})
@@ -230,7 +230,7 @@ func TestThePlanKeepsVendorsApart(t *testing.T) {
 	s.want("3 3", one.Licensed, one.Recommended)
 }
 
-func TestEachEditionHasItsOwnRow(t *testing.T) {
+func TestEachVariantHasItsOwnRenewalRow(t *testing.T) {
 	s := newEmptySite(t)
 	install := func(version string) {
 		l := lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
@@ -261,7 +261,7 @@ func TestEachEditionHasItsOwnRow(t *testing.T) {
 	})
 }
 
-func TestAPeakAboveTheMirroredSeatsAdvisesNoPurchase(t *testing.T) {
+func TestPeakAboveTheMirroredSeatsGivesNoRecommendation(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"calc": 2})
 	l.everyDay("calc", 6, 9*hour)
@@ -343,7 +343,7 @@ func TestTheRecommendationCoversASeasonalPeak(t *testing.T) {
 	s.want("50 0", p.Outcomes[0].Refused, p.Outcomes[len(p.Outcomes)-1].Refused)
 }
 
-func TestWaitingIsDemandAlsoAcrossMidnight(t *testing.T) {
+func TestQueuedRequestsCountAsDemandEvenAcrossMidnight(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "solver", "1.0", 5)
 	s.Pass(22*time.Hour + 30*time.Minute)
@@ -369,7 +369,7 @@ func TestWaitingIsDemandAlsoAcrossMidnight(t *testing.T) {
 	})
 }
 
-func TestAFullyBookedPoolIsNotUnused(t *testing.T) {
+func TestBookedSeatsCountAsUsageInTheRenewalReport(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "mesh", "1.0", 2)
 	for i := range 3 {
@@ -446,7 +446,7 @@ func TestAProductsFirstPriceDoesNotChangeAClosedMonth(t *testing.T) {
 	s.want(`[2026-04 "" 100; 2026-05 "" 200;]`, s.costs(&pb.RenewalRequest{From: "2026-04-01T00:00:00Z", To: "2026-06-01T00:00:00Z"}))
 }
 
-func TestAPackageHasTheRowAndTheCost(t *testing.T) {
+func TestPackageGetsTheRecommendationAndCostOfItsComponents(t *testing.T) {
 	s := newEmptySite(t)
 	s.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "office", Version: "1.0", Serial: "1", Count: 3,
@@ -469,7 +469,7 @@ func TestAPackageHasTheRowAndTheCost(t *testing.T) {
 	wantWarning(t, s.plan(&pb.PlanRequest{Feature: "write"}).Notes, "recommends 2 seats of office")
 }
 
-func TestALogAndTheProductsGiveACompleteReport(t *testing.T) {
+func TestImportedLogsAndProductsSufficeForARenewalReport(t *testing.T) {
 	s := newEmptySite(t)
 	for _, server := range []string{"27000@eu", "27000@us"} {
 		l := s.unmirrored("adsk", server)
@@ -514,7 +514,7 @@ func TestAMisspelledFeatureOfAProductGetsAWarning(t *testing.T) {
 	}
 }
 
-func TestCostsSayWhatTheyLack(t *testing.T) {
+func TestCostReportNotesMissingData(t *testing.T) {
 	s := newEmptySite(t)
 	for _, server := range []string{"27000@eu", "27000@us"} {
 		l := s.unmirrored("acme", server)
@@ -529,7 +529,7 @@ func TestCostsSayWhatTheyLack(t *testing.T) {
 	wantWarning(t, answer.Notes, "also includes the time for which a row has no usage data")
 }
 
-func TestAnEstimateNamesTheUserWhoseRetriesCausedIt(t *testing.T) {
+func TestWarningNamesTheUserWhoseRetriesAffectTheEstimate(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 3})
 	l.everyDay("sim", 3, 9*hour)

@@ -43,7 +43,7 @@ func (s *site) price(feature string, cents int64) {
 	s.Apply(lease.SetPrices{Tenant: lease.DefaultTenant, Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Vendor: "acme", Feature: feature}, Cents: cents}}})
 }
 
-func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
+func TestRenewalReportComparesEachPoolWithItsUsage(t *testing.T) {
 	s := newMixedSite(t)
 	s.price("unused", 100_00)
 	s.price("cfd", 999_00)
@@ -77,7 +77,7 @@ func TestRenewalComparesEachPoolWithItsUse(t *testing.T) {
 	s.want("8 true", len(answer.Pools), sim.Price == nil)
 }
 
-func TestRenewalKeepsVendorsApartAndFollowsAnUpgrade(t *testing.T) {
+func TestRenewalReportSeparatesVendorsAndFollowsAnUpgrade(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "hpc", "1.0", 2)
 	s.license("b", "zenith", "hpc", "1.0", 3)
@@ -125,7 +125,7 @@ func TestRenewalRecommendsSeatsForRefusedJobs(t *testing.T) {
 	}
 }
 
-func TestCostsAreDividedByLocalMonthAndAddUp(t *testing.T) {
+func TestCostsAreSplitByLocalMonthAndAddUp(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 10)
 	s.license("b", "acme", "cam", "1.0", 1)
@@ -153,7 +153,7 @@ func TestCostsAreDividedByLocalMonthAndAddUp(t *testing.T) {
 	}
 }
 
-func TestDaysFollowTheCalendarAcrossAClockChange(t *testing.T) {
+func TestDayBoundariesFollowDaylightSavingChanges(t *testing.T) {
 	for zone, want := range map[string][]float64{"Europe/Berlin": {24, 23, 24}, "America/Havana": {24, 24, 24}, "Asia/Beirut": {24, 23, 24}} {
 		location := must(time.LoadLocation(zone))
 		from := time.Date(2026, 3, 28, 0, 0, 0, 0, location)

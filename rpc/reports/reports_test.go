@@ -107,7 +107,7 @@ func TestLeasesAreSortedOverAllPages(t *testing.T) {
 	}
 }
 
-func TestSearchFindsAllWordsWithoutAccents(t *testing.T) {
+func TestLeaseSearchMatchesAllWordsAndIgnoresAccents(t *testing.T) {
 	s := newSite(t, 9)
 	for _, user := range []string{"Jürgen", "ame\u0301lie", "Łukasz", "İpek", "ann", "ann", "ann"} {
 		s.ask(user, "", 0)
@@ -139,7 +139,7 @@ func busySite(t *testing.T) *site {
 	return s
 }
 
-func TestVersionsHaveTheirOwnFigures(t *testing.T) {
+func TestUsageIsReportedSeparatelyForEachVersion(t *testing.T) {
 	s := busySite(t)
 	old := must(s.api.UsageSums(t.Context(), &pb.UsageSumsRequest{By: "version", AcrossFeatures: true, To: s.Now().Format(time.RFC3339)})).Sums[0]
 	s.want("1 14400 7200 1", old.Feature+old.Key, old.SeatSeconds, old.ChargedSeconds, old.Peak)
@@ -162,7 +162,7 @@ func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
 	}
 }
 
-func TestHeatmapGoesByTheViewersClock(t *testing.T) {
+func TestHeatmapUsesTheRequestedTimeZone(t *testing.T) {
 	s := busySite(t)
 	for zone, want := range map[string]string{ // weekday, hour, mean, denials
 		"Europe/Berlin": "[7 1 2 0 7 3 2 2]", "Asia/Kolkata": "[7 5 2 0 7 6 2 2 7 7 2 0]", "America/Denver": "[6 18 2 0 6 19 2 2]",

@@ -273,7 +273,7 @@ func (s *site) checkOut(feature string, events []happening) {
 	}
 }
 
-func TestRecommendationsContainTheTrueNeed(t *testing.T) {
+func TestRecommendedRangeContainsTheSimulatedNeed(t *testing.T) {
 	for seed := *firstSite; seed < *firstSite+uint64(*siteCount); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()

@@ -113,7 +113,7 @@ func (r *rig) signIn(changed claims) (*access.Token, error) {
 	return token, err
 }
 
-func TestClaimsGiveNameRoleAndTenant(t *testing.T) {
+func TestClaimsDetermineNameRoleAndTenant(t *testing.T) {
 	r := newRig(t)
 	for want, changed := range map[string]claims{
 		"ann viewer lab":           nil,
@@ -128,7 +128,7 @@ func TestClaimsGiveNameRoleAndTenant(t *testing.T) {
 	}
 }
 
-func TestWhatTheProviderDoesNotVouchForGetsNoToken(t *testing.T) {
+func TestInvalidOrUnauthorizedIDTokenGetsNoAccessToken(t *testing.T) {
 	r := newRig(t)
 	for _, changed := range []claims{
 		{"iss": "other"}, {"aud": "other"}, {"azp": "other"}, {"exp": 1}, {"nonce": nonceOf("other")}, {"nonce": nil}, {"sub": nil},
@@ -145,7 +145,7 @@ func TestWhatTheProviderDoesNotVouchForGetsNoToken(t *testing.T) {
 	}
 }
 
-func TestSignInsDoNotPileUp(t *testing.T) {
+func TestSignInRevokesExcessAndExpiredTokens(t *testing.T) {
 	r := newRig(t)
 	must(r.SignOut(t.Context(), nil)) // has no effect, because the admin's token does not come from a sign-in
 	oldest := must(r.signIn(nil))
@@ -162,7 +162,7 @@ func TestSignInsDoNotPileUp(t *testing.T) {
 	}
 }
 
-func TestAVendorClaimBindsPeopleWithTheVendorRole(t *testing.T) {
+func TestVendorClaimBindsOnlyUsersWithTheVendorRole(t *testing.T) {
 	r := newRig(t)
 	r.provider.Vendors = []string{"suppliers"}
 	r.provider.VendorClaim = "company"

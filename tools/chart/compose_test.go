@@ -7,7 +7,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-func TestComposeFileIsReadByComposesOwnLoader(t *testing.T) {
+func TestComposeFileLoadsAndRequiresItsVariables(t *testing.T) {
 	details := types.ConfigDetails{
 		WorkingDir:  "../../deploy/compose",
 		ConfigFiles: []types.ConfigFile{{Filename: "../../deploy/compose/compose.yaml"}},

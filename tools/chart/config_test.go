@@ -12,7 +12,7 @@ import (
 )
 
 // The configuration that the chart renders must pass "seatkeeper config validate" with the environment variables of its pod.
-func TestChartsConfigIsOneThatANodeTakes(t *testing.T) {
+func TestChartRendersAValidNodeConfig(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "seatkeeper")
 	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", binary, "./cmd/seatkeeper")
 	build.Dir, build.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")

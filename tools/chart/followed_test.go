@@ -50,7 +50,7 @@ func vendorOf(t *testing.T, h *host, dir string) (key, bin string) {
 // This test follows the Docker Compose section of the manual step by step with the built image. Compose's own loader
 // reads the file. Each service runs the image's program in its own root and network namespace, with the service's user,
 // files, variables, ports and probes.
-func TestInstallationWithComposeIsFollowedOnTheImage(t *testing.T) {
+func TestDocumentedComposeInstallationWorksWithTheImage(t *testing.T) {
 	if !inside(t) {
 		return
 	}
@@ -127,7 +127,7 @@ func mount(t *testing.T, from, to string) {
 // This test follows the Kubernetes section of the manual step by step with the built image. A mock kubectl saves the
 // Secrets that it is asked to create, and Helm's engine renders the chart with the documented values. Each pod of the
 // StatefulSet runs the image's program with the pod's names, files, variables and probes.
-func TestInstallationOnKubernetesIsFollowedOnTheImage(t *testing.T) {
+func TestDocumentedKubernetesInstallationWorksWithTheImage(t *testing.T) {
 	if !inside(t) {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func TestTheGateIsOffAndSaysWhatItNeeds(t *testing.T) {
+func TestGateIsDisabledByDefaultAndReportsMissingValues(t *testing.T) {
 	if text := mustRender(t, "").gate; strings.TrimSpace(text) != "" {
 		t.Error(text)
 	}
@@ -29,7 +29,7 @@ func TestTheGateIsOffAndSaysWhatItNeeds(t *testing.T) {
 	}
 }
 
-func TestTheGateMayOnlyFollowAndPatchThePodsOfItsNamespaces(t *testing.T) {
+func TestGateMayOnlyWatchAndPatchPodsInItsNamespaces(t *testing.T) {
 	for namespaces, want := range map[string]string{"[]": "[ClusterRole/]", "[cad, ci]": "[Role/cad Role/ci]"} {
 		r := mustRender(t, "nodeSelector: {a: b}\nnetworkPolicy: {clients: [{ipBlock: {cidr: 192.0.2.0/24}}]}\n"+
 			"gate: {enabled: true, name: prod, tokenSecret: t, certSecret: c, wholeJobs: false, namespaces: "+namespaces+"}")
@@ -68,7 +68,7 @@ func permissions(role rbacv1.Role) (text string) {
 	return text
 }
 
-func TestTheGateGetsThePermissionsAndProbesOfItsSettings(t *testing.T) {
+func TestGatePermissionsArgumentsAndProbesMatchItsValues(t *testing.T) {
 	docs := strings.Split(mustRender(t, `serviceMonitor: {enabled: true}
 gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2, userFrom: namespace, priorityClasses: true,
   startTimeout: 15m, beforeGates: [example.com/gpu]}`).gate, "\n---\n")

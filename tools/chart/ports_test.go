@@ -19,7 +19,7 @@ type nodeConfig struct {
 
 // Every port that a node listens on must be a container port, and the Services and the NetworkPolicy must refer to
 // those ports correctly. The nodes must find each other by the DNS names of the headless Service.
-func TestChartsPortsAndNamesAreThoseOfItsNodes(t *testing.T) {
+func TestChartPortsAndDNSNamesMatchTheNodeConfig(t *testing.T) {
 	for name, values := range valueSets {
 		t.Run(name, func(t *testing.T) {
 			r := mustRender(t, values)

@@ -188,7 +188,7 @@ extraVolumeMounts: [{name: backups, mountPath: /backups}]
 `,
 }
 
-func TestChartRendersToTheTypesOfKubernetes(t *testing.T) {
+func TestChartRendersValidKubernetesObjects(t *testing.T) {
 	for name, values := range valueSets {
 		t.Run(name, func(t *testing.T) {
 			r := mustRender(t, values)
@@ -208,7 +208,7 @@ func TestChartRendersToTheTypesOfKubernetes(t *testing.T) {
 	}
 }
 
-func TestServiceMonitorNamesItsClusterAndShowsACertificateWhereOneIsRequired(t *testing.T) {
+func TestServiceMonitorSetsTheClusterLabelAndClientCertificate(t *testing.T) {
 	for values, secret := range map[string]string{
 		"serviceMonitor: {enabled: true}":                                                "",
 		"serviceMonitor: {enabled: true}\ntls: {clientCerts: required}":                  "seatkeeper-tls",
@@ -309,7 +309,7 @@ func mayDoLittle(t *testing.T, r *rendered) {
 	}
 }
 
-func TestChartRefusesValuesThatMakeNoClusterOrNoSafeOne(t *testing.T) {
+func TestChartRejectsInvalidOrInsecureValues(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
 		{"nodes: 2", "nodes"},
 		{"nodes: 4", "nodes"},

@@ -30,7 +30,7 @@ func stopTime(t *testing.T) time.Duration {
 	return sum
 }
 
-func TestChartKeepsAMajorityWhileItsPodsAreRestarted(t *testing.T) {
+func TestChartKeepsAQuorumWhileItsPodsAreRestarted(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		r := mustRender(t, "nodes: "+strconv.Itoa(nodes))
 		spec := r.set.Spec
@@ -80,7 +80,7 @@ func TestChartKeepsAMajorityWhileItsPodsAreRestarted(t *testing.T) {
 	}
 }
 
-func TestChartsPodsAreRestartedWhenTheirConfigChanges(t *testing.T) {
+func TestPodsAreRestartedOnlyWhenTheirConfigChanges(t *testing.T) {
 	sum := func(values string) string {
 		return mustRender(t, values).set.Spec.Template.Annotations["checksum/config"]
 	}

@@ -27,7 +27,7 @@ var impureImports = map[string]string{
 	"unsafe":       "the rules must not depend on memory layout",
 }
 
-func TestRulesImportPureStandardLibraryOnly(t *testing.T) {
+func TestLicensingRulesImportOnlyDeterministicPackages(t *testing.T) {
 	graph := loadImportGraph(t)
 	for pkg, imports := range graph {
 		if !purePackages.match(pkg) {
@@ -49,7 +49,7 @@ func TestRulesImportPureStandardLibraryOnly(t *testing.T) {
 // clockFuncs are the functions of package time that read or wait for the process clock.
 var clockFuncs = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
 
-func TestRulesUseNoClockOrGoroutine(t *testing.T) {
+func TestLicensingRulesUseNoClockOrGoroutine(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test || !(purePackages + " lease/license fsm").match(s.dir) {
 			continue

@@ -227,7 +227,7 @@ func TestMetricsAreImportedAsCompatOnly(t *testing.T) {
 
 // The Go SDK is linked into other vendors' programs. It must not bring in HashiCorp's MPL-licensed
 // modules or OpenTelemetry, even through another library.
-func TestClientBringsNoHashiCorpModule(t *testing.T) {
+func TestGoSDKDoesNotDependOnHashiCorpOrOpenTelemetry(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", "./rpc/client").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

@@ -32,7 +32,7 @@ func anchors(text string) map[string]bool {
 	return found
 }
 
-func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
+func TestLinksBetweenDocumentsAreNotBroken(t *testing.T) {
 	link := regexp.MustCompile(`(?m)\]\(([^)\s]+)\)|^\[[^\]]+\]: +(\S+)`)
 	pages, checked := documents(t), 0
 	for page, text := range pages {
@@ -70,7 +70,7 @@ func TestLinksBetweenDocumentsLeadSomewhere(t *testing.T) {
 
 // Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual. Test data from released
 // versions is exempt, because it keeps its old references.
-func TestPointersToTheManualLeadSomewhere(t *testing.T) {
+func TestReferencesToTheManualNameExistingPagesAndHeadings(t *testing.T) {
 	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
 		"--", ":!*/testdata/released/*", ":!deploy/*_test.go").Output()
 	if err != nil {

@@ -25,7 +25,7 @@ var inImage = map[string]string{
 	"var/": "0755 0:0", "var/lib/": "0755 0:0", "var/lib/seatkeeper/": "0700 65532:65532",
 }
 
-func TestImageHoldsTheseFilesAndNoOthers(t *testing.T) {
+func TestImageContainsExactlyTheExpectedFiles(t *testing.T) {
 	img, err := build([]byte("the program"), []byte("its licences"), "arm64", "v1.2.3")
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestImageHoldsTheseFilesAndNoOthers(t *testing.T) {
 }
 
 // The documentation, the Helm chart and the Compose file rely on these settings of the image.
-func TestImageIsRunAsItsDocumentsSay(t *testing.T) {
+func TestImageConfigMatchesTheDocumentation(t *testing.T) {
 	img, err := build([]byte("the program"), []byte("its licences"), "arm64", "v1.2.3")
 	if err != nil {
 		t.Fatal(err)

@@ -45,7 +45,7 @@ func image(t *testing.T, binary, version string) string {
 	return out
 }
 
-func TestImageIsTheSameEachTimeAndRunsInAnEmptyRoot(t *testing.T) {
+func TestImageIsReproducibleAndRunsInAnEmptyRoot(t *testing.T) {
 	binary := program(t)
 	first, second := image(t, binary, "v1.2.3"), image(t, binary, "v1.2.3")
 	a, err := os.ReadFile(first)
@@ -65,7 +65,7 @@ func TestImageIsTheSameEachTimeAndRunsInAnEmptyRoot(t *testing.T) {
 	t.Run("runs in an empty root", func(t *testing.T) { runFromNothing(t, first) })
 }
 
-func TestImageTakesStaticBinariesOfItsMachineOnly(t *testing.T) {
+func TestImageRequiresAStaticBinaryForItsArchitecture(t *testing.T) {
 	for _, c := range []struct{ name, binary, arch, version, want string }{
 		{"a dynamic binary", "/bin/sh", "amd64", "v1", "not static"},
 		{"another architecture", "/bin/sh", "arm64", "v1", "not for arm64"},

@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-func TestTableMatchesTheSource(t *testing.T) {
+func TestEveryMutantAppliesToTheCurrentSource(t *testing.T) {
 	files, err := mutate("../..", mutants)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func TestChooseRejectsUnknownNames(t *testing.T) {
 	}
 }
 
-func TestOnlyAFailedTestCountsAsACatch(t *testing.T) {
+func TestMutantCountsAsCaughtOnlyIfItsTestFailsAsExpected(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{
 		"go.mod": "module example\n\ngo 1.24\n",

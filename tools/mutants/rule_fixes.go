@@ -59,7 +59,7 @@ var ruleFixes = []mutant{
 	{
 		name: "job-wrong-pool", what: "a job keeps a checkout of another pool after its own is listed",
 		edits: []edit{{"lease/mirror_jobs.go", "ld.findMisplaced(m, g, elsewhere)", ""}},
-		tests: []test{regression("TestADirectCheckoutOfAJobsUserIsCountedInItsOwnPool")},
+		tests: []test{regression("TestExternalCheckoutByAJobsUserIsCountedInItsOwnPool")},
 	},
 
 	// Bookings of a feature with several pools.
@@ -239,7 +239,7 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
 		edits: []edit{{"lease/queue_retry.go", "return e.Kind == Ended", "return false"}},
-		tests: []test{regression("TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter")},
+		tests: []test{regression("TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter")},
 	},
 	{
 		name: "queue-cap-filled", what: "a waiter keeps its claims after its cap has filled",
@@ -264,7 +264,7 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
 		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
-		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach")},
+		tests: []test{regression("TestWaiterDropsItsClaimsWhenABorrowMakesItUnservable")},
 	},
 	{
 		name: "queue-closed-pool", what: "a waiter claims pools that it may not use",

@@ -266,7 +266,7 @@ var single = []mutant{
 		name: "own-commit", what: "the leader announces a commit before its own disk has the entry",
 		edits: []edit{{"cluster/storage/log_parallel.go", "commit = min(commit, p.queue[0].Index-1)", ""}},
 		// The simulator also catches this mutant as a violation of F1, but only after more than a thousand seeds.
-		tests: []test{{pkg: "cluster/storage", run: "^TestALeadersEntriesAreReadBeforeTheyAreWritten$", want: "want none: nothing is written"}},
+		tests: []test{{pkg: "cluster/storage", run: "^TestLeadersEntriesAreReadableBeforeTheyAreOnDisk$", want: "want none: nothing is written"}},
 	},
 	{
 		name: "reverted", what: "a reverted node votes for a candidate that lacks committed entries",
@@ -276,7 +276,7 @@ var single = []mutant{
 	{
 		name: "forked", what: "nodes on different sides of a fork exchange Raft messages",
 		edits: []edit{{"cluster/forks.go", "return r.forked || r.conflict != 0", "return false"}},
-		tests: []test{{pkg: "cluster/sim", run: "^TestAServingQuorumKeepsServingWhenNodesReturnAfterAFork$", want: "violated: K"}},
+		tests: []test{{pkg: "cluster/sim", run: "^TestQuorumKeepsServingWhenForkedNodesReturn$", want: "violated: K"}},
 	},
 	{
 		name: "identity", what: "a node with an empty data directory keeps its old identity",

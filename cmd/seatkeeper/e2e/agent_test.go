@@ -168,7 +168,7 @@ func forPID(feature string, pid int) string {
 // Three programs get seats through an agent. When the first is killed, its seat is released long before its lease would
 // expire. Then the agent, the third program and the leader are killed. The restarted agent must keep the seat of the
 // surviving program with the same fencing token, and release the seat of the third program.
-func TestAgentKeepsSeatsOverItsOwnDeathAndFreesThoseOfTheDead(t *testing.T) {
+func TestAgentKeepsSeatsAcrossRestartsAndFreesSeatsOfExitedPrograms(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	slow := lease.Profile{Lifespan: 30 * time.Second, Grace: 60 * time.Second}
@@ -249,7 +249,7 @@ func (s *story) givenBack(t *testing.T, feature string, want int) {
 	}
 }
 
-func TestAgentServesCallersOfEachKind(t *testing.T) {
+func TestAgentAPIServesEachKindOfCaller(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("held", 2, patientProfile), unshared("timed", 2, patientProfile), unshared("told", 2, patientProfile),
@@ -559,7 +559,7 @@ func agentShell(t *testing.T, s *story, a *agentProcess) {
 	}
 }
 
-func TestAgentSaysWhatIsWrong(t *testing.T) {
+func TestAgentRejectsInvalidFlagsWithAClearError(t *testing.T) {
 	dir := t.TempDir()
 	open := filepath.Join(dir, "open")
 	if err := os.Mkdir(open, 0o755); err != nil {

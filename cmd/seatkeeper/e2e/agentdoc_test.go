@@ -113,7 +113,7 @@ func indented(page string) (blocks []string) {
 }
 
 // The test runs the quick start in docs/integrate/agent.md as written, except that it uses its own ports and directories.
-func TestAgentsPageIsFollowedToTheLetter(t *testing.T) {
+func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	text, err := os.ReadFile("../../../docs/integrate/agent.md")

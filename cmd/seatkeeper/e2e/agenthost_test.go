@@ -26,7 +26,7 @@ import (
 
 // The subtests cover common ways to run agents on a host: two agents side by side, an agent on a TCP port, an agent
 // that reloads its config, and an agent that restarts while callers query it.
-func TestAgentsOfOneHost(t *testing.T) {
+func TestAgentKeepsSeatsInCommonHostSetups(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("two", 4, patientProfile), unshared("tcp", 2, patientProfile), unshared("few", 9, patientProfile),
@@ -316,7 +316,7 @@ func agentSessionOfItsOwn(t *testing.T, s *story) {
 
 // The cluster requires TLS and access tokens, and the agent uses the normal client settings. The agent must keep its
 // seats across a crash, return a clear error once its access token is revoked, and never expose its secrets.
-func TestAgentOnASecureCluster(t *testing.T) {
+func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })

@@ -140,7 +140,7 @@ var unseen = []string{"SeatkeeperOverloaded", "SeatkeeperGateDown", "SeatkeeperG
 // The test evaluates the shipped alert rules with promtool against the metrics of a real cluster. A healthy cluster
 // must raise only the alert about its expiring license. The test causes real faults for some alerts, and overrides the
 // values of scraped series for the others. This proves that every metric name and label in the rules exists.
-func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
+func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")

@@ -22,7 +22,7 @@ import (
 )
 
 // Each curl example in the API guide must get the response that the page shows.
-func TestAPIPageShowsRealResponses(t *testing.T) {
+func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {

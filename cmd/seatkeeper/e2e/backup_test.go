@@ -23,7 +23,7 @@ import (
 // A backup is saved and then restored while clients are running. A client that held a seat at the time of the backup
 // keeps it. A client that checked out after the backup loses its seat, but nobody else gets that seat until the lease
 // has expired on that client. After that, checkouts succeed again.
-func TestBackupIsRestoredUnderClients(t *testing.T) {
+func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("cad", 2, storyProfile))

@@ -25,7 +25,7 @@ import (
 )
 
 // The cluster must reject each kind of bad input with a one-line error, and stay available.
-func TestBadInputIsRefusedAndTheClusterGoesOn(t *testing.T) {
+func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 10, patientProfile))

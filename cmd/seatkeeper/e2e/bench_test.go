@@ -40,7 +40,7 @@ func benchReport(t *testing.T, args ...string) *load.Report {
 }
 
 // The benchmark tests check the contents of the report, and never the measured speed.
-func TestBenchStartsServersMeasuresAndLeavesNothing(t *testing.T) {
+func TestBenchCycleReportsResultsAndCleansUp(t *testing.T) {
 	inFull(t)
 	r := benchReport(t, "cycle", "--nodes", "1", "--clients", "1,4", "--duration", "500ms", "--warmup", "50ms", "--probe", "50ms")
 	if r.Schema != load.Schema || r.Bench != "cycle" || r.System != "seatkeeper" || r.Settings["clients"] != "1,4" || r.Machine.Cores < 1 {
@@ -59,7 +59,7 @@ func TestBenchStartsServersMeasuresAndLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestBenchFailoverKillsAndWaits(t *testing.T) {
+func TestBenchFailoverMeasuresRecoveryFromALeaderKill(t *testing.T) {
 	inFull(t)
 	r := benchReport(t, "failover", "--kills", "1", "--clients", "2", "--rest", "10ms")
 	for _, name := range []string{bench.RowFailover, bench.RowFailoverSDK} {
@@ -69,7 +69,7 @@ func TestBenchFailoverKillsAndWaits(t *testing.T) {
 	}
 }
 
-func TestBenchSurgeRunsAggressorsInAProcessOfTheirOwn(t *testing.T) {
+func TestBenchSurgeReportsEveryStyleOfAggressiveClient(t *testing.T) {
 	inFull(t)
 	r := benchReport(t, "surge", "--nodes", "1", "--aggressive", "10", "--duration", "1s", "--warmup", "50ms")
 	for _, style := range bench.Styles {
@@ -104,7 +104,7 @@ func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
 	}
 }
 
-func TestBenchSiteDelaysTheNodesAndServesBothTenants(t *testing.T) {
+func TestBenchSiteAddsNetworkLatencyAndServesBothTenants(t *testing.T) {
 	inFull(t)
 	r := benchReport(t, "site", "--sessions", "20", "--rate", "40", "--duration", "1s", "--freeze", "0", "--round-trip", "20ms",
 		"--steps", "20", "--step-duration", "500ms")
@@ -150,7 +150,7 @@ func TestBenchFleetFailsIfAProgramGetsNoSeat(t *testing.T) {
 	}
 }
 
-func TestBenchRefusesWhatItCannotDo(t *testing.T) {
+func TestBenchRejectsInvalidArguments(t *testing.T) {
 	for name, args := range map[string][]string{
 		"failover with --addr":         {"bench", "failover", "--addr", "127.0.0.1:1"},
 		"TLS":                          {"bench", "cycle", "--addr", "https://127.0.0.1:1"},
@@ -172,7 +172,7 @@ func TestBenchRefusesWhatItCannotDo(t *testing.T) {
 	}
 }
 
-func TestBenchTableAndBarSayWhatWasMeasured(t *testing.T) {
+func TestBenchRendersItsResultTableAndProgressBar(t *testing.T) {
 	r := load.NewReport("cycle", "seatkeeper", "v1", os.TempDir())
 	r.Rows = append(r.Rows, load.Row{Name: "cycle", Clients: 64, PerSecond: 1234, Errors: map[string]int64{"overloaded": 3}, Latency: load.Latency{P50: 1500, P99: 2_000_000}})
 	r.Add("heap", 200, "bytes")

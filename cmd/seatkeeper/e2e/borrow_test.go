@@ -75,7 +75,7 @@ func (v *traveller) powerOff() {
 }
 
 // A borrowed seat outlives its session and a leader failure, and the new leader keeps the key that signs borrow tokens.
-func TestBorrowSurvivesTheLeader(t *testing.T) {
+func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	inFull(t)
 	v := newTraveller(t, "van", 2)
 	var got, renewed seats.Shown
@@ -164,7 +164,7 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 
 // The test borrows a seat, runs a program on the borrow token while the cluster is down, lets a borrowed seat expire,
 // and returns seats once the cluster is back.
-func TestJourneyWithABorrowedSeat(t *testing.T) {
+func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	inFull(t)
 	v := newTraveller(t, "van", 1)
 	var got seats.Shown

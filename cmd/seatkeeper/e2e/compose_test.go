@@ -93,7 +93,7 @@ func readCompose(t *testing.T) composeFile {
 	return file
 }
 
-func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
+func TestComposeFileUsesSafeSettings(t *testing.T) {
 	file := readCompose(t)
 	if len(file.Services) != 3 {
 		t.Fatalf("%d services, want 3", len(file.Services))
@@ -207,7 +207,7 @@ func (f *followed) run(block string) string {
 
 // The test runs the Docker Compose section of docs/deploy/containers.md as written, with two exceptions. The nodes use
 // loopback addresses, and each container is replaced by a local process with the same command line and environment.
-func TestComposeFileAndItsInstallationMakeACluster(t *testing.T) {
+func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	inFull(t)
 	blocks := containerBlocks(t, "Docker Compose")
 	if len(blocks) != 3 {

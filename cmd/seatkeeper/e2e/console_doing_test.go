@@ -19,7 +19,7 @@ import (
 var sections = []string{"overview", "leases", "queue", "denials", "usage", "renewal", "user", "licenses", "mirrors", "policy", "cluster", "tokens"}
 
 // The test performs common administrative tasks in the dashboard, which is served by a follower of a real cluster.
-func TestDashboardChangesTheCluster(t *testing.T) {
+func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-func TestTheDashboardLinksToTheManual(t *testing.T) {
+func TestDashboardLinksToTheSearchableManual(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -27,7 +27,7 @@ func dailyLog(vendor, feature, user string, first time.Time, days int) string {
 }
 
 // A site starts with its own license, adds a mirror and imports two debug logs, and then removes the license.
-func TestDashboardOfASiteThatMirrors(t *testing.T) {
+func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -144,7 +144,7 @@ func testConsoleTrust(t *testing.T, p *page, ready dev.Ready) {
 	p.bothLooks("licenses")
 }
 
-func TestDashboardOfASiteWithoutPools(t *testing.T) {
+func TestDashboardExplainsWhyASiteHasNoPools(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -182,7 +182,7 @@ func TestDashboardOfASiteWithoutPools(t *testing.T) {
 	}
 }
 
-func TestDashboardSectionsHaveTheirNamesInTheURL(t *testing.T) {
+func TestDashboardResolvesCurrentAndOldSectionURLs(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

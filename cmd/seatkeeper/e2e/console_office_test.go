@@ -78,7 +78,7 @@ func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 	return map[string]proto.Message{"/v1/usage/concurrency": day, "/v1/usage/sums": sums, "/v1/usage/heatmap": week, "/v1/plan": plan}
 }
 
-func TestDashboardOfAnOffice(t *testing.T) {
+func TestDashboardRendersASiteWithUsageAndSeveralProblems(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

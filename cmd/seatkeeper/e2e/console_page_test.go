@@ -47,7 +47,7 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 
 // The revoke dialog explains the effect before the user confirms. A borrowed seat stays in use, and a shared seat is
 // revoked from all sessions that share it.
-func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
+func TestDashboardExplainsTheEffectOfRevokingALease(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -74,7 +74,7 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 }
 
 // Two tenants have a feature with the same name. Every view that shows both must name the tenant.
-func TestDashboardOfTwoTenants(t *testing.T) {
+func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -117,7 +117,7 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	p.waitFor("a link that keeps the tenant", `document.querySelector('td a')?.href === 'http://127.0.0.1:1/ui/?tenant=acme#cluster'`)
 }
 
-func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
+func TestDashboardHandlesNonVotersMirrorsAndOlderLeaders(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -11,7 +11,7 @@ import (
 )
 
 // The vendor omega appears only in an imported debug log, and must still be offered in the vendor filter.
-func TestDashboardShowsTheEvidenceOfEachRenewalRow(t *testing.T) {
+func TestDashboardShowsTheDataBehindEachRenewalRecommendation(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

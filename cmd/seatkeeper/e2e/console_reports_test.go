@@ -41,7 +41,7 @@ func (p *page) loaded() {
 }
 
 // The test checks the renewal report and the feature and user pages, served by a follower of a real cluster.
-func TestDashboardReports(t *testing.T) {
+func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -203,7 +203,7 @@ func testReportRoles(t *testing.T, p *page, s *story) {
 }
 
 // Two vendors license the feature hpc. The usage history starts with sample data and has no data for July.
-func TestDashboardShowsWhatAReportLacks(t *testing.T) {
+func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -254,7 +254,7 @@ func TestDashboardShowsWhatAReportLacks(t *testing.T) {
 
 // The mock API records the requests for charts and never responds to a request for the renewal report, so the dashboard
 // has to abort it. The API also has three pages of denials, which the CSV download must combine.
-func TestDashboardRequests(t *testing.T) {
+func TestDashboardRequestsTheRightPeriodsAndAbortsStaleRequests(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -16,7 +16,7 @@ import (
 
 // The proxy behaves like nginx with "location /licenses/ { proxy_pass http://node/; }". It removes the prefix, replaces
 // the Host header, and rewrites nothing in the responses.
-func TestDashboardUnderASubpath(t *testing.T) {
+func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -54,7 +54,7 @@ func (p *page) another(address string, window bool) *page {
 }
 
 // The test uses HTTP/1.1, where all tabs of a browser share six connections to a host.
-func TestDashboardKeepsItsConnection(t *testing.T) {
+func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -127,7 +127,7 @@ func TestDashboardKeepsItsConnection(t *testing.T) {
 	})
 }
 
-func TestDashboardSpeaksHTTP2OverTLS(t *testing.T) {
+func TestDashboardUsesHTTP2OverTLS(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

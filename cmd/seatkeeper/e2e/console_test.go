@@ -80,7 +80,7 @@ func (s *story) follower(t *testing.T) *dev.Node {
 var longProfile = lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute}
 
 // The subtests cover an operator's tasks and share one cluster and one browser. The last subtest kills the leader.
-func TestDashboardInARealBrowser(t *testing.T) {
+func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -385,7 +385,7 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 }
 
 // With 10,000 leases, the server does the pagination and the search, so the page stays small.
-func TestDashboardPagesTenThousandLeases(t *testing.T) {
+func TestDashboardPaginatesTenThousandLeases(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -429,7 +429,7 @@ func (s *story) crowd(t *testing.T, feature string, n int) {
 	}
 }
 
-func TestForeignPagesChangeNothing(t *testing.T) {
+func TestCrossSiteRequestsCannotRevokeLeases(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 3, longProfile))

@@ -108,7 +108,7 @@ func testConsoleMotion(t *testing.T, p *page) {
 
 // The cluster requires access tokens. The test checks which roles can view and revoke leases, and that no data stays on
 // the screen after a token is revoked or the user signs out.
-func TestDashboardByRole(t *testing.T) {
+func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -187,7 +187,7 @@ func TestDashboardByRole(t *testing.T) {
 
 // When the cluster loses its quorum or the serving node is down, the dashboard marks its data as stale and shows since
 // when. It recovers once the nodes are back.
-func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
+func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -562,7 +562,7 @@ func testGarbage(t *testing.T, ready dev.Ready) {
 	runAt(ready, t, 0, "kill", "--user", "after")
 }
 
-func TestLeaderKilledAndBackKeepsLeasesAndState(t *testing.T) {
+func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 	inFull(t)
 	cluster, ready := startDevProcess(t)
 	state := filepath.Join(t.TempDir(), "s")
@@ -614,7 +614,7 @@ func TestLeaderKilledAndBackKeepsLeasesAndState(t *testing.T) {
 	}
 }
 
-func TestServersDieWithTheirParent(t *testing.T) {
+func TestDevServersExitWhenTheirParentIsKilled(t *testing.T) {
 	cluster, ready := startDevProcess(t)
 	t.Cleanup(func() { os.RemoveAll(ready.DataDir) })
 	cluster.signal(os.Kill)
@@ -631,7 +631,7 @@ func TestServersDieWithTheirParent(t *testing.T) {
 	})
 }
 
-func TestDemoTellsItsStoryAndLeavesNothing(t *testing.T) {
+func TestDemoRunsToCompletionAndCleansUp(t *testing.T) {
 	p := start(t, nil, "demo")
 	out, _ := io.ReadAll(p.stdout)
 	if code := p.exitCode(); code != 0 || !strings.Contains(string(out), "cleaned up: stopped three servers and removed") {
@@ -639,7 +639,7 @@ func TestDemoTellsItsStoryAndLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestServerSaysInOneLineWhyItDoesNotStart(t *testing.T) {
+func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
 	port := takePorts(t)
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
 	config := func(dir string, first int) string {

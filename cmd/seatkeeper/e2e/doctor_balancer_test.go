@@ -53,7 +53,7 @@ func (s *secureStory) balancer(live *atomic.Int32) string {
 }
 
 // The client is confined to a proxy that allows only the load balancer, so the nodes' own addresses are unreachable.
-func TestDoctorAndBundleThroughALoadBalancer(t *testing.T) {
+func TestDoctorAndDebugBundleWorkThroughALoadBalancer(t *testing.T) {
 	inFull(t)
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
 	env := s.settings("ann", s.bootstrap())

@@ -51,7 +51,7 @@ func edit(n *dev.Node, t *testing.T, change func(c *config.Config)) {
 
 // The test causes three faults in a cluster of real processes. First one node's Raft port is unreachable from the others. Then
 // another node restarts with a different gossip key and Raft timeout. Finally, two of the three nodes are killed.
-func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
+func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
@@ -134,7 +134,7 @@ func TestDoctorOnRealNodesThatGoWrong(t *testing.T) {
 	}
 }
 
-func TestDoctorMonitorAndBundleOnASecureCluster(t *testing.T) {
+func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 	inFull(t)
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required, c.Log.Level = true, "trace" })
 	secret := s.bootstrap()

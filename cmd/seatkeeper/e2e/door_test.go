@@ -11,7 +11,7 @@ import (
 )
 
 // The cluster requires access tokens. If a user enters an invalid or expired token, the sign-in dialog says what to do.
-func TestDashboardDoorSaysWhatToDo(t *testing.T) {
+func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -83,7 +83,7 @@ share: none
 
 // A suite's seat and the tokens of a token-based feature stay in use across a leader failure. Installing a smaller
 // license revokes nothing, and the status shows the excess use until those seats are checked in.
-func TestTokensAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
+func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 1, storyProfile))
@@ -202,7 +202,7 @@ func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 }
 
 // A license with 100,000 features is refused in one line that names the limit.
-func TestALicenseOfFarTooManyFeaturesIsRefusedInOneLine(t *testing.T) {
+func TestLicenseWithTooManyFeaturesIsRejectedInOneLine(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("seatkeeper-license/1\nlicense: big\nvendor: v\ntenant: default\ncluster: any\nissued: 2026-01-01\n")
 	for range 100_000 {

@@ -125,7 +125,7 @@ func newQuietSite(t *testing.T, changes ...string) *site {
 
 const nothingFound = "0 failed, 0 warnings"
 
-func TestDoctorNamesTheFaultsOfASite(t *testing.T) {
+func TestDoctorReportsEachFaultInjectedIntoASite(t *testing.T) {
 	s := newQuietSite(t)
 	s.healthy(3)
 	s.sh(on("cp -a /etc/seatkeeper /root/good", 3))
@@ -229,7 +229,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 }
 
 // The node uses non-default ports, so doctor must identify each port by its response.
-func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
+func TestDoctorDetectsARaftPortOrHTTPSAddressUsedByMistake(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
@@ -252,7 +252,7 @@ func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
 
 // A notification cannot be delivered at first. It must be delivered later with the same ID, even though the leader has
 // failed and the license that caused it has been removed.
-func TestANoticeOutlivesItsLeaderAndItsCause(t *testing.T) {
+func TestPendingNotificationIsDeliveredAfterALeaderFailure(t *testing.T) {
 	s := newQuietSite(t)
 	s.healthy(3)
 	s.sh("mkdir -m 777 /mnt/hook; install -m 666 /dev/null /mnt/hook/tried\n" +

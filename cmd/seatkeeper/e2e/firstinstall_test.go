@@ -19,7 +19,7 @@ import (
 
 // The test runs the manual's package installation steps as written, except that three directories and loopback
 // addresses replace the three machines.
-func TestInstallationOfPackagesMakesACluster(t *testing.T) {
+func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 	inFull(t)
 	blocks := installBlocks(t, "Three hosts: Debian, Ubuntu, Red Hat")
 	if len(blocks) != 3 {
@@ -101,7 +101,7 @@ func TestInstallationOfPackagesMakesACluster(t *testing.T) {
 	}
 }
 
-func TestCertificateSectionCreatesTheFilesThatItLists(t *testing.T) {
+func TestCertificateGuideCreatesTheFilesThatItLists(t *testing.T) {
 	section := sectionOf(t, "docs/deploy/install-by-hand.md", "Create certificates")
 	dir := t.TempDir()
 	newFollowed(t, dir).run(shellBlocks(section)[0])
@@ -116,7 +116,7 @@ func TestCertificateSectionCreatesTheFilesThatItLists(t *testing.T) {
 	}
 }
 
-func TestInstallationOnKubernetesMakesTheSecretsThatTheChartMounts(t *testing.T) {
+func TestKubernetesInstallGuideCreatesTheSecretsThatTheChartMounts(t *testing.T) {
 	blocks := containerBlocks(t, "Kubernetes")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))

@@ -28,7 +28,7 @@ func (s *story) says(t *testing.T, line string, wantCode int, pieces ...string) 
 
 // A site that migrates from FlexNet imports its license and options files. Its lmutil monitoring scripts must keep
 // working, even while nodes are down.
-func TestASiteKeepsItsFlexNetFilesAndTools(t *testing.T) {
+func TestFlexNetFilesAndMonitoringScriptsWorkAfterMigration(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("units", 100, lease.DefaultProfile))

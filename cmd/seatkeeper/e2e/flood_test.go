@@ -87,7 +87,7 @@ func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Durat
 
 // The test sends the leader 100,000 malformed requests, floods of connections, frames and packets, slow requests and
 // gigabyte bodies, all at once. The leader's memory must stay bounded, and a normal client must still be served.
-func TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn(t *testing.T) {
+func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	inFull(t)
 	s := startStory(t, licensed("cad", 100, longProfile))
 	target := s.leader(t)

@@ -113,7 +113,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	foreign.awaitInUse(ready, 3)
 }
 
-func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
+func TestKubernetesGateReportsWhyItCannotStart(t *testing.T) {
 	inFull(t)
 	_, ready := startDevProcess(t)
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
@@ -137,7 +137,7 @@ func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
 	})
 }
 
-func TestAGateWithTheWrongRoleWaitsForANewToken(t *testing.T) {
+func TestKubernetesGateWithTheWrongRoleWaitsForANewAccessToken(t *testing.T) {
 	inFull(t)
 	s := startKubeSite(t, "")
 	s.applyLicense(s.admin, unshared("cad", 2, patientProfile))

@@ -22,7 +22,7 @@ import (
 
 // SIGHUP must not terminate a server that is still starting. The config file is a named pipe, so once the test can open
 // it for writing, the server has started but has not read its config yet.
-func TestAServerThatStartsOutlivesHangups(t *testing.T) {
+func TestServerSurvivesSIGHUPDuringStartup(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "pipe.yaml")
 	if err := syscall.Mkfifo(config, 0o600); err != nil {
@@ -50,7 +50,7 @@ func TestAServerThatStartsOutlivesHangups(t *testing.T) {
 }
 
 // If a server is started with SIGHUP ignored, as nohup does, then no SIGHUP may terminate it, however early the signal arrives.
-func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
+func TestServerStartedWithSIGHUPIgnoredIsNeverKilledByIt(t *testing.T) {
 	t.Parallel()
 	config := write(t, "wrong.yaml", "no_such_key: 1\n")
 	sent, servers := 0, 20
@@ -115,7 +115,7 @@ func readiness(t *testing.T) (socket string, ready func() error) {
 }
 
 // systemd does not send a reload before a service has reported that it is ready. From then on, every reload must take effect.
-func TestServerAndAgentSayWhenTheyAreReadyAndReloadFromThenOn(t *testing.T) {
+func TestServerAndAgentNotifySystemdAndThenAcceptReloads(t *testing.T) {
 	t.Parallel()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
 	if err != nil {
@@ -144,7 +144,7 @@ func TestServerAndAgentSayWhenTheyAreReadyAndReloadFromThenOn(t *testing.T) {
 	}
 }
 
-func TestReloadTakesOtherCertificateFilesAndNamesWhatWaitsForARestart(t *testing.T) {
+func TestReloadSwitchesCertificatesAndLogsSettingsThatNeedARestart(t *testing.T) {
 	t.Parallel()
 	dir, port := t.TempDir(), takePorts(t)
 	for _, args := range [][]string{{"ca", "create"}, {"cert", "create", "old", "--host", "127.0.0.1"}, {"cert", "create", "new", "--host", "127.0.0.1"}} {

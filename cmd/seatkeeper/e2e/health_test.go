@@ -17,7 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-func TestHealthSaysWhetherThisHostsNodeIsReady(t *testing.T) {
+func TestHealthCommandReportsWhetherTheLocalNodeIsReady(t *testing.T) {
 	port := takePorts(t)
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
 	// The node tries to join a cluster that does not exist, so it is live but not ready.
@@ -48,7 +48,7 @@ func TestHealthSaysWhetherThisHostsNodeIsReady(t *testing.T) {
 	}
 }
 
-func TestSecretsComeFromFilesThatVariablesName(t *testing.T) {
+func TestSecretsAreReadFromFilesNamedInEnvironmentVariables(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name, text string) string {
 		path := filepath.Join(dir, name)

@@ -23,7 +23,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestSampleHistoryIsLoadedOnceAndCopiedForSQL(t *testing.T) {
+func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	// Under the race detector, SQLite would take many minutes to store and summarize a year.

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func TestARefreshedDatabaseKeepsItsOwnerAndGroup(t *testing.T) {
+func TestOverwrittenUsageDatabaseExportKeepsItsOwnerAndGroup(t *testing.T) {
 	inFull(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a file to another user")

@@ -82,7 +82,7 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	}
 }
 
-func TestAnImportIsPreviewedListedLostAndRemoved(t *testing.T) {
+func TestDebugLogImportCanBePreviewedListedAndRemovedAfterDataLoss(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	h := startHistoryCluster(t, 1)

@@ -199,7 +199,7 @@ func pastDaysBackup(t *testing.T, clusterID string, until time.Time, days int) s
 	return write(t, "past.backup", file.String())
 }
 
-func TestScheduledBackupsSharePastDays(t *testing.T) {
+func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	const days = 4

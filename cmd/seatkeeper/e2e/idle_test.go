@@ -16,7 +16,7 @@ import (
 
 // A policy's idle timeout reclaims idle seats, but never before the license's idle-floor (the minimum idle time). The test also
 // checks that a wait that times out counts as one denial, and that usage can be reported by the policy's groups.
-func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
+func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	quick, slow := unshared("quick", 2, patientProfile), unshared("slow", 2, patientProfile)
@@ -70,7 +70,7 @@ func TestAnIdleSeatIsTakenBackEndToEnd(t *testing.T) {
 
 // Borrowing a seat that is already checked out converts its lease in one step, so a waiting client cannot get the seat in
 // between. The test borrows with the SDK first, and then with the CLI.
-func TestAHeldSeatIsBorrowedWithoutBeingFree(t *testing.T) {
+func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
 	v := newTraveller(t, "van", 1)
 	_, ann := v.sdk(t, "ann", nil, client.SessionConfig{})
 	held, err := ann.Checkout(t.Context(), client.Item{Feature: "van", Count: 1})

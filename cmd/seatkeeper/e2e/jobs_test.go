@@ -28,7 +28,7 @@ func (p *process) waitToSay(text string) {
 // "booking create --wait" queues until seats are free, even across a leader kill. Commands and clients of the agent use the
 // booking that SEATKEEPER_BOOKING names. If that booking does not exist, they check out without it, whereas an unknown --booking
 // is an error.
-func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
+func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("cad", 2, patientProfile), unshared("mesh", 1, patientProfile))
@@ -92,7 +92,7 @@ func TestBookingsWaitAndProgramsFindThemByTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestRunWaitsForItsSeatAgainAfterAnOutageBeyondGrace(t *testing.T) {
+func TestRunQueuesForItsSeatAgainAfterLeaseExpires(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	ready := startOneNode(t)

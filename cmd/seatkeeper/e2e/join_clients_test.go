@@ -54,7 +54,7 @@ func (h *newHost) licenseLab() {
 
 // An access token that is scoped to a user shows only that user's leases, queue entries and denials. A client token without a
 // user shows no holders at all.
-func TestUsersSeeTheirOwnSituation(t *testing.T) {
+func TestUserScopedTokenShowsOnlyOwnLeasesAndDenials(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]
@@ -90,7 +90,7 @@ func TestUsersSeeTheirOwnSituation(t *testing.T) {
 	h.workstation("").says(cli.ExitError1, "doctor -q", "none was given", "!rejected")
 }
 
-func TestListedNetworksNeedNoToken(t *testing.T) {
+func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)

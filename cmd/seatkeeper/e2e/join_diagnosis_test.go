@@ -14,7 +14,7 @@ import (
 
 // One node advertises a Raft port on which nothing listens. With only a node's config file, doctor must trust the cluster's CA
 // and name the wrong port, and "debug bundle" must work too.
-func TestDiagnosisOnAClusterFromInit(t *testing.T) {
+func TestDoctorFindsWrongRaftPortInClusterCreatedByInit(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
@@ -55,7 +55,7 @@ func TestDiagnosisOnAClusterFromInit(t *testing.T) {
 	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 }
 
-func TestEveryJoinOnAHostThatStartedOverPrintsTheReplaceCommand(t *testing.T) {
+func TestJoinOnReinstalledHostAlwaysPrintsReplacePeerCommand(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)
@@ -87,7 +87,7 @@ func TestEveryJoinOnAHostThatStartedOverPrintsTheReplaceCommand(t *testing.T) {
 	})
 }
 
-func TestACAFromAClockThatWasAheadIsDiagnosedAndReplaced(t *testing.T) {
+func TestNotYetValidCAIsDiagnosedAndCanBeReplaced(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]

@@ -32,7 +32,7 @@ func (h *newHost) waitForBackup() {
 	})
 }
 
-func TestANewClusterWritesBackups(t *testing.T) {
+func TestNewClusterWritesBackupsByDefault(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]
@@ -46,7 +46,7 @@ func TestANewClusterWritesBackups(t *testing.T) {
 	h.waitForFinding("the newest backup is")
 }
 
-func TestJoinedNodesShareTheClustersSettings(t *testing.T) {
+func TestJoinedNodesInheritClusterSettings(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
@@ -93,7 +93,7 @@ acl:`, first.file("data/audit.log"), command, template, loopback(first.port), fi
 	first.waitForFinding("the newest backup is") // admin.yaml names only the node that is down
 }
 
-func TestARestoreWarnsOfAnotherCA(t *testing.T) {
+func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)
@@ -122,7 +122,7 @@ func TestARestoreWarnsOfAnotherCA(t *testing.T) {
 	}
 }
 
-func TestALeftoverBootstrapExpectRaisesAnAlarm(t *testing.T) {
+func TestLeftoverBootstrapExpectSettingRaisesAlarm(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestARunningLeaderIsRetiredWhileAProgramKeepsItsSeat(t *testing.T) {
+func TestRetiringRunningLeaderDoesNotInterruptLeases(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	hosts := newHosts(t, 4)

@@ -29,7 +29,7 @@ func (c *customer) applyOnTerminal(file, answer string) int {
 
 // A replacement license locks out deployed programs if it lacks the vendor's old key or the binding to the cluster. Both "license
 // sign" and "license apply" warn about that, and on a terminal the user can decline.
-func TestAReplacementThatLocksOutProgramsCausesWarnings(t *testing.T) {
+func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	t.Parallel()
 	old, rotated := newKeyPair(t, "acme"), newKeyPair(t, "acme")
 	c := startCustomer(t, old.public, rotated.public)

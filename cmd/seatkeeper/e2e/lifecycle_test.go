@@ -135,7 +135,7 @@ func (c *customer) releasedStarts(want string, key keyPair) {
 	}
 }
 
-func TestACustomerFromTrialToRevocation(t *testing.T) {
+func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")

@@ -62,7 +62,7 @@ func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
 
 // After "operator recover" on one node, the other two nodes restart with their old data. They form a quorum of the old cluster,
 // and their configs do not name the recovered node. They must exit permanently without granting a seat.
-func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
+func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	const total = 10
@@ -135,7 +135,7 @@ func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
 
 // A new cluster on the same machines replaces a lost cluster by restoring its backup. One node then restarts with its old data
 // directory, and its config does not name the other nodes. That node must exit permanently.
-func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
+func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("cad", 1, storyProfile))

@@ -39,7 +39,7 @@ func anonymous(text string) string {
 
 // The cluster has reserved, shared, lingering, borrowed, uncounted and expired seats, a waiting request, and one node that is
 // down. The output of lmstat must match a golden file and have consistent totals, and lmremove and lmborrow must work.
-func TestLmstatOfARichCluster(t *testing.T) {
+func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := lease.DefaultProfile

@@ -38,7 +38,7 @@ type balancedSite struct {
 
 // The test runs the HAProxy and nginx configurations in deploy/load-balancers unchanged. All of them run at once in front of one
 // cluster, so that each fault is injected only once.
-func TestLoadBalancerExamples(t *testing.T) {
+func TestLoadBalancerExamplesServeRequestsAndSurviveFaults(t *testing.T) {
 	s := newBalancedSite(t)
 	s.step("requests", func() {
 		for _, name := range s.examples {

@@ -35,7 +35,7 @@ func inFull(t *testing.T) {
 }
 
 // The test runs each testscript file in testdata, which lists commands and their expected output.
-func TestTranscripts(t *testing.T) {
+func TestCLIScriptsProduceExpectedOutput(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Setup: func(env *testscript.Env) error {

@@ -74,7 +74,7 @@ func idOf(state *pb.AutopilotStateResponse, name string) string {
 // A node fails while clients are working. "operator autopilot state" shows the failure, and one command replaces the node. No
 // client loses its seat, and no more seats are granted than are licensed. After all three original nodes have been replaced, a
 // license that is bound to the cluster is still valid.
-func TestLostNodeIsReplacedUnderClients(t *testing.T) {
+func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	const total = 4

@@ -62,7 +62,7 @@ func replaceReport(t *testing.T, name, text string) {
 
 // Each case mirrors the lmstat report of a third-party license server, and checks how commands treat the mirrored seats. The
 // cases use only commands and config keys that the release with log version 4 also has.
-func TestMirroredSites(t *testing.T) {
+func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	binary := cmp.Or(*sitesBinary, programUnderTest(t))
@@ -142,7 +142,7 @@ func TestMirroredSites(t *testing.T) {
 	}
 }
 
-func TestAMirrorAuditsOnlyWhatChanged(t *testing.T) {
+func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	binary, audit := cmp.Or(*sitesBinary, programUnderTest(t)), write(t, "audit.log", "")

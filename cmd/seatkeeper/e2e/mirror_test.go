@@ -49,7 +49,7 @@ func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {
 	})
 }
 
-func TestAJobWaitsForAForeignSeatWhileItsMirrorIsKilled(t *testing.T) {
+func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	_, ready := startDevProcess(t)
@@ -84,7 +84,7 @@ func TestAJobWaitsForAForeignSeatWhileItsMirrorIsKilled(t *testing.T) {
 	foreign.awaitInUse(ready, -1)
 }
 
-func TestMirrorCheckAccountsForReportsAndMistakes(t *testing.T) {
+func TestMirrorCheckSummarizesReportsAndExplainsErrors(t *testing.T) {
 	config := func(keys string) string {
 		return write(t, "mirror.yaml", "mirror: {name: old, features: [flow], "+keys+"}")
 	}

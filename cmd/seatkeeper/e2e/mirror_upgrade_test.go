@@ -14,7 +14,7 @@ import (
 
 // A mirror process from the release with log version 4 keeps working while its cluster is upgraded. A process of the current
 // build then takes over with the same config file, and a job keeps its seat throughout.
-func TestAReleasedMirrorSurvivesTheUpgradeAndIsTakenOver(t *testing.T) {
+func TestReleasedMirrorSurvivesClusterUpgradeAndHandsOver(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startRelease(t, version4Release)

@@ -28,7 +28,7 @@ import (
 
 // The test sets up a cluster manually, as an operator would: it creates keys, a license and three config files, and starts three
 // servers. It then calls the JSON API of each node as curl would.
-func TestThreeConfigFilesAndCurl(t *testing.T) {
+func TestManuallyConfiguredClusterServesJSONAPIOnEveryNode(t *testing.T) {
 	dir, port := t.TempDir(), takePorts(t)
 	address := func(i, k int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port+dev.PortsPerNode*i+k)) }
 	must := func(args ...string) string {
@@ -241,7 +241,7 @@ func curlFollower(t *testing.T, address, leader string) {
 
 // All nodes are killed at once, and stay down for longer than a lease's TTL plus grace period. Clients could not renew during the
 // outage, so it must not count against their leases.
-func TestAllNodesStoppedForThreeLifespans(t *testing.T) {
+func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 	profile := lease.Profile{Lifespan: 2 * time.Second, Grace: 3 * time.Second}
 	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: patientProfile.Grace}
 	s := startStory(t, licensed("kept", 10, patient), licensed("late", 10, patient), licensed("silent", 10, profile))

@@ -24,7 +24,7 @@ import (
 
 // An operator can cancel a waiting checkout, and an admin can lift the fence that blocks checkouts after a restore. The cluster
 // uses TLS and access tokens, and every client knows only the address of a follower.
-func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
+func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	t.Parallel()
 	audit := t.TempDir()
 	s := startSecure(t, func(c *config.Config) { c.Audit.File = filepath.Join(audit, c.Name) })

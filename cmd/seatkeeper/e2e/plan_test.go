@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestPlanAndReportsFromTheShell(t *testing.T) {
+func TestPlanAndReportCommandsPrintExpectedResults(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 2, longProfile))

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func TestAPolicyKeepsItsComments(t *testing.T) {
+func TestPolicyShowPreservesYAMLComments(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, unshared("cad", 3, patientProfile))

@@ -13,7 +13,7 @@ import (
 
 // Listing the leases of a license token pool or a suite can include the leases of other features that draw from it. Revoking by
 // feature never includes those leases, and neither does the listing that older clients use to choose what they revoke.
-func TestAPoolListsTheLeasesThatItPaysFor(t *testing.T) {
+func TestPoolListingIncludesLeasesThatDrawFromIt(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 1, longProfile))

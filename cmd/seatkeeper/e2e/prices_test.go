@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func TestPricesAndProducts(t *testing.T) {
+func TestPriceCommandsSetImportAndRemovePricesAndProducts(t *testing.T) {
 	t.Parallel()
 	s := startStory(t, licensed("cad", 2, longProfile))
 	s.apply(t, s.sign(t, "office", "package: office\nversion: 1\ncount: 3\nexpiry: never\nserial: o-1\ncomponent: write\ncomponent: sheet\n"))

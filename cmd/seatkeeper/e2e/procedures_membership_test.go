@@ -79,7 +79,7 @@ func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 	p.serves(3)
 }
 
-func TestProcedureLastCopyOfHistory(t *testing.T) {
+func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
 	p := startProcedure(t, "If the old node has the last copy of some history")
 	const (
 		usage   = "seatkeeper usage --from 5d"

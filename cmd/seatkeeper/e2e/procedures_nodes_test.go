@@ -246,7 +246,7 @@ func TestProcedureStateHasDiverged(t *testing.T) {
 	p.serves(3)
 }
 
-func TestProcedureNoQuorumAgrees(t *testing.T) {
+func TestProcedureNoQuorumAgreesOnState(t *testing.T) {
 	for _, tie := range []string{"the third node starts", "the third node is lost"} {
 		t.Run(tie, func(t *testing.T) {
 			p := startProcedure(t, "No quorum agrees on the state")
@@ -336,7 +336,7 @@ func TestProcedureClockIsWrong(t *testing.T) {
 	p.serves(3)
 }
 
-func TestProcedureClustersShareTheirGossip(t *testing.T) {
+func TestProcedureTwoClustersShareGossipKey(t *testing.T) {
 	p := startProcedure(t, "Two clusters share their gossip")
 	const alarm = "belongs to another cluster"
 	p.sh(on("seatkeeper init", 4))

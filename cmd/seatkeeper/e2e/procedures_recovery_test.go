@@ -155,7 +155,7 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p.fails("seatkeeper license apply floating.lic --replace", "trust")
 }
 
-func TestProcedureFenceEndsByItself(t *testing.T) {
+func TestProcedureFenceExpiresAfterRestore(t *testing.T) {
 	p := startProcedure(t, "Fences after a restore or recovery")
 	p.sh(applyLines("L-2", "brief", "expiry: never\nprofile: lifespan 2s grace 2s"))
 	p.sh(asClient("seatkeeper checkout cad --user carl --state carl.seat"))

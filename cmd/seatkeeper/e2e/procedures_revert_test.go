@@ -37,7 +37,7 @@ func TestProcedureRevertNodesSafely(t *testing.T) {
 	p.serves(3)
 }
 
-func TestProcedureNodeIsHeldBack(t *testing.T) {
+func TestProcedureRevertedNodeIsHeldBack(t *testing.T) {
 	for _, outcome := range []string{"the member is reconnected", "the member is lost"} {
 		t.Run(outcome, func(t *testing.T) {
 			p := startProcedure(t, "A node is held back")
@@ -65,7 +65,7 @@ func TestProcedureNodeIsHeldBack(t *testing.T) {
 	}
 }
 
-func TestProcedureNodeHasLostChanges(t *testing.T) {
+func TestProcedureNodeHasChangesThatOthersLost(t *testing.T) {
 	for _, choice := range []string{"replace the node", "continue from the node"} {
 		t.Run(choice, func(t *testing.T) {
 			p := startProcedure(t, "A node has changes that the others lost")

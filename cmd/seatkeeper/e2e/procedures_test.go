@@ -87,7 +87,7 @@ func findCommand(commands []string, prefix string) (string, bool) {
 
 // The test checks that the procedure tests run every command in the testedPages. It reads their source, so that it needs neither
 // root nor a cluster. It attributes each call of procedure.command to the section that was last named before the call.
-func TestEveryCommandOfTheManualsProceduresHasATest(t *testing.T) {
+func TestEveryCommandInManualProceduresIsTested(t *testing.T) {
 	sections := manualCommands(t)
 	tested := map[string][]string{}
 	call := regexp.MustCompile(`(startProcedure\(t, |\.procedure\(|\.command\()"([^"]+)"`)

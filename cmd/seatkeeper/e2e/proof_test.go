@@ -153,7 +153,7 @@ func startTrusting(t *testing.T, keys func(s *story) []string) *story {
 
 // A customer who bought one seat creates a key in the vendor's name, makes the cluster trust it, and signs a license for a
 // million seats. The vendor's program must reject those seats, and still accept the purchased one.
-func TestPrintedSeatsAreNotGenuineOnARealServer(t *testing.T) {
+func TestProofRejectsSeatsFromForgedLicense(t *testing.T) {
 	t.Parallel()
 	own := filepath.Join(t.TempDir(), "own")
 	s := startTrusting(t, func(s *story) []string {
@@ -193,7 +193,7 @@ func TestPrintedSeatsAreNotGenuineOnARealServer(t *testing.T) {
 
 // A program detects that its cluster was replaced by a copy of the data directory. The copy has a higher Raft index than the
 // program has seen, so a comparison of indexes alone would not detect it.
-func TestCopiesOfOneDataDirectoryAreNoticed(t *testing.T) {
+func TestProofDetectsCopiedDataDirectory(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startTrusting(t, nil)

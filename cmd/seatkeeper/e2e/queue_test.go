@@ -22,7 +22,7 @@ var waitsFor = []struct {
 
 // Five users wait for two seats, and one of them needs both. A job has booked two seats of another feature. After a leader kill,
 // the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked seats.
-func TestTheQueueAndABookingSurviveALeaderKill(t *testing.T) {
+func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startStory(t, unshared("cad", 2, patientProfile), unshared("solver", 2, patientProfile))
 	_, holder := s.sdk(t, "ann", nil, client.SessionConfig{})

@@ -94,7 +94,7 @@ func startReleased(t *testing.T, dir, store string) *story {
 
 // The current build must read the files of every release. A server starts from each data directory, regardless of the log_store
 // that wrote it, and clients resume from their state files.
-func TestWhatEarlierReleasesWroteIsRead(t *testing.T) {
+func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 	inFull(t)
 	sets, err := filepath.Glob(filepath.Join(releasedDir, "v*"))
 	if err != nil || len(sets) == 0 {

@@ -96,7 +96,7 @@ func startWithTwoVendors(t *testing.T, features ...dev.SampleFeature) (s *story,
 }
 
 // The test checks the usage, denial and cost reports that a site uses to decide how many seats to renew.
-func TestReportsThatARenewalIsBasedOn(t *testing.T) {
+func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 	t.Parallel()
 	s, umbraKey := startWithTwoVendors(t, licensed("cad", 2, longProfile), unshared("one", 1, longProfile), unshared("hpc", 2, longProfile), licensed("idle", 50, longProfile))
 	s.apply(t, s.sign(t, "tokens", reportedFeature("units", "100", "")+reportedFeature("cfd", "uncounted", "tokens: 20 of units")))

@@ -18,7 +18,7 @@ import (
 
 // If all admin tokens are lost, "acl bootstrap --reset" creates a new one. The command proves access to the leader's machine by
 // writing a single-use reset file into the leader's data directory. Every other attempt must fail.
-func TestLostAdminTokenIsReplacedByWhoHasTheMachine(t *testing.T) {
+func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startStory(t, licensed("cad", 3, longProfile))

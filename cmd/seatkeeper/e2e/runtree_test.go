@@ -54,7 +54,7 @@ var runCases = []struct {
 	{"displaced", true, runCase.terminatesIfSeatIsGoneAfterSuspension},
 }
 
-func TestRunProcessTree(t *testing.T) {
+func TestRunHoldsSeatForWholeProcessTree(t *testing.T) {
 	t.Parallel()
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(s) { // under nohup or in a background job, the commands would inherit that

@@ -64,7 +64,7 @@ var standInSchedulers = []standInScheduler{{
 	sensor: `printf '\nquit\n\n' | gridengine/load-sensor`, sensed: "begin\nglobal:solver:1\nglobal:mesh:1\nend\n",
 }}
 
-func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
+func TestSchedulerScriptsDelayJobsUntilSeatsAreBooked(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	onBothFarms(t, func(t *testing.T, f *farm) {

@@ -16,7 +16,7 @@ import (
 
 // TestDashboardRendersPagesForManualScreenshots shows a small site with the sample history in the dashboard of a real cluster.
 // "make screenshots" saves the pages in docs/images.
-func TestScreenshotsOfTheManual(t *testing.T) {
+func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -97,7 +97,7 @@ func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, n
 
 // A customer has created a key in the vendor's name and made a cluster trust it. Programs must reject that cluster's seats
 // online, offline and through the agent. The same steps must succeed on a cluster with the vendor's real license.
-func TestAHomeMadeLicenseIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T) {
+func TestSDKRejectsForgedLicenseOnlineOfflineAndThroughAgent(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	honest, forged := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "cad")
@@ -155,7 +155,7 @@ func TestAHomeMadeLicenseIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T)
 	}
 }
 
-func TestAProgramThatMetTwoCopiesOfAClusterNotices(t *testing.T) {
+func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	first := startSite(t, t.TempDir(), "cad")
@@ -186,7 +186,7 @@ func TestAProgramThatMetTwoCopiesOfAClusterNotices(t *testing.T) {
 
 // The SDK must never report a single cluster as copied or rolled back, even across a leader kill and a restore. Concurrent
 // sessions share one stream, so their responses can arrive out of order.
-func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
+func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	const sessions = 8
@@ -241,7 +241,7 @@ func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
 	}
 }
 
-func TestTwoVendorsClustersInOneAddressList(t *testing.T) {
+func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	ours, theirs := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "mesh")
@@ -275,7 +275,7 @@ func TestTwoVendorsClustersInOneAddressList(t *testing.T) {
 }
 
 // The program in testdata/released/sdk uses every name that the first release's SDK exported.
-func TestProgramsOfTheFirstSDKWorkUnchanged(t *testing.T) {
+func TestProgramWrittenForFirstSDKWorksUnchanged(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "cad")

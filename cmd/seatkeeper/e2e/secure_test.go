@@ -201,7 +201,7 @@ func (s *secureStory) replace(n *dev.Node) {
 	}
 }
 
-func TestClusterWithTLSEverywhereRotatesCertificatesAndLosesItsLeader(t *testing.T) {
+func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startSecure(t, nil)
 	ann := s.settings("ann", "")
@@ -352,7 +352,7 @@ func (s *secureStory) applyLicense(env map[string]string, features ...dev.Sample
 	s.cli(0, env, "license", "apply", signed)
 }
 
-func TestTokensGuardAClusterThroughTheLossOfItsLeader(t *testing.T) {
+func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startSecure(t, func(c *config.Config) {

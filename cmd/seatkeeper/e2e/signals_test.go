@@ -51,7 +51,7 @@ func startOneNodeWith(t *testing.T, features ...dev.SampleFeature) dev.Ready {
 		Nodes: []dev.ReadyNode{{Name: d.Nodes[0].Name, PID: d.Nodes[0].PID(), Config: d.Nodes[0].Config, Log: d.Nodes[0].LogPath()}}}
 }
 
-func TestRunTellsOfALostSeat(t *testing.T) {
+func TestRunReportsLostSeatAndAppliesOnLostAction(t *testing.T) {
 	t.Parallel()
 	ready := startOneNode(t)
 	env := []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}
@@ -89,7 +89,7 @@ func TestRunTellsOfALostSeat(t *testing.T) {
 	}
 }
 
-func TestRunInterruptedWhileItWaitsTakesNothing(t *testing.T) {
+func TestRunInterruptedWhileWaitingTakesNoSeat(t *testing.T) {
 	t.Parallel()
 	ready := startOneNode(t)
 	runAt(ready, t, 0, "checkout", "cad", "--user", "hog", "--host", "h")
@@ -115,7 +115,7 @@ func TestRunInterruptedWhileItWaitsTakesNothing(t *testing.T) {
 	}
 }
 
-func TestHangupReloadsTrustedKeysAndLogLevel(t *testing.T) {
+func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	t.Parallel()
 	ready := startOneNode(t)
 	signer, verifier, err := license.GenerateKey("zenith")
@@ -171,7 +171,7 @@ func TestHangupReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	logged("[DEBUG]")
 }
 
-func TestHangupChangesWhatOneTenantMayHaveInFlight(t *testing.T) {
+func TestSIGHUPReloadsPerTenantInFlightLimit(t *testing.T) {
 	t.Parallel()
 	ready := startOneNode(t)
 	node := ready.Nodes[0]
@@ -202,7 +202,7 @@ func TestHangupChangesWhatOneTenantMayHaveInFlight(t *testing.T) {
 	}
 }
 
-func TestDevAgainOnTheSameDataKeepsEverything(t *testing.T) {
+func TestDevClusterKeepsLeasesAcrossRestart(t *testing.T) {
 	inFull(t)
 	port := takePorts(t)
 	dir := t.TempDir()

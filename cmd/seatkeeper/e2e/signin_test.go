@@ -69,7 +69,7 @@ func turnOnSignIn(t *testing.T, s *story, issuer string) {
 	}
 }
 
-func TestAPersonSignsInOnceABrowserOnAnyNode(t *testing.T) {
+func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -146,7 +146,7 @@ func TestAPersonSignsInOnceABrowserOnAnyNode(t *testing.T) {
 	})
 }
 
-func TestDoctorFailsIfANodeHasTheWrongIssuer(t *testing.T) {
+func TestDoctorFailsIfNodeHasWrongOIDCIssuer(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"issuer": "http://%s"}`, r.Host) }))

@@ -54,7 +54,7 @@ func (s *site) lastIndex(machine int) (index int) {
 	return index
 }
 
-func TestSiteCatchesUpOverASlowLink(t *testing.T) {
+func TestSiteNodeCatchesUpOverSlowLink(t *testing.T) {
 	s := newSite(t)
 	s.install()
 	s.healthy(3)

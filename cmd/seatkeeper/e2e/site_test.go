@@ -124,7 +124,7 @@ func TestSiteServesFromALargeDiskThatIs95PercentFull(t *testing.T) {
 	s.until("seatkeeper checkout cad --user bob --host ws2; seatkeeper status", "alarm", 0)
 }
 
-func TestSiteOnQuietDays(t *testing.T) {
+func TestSiteRoutineMaintenanceWorksAsDocumented(t *testing.T) {
 	const auditLog = "/var/log/seatkeeper/audit"
 	s := newSite(t)
 	s.install("acl: {", "audit: {file: "+auditLog+"}\nlog: {format: json}\nacl: {")

@@ -15,7 +15,7 @@ func withoutSettings(arguments string, machine int) string {
 	return on("env -i PATH=/usr/bin:/bin /mnt/bin/seatkeeper "+arguments, machine)
 }
 
-func TestSiteOneStringConnectsAWorkstation(t *testing.T) {
+func TestSiteConnectionStringConfiguresWorkstation(t *testing.T) {
 	s := newSite(t)
 	s.initAndJoin()
 	s.healthy(3)
@@ -89,7 +89,7 @@ func TestSiteOneStringConnectsAWorkstation(t *testing.T) {
 	})
 }
 
-func TestSiteOneNameServesAlthoughAFollowerIsCutOff(t *testing.T) {
+func TestSiteSharedDNSNameWorksWhileFollowerIsPartitioned(t *testing.T) {
 	s := newSite(t)
 	s.initAndJoin()
 	s.sh(`printf '10.9.0.%s licenses.example.com\n' 1 2 3 >>/etc/hosts

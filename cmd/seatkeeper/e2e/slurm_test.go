@@ -45,7 +45,7 @@ TaskProlog=FARM/slurm/task-prolog
 var slurmPrograms = []string{"slurmctld", "slurmd", "sbatch", "munged"}
 
 // SEATKEEPER_SLURM_JOBS sets the number of jobs that compete for the seats. "make test-slurm" uses 500.
-func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
+func TestSlurmStartsNoJobBeforeItsSeatsAreBooked(t *testing.T) {
 	inFull(t)
 	if os.Getenv("IN_FARM_NAMESPACES") == "" {
 		t.Parallel()
@@ -174,7 +174,7 @@ func slurmRequeues(t *testing.T, f *farm) {
 	f.waitFree(t, farmSeats-2)
 }
 
-func TestSlurmAppliesThePolicyLikeRun(t *testing.T) {
+func TestSlurmAppliesSamePolicyAsRunCommand(t *testing.T) {
 	if os.Getenv("SEATKEEPER_SLURM_JOBS") == "" {
 		t.Skip("slow: make test-slurm runs it")
 	}

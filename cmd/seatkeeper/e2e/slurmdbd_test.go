@@ -37,7 +37,7 @@ func startSlurmWithDatabase(t *testing.T, f *farm) {
 	startSlurmDaemons(t, f)
 }
 
-func TestSlurmRemoteLicenses(t *testing.T) {
+func TestSlurmRemoteLicensesAreBookedAndSynced(t *testing.T) {
 	if os.Getenv("SEATKEEPER_SLURM_JOBS") == "" {
 		t.Skip("slow: make test-slurm runs it")
 	}

@@ -88,7 +88,7 @@ var surprises = []struct {
 	{"restore from stdin", `gunzip <b.gz | seatkeeper restore - --yes`, 0, []string{"^restored - "}},
 }
 
-func TestCommandsDoWhatTheySay(t *testing.T) {
+func TestCLIHandlesFlagPipeAndTypoEdgeCases(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	if _, err := exec.LookPath("script"); err != nil {

@@ -32,7 +32,7 @@ func (s *story) licenseUmbra(t *testing.T, count int) {
 
 // A tenant may have 60 requests in flight by default. Its 50 concurrent clients must therefore never be rejected as overloaded,
 // even while another tenant occasionally checks out a seat.
-func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
+func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
 	inFull(t)
 	const clients, each = 50, 60
 	s := startStory(t, licensed("cad", 10, longProfile))
@@ -100,7 +100,7 @@ func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
 
 // Clients send requests for thousands of tenants that have no license, with a new name each time. No request of a real tenant may
 // be rejected meanwhile, and the tenant commands must show the unknown tenants separately from the real ones.
-func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
+func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 	inFull(t)
 	s := startStory(t, licensed("cad", 100, longProfile))
 	s.licenseUmbra(t, 3)

@@ -44,7 +44,7 @@ func wantWords(t *testing.T, what, text string, words ...string) {
 
 const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
 
-func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
+func TestReleasedSDKsAcceptNewLicenseTerms(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	for _, commit := range sdkReleases {
@@ -70,7 +70,7 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 
 // The leader runs the current build, while the followers keep the cluster at log version 4. Requests and license terms that need
 // a newer log version must be rejected, and all others must work.
-func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
+func TestUpgradedLeaderRejectsNewFeaturesAtLogVersion4(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startRelease(t, version4Release)
@@ -105,7 +105,7 @@ func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
 	s.expect(t, cli.ExitNoSeat, "checkout cad --user bob")
 }
 
-func TestCommandsSayWhatHappensToASeat(t *testing.T) {
+func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "cad")
 	s.applyLicense(t, "terms", block("lingers", 9, "linger: 1h", "borrow: 24h")+block("plain", 9)+block("capped", 9)+
@@ -198,7 +198,7 @@ func TestCommandsSayWhatHappensToASeat(t *testing.T) {
 	})
 }
 
-func TestCommandsAskForAVariant(t *testing.T) {
+func TestCommandsSelectSeatsByVariantAndVendor(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "other")
 	edition := func(name string) string {

@@ -59,7 +59,7 @@ func wantReason(t *testing.T, what string, err error, reasons ...lease.Reason) {
 
 // Requests with stolen, guessed, forged or replayed credentials must not change the leases and licenses of legitimate users. All
 // subtests share one cluster.
-func TestWhatIsStolenForgedOrReplayedChangesNothing(t *testing.T) {
+func TestStolenForgedOrReplayedCredentialsChangeNothing(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	lendable := unshared("laptop", 2, longProfile)

@@ -14,7 +14,7 @@ import (
 
 // Benchmarks use development servers, so these must have the same timer slack as the systemd service. That applies to every
 // thread, including the Go runtime's monitor thread.
-func TestServersOfDevHaveTheTimerSlackOfTheService(t *testing.T) {
+func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root may look at the timer slack of another process")

@@ -74,7 +74,7 @@ func (s *story) stateOf(t *testing.T, feature string, want lease.State) *pb.Leas
 }
 
 // The subtests follow a lease and its fencing token through missed heartbeats, crashes, seat sharing and revocation.
-func TestTokenLife(t *testing.T) {
+func TestLeaseLifecycleCoversExpiryCrashSharingAndKill(t *testing.T) {
 	s := startStory(t, unshared("beat", 2, lease.Profile{Lifespan: storyLifespan, Grace: 3 * storyGrace}), unshared("app", 2, patientProfile),
 		unshared("crash", 2, patientProfile), licensed("shared", 2, lease.DefaultProfile), licensed("loop", 2, lease.DefaultProfile), unshared("killed", 2, patientProfile))
 	eventually(t, "the latest log version", func() error {
@@ -282,7 +282,7 @@ func ref(l *pb.Lease) *pb.LeaseRef { return &pb.LeaseRef{Id: l.Id, FencingToken:
 
 // A zombie is a client that was paused while its seat was granted to another client, and that does not know it. Its requests must
 // be rejected, and must not affect the new holder.
-func TestZombieIsFenced(t *testing.T) {
+func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
 	s := startStory(t, unshared("process", 1, storyProfile), unshared("short", 1, storyProfile), unshared("long", 1, lease.DefaultProfile), unshared("older", 2, patientProfile))
 	stop := s.mostInUse(t)
 	together(t, map[string]func(*testing.T){

@@ -141,7 +141,7 @@ func startTraced(t *testing.T, to *collector) *story {
 	return startConfigured(t, d, []dev.SampleFeature{licensed("cad", 10, patientProfile)})
 }
 
-func TestOneCheckoutIsOneTraceFromTheClientToTheStateMachine(t *testing.T) {
+func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 	inFull(t)
 	to := startCollector(t)
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "100") // milliseconds
@@ -226,7 +226,7 @@ func send(t *testing.T, req *http.Request) string {
 	return string(text)
 }
 
-func TestTracingIsConfiguredInOneLineOrNotAtAll(t *testing.T) {
+func TestTracingIsOffWithoutEndpointAndRejectsInvalidConfig(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "")
 	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "")
 	if tracer, _ := server.StartTracing(t.Context(), &config.Tracing{SampleRatio: 1}, "n", nil); tracer != nil {

@@ -31,7 +31,7 @@ func startWithoutKeys(t *testing.T) (s *secureStory, admin map[string]string) {
 	return s, admin
 }
 
-func TestOneCommandTrustsAVendorForTheWholeCluster(t *testing.T) {
+func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	s, admin := startWithoutKeys(t)
 	says := func(code int, env map[string]string, want string, args ...string) string {
 		t.Helper()

@@ -62,7 +62,7 @@ func wantPrinted(t *testing.T, printed string, failures int, texts ...string) {
 	}
 }
 
-func TestReadmeIsFollowedToTheLetter(t *testing.T) {
+func TestReadmeCommandsPrintDocumentedOutput(t *testing.T) {
 	t.Parallel()
 	page := string(readAll(t, "../../../README.md"))
 	_, rest, _ := strings.Cut(page, "```console\n")
@@ -94,7 +94,7 @@ func TestReadmeIsFollowedToTheLetter(t *testing.T) {
 	}
 }
 
-func TestTutorialIsFollowedToTheLetter(t *testing.T) {
+func TestTutorialCommandsWorkAsDocumented(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	var blocks strings.Builder

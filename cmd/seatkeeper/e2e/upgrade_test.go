@@ -62,7 +62,7 @@ func note(t *testing.T, n *dev.Node) (status int, r refusalBody) {
 // Three nodes are upgraded one at a time while clients are working. Clients see no errors except for a lack of free seats, and no
 // seat is lost or granted twice. The new command is rejected, with the names of the old nodes, until all nodes support it. After
 // that, a downgrade is rejected.
-func TestRollingUpgradeUnderClients(t *testing.T) {
+func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	next := nextBuild(t)

@@ -128,7 +128,7 @@ func startRelease(t *testing.T, commit string, configLines ...string) *story {
 }
 
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have bookings.
-func TestRollingUpgradeFromTheLatestRelease(t *testing.T) {
+func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startRelease(t, latestRelease)
@@ -140,7 +140,7 @@ func TestRollingUpgradeFromTheLatestRelease(t *testing.T) {
 	s.allAgree(t)
 }
 
-func TestRollingUpgradeFromLogVersion4(t *testing.T) {
+func TestRollingUpgradeFromLogVersion4LosesNoSeats(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	startRelease(t, version4Release).rollingUpgradeFrom(t, 4)
@@ -157,7 +157,7 @@ func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 // The first release mishandled reservations if a suite and a standalone feature had the same name. The corrected rule denies some
 // checkouts that used to succeed, so a node that switched to it alone would diverge. All nodes must therefore switch at once,
 // when the last one is upgraded. No seat may be lost or granted twice.
-func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
+func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startRelease(t, firstRelease)

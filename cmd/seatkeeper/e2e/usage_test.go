@@ -78,7 +78,7 @@ func (s *story) mustTake(t *testing.T, feature, user string) func() {
 
 // All nodes must report the same usage, denials and debug log, with each event exactly once, even though the leader is killed and
 // another node is restarted during the test.
-func TestUsageDenialsAndLogsSurviveTheLeader(t *testing.T) {
+func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	s := startLogged(t, unshared("cad", 10, lease.DefaultProfile), unshared("mesh", 1, lease.DefaultProfile))

@@ -19,7 +19,7 @@ import (
 
 // The test writes every file in docs/integrate/vendors.md and runs every command. It uses its own port, and replaces "go mod
 // tidy", which needs the network, with commands that resolve the imports from the module cache.
-func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
+func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	root, err := filepath.Abs("../../..")

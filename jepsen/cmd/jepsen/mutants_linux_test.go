@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-func TestOneBugThatWasNotSeenDecides(t *testing.T) {
+func TestWorstMutantResultDeterminesTheExitCode(t *testing.T) {
 	for _, c := range []struct {
 		codes []int
 		want  int
@@ -27,7 +27,7 @@ func TestOneBugThatWasNotSeenDecides(t *testing.T) {
 	}
 }
 
-func TestATrialIsWorthWhatItShows(t *testing.T) {
+func TestTrialVerdictDeterminesMutantAndControlExitCodes(t *testing.T) {
 	says := func(r checker.Result, unsure string) *run.Trial {
 		return &run.Trial{Verdicts: []checker.Verdict{{Name: "C3", Result: r}}, Unsure: unsure}
 	}

@@ -28,7 +28,7 @@ func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 }
 
 // Earliest returns the same slot as Top, but corrects no keys. If the first key is up to date, it reads no other key.
-func TestTheEarliestIsFoundByReading(t *testing.T) {
+func TestEarliestAgreesWithTopWithoutCorrectingKeys(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 9))
 	for range 200 {
 		var d Due[uint32, int64]

@@ -29,7 +29,7 @@ func messages() []proto.Message {
 	return []proto.Message{&pb.CheckoutRequest{}, answer, batch, &pb.StatusRequest{Tenant: "t"}}
 }
 
-func TestCodecWritesAndReadsAsTheLibraryDoes(t *testing.T) {
+func TestCodecIsCompatibleWithTheStandardProtobufCodec(t *testing.T) {
 	ours, library := wire.NewCodec(nil), encoding.GetCodecV2("proto")
 	none := wire.NewCodec(func(wire.Fast) bool { return false })
 	if ours.Name() != library.Name() {

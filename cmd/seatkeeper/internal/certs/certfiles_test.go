@@ -85,7 +85,7 @@ func onlyFor(usage x509.ExtKeyUsage) func(*x509.Certificate) {
 
 func unchanged(*x509.Certificate) {}
 
-func TestACertificateThatPeersWouldRejectIsRefusedAndTheOldOneStays(t *testing.T) {
+func TestUnusableNodeCertificateIsRejectedAndTheOldOneIsKept(t *testing.T) {
 	for reason, bad := range map[string]struct {
 		curve  elliptic.Curve
 		change func(*x509.Certificate)
@@ -113,7 +113,7 @@ func TestACertificateThatPeersWouldRejectIsRefusedAndTheOldOneStays(t *testing.T
 	}
 }
 
-func TestASingleNodeNeedsNoClientAuth(t *testing.T) {
+func TestSingleNodeCertificateDoesNotNeedClientAuthUsage(t *testing.T) {
 	p := newPKI(t)
 	cert, key := p.issue("node", elliptic.P256(), onlyFor(x509.ExtKeyUsageServerAuth))
 	c := p.node(config.TLS{Cert: cert, Key: key})
@@ -123,7 +123,7 @@ func TestASingleNodeNeedsNoClientAuth(t *testing.T) {
 	}
 }
 
-func TestTheAPICertificateIsOnlyForItsOwnNames(t *testing.T) {
+func TestAPICertificateIsServedOnlyForItsOwnNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, corporate := newPKI(t), newPKI(t)
 		web := func(c *x509.Certificate) {
@@ -148,7 +148,7 @@ func TestTheAPICertificateIsOnlyForItsOwnNames(t *testing.T) {
 	})
 }
 
-func TestANodeRenewsItsCertificateAndFollowsItsSettings(t *testing.T) {
+func TestNodeReissuesItsCertificateBeforeExpiryAndOnConfigChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPKI(t)
 		c := p.node(config.TLS{CAKey: p.key})

@@ -18,7 +18,7 @@ func TestAProxyWithoutGRPCIsNotMistakenForAnOldNode(t *testing.T) {
 	}
 }
 
-func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
+func TestErrorSuggestsTheWaitFlagOnlyIfWaitingCanHelp(t *testing.T) {
 	for _, c := range []struct {
 		reason              lease.Reason
 		final, waited, want bool

@@ -9,7 +9,7 @@ import (
 )
 
 // The dashboard's test, tools/web/csv.test.mjs, reads the same cases.
-func TestNamesStayTextInASpreadsheet(t *testing.T) {
+func TestCSVOutputPreventsSpreadsheetFormulaInjection(t *testing.T) {
 	data, err := os.ReadFile("testdata/csv-cases.json")
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func csvLine(t *testing.T, cells ...any) string {
 	return out.String()
 }
 
-func TestCSVHasTheRowsOfEveryTableAndNoText(t *testing.T) {
+func TestCSVOutputSendsTableRowsToStdoutAndOtherTextToStderr(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		draw           func(*Table)

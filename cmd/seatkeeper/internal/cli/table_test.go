@@ -36,7 +36,7 @@ func TestATableHidesEmptyColumnsFirstAndThenSecondaryOnes(t *testing.T) {
 	}
 }
 
-func TestRandomTablesFitAndLoseNoTextSilently(t *testing.T) {
+func TestRandomTablesFitTheWidthWithoutSilentlyDroppingText(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	letters := []rune("ab 世é,-")
 	for range 500 {
@@ -66,7 +66,7 @@ func TestRandomTablesFitAndLoseNoTextSilently(t *testing.T) {
 	}
 }
 
-func TestSimilarNames(t *testing.T) {
+func TestSimilarSuggestsNamesCloseToTheTypedOne(t *testing.T) {
 	names := []string{"cad", "cam", "solver", "mesh"}
 	for typed, want := range map[string][]string{"CAD": {"cad"}, "cax": {"cad", "cam"}, "sol": {"solver"}, "x": nil, "renderer": nil} {
 		if got := Similar(typed, names); !slices.Equal(got, want) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestTheLocalZoneIsFoundByName(t *testing.T) {
+func TestLocalTimeZoneNameIsDetectedFromTZOrSystemFiles(t *testing.T) {
 	const tokyo = "/usr/share/zoneinfo/Asia/Tokyo"
 	rules, err := os.ReadFile(tokyo)
 	if err != nil {

@@ -28,7 +28,7 @@ func TestDefaultConfigIsValid(t *testing.T) {
 	}
 }
 
-func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
+func TestConfigInitTemplateIsValidAndMatchesTheDefaults(t *testing.T) {
 	text, err := server.ConfigTemplate()
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestSettingsComeFromFlagThenEnvironmentThenFileThenDefault(t *testing.T) {
 }
 
 // limits.in_flight_of overrides the limit on in-flight requests for individual tenants.
-func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
+func TestPerTenantInFlightLimitsAreReadFromFileOrEnvironment(t *testing.T) {
 	for name, c := range map[string]struct{ file, env, want string }{
 		"from the file":             {"limits: {in_flight_of: {umbra: 30, acme: 200, 2024: 5}}", "", "2024=5,acme=200,umbra=30"},
 		"from a variable":           {"limits: {in_flight_of: {acme: 200}}", "umbra=30, acme=100", "acme=100,umbra=30"},
@@ -120,7 +120,7 @@ func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
 	}
 }
 
-func TestANodeWaitsAsLongAsItsConfigSays(t *testing.T) {
+func TestRaftTimeoutSettingSetsTheHeartbeatTimeout(t *testing.T) {
 	l, err := config.Load(clitest.WriteFile(t, "node.yaml", "raft: {timeout: 800ms}"), clitest.NoEnv, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestANodeWaitsAsLongAsItsConfigSays(t *testing.T) {
 	}
 }
 
-func TestFileWithoutAKeyLeavesTheDefaults(t *testing.T) {
+func TestEmptyConfigFileKeepsTheDefaults(t *testing.T) {
 	for _, text := range []string{"", "# all is commented out\n", "---\n"} {
 		l, err := config.Load(clitest.WriteFile(t, "node.yaml", text), clitest.NoEnv, nil)
 		if err != nil {
@@ -143,7 +143,7 @@ func TestFileWithoutAKeyLeavesTheDefaults(t *testing.T) {
 }
 
 // Windows Notepad can save a file as "UTF-8 with BOM" or as "Unicode", which means UTF-16.
-func TestYAMLIsReadAsWindowsSavesIt(t *testing.T) {
+func TestYAMLFilesAreReadInWindowsEncodings(t *testing.T) {
 	settings, policy := "# Müller\r\nname: node-7\r\n", "groups:\r\n  - {name: designers, members: [jörg]}\r\n"
 	for how, encoding := range map[string]encoding.Encoding{
 		"UTF-8 with BOM":       unicode.UTF8BOM,
@@ -166,7 +166,7 @@ func TestYAMLIsReadAsWindowsSavesIt(t *testing.T) {
 	}
 }
 
-func TestServerReachableByOthersNeedsInsecure(t *testing.T) {
+func TestNonLoopbackAPIWithoutTLSRequiresTheInsecureSetting(t *testing.T) {
 	for _, c := range []struct {
 		name, bind, advertise string
 		insecure, want        bool
@@ -194,7 +194,7 @@ func TestServerReachableByOthersNeedsInsecure(t *testing.T) {
 	}
 }
 
-func TestNumbersHaveLimits(t *testing.T) {
+func TestNumericSettingsAreRangeChecked(t *testing.T) {
 	for _, c := range []struct {
 		key  string
 		set  func(*config.Config)
@@ -232,7 +232,7 @@ func TestNumbersHaveLimits(t *testing.T) {
 }
 
 // A server's config errors end up in the system journal, so they must not quote a secret from the file.
-func TestAMistakeInAConfigFileShowsNoSecret(t *testing.T) {
+func TestConfigErrorsDoNotRevealSecrets(t *testing.T) {
 	const secret = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3I="
 	for _, text := range []string{
 		"gossip:\n  key: SECRET\ndta_dir: x\n",
@@ -265,7 +265,7 @@ func TestAMistakeInAConfigFileShowsNoSecret(t *testing.T) {
 	}
 }
 
-func TestExcerptShowsTheFaultyLine(t *testing.T) {
+func TestConfigErrorExcerptShowsTheFaultyLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"name: n1\nlog: {level: loud, format: text}\ndata_dir: x\n":   ">  2 | log: {level: loud, format: text}\n                    ^",
 		"gossip: {key: 0123456789, bind: nowhere} # a comment\n":      ">  1 | gossip: {key: ***       , bind: nowhere}\n                                       ^",
@@ -282,7 +282,7 @@ func TestExcerptShowsTheFaultyLine(t *testing.T) {
 	}
 }
 
-func TestNearestKeyFindsWhatWasMeant(t *testing.T) {
+func TestNearestKeyCorrectsMisspelledConfigKeys(t *testing.T) {
 	for typed, want := range map[string]string{"dta_dir": "data_dir", "trusted_key": "trusted_keys", "jion": "join", "zzzzzz": ""} {
 		if got := strictyaml.NearestKey(typed, reflect.TypeFor[config.Config]()); got != want {
 			t.Errorf("%q: %q, want %q", typed, got, want)
@@ -306,7 +306,7 @@ func FuzzConfigFileNeverPanics(f *testing.F) {
 	})
 }
 
-func TestIgnoreLicensesHasTheEffectOfTheOldKey(t *testing.T) {
+func TestMirrorIgnoreLicensesActsLikeTheDeprecatedKeySetting(t *testing.T) {
 	for setting, want := range map[string]bool{"name: old": true, "ignore_licenses: true": false, "key: /etc/seatkeeper/mirror.key": false} {
 		l, err := config.Load(clitest.WriteFile(t, "mirror.yaml", "mirror: {"+setting+"}"), clitest.NoEnv, nil)
 		if err != nil {

@@ -58,7 +58,7 @@ func TestAConnectionStringHasThePrecedenceOfItsSource(t *testing.T) {
 	}
 }
 
-func TestTheTokenOfAStringGoesOnlyToItsOwnCluster(t *testing.T) {
+func TestConnectionStringTokenIsSentOnlyToItsOwnCluster(t *testing.T) {
 	pinned, _ := Client{}.At(pinnedString("a"))
 	if alias, _ := pinned.At("https://alias"); alias.Token != "a" || !alias.Trust().Pinned() {
 		t.Errorf("another name of the cluster gets %+v", alias)

@@ -38,7 +38,7 @@ func TestEveryDurationSettingHasTheSameSyntax(t *testing.T) {
 	}
 }
 
-func TestAnInvalidDurationSettingSaysWhatIsAccepted(t *testing.T) {
+func TestInvalidDurationSettingErrorExplainsTheValidValues(t *testing.T) {
 	file := clitest.WriteFile(t, "node.yaml", everyDuration)
 	for _, key := range []string{"raft.timeout", "backups.every", "oidc.valid_for", "agent.default_ttl", "agent.rejoin", "mirror.every", "mirror.stale"} {
 		for value, want := range map[string]string{"30": "the unit is missing", "soon": "such as 90s, 1h30m or 7d", "5w": "5w is out of range: use "} {

@@ -55,7 +55,7 @@ func nodeWith(cert, key string) string {
 	return "data_dir: data\ntls: {cert: " + cert + ", key: " + key + ", ca: ca.pem}\n"
 }
 
-func TestAnErrorAboutAKeyNamesItsFileAndWhatWasExpected(t *testing.T) {
+func TestKeyFileErrorsNameTheFileAndTheExpectedContent(t *testing.T) {
 	keyFiles(t)
 	secret := strings.TrimSpace(get(t, "acme.signer.key"))
 	// No command should get as far as connecting. If one does, it reaches only this server.
@@ -95,7 +95,7 @@ func TestAnErrorAboutAKeyNamesItsFileAndWhatWasExpected(t *testing.T) {
 	}
 }
 
-func TestKeyFilesWorkAsWindowsSavesThem(t *testing.T) {
+func TestKeyFilesAreReadInUTF16WithWindowsLineEndings(t *testing.T) {
 	keyFiles(t)
 	put(t, "token", "sk_secret\n")
 	for _, name := range []string{"acme.signer.key", "acme.verifier.key", "ca.pem", "ca-key.pem", "n1.pem", "n1-key.pem", "token"} {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestHalfASignInIsRefused(t *testing.T) {
+func TestIncompleteOrInvalidOIDCConfigIsRejected(t *testing.T) {
 	for want, change := range map[string]func(*Config){
 		"https://":       func(c *Config) { c.OIDC.Issuer = "http://id.example.com" },
 		"oidc.issuer":    func(c *Config) { c.OIDC.Issuer = "" },

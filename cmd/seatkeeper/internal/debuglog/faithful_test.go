@@ -11,7 +11,7 @@ import (
 
 const morning = " 8:00:00 (lmgrd) TIMESTAMP 2/10/2025\n"
 
-func TestUnsupportedLinesAreNotTrueDenials(t *testing.T) {
+func TestRequestsForUnsupportedFeaturesAreNotCountedAsUnmetDemand(t *testing.T) {
 	s := newSite(t, march)
 	s.load(Options{}, morning+` 8:25:00 (acme) UNSUPPORTED: "cad" (PORT_AT_HOST_PLUS   ) eve@ws5  (License server system does not support this feature. (-18,327))
  9:00:00 (acme) OUT: "cad" ann@ws1
@@ -53,13 +53,13 @@ const cyrillicLog = morning + ` 9:00:00 (acme) OUT: "cad" Иван@ws1
 11:00:00 (acme) IN: "cad" Иван@ws1
 `
 
-func TestNamesInAnUnknownCodePageStayDifferent(t *testing.T) {
+func TestUserNamesInAnUnknownCodePageStayDistinct(t *testing.T) {
 	s := newSite(t, march)
 	s.load(Options{}, must(charmap.Windows1251.NewEncoder().String(cyrillicLog)))
 	s.wantSums("user", "%C8%E2%E0%ED 1 120m 1 0/0, %CE%EB%E5%E3 1 60m 1 0/0")
 }
 
-func TestRLMLogsAreNamedAsUnsupported(t *testing.T) {
+func TestImportRejectsRlmLogsAsUnsupported(t *testing.T) {
 	s := newSite(t, march)
 	for _, log := range []string{
 		"RLM Report Log Format 0, version 14.1, authenticated\nSTART lic1 02/10/2025 08:00\n",

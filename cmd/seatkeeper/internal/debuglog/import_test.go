@@ -37,7 +37,7 @@ const (
 	threeFiles = "ann 1 600m 1 0/0, bob 1 240m 2 0/0, eve 0 0m 0 1/2, old 0 60m 1 0/0"
 )
 
-func TestFilesGiveTheSameUsageHoweverTheyAreImported(t *testing.T) {
+func TestUsageIsTheSameRegardlessOfImportOrderAndOverlap(t *testing.T) {
 	utf16 := must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(tuesday, "\n", "\r\n")))
 	for name, imports := range map[string][][]string{
 		"one file":             {{monday + tuesday + later}},
@@ -79,7 +79,7 @@ what is this
  8:20:00 (lmgrd) TIMESTAMP 2/13/2025
 `
 
-func TestRestartsEndCheckouts(t *testing.T) {
+func TestLicenseServerRestartEndsOpenCheckouts(t *testing.T) {
 	s := newSite(t, march)
 	summary := s.load(Options{}, restartsLog)
 	// The second restart follows a crash, so the open checkouts end at the last line that the server logged before the crash.
@@ -92,7 +92,7 @@ func TestRestartsEndCheckouts(t *testing.T) {
 
 func sorted(list []string) []string { slices.Sort(list); return list }
 
-func TestARestartEndsTheCheckoutsOfAnEarlierImport(t *testing.T) {
+func TestLicenseServerRestartEndsCheckoutsFromAnEarlierImport(t *testing.T) {
 	before, _, _ := strings.Cut(restartsLog, " 7:00:00 (lmgrd) ---")
 	const after = "12:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n13:00:00 (acme) OUT: \"cad\" kim@ws3\n13:20:00 (lmgrd) x\n"
 	for _, second := range []string{before + after, after} {
@@ -117,7 +117,7 @@ const queueLog = ` 8:00:00 (lmgrd) TIMESTAMP 2/10/2025
  9:00:00 (acme) IN: "cad" dan@ws4
 `
 
-func TestQueuesAndPartialCheckins(t *testing.T) {
+func TestImportCountsQueuedRequestsAndPartialCheckins(t *testing.T) {
 	s := newSite(t, march)
 	s.want("2", s.load(Options{}, queueLog).Vendors[0].Waits)
 	s.wantSums("", "cad 4 180m 4 0/0")
@@ -142,7 +142,7 @@ func gapsOf(c *pb.Coverage) string {
 	return strings.Join(list, ", ")
 }
 
-func TestAMissingFileLeavesAGap(t *testing.T) {
+func TestMissingLogFileIsReportedAsACoverageGap(t *testing.T) {
 	s := newSite(t, march)
 	s.load(Options{}, monday, later)
 	s.wantSums("user", "ann 1 180m 1 0/0, bob 1 0m 2 0/0, old 0 60m 1 0/0")
@@ -155,7 +155,7 @@ func TestAMissingFileLeavesAGap(t *testing.T) {
 	s.want("old 10T19:59-10T21:00 normal, bob 10T23:00-11T01:00 normal, ann 10T20:00-11T06:00 timeout", s.leases())
 }
 
-func TestTheDaysBeforeARestartAreAGap(t *testing.T) {
+func TestLicenseServerDowntimeIsReportedAsACoverageGap(t *testing.T) {
 	s := newSite(t, march)
 	run := func(day int) string {
 		return fmt.Sprintf(" 8:00:00 (lmgrd) FlexNet Licensing (v11) started on lic (linux) (2/%d/2025)\n", day) +
@@ -167,7 +167,7 @@ func TestTheDaysBeforeARestartAreAGap(t *testing.T) {
 	s.want("not_logged 02-04T00:00 02-20T08:00", gapsOf(r.Coverage))
 }
 
-func TestImportedHoldersGetTheirGroups(t *testing.T) {
+func TestImportedUsageIsAttributedToPolicyGroups(t *testing.T) {
 	s := newSite(t, march)
 	s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Groups: []lease.PolicyGroup{{Name: "design", Members: []string{"ann", "bob"}}}}})
 	s.load(Options{Prefix: "eu_"}, monday+tuesday+later)
@@ -232,7 +232,7 @@ func TestRetentionAppliesToImportedRecords(t *testing.T) {
 	s.want("expired 02-11T00:00 02-11T10:00", gapsOf(list.Coverage))
 }
 
-func TestNodesAndBackupsHaveTheSameRecords(t *testing.T) {
+func TestImportedRecordsAreTheSameOnAllNodesAndInBackups(t *testing.T) {
 	s := newSite(t, march)
 	leader, follower := s.store.Load(), s.newStore(history.Retention{})
 	// The follower fetches each part of a day as it is imported.
@@ -274,7 +274,7 @@ func TestAnImportContinuesAfterTheLeaderHasChanged(t *testing.T) {
 	s.wantSums("user", threeFiles)
 }
 
-func TestALaterImportCanServeAnEarlierDenial(t *testing.T) {
+func TestDenialIsNotUnmetDemandIfALaterImportShowsACheckout(t *testing.T) {
 	s := newSite(t, march)
 	const denial = "23:00:00 (lmgrd) TIMESTAMP 2/10/2025\n23:50:00 (acme) DENIED: \"cad\" eve@ws5  (No seats. (-4,342))\n 0:05:00 (lmgrd) x\n"
 	s.load(Options{}, denial)

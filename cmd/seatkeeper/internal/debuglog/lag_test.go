@@ -33,7 +33,7 @@ func (s *site) wantCheckouts(want string) {
 	s.want(want, sums[0].Checkouts, strings.Count(s.leases(), "-"), s.plan("").Requests)
 }
 
-func TestACheckoutCountsOnceWhileTheLogLags(t *testing.T) {
+func TestCheckoutIsCountedOnceWhileTheLogLagsBehindPolling(t *testing.T) {
 	const out, in = ` (acme) OUT: "cad" ann@ws` + "\n", ` (acme) IN: "cad" ann@ws` + "\n"
 	start := func(t *testing.T, at string) (*site, *mirror) {
 		s := newSite(t, utc("2025-02-10 "+at))
@@ -103,7 +103,7 @@ func (s *site) renewalOfCad() *pb.RenewalPool {
 	return must(s.reports.Renewal(s.t.Context(), &pb.RenewalRequest{Feature: "cad"})).Pools[0]
 }
 
-func TestOnlyARealHoleInTheLogMakesALowerBound(t *testing.T) {
+func TestRenewalReportIsALowerBoundOnlyIfTheLogHasALongGap(t *testing.T) {
 	const use = "7:10:00 (acme) OUT: \"cad\" ann@ws\n7:20:00 (acme) IN: \"cad\" ann@ws\n"
 	s := newSite(t, utc("2025-02-10 08:00:00"))
 	m := s.startMirror(time.Hour)
@@ -123,7 +123,7 @@ func TestOnlyARealHoleInTheLogMakesALowerBound(t *testing.T) {
 	s.want("true", s.renewalOfCad().LowerBound)
 }
 
-func TestNothingIsRecommendedForAPoolThatWasMirroredOnlyBriefly(t *testing.T) {
+func TestRenewalRecommendationRequires21DaysOfMirroredUsage(t *testing.T) {
 	s := newSite(t, utc("2025-02-01 08:00:00"))
 	s.Pass(10 * 24 * time.Hour)
 	m := s.startMirror(3 * time.Hour)
@@ -139,7 +139,7 @@ func TestNothingIsRecommendedForAPoolThatWasMirroredOnlyBriefly(t *testing.T) {
 	s.want("false", s.renewalOfCad().Recommended == nil)
 }
 
-func TestHoursAtCapacityAreUnknownIfTheSeatsAre(t *testing.T) {
+func TestHoursAtCapacityAreUnknownIfTheSeatCountIsUnknown(t *testing.T) {
 	s := newSite(t, utc("2025-02-11 12:00:00"))
 	s.startMirror(time.Hour).poll(0, annHolds(nil))
 	s.load(Options{}, lic1Log)

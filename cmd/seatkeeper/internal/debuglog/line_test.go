@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestParseLine(t *testing.T) {
+func TestParseLineExtractsFieldsAndRejectsMalformedLines(t *testing.T) {
 	kinds := []string{"other", "timestamp", "started", "exited", "out", "in", "denied", "queued", "dequeued"}
 	for text, want := range map[string]string{
 		` 8:05:10 (acme) OUT: "cad" ann@ws-01  `:                                                             "out acme cad ann ws-01 1",
@@ -47,7 +47,7 @@ func TestParseLine(t *testing.T) {
 	}
 }
 
-func TestClock(t *testing.T) {
+func TestLogClockHandlesMidnightDaylightSavingAndCorrections(t *testing.T) {
 	berlin := must(time.LoadLocation("Europe/Berlin"))
 	for _, c := range []struct{ name, start, lines, want string }{
 		{"midnight", "2025-02-10 22:00:00", "23:59:59 0:00:01 23:59:58 0:00:02", "10T22:59 10T23:00 10T22:59 10T23:00"},

@@ -111,7 +111,7 @@ func TestALogThatWasImportedBeforeTheMirrorStartedIsNotImportedAgain(t *testing.
 	}
 }
 
-func TestRenewalHasOneRowForAMirroredPoolThatALogDescribesDifferently(t *testing.T) {
+func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 	unnamed, old, recent := pool("27000@lic1", nil), pool("27000@lic1", nil), pool("27000@lic1", nil)
 	unnamed.Vendor, old.Version, old.Total, recent.Version, recent.Total = lease.UnknownVendor, "1.0", 1, "2.0", 2
 	for _, pools := range [][]lease.ExternalChange{{unnamed}, {old, recent}} {
@@ -126,7 +126,7 @@ func TestRenewalHasOneRowForAMirroredPoolThatALogDescribesDifferently(t *testing
 	}
 }
 
-func TestALogDoesNotHideAnotherServer(t *testing.T) {
+func TestImportedLogDoesNotReplacePolledUsageOfAnotherServer(t *testing.T) {
 	s := mirroredSite(t, "27000@lic2")
 	_, withoutHost, _ := strings.Cut(lic1Log, "\n")
 	if _, err := s.try(Options{}, s.write("log", withoutHost)); err == nil || !strings.Contains(err.Error(), "27000@lic1, 27000@lic2") {
@@ -170,7 +170,7 @@ func TestReportsAreLowerBoundsWhereNoLogCoversAMirroredPool(t *testing.T) {
 	s.want("true", s.plan("").LowerBound)
 }
 
-func TestUseIsUnknownWhileTheReportIsStale(t *testing.T) {
+func TestUsageIsUnknownWhileTheMirrorReportIsStale(t *testing.T) {
 	s := newSite(t, utc("2025-02-10 08:00:00"), history.Retention{RecordDays: 2})
 	m := s.startMirror(10 * time.Minute)
 	m.poll(0, pool("27000@lic1", nil, "ann"))
@@ -191,7 +191,7 @@ func TestUseIsUnknownWhileTheReportIsStale(t *testing.T) {
 	}
 }
 
-func TestALogCoversAnOutageOfTheCluster(t *testing.T) {
+func TestImportedUsageIsCountedDuringAClusterOutage(t *testing.T) {
 	s := newSite(t, utc("2025-02-10 06:00:00"))
 	s.Install(lease.License{ID: "l", Vendor: "own", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "native", Version: "1", Serial: "1", Count: 1, Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}})

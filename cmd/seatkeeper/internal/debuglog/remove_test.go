@@ -51,7 +51,7 @@ func (s *site) sync() {
 	must(pb.NewDebugLogsClient(s.conn).DebugLogSync(s.t.Context(), &pb.DebugLogSyncRequest{}))
 }
 
-func TestADryRunCountsTheSameAndStoresNothing(t *testing.T) {
+func TestDryRunImportReturnsTheSameSummaryAndStoresNothing(t *testing.T) {
 	s := newSite(t, march)
 	s.load(Options{}, monday)
 	before := s.listed("")
@@ -61,7 +61,7 @@ func TestADryRunCountsTheSameAndStoresNothing(t *testing.T) {
 	s.want(fmt.Sprint(preview), s.load(Options{}, monday, tuesday, later))
 }
 
-func TestRemovingAnImportBringsBackWhatItHadReplaced(t *testing.T) {
+func TestRemovingAnImportRestoresTheRecordsThatItReplaced(t *testing.T) {
 	s := mirroredSite(t)
 	const polled = "ann 1 180m 1 0/0, job 1 60m 1 0/0"
 	const logged = "ann 1 181m 1 0/0, eve 0 0m 0 1/1, job 1 58m 1 0/0, kim 1 2m 1 0/0, old 1 90m 3 0/0"
@@ -81,7 +81,7 @@ func TestRemovingAnImportBringsBackWhatItHadReplaced(t *testing.T) {
 	s.wantSums("user", logged)
 }
 
-func TestRemovalIsLimitedToOneTenantAndToKnownImports(t *testing.T) {
+func TestImportRemovalRejectsUnknownIDsAndOtherTenants(t *testing.T) {
 	s := newSite(t, march)
 	s.load(Options{}, monday)
 	s.load(Options{Tenant: "lab"}, monday)
@@ -109,7 +109,7 @@ func (s *site) copied() (users string) {
 	return users
 }
 
-func TestRemovalHoldsOnEveryNodeAndAfterARestore(t *testing.T) {
+func TestRemovedImportStaysRemovedOnEveryNodeAndAfterARestore(t *testing.T) {
 	s := newSite(t, march)
 	leader, follower := s.store.Load(), s.newStore(history.Retention{})
 	downDir := t.TempDir()
@@ -154,7 +154,7 @@ func TestRemovalHoldsOnEveryNodeAndAfterARestore(t *testing.T) {
 	s.want("1", records)
 }
 
-func TestRemovalKeepsTheSummariesOfExpiredRecords(t *testing.T) {
+func TestImportRemovalKeepsTheSummariesOfExpiredRecords(t *testing.T) {
 	s := newSite(t, utc("2025-02-12 12:00:00"), history.Retention{RecordDays: 3})
 	s.load(Options{}, hourOf("beta sim kim@c"))
 	s.load(Options{}, monday+tuesday+later)
@@ -168,7 +168,7 @@ func TestRemovalKeepsTheSummariesOfExpiredRecords(t *testing.T) {
 	s.want("", s.sums(&pb.UsageSumsRequest{From: "2025-02-11T00:00:00Z"}))
 }
 
-func TestANodeThatHasLostAnImportSaysSo(t *testing.T) {
+func TestNodeReportsAGapAndAnAlarmForLostImportedRecords(t *testing.T) {
 	for name, cure := range map[string]func(*site){
 		"remove":       func(s *site) { s.remove("", s.imports("")[0].Id) },
 		"import again": func(s *site) { s.load(Options{}, monday, tuesday, later); s.wantSums("user", threeFiles) },

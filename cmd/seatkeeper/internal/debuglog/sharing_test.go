@@ -27,7 +27,7 @@ func hourOf(holders ...string) string {
 	return morning + sessions(" 9:00:00", "OUT", holders...) + sessions("10:00:00", "IN", holders...)
 }
 
-func TestSharingRules(t *testing.T) {
+func TestSharingRulesDetermineWhichCheckoutsShareASeat(t *testing.T) {
 	log := hourOf("acme cad ann@a", "acme cad ann@a", "acme cad ann@b", "acme cad ann@c", "acme cad bob@a",
 		"acme fem ann@a", "acme fem ann@a", "beta sim ann@a", "beta sim ann@a")
 	for rules, want := range map[string]string{
@@ -50,7 +50,7 @@ func TestInvalidSharingRulesAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheSummaryNamesMissingAndUnusedSharingRules(t *testing.T) {
+func TestImportSummaryReportsMissingAndUnusedSharingRules(t *testing.T) {
 	s := newSite(t, march)
 	log := hourOf("acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "beta sim ann@a", "beta sim ann@a")
 	summary := s.load(Options{DryRun: true, Sharing: sharing("acme:cda=user", "beta=user")}, log)
@@ -76,7 +76,7 @@ func TestSeatsAreNotSharedBetweenServersOrTenants(t *testing.T) {
 	s.want("cad 4 120m 2 0/0", s.sums(&pb.UsageSumsRequest{Tenant: "default"}))
 }
 
-func TestSharingSurvivesAResumedImport(t *testing.T) {
+func TestSeatSharingContinuesAcrossAResumedImport(t *testing.T) {
 	first := morning + sessions(" 8:30:00", "OUT", "acme cad kim@c") + sessions(" 9:00:00", "OUT", "acme cad ann@a") +
 		sessions(" 9:30:00", "IN", "acme cad kim@c") + "10:00:00 (lmgrd) x\n"
 	second := "10:00:00 (lmgrd) TIMESTAMP 2/10/2025\n" + sessions("11:00:00", "OUT", "acme cad bob@b", "acme cad lee@d", "acme cad ann@a") +
@@ -97,14 +97,14 @@ func TestSharingSurvivesAResumedImport(t *testing.T) {
 	}
 }
 
-func TestASharedSeatIsAsLargeAsItsUpgradedCheckout(t *testing.T) {
+func TestSharedCheckoutsUseTheLargestSeatCountAfterAnUpgrade(t *testing.T) {
 	s := newSite(t, march)
 	s.load(Options{Sharing: sharing("user")}, morning+sessions(" 9:00:00", "OUT", "acme cad ann@a", "acme cad ann@a")+
 		"10:00:00 (acme) UPGRADE: \"cad\" ann@a  (1->3 licenses)\n11:00:00 (lmgrd) x\n")
 	s.wantSums("", "cad 3 240m 3 0/0")
 }
 
-func TestAVerboseLogSaysWhichFeaturesAreShared(t *testing.T) {
+func TestSeatSharingIsDetectedFromAVerboseLog(t *testing.T) {
 	line := func(feature, flag string) string {
 		return ` 9:00:00 (acme) OUT: "` + feature + `" ann@a ^^^ 1.0 ann 10.0.0.1 29865 0x12CE 1 4 NULL 11 19 2025-02-10 09:00:00 ` + flag + " ^^^\n"
 	}
@@ -116,7 +116,7 @@ func TestAVerboseLogSaysWhichFeaturesAreShared(t *testing.T) {
 	s.wantSums("", "cad 2 120m 2 0/0, fem 2 120m 2 0/0")
 }
 
-func TestAFollowerAppliesSharingRulesAndImportsARemovedPeriodAgain(t *testing.T) {
+func TestFollowReimportsARemovedPeriodWithNewSharingRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFollowed(t)
 		out := `OUT: "cad" ann@ws`

@@ -138,7 +138,7 @@ func liveHeap() uint64 {
 }
 
 // The period includes the end of daylight saving time. For a whole year, run the test with -days 365 -per-day 2000 -v.
-func TestAGeneratedLogGivesItsTrueFigures(t *testing.T) {
+func TestImportOfAGeneratedLogMatchesTheSimulatedUsage(t *testing.T) {
 	zone := must(time.LoadLocation("America/Chicago"))
 	end := time.Date(2025, 11, 5, 15, 0, 0, 0, zone)
 	s := newSite(t, end.Add(time.Hour))

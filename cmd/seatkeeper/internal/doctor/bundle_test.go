@@ -15,7 +15,7 @@ import (
 )
 
 // Secrets should never reach a support bundle. As a second line of defense, the bundle redacts anything that looks like one.
-func TestWhatLooksLikeASecretIsTakenOut(t *testing.T) {
+func TestSupportBundleRedactsSecrets(t *testing.T) {
 	var id [access.IDBytes]byte
 	var secret [access.SecretBytes]byte
 	rand.Read(id[:])
@@ -47,7 +47,7 @@ func TestWhatLooksLikeASecretIsTakenOut(t *testing.T) {
 	}
 }
 
-func TestBundleIsBoundedAndSaysWhatItLeftOut(t *testing.T) {
+func TestSupportBundleLimitsItsSizeAndListsOmittedFiles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-e2e runs it")
 	}

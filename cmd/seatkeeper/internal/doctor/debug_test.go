@@ -48,7 +48,7 @@ func appliedDir(t *testing.T) (dir, file string, while func(func())) {
 	return dir, file, while
 }
 
-func TestDebugLogPrintsWhatANodeApplied(t *testing.T) {
+func TestDebugLogCommandPrintsTheAppliedRaftEntries(t *testing.T) {
 	dir, file, while := appliedDir(t)
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -73,7 +73,7 @@ func TestDebugLogPrintsWhatANodeApplied(t *testing.T) {
 	})
 }
 
-func TestDebugLogSaysWhatIsWrong(t *testing.T) {
+func TestDebugLogCommandExplainsInvalidArguments(t *testing.T) {
 	junk := clitest.WriteFile(t, "junk", "hello\n")
 	for want, args := range map[string][]string{
 		"specify either --data-dir":          nil,

@@ -483,7 +483,7 @@ func signedLicense(w *doctorWorld, from, to string) string {
 	return name
 }
 
-func TestDoctorFindsPlantedFaultsAndNamesTheRemedy(t *testing.T) {
+func TestDoctorReportsEachInjectedFaultWithARemedy(t *testing.T) {
 	t.Parallel()
 	for _, f := range plantedFaults {
 		t.Run(f.name, func(t *testing.T) {
@@ -522,7 +522,7 @@ func TestDoctorFindsPlantedFaultsAndNamesTheRemedy(t *testing.T) {
 }
 
 // A stopped node cannot report on its disk, so doctor probes the data directory itself when it runs on the node's host.
-func TestDoctorLooksAtTheDiskOfANodeThatDoesNotRun(t *testing.T) {
+func TestDoctorChecksTheDiskOfAStoppedLocalNode(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		tried cluster.DiskTried
@@ -546,7 +546,7 @@ func TestDoctorLooksAtTheDiskOfANodeThatDoesNotRun(t *testing.T) {
 	}
 }
 
-func TestDoctorJudgesARateNoSharperThanItMeasured(t *testing.T) {
+func TestDoctorIgnoresClockDriftWithinTheMeasurementError(t *testing.T) {
 	at := time.Now()
 	v := &doctor.Visit{Apart: time.Second, First: &doctor.ClockRead{At: at, Half: 200 * time.Millisecond}, Second: &doctor.ClockRead{At: at.Add(2 * time.Second), Half: 200 * time.Millisecond, Mono: 2300 * time.Millisecond}, Who: &pb.ExamineResponse{Name: "n"}}
 	d := &doctor.Doctor{Now: time.Now}
@@ -559,7 +559,7 @@ func TestDoctorJudgesARateNoSharperThanItMeasured(t *testing.T) {
 }
 
 // A clock rate error within the safety margin of leases causes at most a warning. A larger error is a failure.
-func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
+func TestDoctorGradesClockDriftByItsSize(t *testing.T) {
 	at := time.Now()
 	for off, want := range map[float64]string{0: "", doctor.RateWarn / 2: "", 2 * doctor.RateWarn: doctor.LevelWarn, -2 * doctor.RateWarn: doctor.LevelWarn, 2 * doctor.RateFail: doctor.LevelFail} {
 		v := &doctor.Visit{Apart: time.Second, Who: &pb.ExamineResponse{Name: "n"}, First: &doctor.ClockRead{At: at, Half: time.Microsecond},
@@ -580,7 +580,7 @@ func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
 
 // Each finding that docs/operate/troubleshooting.md quotes must be, in full, a finding that doctor reports for
 // one of the planted faults.
-func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
+func TestTroubleshootingGuideQuotesRealDoctorFindings(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../../docs/operate/troubleshooting.md")
 	if err != nil {

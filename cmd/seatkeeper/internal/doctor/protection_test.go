@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestDoctorReportsAnUnprotectedCluster(t *testing.T) {
+func TestDoctorWarnsAboutMissingBackupsAndMissingVoters(t *testing.T) {
 	// backups enables hourly backups, and gives the first nodes one backup each.
 	backups := func(ages ...time.Duration) func(*doctorWorld) {
 		return func(w *doctorWorld) {

@@ -22,7 +22,7 @@ func (n *doctorNode) addressee(ctx context.Context) *doctorNode {
 	return n
 }
 
-func TestDoctorThroughOneNode(t *testing.T) {
+func TestDoctorExaminesUnreachableNodesThroughARelayNode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []plantedFault{
 		{name: "healthy", plant: func(*doctorWorld) {}, level: doctor.LevelOK, check: "quorum", what: "all voters (3) are reachable"},

@@ -11,7 +11,7 @@ import (
 )
 
 // The last valid day of a license is shown in the license's own time zone, regardless of where the reader is.
-func TestTheLastDayIsThatOfTheLicensesOwnPlace(t *testing.T) {
+func TestExpiryDateIsShownInTheTimeZoneOfTheLicense(t *testing.T) {
 	for _, c := range []struct{ instant, tz, day, lm string }{
 		{"2027-01-01T08:00:00Z", "-08:00", "2026-12-31", "31-dec-2026"},
 		{"2026-12-31T18:30:00Z", "+05:30", "2026-12-31", "31-dec-2026"},

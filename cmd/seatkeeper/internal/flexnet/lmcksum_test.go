@@ -8,7 +8,7 @@ import (
 )
 
 // lmcksum reads a FlexNet license file without contacting a cluster, and reports each line that lacks required fields.
-func TestLmcksumListsAForeignFile(t *testing.T) {
+func TestLmcksumListsTheFeaturesInALicenseFile(t *testing.T) {
 	code, out, _ := clitest.Run(t, nil, "lmutil", "lmcksum", "-c", "../../../../lease/license/testdata/flexnet/sample.lic")
 	for _, want := range []string{"\nFEATURE cad acme 2026.0 31-dec-2027 10\n", "\nINCREMENT cad acme 2025.0 permanent 3\n", "\nINCREMENT mesh acme 1.0 01-JAN-0000 2\n"} {
 		if !strings.Contains(out, want) {

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func TestLmstatPrintsTheTableInEitherLayout(t *testing.T) {
+func TestLmstatPrintsTheLicenseTableInEitherColumnOrder(t *testing.T) {
 	const (
 		older = "Feature Version #licenses Expires Vendor _______ _________ _________ __________ ______ cad 2.0 10 31-dec-2027 acme mesh 1.0 1 1-jan-0 acme"
 		newer = "Feature Version #licenses Vendor Expires _______ _________ _________ ______ __________ cad 2.0 10 acme 31-dec-2027 mesh 1.0 1 acme permanent(no expiration date)"

@@ -126,7 +126,7 @@ func (l *ledger) state() *lmState {
 // The test applies random checkouts, sharing, reservations, bookings, borrowing, draws on other features and license
 // changes. After each step, every lmstat feature header must match the ledger's counts, and the lines below it must add up
 // to the header.
-func TestLmstatSaysWhatTheLedgerCounts(t *testing.T) {
+func TestLmstatCountsMatchTheLedgerAfterRandomCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-e2e runs it")
 	}

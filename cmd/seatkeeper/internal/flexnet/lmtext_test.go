@@ -69,7 +69,7 @@ func richSystem() *lmSystem {
 	}
 }
 
-func TestLmstatTextIsThatOfTheFormat(t *testing.T) {
+func TestLmstatOutputMatchesTheGoldenFiles(t *testing.T) {
 	down := richSystem()
 	for _, d := range down.Vendors {
 		d.Down = true
@@ -105,7 +105,7 @@ func TestLmstatTextIsThatOfTheFormat(t *testing.T) {
 	golden(t, "lmstat-i.golden", out.String())
 }
 
-func TestConsumersReadTheRichState(t *testing.T) {
+func TestLmstatOutputForAComplexClusterCanBeParsed(t *testing.T) {
 	var out bytes.Buffer
 	writeSystem(&out, richSystem(), lmView{})
 	c, err := consumer.Read(out.String())
@@ -126,7 +126,7 @@ func TestConsumersReadTheRichState(t *testing.T) {
 
 // For random cluster states with unusual names, a parser of lmstat output must understand every line, and the lines must add
 // up to each feature's header.
-func TestHeaderSaysWhatTheLinesComeTo(t *testing.T) {
+func TestLmstatHeaderTotalsMatchTheLinesBelowThem(t *testing.T) {
 	names := []string{"ann", "", "Jörg Müller", "a b", "x\ty", "build_farm_01", "a(b)", `q"q`, "10.1.2.3", "дом", ",", "DOM\\ann", ":0"}
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -48,7 +48,7 @@ func TestLmstatTakesItsFlagsInAnyOrder(t *testing.T) {
 	}
 }
 
-func TestLinksMakeToolsOfTheProgram(t *testing.T) {
+func TestProgramNameSelectsTheFlexNetTool(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"/usr/bin/seatkeeper status", "status"},
 		{"lmutil lmstat -a", "lmutil lmstat -a"},
@@ -86,7 +86,7 @@ func clearSearchPath(t *testing.T) {
 	}
 }
 
-func TestServerListsOfFlexNetAreUnderstood(t *testing.T) {
+func TestFlexNetSearchPathsResolveToServerAddresses(t *testing.T) {
 	clearSearchPath(t)
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
@@ -117,7 +117,7 @@ func TestServerListsOfFlexNetAreUnderstood(t *testing.T) {
 	}
 }
 
-func TestServersComeFromFlexNetsVariablesToo(t *testing.T) {
+func TestServersAreReadFromFlexNetEnvironmentVariables(t *testing.T) {
 	clearSearchPath(t)
 	for _, c := range []struct{ name, value, want string }{
 		{"LM_LICENSE_FILE", "", config.Default().Client.Addr},
@@ -133,7 +133,7 @@ func TestServersComeFromFlexNetsVariablesToo(t *testing.T) {
 	}
 }
 
-func TestWithoutALeaderANodeThatHangsCostsNoTime(t *testing.T) {
+func TestHungNodeDoesNotDelayTheFallbackWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs := func(ctx context.Context) (string, error) {
 			<-ctx.Done()
@@ -148,7 +148,7 @@ func TestWithoutALeaderANodeThatHangsCostsNoTime(t *testing.T) {
 	})
 }
 
-func TestLmhostidGivesTheIDAloneOrNone(t *testing.T) {
+func TestLmhostidPrintsTheBareIDOrFailsForAnUnsupportedType(t *testing.T) {
 	var out bytes.Buffer
 	u := &lmutil{stdout: &out}
 	if u.lmhostid(t.Context(), []string{"-hostname", "-n"}) != nil || u.lmhostid(t.Context(), []string{"-vsn"}) == nil || out.String() != "HOSTNAME="+config.OSHost()+"\n" {
@@ -156,7 +156,7 @@ func TestLmhostidGivesTheIDAloneOrNone(t *testing.T) {
 	}
 }
 
-func TestThePackagesLinkEveryTool(t *testing.T) {
+func TestLinuxPackagesInstallALinkForEveryFlexNetTool(t *testing.T) {
 	text, err := os.ReadFile("../../../../deploy/nfpm.yaml")
 	for _, tool := range lmTools {
 		if !bytes.Contains(text, []byte("/usr/lib/seatkeeper/bin/"+tool.name+",")) {
@@ -166,7 +166,7 @@ func TestThePackagesLinkEveryTool(t *testing.T) {
 }
 
 // FlexNet's port@host syntax cannot request TLS, so the client settings decide whether a server is contacted over HTTPS.
-func TestServerListsOfFlexNetFollowTheSettingsInTLS(t *testing.T) {
+func TestFlexNetServerListsUseTLSIfTheClientSettingsDo(t *testing.T) {
 	for _, c := range []struct {
 		list, want string
 		settings   config.Client
@@ -182,7 +182,7 @@ func TestServerListsOfFlexNetFollowTheSettingsInTLS(t *testing.T) {
 	}
 }
 
-func TestLmremoveKnowsHoldersByTheNamesShown(t *testing.T) {
+func TestLmremoveMatchesHoldersByTheNamesThatLmstatPrints(t *testing.T) {
 	l := &pb.LeaseEntry{Feature: "cad", User: "Ann Lee", Host: "build_7", Display: "", Handle: 42}
 	for args, want := range map[string]bool{
 		"cad Ann_Lee build-7 -":    true,
@@ -208,7 +208,7 @@ func TestLmremoveKnowsHoldersByTheNamesShown(t *testing.T) {
 }
 
 // FlexNet's own error text would mislead a user who lacks an access token, so lmstat also prints the real cause on stderr.
-func TestLmstatSaysWhatATokenIsMissing(t *testing.T) {
+func TestLmstatExplainsAMissingAccessTokenOnStderr(t *testing.T) {
 	var out, stderr bytes.Buffer
 	u := &lmutil{App: &cli.App{Stderr: &stderr}, stdout: &out, now: time.Now}
 	_ = u.statusError(t.Context(), lmReport{err: &cli.Refused{Reason: "unauthenticated", Message: "this cluster wants a token; set SEATKEEPER_TOKEN"}})
@@ -218,7 +218,7 @@ func TestLmstatSaysWhatATokenIsMissing(t *testing.T) {
 }
 
 // Leases that share seats appear as one line, so that the lines add up to the seats in use instead of the number of sessions.
-func TestAShareGroupIsOneLine(t *testing.T) {
+func TestLeasesThatShareSeatsAreMergedIntoOneLmstatLine(t *testing.T) {
 	lease := func(handle, charge uint32, user, since string, count int32) *pb.LeaseEntry {
 		return &pb.LeaseEntry{Feature: "cad", Version: "1.0", Vendor: "acme", Handle: handle, Charge: charge, User: user, Host: "h", Since: since, Count: count}
 	}
@@ -230,7 +230,7 @@ func TestAShareGroupIsOneLine(t *testing.T) {
 	}
 }
 
-func TestServersAreNamedByLabelsOfTheirOwn(t *testing.T) {
+func TestLmstatGivesEachServerAUniqueHostName(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		nodes []nodeInfo
@@ -254,7 +254,7 @@ func TestServersAreNamedByLabelsOfTheirOwn(t *testing.T) {
 }
 
 // Monitoring tools such as phpLicenseWatcher expect the server version to match v\d+(\.\d+)+.
-func TestAServersVersionHasADot(t *testing.T) {
+func TestLmstatServerVersionIsAlwaysADottedNumber(t *testing.T) {
 	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v1.2.3-4-gabc": "v1.2.3", "774967b": "v1.0", "devel": "v1.0", "": "v1.0"} {
 		if got := lmServerVersion(version); got != want {
 			t.Errorf("%q: %s, want %s", version, got, want)

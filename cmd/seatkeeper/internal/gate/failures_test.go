@@ -30,7 +30,7 @@ func (w *world) get(path string, status int) string {
 	return response.Body.String()
 }
 
-func TestARefusedPatchReturnsTheSeats(t *testing.T) {
+func TestGateReleasesSeatsIfThePodPatchIsRejected(t *testing.T) {
 	for _, status := range []int{http.StatusForbidden, http.StatusUnprocessableEntity, http.StatusInternalServerError} {
 		bubble(t, func(t *testing.T, w *world) {
 			w.rejects("PATCH .*/a$", status)
@@ -47,7 +47,7 @@ func TestARefusedPatchReturnsTheSeats(t *testing.T) {
 	}
 }
 
-func TestABusyAPIServerDoesNotCostAPodItsSeatsImmediately(t *testing.T) {
+func TestPodsKeepTheirSeatsDuringAShortAPIServerOutage(t *testing.T) {
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
 		for _, c := range []struct {
 			outage time.Duration
@@ -124,7 +124,7 @@ func TestTheGateSurvivesRejectedCredentials(t *testing.T) {
 	})
 }
 
-func TestStartTimeout(t *testing.T) {
+func TestStartTimeoutEvictsOnlyPodsThatHaveNotStarted(t *testing.T) {
 	const running = `{"name": "first", "state": {"running": {}}}`
 	for name, c := range map[string]struct {
 		timeout        time.Duration
@@ -183,7 +183,7 @@ func TestAPodStuckInTerminatingKeepsOnlyItsLeases(t *testing.T) {
 	})
 }
 
-func TestAGateThatAlsoWaitsToBeLast(t *testing.T) {
+func TestBeforeGateFlagSkipsWaitingForTheListedSchedulingGates(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout, w.settings.beforeGates = time.Minute, []string{"example.com/gpu"}
 		w.Create("a", "cad", `{"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}, {"name": "example.com/gpu"}]}}`)

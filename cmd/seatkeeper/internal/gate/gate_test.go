@@ -179,7 +179,7 @@ func (w *world) want(ungated string, bookings, places int) {
 	}
 }
 
-func TestAGateKilledAfterAnyCallDoublesAndKeepsNothing(t *testing.T) {
+func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
 	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
 		bubble(t, func(t *testing.T, w *world) {
 			for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
@@ -207,7 +207,7 @@ func TestAGateKilledAfterAnyCallDoublesAndKeepsNothing(t *testing.T) {
 	}
 }
 
-func TestProgramsUseThePodsSeatsAndLoseThemWithIt(t *testing.T) {
+func TestCheckoutsUseThePodBookingAndEndWhenThePodIsDeleted(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.Create("a", " cad:1.0 = 2 ")
 		w.Create("b", "cad=2")
@@ -225,7 +225,7 @@ func TestProgramsUseThePodsSeatsAndLoseThemWithIt(t *testing.T) {
 	})
 }
 
-func TestPodsShareTheQueueWithOthers(t *testing.T) {
+func TestPodsWaitForOtherBookingsWithoutBlockingOtherFeatures(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		const other = "k8s:prod-2:default:1"
 		w.Apply(lease.MakeBooking{ID: other, Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour})
@@ -241,7 +241,7 @@ func TestPodsShareTheQueueWithOthers(t *testing.T) {
 	})
 }
 
-func TestAPodThatCannotBeServedSaysWhyAndHoldsNobodyUp(t *testing.T) {
+func TestRefusedPodIsAnnotatedAndDoesNotBlockOtherPods(t *testing.T) {
 	for seats, why := range map[string]string{"": "list of FEATURE", "cad=0": "list of FEATURE", "cad=two": "list of FEATURE",
 		"cad=3": "too_many_requested", "cad,cad": "twice", "cad:VARIANT=pro": "variant", "cad:VENDOR=zeta=2": "vendor zeta",
 		"cad:VERSION=9999": "9999", "cad:VARIANT=": "has no value", "cda": "no_feature"} {
@@ -264,7 +264,7 @@ func TestAPodThatCannotBeServedSaysWhyAndHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-func TestOtherGatesGoFirstAndAPodWithoutOneIsCounted(t *testing.T) {
+func TestGateWaitsForOtherGatesAndBooksSeatsForUngatedPods(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.Create("a", "cad")
 		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"},{"name":"example.com/quota"}]}}`)

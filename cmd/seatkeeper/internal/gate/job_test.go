@@ -46,7 +46,7 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 	}
 }
 
-func TestAJobBooksAndReturnsTheEditionsThatItNames(t *testing.T) {
+func TestJobBooksAndReleasesTheRequestedLicenseVariants(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		editions := lease.License{ID: "editions", Vendor: "acme", Tenant: lease.DefaultTenant}
 		for _, name := range []string{"basic", "pro", "team"} {
@@ -121,7 +121,7 @@ func TestASuspendedJobIsResumedOnce(t *testing.T) {
 	})
 }
 
-func TestAJobThatCannotStartReturnsItsSeats(t *testing.T) {
+func TestJobThatCannotStartReleasesItsSeats(t *testing.T) {
 	for name, create := range map[string]func(*world){
 		"the Job cannot be patched": func(w *world) {
 			w.rejects("PATCH .*/jobs/", http.StatusForbidden)
@@ -161,7 +161,7 @@ func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
 	})
 }
 
-func TestJobsThatAreBookedPodByPod(t *testing.T) {
+func TestJobIsBookedPodByPodIfItCannotBeBookedAsAWhole(t *testing.T) {
 	const workQueue = `{"spec": {"completionMode": null, "completions": null}}`
 	for name, prepare := range map[string]func(*world){
 		"larger than the license": func(w *world) { w.CreateJob("a", 3, "cad", workQueue) },
@@ -188,7 +188,7 @@ func TestJobsThatAreBookedPodByPod(t *testing.T) {
 	}
 }
 
-func TestAJobThatMustBeWholeIsRefusedIfItIsTooLarge(t *testing.T) {
+func TestAllOrNothingJobIsRefusedIfItExceedsTheLicense(t *testing.T) {
 	for value, why := range map[string]string{"job": "too_many_requested", "all": "invalid value"} {
 		bubble(t, func(t *testing.T, w *world) {
 			w.CreateJob("a", 3, "cad", annotated(admitKey, value))
@@ -239,7 +239,7 @@ func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
 	})
 }
 
-func TestAJobIsSplitOnlyIfThatHelps(t *testing.T) {
+func TestJobWithAnUnknownFeatureIsNotBookedPodByPod(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.CreateJob("a", 2, "mesh")
 		w.CreatePodsOf("a", "0", "1")
@@ -252,7 +252,7 @@ func TestAJobIsSplitOnlyIfThatHelps(t *testing.T) {
 	})
 }
 
-func TestAJobReturnsTheSeatsThatItsRemainingPodsDoNotNeed(t *testing.T) {
+func TestJobReleasesSeatsThatItsRemainingPodsDoNotNeed(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 3, "mesh")

@@ -35,7 +35,7 @@ func TestTheUserOfAJobAppliesToItsPods(t *testing.T) {
 	}
 }
 
-func TestAMissingAnnotationIsNamed(t *testing.T) {
+func TestEmptySeatsAnnotationIsReportedInAnEvent(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.Create("pod", " ")
 		w.start(immortal)

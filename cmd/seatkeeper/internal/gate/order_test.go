@@ -20,7 +20,7 @@ func annotated(key, value string) string {
 	return fmt.Sprintf(`{"metadata": {"annotations": {%q: %q}}}`, key, value)
 }
 
-func TestTheIdentityOfAPod(t *testing.T) {
+func TestBookingTakesItsUserAndProjectFromThePod(t *testing.T) {
 	const env = `{"spec": {"serviceAccountName": "robot", "containers": [{"env": [{"name": "USER", "value": "bob"}, {"name": "LM_PROJECT", "value": "wing"}]}]}}`
 	for _, c := range []struct {
 		userFrom, projectFrom string
@@ -70,7 +70,7 @@ func TestThePolicyAppliesToTheUserAndProjectOfAPod(t *testing.T) {
 	}
 }
 
-func TestUnusualNamesHoldNobodyUp(t *testing.T) {
+func TestInvalidUserNameAndLongPodNameDoNotBlockAdmission(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 253)
 		w.Create("a", "cad", annotated(userKey, "two\nlines"))
@@ -105,7 +105,7 @@ func TestACappedUserDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
-func TestHigherPrioritiesGoFirst(t *testing.T) {
+func TestHigherPriorityWorkloadsAreAdmittedFirst(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		for i := range 6 {
 			w.Create(fmt.Sprint("low", i), "cad=2")

@@ -221,7 +221,7 @@ func TestALeaderThatShutsDownHandsOverEarly(t *testing.T) {
 	})
 }
 
-func TestALeaderRespectsALeaseThatItHasLost(t *testing.T) {
+func TestLeaderDoesNotOverwriteAnElectionLeaseThatItHasLost(t *testing.T) {
 	const taken = `{"spec": {"holderIdentity": "another"}}`
 	path := leaseKind.path("licensing") + "/gate"
 	t.Run("while it runs", func(t *testing.T) {
@@ -262,7 +262,7 @@ func TestReplicasThatStartTogetherElectOneLeader(t *testing.T) {
 	})
 }
 
-func TestDeletingTheLeaseCausesNoSecondLeader(t *testing.T) {
+func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		first, second := w.startReplica(), w.startReplica()
 		time.Sleep(electionInterval - 3*pollInterval/4) // the standby reads the Lease next

@@ -16,7 +16,7 @@ func sample(peerName string) Token {
 		&pb.JoinTarget{CaSha256: bytes.Repeat([]byte{0xfe}, 32), GossipKeyId: "0a1b2c3d", PeerName: peerName, Addresses: []string{"node-1.example.com:7800", "[2001:db8::1]:7800"}}}
 }
 
-func TestATokenSurvivesLineWrapping(t *testing.T) {
+func TestJoinTokenSurvivesLineWrapping(t *testing.T) {
 	for _, want := range []Token{sample("node.seatkeeper"), sample("nodes.example.com")} {
 		text := want.Text()
 		got, err := Parse(" " + text[:72] + "\r\n" + text[72:] + "\n")
@@ -26,7 +26,7 @@ func TestATokenSurvivesLineWrapping(t *testing.T) {
 	}
 }
 
-func TestEveryAlteredOrShortenedTokenIsRefused(t *testing.T) {
+func TestAlteredOrTruncatedJoinTokenIsRejected(t *testing.T) {
 	text := sample("node.seatkeeper").Text()
 	for i := range text {
 		other := map[bool]string{true: "B", false: "A"}[text[i] == 'A']

@@ -109,7 +109,7 @@ func (f *farm) step(mirrored bool, seats, headroom int) {
 }
 
 // The manual says that with one seat of headroom, fewer than 2% of the jobs find no seat.
-func TestTheAdvisedHeadroomHoldsAtEachSize(t *testing.T) {
+func TestOneSeatOfHeadroomKeepsJobFailuresBelowTwoPercent(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: simulates several days")
 	}

@@ -30,7 +30,7 @@ func holder(names string, handle, count int) string {
 	return fmt.Sprintf("%s (v8.0) (lic1/27000 %d), start Fri 12/17 8:00, %d licenses", names, handle, count)
 }
 
-func TestAReservedSeatGoesToItsOwner(t *testing.T) {
+func TestMirroredReservationIsGrantedOnlyToItsOwner(t *testing.T) {
 	policy := lease.Policy{Groups: []lease.PolicyGroup{{Name: "farm", Members: []string{"batch"}}, {Name: "rack", Hosts: true, Members: []string{"cn*"}}}}
 	owner := lease.Principal{User: "batch", Host: "cn01.example.com", IP: "10.1.2.3", Display: ":7", Project: "wing"}
 	for _, reservation := range []string{"USER batch", "HOST cn01", "DISPLAY :7", "INTERNET 10.1.*.*", "PROJECT wing", "GROUP farm", "HOST_GROUP rack"} {
@@ -47,7 +47,7 @@ func TestAReservedSeatGoesToItsOwner(t *testing.T) {
 	}
 }
 
-func TestAReservationCountsOnceThroughAJobsLife(t *testing.T) {
+func TestMirroredReservationIsCountedOnceThroughoutAJob(t *testing.T) {
 	for _, inPolicy := range []bool{false, true} {
 		bubble(t, 0, func(t *testing.T, s *site) {
 			if inPolicy {
@@ -71,7 +71,7 @@ func TestAReservationCountsOnceThroughAJobsLife(t *testing.T) {
 	}
 }
 
-func TestAPoolShowsWhatTheReportSays(t *testing.T) {
+func TestMirroredPoolHasTheDetailsFromTheLmstatReport(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) { // the simulated clock starts on 1 January 2000
 		s.start(reading(server("lic1", feature("crane", 2, 2, `"crane" v9.0, vendor: acme, expiry: 3-jan-2000`,
 			holder("u1 ws1 ws1", 101, 1), holder("u2 ws2 ws2", 201, 1)+" (linger: 6900 / 604800)",
@@ -101,7 +101,7 @@ func TestAPoolShowsWhatTheReportSays(t *testing.T) {
 	})
 }
 
-func TestServersAreSeparatePools(t *testing.T) {
+func TestEachMirroredServerHasItsOwnPool(t *testing.T) {
 	dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
 	bubble(t, 0, func(t *testing.T, s *site) {
 		s.start(reading(server("s1", dual) + server("s2", dual)))
@@ -114,7 +114,7 @@ func TestServersAreSeparatePools(t *testing.T) {
 	})
 }
 
-func TestVersionsAreSeparatePools(t *testing.T) {
+func TestEachMirroredVersionHasItsOwnPool(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		s.start(reading(`acme license pool status on lic2 (port 5054)
 			paint v2019.0, pool: 1
@@ -129,7 +129,7 @@ func TestVersionsAreSeparatePools(t *testing.T) {
 	})
 }
 
-func TestACheckoutFillsTheInstalledPoolOfItsVersion(t *testing.T) {
+func TestExternalCheckoutCountsAgainstTheInstalledPoolOfItsVersion(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		line := func(version string) lease.Entitlement {
 			return lease.Entitlement{Feature: "cad", Version: version, Count: 4, Serial: version, Profile: lease.DefaultProfile}
@@ -195,7 +195,7 @@ func TestAUserNameWithASpaceIsMatchedToItsJob(t *testing.T) {
 	})
 }
 
-func TestAPoolWithMoreCheckoutsThanOneUpdateHoldsIsMirroredWhole(t *testing.T) {
+func TestPoolTooLargeForOneUpdateIsMirroredCompletely(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		const n = 2*lease.MaxMirrorChanges + 500
 		generation := func(first int) string {
@@ -224,7 +224,7 @@ func policyWithRules(n int) (policy lease.Policy) {
 
 // A pool with a stale report must stop granting seats without the help of a policy rule, because the policy may have no room
 // for another rule.
-func TestStalePoolsCloseWhateverTheSizeOfThePolicy(t *testing.T) {
+func TestStalePoolsStopGrantingSeatsRegardlessOfPolicySize(t *testing.T) {
 	for name, c := range map[string]struct{ rules, mirrors, features int }{
 		"full policy":           {lease.MaxPolicyRules, 1, 1},
 		"more pools than rules": {0, 3, lease.MaxPolicyRules/3 + 1},
@@ -253,7 +253,7 @@ func TestStalePoolsCloseWhateverTheSizeOfThePolicy(t *testing.T) {
 
 var siteFeatures = flag.Int("features", 5000, "features of the large site, each with two holders")
 
-func TestALargeSiteIsMirroredWholeAndFailsClosed(t *testing.T) {
+func TestLargeSiteIsMirroredCompletelyAndFailsClosed(t *testing.T) {
 	bubble(t, 0, func(t *testing.T, s *site) {
 		features, changed, down := *siteFeatures, new(atomic.Int64), new(atomic.Bool)
 		s.policy(policyWithRules(4000))

@@ -32,7 +32,7 @@ func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
 	})
 }
 
-func TestAJobOnAnotherHostIsRecognisedOnRequest(t *testing.T) {
+func TestCheckoutOnAnotherHostMatchesAJobOnlyWithAnyHost(t *testing.T) {
 	for anyHost, users := range map[bool]string{false: "ann ann", true: "ann"} {
 		bubble(t, 2, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.anyHost = anyHost })
@@ -85,7 +85,7 @@ func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
 	})
 }
 
-func TestADirectUserWhoTakesAJobsSeatIsNamed(t *testing.T) {
+func TestAlarmNamesTheExternalUserWhoTookABookedSeat(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *site) {
 		s.start()
 		s.book("a", "ann")
@@ -110,7 +110,7 @@ func TestADirectUserWhoTakesAJobsSeatIsNamed(t *testing.T) {
 	})
 }
 
-func TestThePoolFollowsTheServersTotal(t *testing.T) {
+func TestMirroredPoolSizeFollowsTheTotalOnTheServer(t *testing.T) {
 	for _, licensed := range []bool{true, false} {
 		bubble(t, 5, func(t *testing.T, s *site) {
 			s.take("eve ws9")
@@ -129,7 +129,7 @@ func TestThePoolFollowsTheServersTotal(t *testing.T) {
 	}
 }
 
-func TestASilentServerClosesThePoolAndJobsStay(t *testing.T) {
+func TestUnreachableServerBlocksNewGrantsButKeepsBookings(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		s.start()
@@ -152,7 +152,7 @@ func TestASilentServerClosesThePoolAndJobsStay(t *testing.T) {
 	})
 }
 
-func TestAFeatureThatIsNoLongerListedIsClosed(t *testing.T) {
+func TestFeatureMissingFromTheReportStopsGrantingSeats(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		s.start()()
@@ -164,7 +164,7 @@ func TestAFeatureThatIsNoLongerListedIsClosed(t *testing.T) {
 	})
 }
 
-func TestAStandbyContinuesWithTheSameLeases(t *testing.T) {
+func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		s.take("dan ws8")
@@ -213,7 +213,7 @@ func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
 	})
 }
 
-func TestADeadMirrorClosesThePoolAndKeepsTheLastReport(t *testing.T) {
+func TestStoppedMirrorBlocksNewGrantsAndKeepsTheLastReport(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		s.start()()
@@ -228,7 +228,7 @@ func TestADeadMirrorClosesThePoolAndKeepsTheLastReport(t *testing.T) {
 	})
 }
 
-func TestRemoveLeavesNothing(t *testing.T) {
+func TestRemovingAStoppedMirrorDeletesItsPoolsAndLeases(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		kill := s.start()
@@ -249,7 +249,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestAFeatureThatIsLicensedHereNeedsAPrefix(t *testing.T) {
+func TestMirroringALocallyLicensedFeatureRequiresAPrefix(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		kill := s.start()
@@ -263,14 +263,14 @@ func TestAFeatureThatIsLicensedHereNeedsAPrefix(t *testing.T) {
 	})
 }
 
-func TestAListWithoutATotalRaisesAnAlarm(t *testing.T) {
+func TestListFormatReportWithoutATotalRaisesAnAlarm(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.start(reading("ann ws1 flow 1"))
 		s.want("", 0, "the report has no total for them: flow")
 	})
 }
 
-func TestAListTakesItsTotalFromAnInstalledLicense(t *testing.T) {
+func TestListFormatReportTakesItsTotalFromAnInstalledLicense(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.License("flow", 10)
 		list := share("# nothing is in use")
@@ -293,7 +293,7 @@ func TestAnInstalledLicenseGrantsNothingBeforeTheFirstReport(t *testing.T) {
 	})
 }
 
-func TestAMirrorLeavesThePolicyAlone(t *testing.T) {
+func TestMirrorDoesNotModifyThePolicy(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomPercent = 20 })
 		s.policy(lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "flow", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}})
@@ -308,7 +308,7 @@ func TestAMirrorLeavesThePolicyAlone(t *testing.T) {
 	})
 }
 
-func TestTheMirrorsProjectIsNoPrivilege(t *testing.T) {
+func TestRequestsThatUseTheMirrorProjectNameAreForbidden(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomSeats = 2 })
 		who := lease.Principal{User: "u9", Project: "mirror:old"}
@@ -326,7 +326,7 @@ func TestTheMirrorsProjectIsNoPrivilege(t *testing.T) {
 	})
 }
 
-func TestTheMirrorsProjectGetsNoSeatOfAStalePool(t *testing.T) {
+func TestMirrorProjectNameDoesNotBypassAStalePool(t *testing.T) {
 	bubble(t, 5, func(t *testing.T, s *site) {
 		s.start()
 		s.setTotal(0)
@@ -338,7 +338,7 @@ func TestTheMirrorsProjectGetsNoSeatOfAStalePool(t *testing.T) {
 	})
 }
 
-func TestHeadroomProtectsSmallPoolsAndLeavesJobsASeat(t *testing.T) {
+func TestHeadroomPercentRoundsUpButLeavesAtLeastOneSeat(t *testing.T) {
 	for total, free := range map[int]int{1: 1, 2: 1, 5: 4, 24: 23, 50: 48} {
 		bubble(t, total, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.headroomPercent = 4 })
@@ -347,7 +347,7 @@ func TestHeadroomProtectsSmallPoolsAndLeavesJobsASeat(t *testing.T) {
 	}
 }
 
-func TestAJobThatDirectUsersKeepOutDoesNotBlockTheQueue(t *testing.T) {
+func TestJobBlockedByExternalCheckoutsDoesNotBlockTheQueue(t *testing.T) {
 	bubble(t, 4, func(t *testing.T, s *site) {
 		s.take("eve ws9")
 		s.start()

@@ -93,7 +93,7 @@ var chatMocks = map[string]func(io.Reader) string{
 	},
 }
 
-func TestChatExamplesDisplayTheTextUnchanged(t *testing.T) {
+func TestExampleChatTemplatesDisplayUntrustedTextLiterally(t *testing.T) {
 	for name, display := range chatMocks {
 		shown := make(chan string, 1)
 		url := serve(t, func(_ http.ResponseWriter, r *http.Request) { shown <- display(r.Body) })
@@ -144,7 +144,7 @@ func startAlertmanager(t *testing.T) string {
 	}
 }
 
-func TestAlertmanagerFiresAndResolves(t *testing.T) {
+func TestAlertmanagerTemplateFiresAndResolvesAlerts(t *testing.T) {
 	url := startAlertmanager(t)
 	if err := Deliver(t.Context(), mustLoad(t, "url: %q", url), problem()); !strings.Contains(fmt.Sprint(err), "cannot unmarshal object") {
 		t.Errorf("the default body: %v, want Alertmanager's reason", err)

@@ -20,7 +20,7 @@ var (
 	received = Notice{ID: "id1", Cluster: "prod", Kind: "backup", Text: `müller's "$(echo cad)" (cluster prod)`}
 )
 
-func TestOnlyASuccessOfThePostCountsAndErrorsHideTheURL(t *testing.T) {
+func TestWebhookRequiresA2xxResponseAndErrorsHideTheURL(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var got Notice
 		if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got != received || r.Header.Get("Idempotency-Key") != sample.ID {
@@ -42,7 +42,7 @@ func TestOnlyASuccessOfThePostCountsAndErrorsHideTheURL(t *testing.T) {
 	try("good", "refused")
 }
 
-func TestACommandGetsTheNoticeAsDataAndNoSecret(t *testing.T) {
+func TestNotifyCommandReceivesTheTextAsDataAndNoSecrets(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("SEATKEEPER_GOSSIP_KEY", "secret")
 	run := func(ctx context.Context, command string) error {

@@ -135,7 +135,7 @@ func backupAlarm(text string) []lease.Alarm {
 	return []lease.Alarm{{Kind: cluster.FaultBackup, Subject: "a", Text: text}}
 }
 
-func TestAnAlarmIsOneNoticeUntilItHasBeenOver(t *testing.T) {
+func TestAlarmIsNotifiedOnceUntilItHasStayedClear(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms = backupAlarm("first")
 		w.expect(time.Minute, "first")
@@ -154,7 +154,7 @@ func TestAnAlarmIsOneNoticeUntilItHasBeenOver(t *testing.T) {
 	})
 }
 
-func TestANoticeIsTriedForADayByEveryLeader(t *testing.T) {
+func TestFailedNotificationIsRetriedForADayAcrossLeaders(t *testing.T) {
 	for away, want := range map[time.Duration][]string{23 * time.Hour: {"fails"}, 25 * time.Hour: nil} {
 		inWorld(t, func(w *world) {
 			w.alarms, w.hookErr = backupAlarm("fails"), errors.New("503")
@@ -172,7 +172,7 @@ func TestANoticeIsTriedForADayByEveryLeader(t *testing.T) {
 	}
 }
 
-func TestALeaderThatFallsDuringTheCallHasItRepeatedWithItsID(t *testing.T) {
+func TestLeaderChangeDuringDeliveryResendsWithTheSameID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms, w.duringHook = backupAlarm("fails"), func() { w.leader = "b" }
 		if w.expect(time.Hour, "fails", "fails"); w.ids() != 1 {
@@ -181,7 +181,7 @@ func TestALeaderThatFallsDuringTheCallHasItRepeatedWithItsID(t *testing.T) {
 	})
 }
 
-func TestSeatsThatEndAreAnnouncedThreeTimesUnlessRenewed(t *testing.T) {
+func TestExpiringSeatsCauseThreeNotificationsUnlessRenewed(t *testing.T) {
 	inWorld(t, func(w *world) {
 		end := lease.DateOf(time.Now().Add(40 * day))
 		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end}, lease.Entitlement{Feature: "cad", Version: "1", Count: 5},
@@ -195,7 +195,7 @@ func TestSeatsThatEndAreAnnouncedThreeTimesUnlessRenewed(t *testing.T) {
 	})
 }
 
-func TestAPoolIsFullWhenNoVersionServesForTenMinutes(t *testing.T) {
+func TestFullPoolIsReportedAfterAllVersionsAreFullForTenMinutes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 1}, lease.Entitlement{Feature: "cad", Version: "2", Count: 1})
 		take := func(n byte) {
@@ -221,7 +221,7 @@ func TestLostNodesAndLeadersAreReportedAfterAMinute(t *testing.T) {
 	})
 }
 
-func TestManyLongNoticesOfOneKindLeaveNotesForOthers(t *testing.T) {
+func TestFloodOfOneAlarmKindDoesNotSuppressOtherNotifications(t *testing.T) {
 	inWorld(t, func(w *world) {
 		long := strings.Repeat("<ü", 1000)
 		w.hook.Resolved = true

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestAResolutionSurvivesLeaderChangesAndRestarts(t *testing.T) {
+func TestResolvedNotificationSurvivesLeaderChangesAndRestarts(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.hook.Resolved, w.alarms = true, backupAlarm("fails")
 		w.expect(time.Minute, "fails")
@@ -68,7 +68,7 @@ func TestEachOutageIsReportedAndResolved(t *testing.T) {
 	})
 }
 
-func TestRepetitionsKeepTheirScheduleUntilTheProblemIsResolved(t *testing.T) {
+func TestNotificationRepeatsOnScheduleUntilTheProblemIsResolved(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.hook.Resolved, w.hook.Repeat, w.alarms = true, "10m", backupAlarm("fails")
 		w.expect(25*time.Minute, slices.Repeat([]string{"fails"}, 3)...)

@@ -50,7 +50,7 @@ func serve(t *testing.T, handler http.HandlerFunc) string {
 	return server.URL
 }
 
-func TestTheDefaultBodyKeepsItsFieldsAndNamesTheCluster(t *testing.T) {
+func TestDefaultWebhookBodyHasStableFieldsAndNamesTheCluster(t *testing.T) {
 	bodies := make(chan string, 1)
 	url := serve(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

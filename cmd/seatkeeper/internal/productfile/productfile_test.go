@@ -62,7 +62,7 @@ func TestFilesFromDifferentSpreadsheetsGiveTheSameProducts(t *testing.T) {
 	}
 }
 
-func TestCellsAreReadInTheContextOfTheirFile(t *testing.T) {
+func TestNumberAndDateFormatsAreInferredFromTheWholeFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"product\tprice\na\t1,200\nb\t2.50":                     "a[a] 120000; b[b] 250",
 		"product\tprice\na\t1,200\nb\t2,50":                     "a[a] 120; b[b] 250",

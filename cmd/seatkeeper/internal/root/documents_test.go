@@ -101,7 +101,7 @@ func documents(t *testing.T) map[string]string {
 	return pages
 }
 
-func TestDocumentsNameCommandsAndFlagsThatExist(t *testing.T) {
+func TestDocsMentionOnlyExistingCommandsAndFlags(t *testing.T) {
 	tree := func() *cobra.Command { return root.Command(&cli.App{Flags: map[string]string{}}) }
 	named := 0
 	for page, text := range documents(t) {
@@ -118,7 +118,7 @@ func TestDocumentsNameCommandsAndFlagsThatExist(t *testing.T) {
 }
 
 // Every SEATKEEPER_ variable in the documents must be read by config.Load, or appear in the source code or the deployment files.
-func TestDocumentsNameVariablesThatExist(t *testing.T) {
+func TestDocsMentionOnlyExistingEnvironmentVariables(t *testing.T) {
 	there := map[string]bool{}
 	if _, err := config.Load("", func(name string) (string, bool) {
 		there[name] = true

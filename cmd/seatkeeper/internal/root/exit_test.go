@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-func TestExitCodeOfEachReason(t *testing.T) {
+func TestEachErrorReasonMapsToItsExitCode(t *testing.T) {
 	for _, c := range []struct {
 		reason lease.Reason
 		final  bool
@@ -47,7 +47,7 @@ func TestExitCodeOfEachReason(t *testing.T) {
 	}
 }
 
-func TestOnlyCommandsThatCanWaitOfferIt(t *testing.T) {
+func TestOnlyCommandsThatCanWaitSuggestTheWaitFlag(t *testing.T) {
 	for line, want := range map[string]bool{
 		"checkout cad": true, "run cad -- true": true, "run cad --wait 1s -- true": false,
 		"borrow cad": false, "booking create cad": true, "preview cad": false,
@@ -66,7 +66,7 @@ func TestOnlyCommandsThatCanWaitOfferIt(t *testing.T) {
 	}
 }
 
-func TestExitCodesWithoutACluster(t *testing.T) {
+func TestCommandsReturnTheExpectedExitCodeWithoutACluster(t *testing.T) {
 	nobody := map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}
 	typo := clitest.WriteFile(t, "typo.yaml", "nmae: x\n")
 	for _, c := range []struct {

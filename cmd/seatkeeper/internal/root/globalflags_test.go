@@ -86,7 +86,7 @@ func TestAnIgnoredGlobalFlagGivesOneWarning(t *testing.T) {
 	}
 }
 
-func TestTheLastValueOfAGlobalFlagAppliesAndAnEmptyOneIsOmitted(t *testing.T) {
+func TestRepeatedGlobalFlagUsesItsLastValueAndEmptyOneIsIgnored(t *testing.T) {
 	env := map[string]string{"SEATKEEPER_TENANT": "lab"}
 	_, stdout, _ := clitest.Run(t, env, "--addr", "first", "--json", "config", "show", "--addr", "last", "--tenant", "", "-o", "csv")
 	for _, want := range []string{"\nclient.addr,last,flag\n", "\nclient.tenant,lab,env SEATKEEPER_TENANT\n"} {
@@ -98,7 +98,7 @@ func TestTheLastValueOfAGlobalFlagAppliesAndAnEmptyOneIsOmitted(t *testing.T) {
 
 // Each of these command lines names its target more precisely than the global flag does. The server refuses every
 // request, but records whether it named the tenant beta.
-func TestAGlobalFlagYieldsToAMorePreciseInput(t *testing.T) {
+func TestMoreSpecificArgumentOverridesAGlobalFlag(t *testing.T) {
 	files := strings.NewReplacer(
 		"POLICY", clitest.WriteFile(t, "policy.yaml", "tenant: beta\n"),
 		"STATE", clitest.WriteFile(t, "seat", `{"session_id": "`+someSession+`", "session_secret": "`+someSession+`", "tenant": "beta"}`))

@@ -53,7 +53,7 @@ func TestTheLicenseDocumentInTheHelpCanBeSignedAsPrinted(t *testing.T) {
 	}
 }
 
-func TestMistakesGetASuggestion(t *testing.T) {
+func TestCommonUsageErrorsIncludeASuggestion(t *testing.T) {
 	for line, want := range map[string]string{
 		"leases cad":       "--feature",
 		"status cad":       "seatkeeper leases --feature",
@@ -73,7 +73,7 @@ func TestMistakesGetASuggestion(t *testing.T) {
 	}
 }
 
-func TestAStrayArgumentIsNotCalledAnUnknownCommand(t *testing.T) {
+func TestExtraArgumentIsNotReportedAsAnUnknownCommand(t *testing.T) {
 	eachCommand(func(cmd *cobra.Command, _ []string) {
 		if err := cmd.ValidateArgs([]string{"cad"}); err != nil && !cmd.HasSubCommands() && strings.Contains(err.Error(), "unknown command") {
 			t.Errorf("%s cad: %v", cmd.CommandPath(), err)

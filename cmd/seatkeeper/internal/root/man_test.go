@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
-func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
+func TestManPagesCoverSubcommandsAndAreReproducible(t *testing.T) {
 	page := func(dir, name string) string {
 		t.Helper()
 		text, err := os.ReadFile(filepath.Join(dir, name))

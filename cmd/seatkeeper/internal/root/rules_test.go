@@ -56,7 +56,7 @@ var mayBeEmpty = map[string]string{
 	"socket": "agent", "socket-mode": "agent", "socket-group": "agent", "listen": "agent", "token-file": "agent", "state-dir": "agent", "on-exit": "agent",
 }
 
-func TestEveryFlagOfEveryCommandFollowsTheRules(t *testing.T) {
+func TestEveryFlagHandlesEmptyRepeatedAndDurationValuesConsistently(t *testing.T) {
 	twoValues := map[string][2]string{"bool": {"true", "false"}, "boolfunc": {"true", "false"}, "duration": {"1s", "2s"}}
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
@@ -145,7 +145,7 @@ var tenantUsedOtherwise = []string{
 	"usage import", "scheduler sync",
 }
 
-func TestEveryCommandUsesTheTenantOrSaysThatItDoesNot(t *testing.T) {
+func TestEveryCommandUsesTheTenantFlagOrReportsThatItDoesNot(t *testing.T) {
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		name := strings.Join(path, " ")
 		args, sent := tenantArgs[name]

@@ -24,7 +24,7 @@ func describe(r request, err error) string {
 	return strings.Join(alternatives, "|")
 }
 
-func TestSlurmRequests(t *testing.T) {
+func TestSlurmLicenseStringsAreParsedIntoSeatRequests(t *testing.T) {
 	for _, c := range []struct{ licenses, configured, server, want string }{
 		{licenses: "solver:2,other:9,mesh", want: "mesh:1 solver:2"},
 		{licenses: "solver,solver*2;solver", want: "solver:4"},
@@ -68,7 +68,7 @@ func TestSlurmLicensesMatchRegardlessOfCase(t *testing.T) {
 	}
 }
 
-func TestFirstNodeOfSlurm(t *testing.T) {
+func TestFirstNodeIsExtractedFromASlurmNodeList(t *testing.T) {
 	for list, want := range map[string]string{"a,b": "a", "n[07-12,15],login": "n07", "rack[1,2]n[3-4]": "rack1n3", "": ""} {
 		if got := firstNode(list); got != want {
 			t.Errorf("%q: got %q, want %q", list, got, want)
@@ -76,7 +76,7 @@ func TestFirstNodeOfSlurm(t *testing.T) {
 	}
 }
 
-func TestPBSRequests(t *testing.T) {
+func TestPBSResourceListsAreParsedIntoSeatRequests(t *testing.T) {
 	for attributes, want := range map[string]string{
 		"Resource_List.solver = 2\n    Resource_List.mem = 4gb":                 "solver:2",
 		"Resource_List.select = 2:ncpus=8:sol\n\tver=2+mesh=1:solver=1":         "mesh:1 solver:5",
@@ -91,7 +91,7 @@ func TestPBSRequests(t *testing.T) {
 	}
 }
 
-func TestLSFRequests(t *testing.T) {
+func TestLSFRusageStringsAreParsedIntoSeatRequests(t *testing.T) {
 	for _, c := range []struct{ requirement, chosen, want string }{
 		{"select[a || b] rusage[mem=1.00,solver=2.00:duration=1m:mesh=1.00/job]", "", "mesh:1 solver:2"},
 		{"rusage[solver=1/task, mesh=1/host]", "", "mesh:2 solver:6"},
@@ -110,7 +110,7 @@ func TestLSFRequests(t *testing.T) {
 	}
 }
 
-func TestGridEngineRequests(t *testing.T) {
+func TestGridEngineRequestsAreScaledByConsumableType(t *testing.T) {
 	for consumable, want := range map[string]string{"YES": "mesh:12", "HOST": "mesh:4", "JOB": "mesh:2"} {
 		complexes := "#name shortcut type relop requestable consumable default urgency\nmesh m INT <= YES " + consumable + " 0 0\n"
 		d, err := parseGridEngine("h_vmem=4G,mesh=9,mesh=2", complexes, allocation{tasks: 6, hosts: 2}, testFeatures)
@@ -120,7 +120,7 @@ func TestGridEngineRequests(t *testing.T) {
 	}
 }
 
-func TestOnlyARefusalOfTheJobTerminatesIt(t *testing.T) {
+func TestOnlyPermanentJobSpecificRefusalsTerminateAJob(t *testing.T) {
 	for reason, never := range map[lease.Reason]bool{
 		lease.TooManyRequested: true, lease.Excluded: true, lease.NotIncluded: true, lease.MaxReached: true,
 		lease.NoFeature: false, lease.LicenseExpired: false, lease.Fenced: false, lease.Forbidden: false, lease.ReservedForOthers: false,

@@ -8,7 +8,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestDefinitionsOfResources(t *testing.T) {
+func TestResourceDefinitionsAreParsedOrRejected(t *testing.T) {
 	for definitions, want := range map[string]string{
 		"cad mesh cad": "cad=cad///[] mesh=mesh///[]",
 		"tool:2":       "tool:2=tool:2///[]",

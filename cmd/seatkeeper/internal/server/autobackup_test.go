@@ -68,7 +68,7 @@ func names(t *testing.T, dir string) (list []string) {
 	return list
 }
 
-func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
+func TestBackupsAreWrittenOnScheduleAndTheOldestAreDeleted(t *testing.T) {
 	dir := t.TempDir()
 	mine := filepath.Join(dir, "seatkeeper-notes.txt")
 	if err := os.WriteFile(mine, []byte("keep"), 0o600); err != nil {
@@ -134,7 +134,7 @@ func backUpAfter(t *testing.T, k *backupScheduler, now *time.Time, d time.Durati
 	return written
 }
 
-func TestBackupsSurviveACorrectedClock(t *testing.T) {
+func TestBackupScheduleAndRetentionSurviveClockJumps(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	for name, jump := range map[string]time.Duration{"ahead": years, "behind": -years} {
 		t.Run(name, func(t *testing.T) {
@@ -166,7 +166,7 @@ func TestAFutureBackupIsNotReportedAsTheNewest(t *testing.T) {
 	}
 }
 
-func TestBackupsStayWithinTheirBudget(t *testing.T) {
+func TestBackupsStayWithinTheirSizeLimit(t *testing.T) {
 	dir := t.TempDir()
 	k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 48, MaxMiB: 1})
 	backUpAfter(t, k, now, 0)
@@ -203,7 +203,7 @@ func TestBackupsDoNotGrowOnANearlyFullDataDisk(t *testing.T) {
 	}
 }
 
-func TestABackupThatFailsLeavesNothing(t *testing.T) {
+func TestFailedBackupLeavesNoFiles(t *testing.T) {
 	dir := t.TempDir()
 	k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
 	leader.fails = errors.New("no majority answers")
@@ -219,7 +219,7 @@ func TestABackupThatFailsLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestBackupsThatFailAreAnAlarmUntilOneIsWritten(t *testing.T) {
+func TestFailedBackupsRaiseAnAlarmUntilOneSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "backups")
 		k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1m", Keep: 2})

@@ -165,7 +165,7 @@ func change(v reflect.Value) {
 
 // Most environment variables are named after a config key. Every other variable that the program or the SDK uses must have a
 // row in the manual, and every row must describe a variable that exists.
-func TestEveryVariableIsDocumented(t *testing.T) {
+func TestEveryEnvironmentVariableIsDocumented(t *testing.T) {
 	rows := rowsOf(t, configPage, "SEATKEEPER_[A-Z_]+")
 	maps.Copy(rows, rowsOf(t, runPage, "SEATKEEPER_[A-Z_]+"))
 	ofKeys := map[string]bool{"SEATKEEPER_": true}

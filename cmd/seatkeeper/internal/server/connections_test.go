@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-func TestTheDefaultConnectionLimitFollowsMemoryAndFiles(t *testing.T) {
+func TestDefaultConnectionLimitDependsOnMemoryAndOpenFileLimit(t *testing.T) {
 	for _, c := range []struct {
 		memory, files uint64
 		least, most   int

@@ -24,7 +24,7 @@ func toldOf(t *testing.T, registry *prometheus.Registry, name string) *dto.Metri
 	return nil
 }
 
-func TestWhatLibrariesReportIsTold(t *testing.T) {
+func TestLibraryMetricsAreExportedToPrometheusAndExpire(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	sink, err := newLibrarySink(registry)
 	if err != nil {
@@ -87,7 +87,7 @@ func TestWhatLibrariesReportIsTold(t *testing.T) {
 }
 
 // Libraries record about a dozen metrics for each Raft log entry and node. That is cheap only if recording creates no garbage.
-func TestAReportOfALibraryAllocatesNothing(t *testing.T) {
+func TestRecordingALibraryMetricDoesNotAllocate(t *testing.T) {
 	sink, err := newLibrarySink(prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)

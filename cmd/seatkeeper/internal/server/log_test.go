@@ -14,7 +14,7 @@ import (
 
 // With log.format set to json, each log entry of a server or an agent must be one JSON object on one line, even if a
 // client's name contains line breaks or JSON.
-func TestLogsAreOneObjectALine(t *testing.T) {
+func TestJSONLogsHaveOneObjectPerLine(t *testing.T) {
 	hostile := "ann\n{\"@message\":\"forged\",\"msg\":\"forged\"}\x1b[2J"
 	for who, log := range map[string]func(out *bytes.Buffer){
 		"server": func(out *bytes.Buffer) {

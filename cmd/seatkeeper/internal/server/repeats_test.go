@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-func TestALostPeerDoesNotFillTheLog(t *testing.T) {
+func TestRepeatedLogErrorsAboutAnUnreachablePeerAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := NewLogger(config.Log{Level: "info", Format: "text"}, &out)

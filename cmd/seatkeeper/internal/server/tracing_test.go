@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-func TestATypingErrorInOpenTelemetrysVariablesIsAWarning(t *testing.T) {
+func TestMalformedOpenTelemetryVariableCausesOnlyAWarning(t *testing.T) {
 	t.Setenv("OTEL_RESOURCE_ATTRIBUTES", "team=a,broken")
 	collector := httptest.NewServer(nil)
 	defer collector.Close()

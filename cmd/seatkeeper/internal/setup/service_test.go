@@ -23,7 +23,7 @@ func serviceHost(t *testing.T) *host {
 	return &host{app: &cli.App{Stderr: &strings.Builder{}}}
 }
 
-func TestADataDirectoryThatTheServiceCannotSeeIsRefused(t *testing.T) {
+func TestDataDirectoryHiddenByTheSystemdSandboxIsRejected(t *testing.T) {
 	h := serviceHost(t)
 	for dir, refused := range map[string]bool{"/home/ann/data": true, "/root": true, "/var/tmp/data": true, "/homes/data": false, "/srv/data": false} {
 		if err := h.checkSandbox(t.Context(), dir); (err != nil) != refused {
@@ -36,7 +36,7 @@ func TestADataDirectoryThatTheServiceCannotSeeIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheServiceMayBindAPrivilegedPort(t *testing.T) {
+func TestPrivilegedPortAddsTheBindCapabilityToTheService(t *testing.T) {
 	c := config.Default()
 	if got := dropIns(&c); len(got) > 0 {
 		t.Errorf("the defaults need %v", got)

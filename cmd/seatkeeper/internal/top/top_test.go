@@ -64,14 +64,14 @@ func busyTop() *fakeTop {
 	}}
 }
 
-func TestTopShowsPoolsAllocationsAndQuits(t *testing.T) {
+func TestTopShowsPoolsAndLeasesAndQuits(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("leader node-1-0001", "3 of 3 nodes online", "cad 1.0", "3 of 10", "5 free", "none free", "4 queued", "ann", "kim", "q quit", "█", "▒")
 	s.Type("q")
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-func TestTopSortsAndTurnsAround(t *testing.T) {
+func TestTopSortsByColumnAndReversesTheOrder(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("FEATURE↑")
 	s.Type("s")
@@ -88,7 +88,7 @@ func TestTopSortsAndTurnsAround(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-func TestTopSearchesAsOneTypes(t *testing.T) {
+func TestTopFiltersLeasesWhileTheUserTypes(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("ann")
 	s.Type("/kiq") // in the search field, q is text and does not quit
@@ -106,7 +106,7 @@ func TestTopSearchesAsOneTypes(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-func TestTopKillsOnlyAfterAYes(t *testing.T) {
+func TestTopRevokesALeaseOnlyAfterConfirmation(t *testing.T) {
 	source := busyTop()
 	s := clitest.OpenTop(t, source)
 	s.See("bob")
@@ -169,7 +169,7 @@ func TestTopSaysUntilWhenABorrowedSeatStaysInUse(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-func TestTopKeepsTheLastStateWhenNobodyAnswers(t *testing.T) {
+func TestTopKeepsTheLastStateWhileTheClusterIsUnreachable(t *testing.T) {
 	source := busyTop()
 	s := clitest.OpenTop(t, source)
 	s.See("ann")
@@ -210,7 +210,7 @@ func drawn(m *top.Model, width, height int) string {
 	return ansi.Strip(m.View().Content)
 }
 
-func TestTopOnANarrowTerminalKeepsWhatMatters(t *testing.T) {
+func TestTopKeepsTheMostImportantColumnsOnANarrowTerminal(t *testing.T) {
 	m := top.NewModel(t.Context(), busyTop(), time.Second)
 	m.Update(m.Init()())
 	for width, want := range map[int][]string{
@@ -241,7 +241,7 @@ func TestTopOnANarrowTerminalKeepsWhatMatters(t *testing.T) {
 	}
 }
 
-func TestTopShowsTheFullestPoolsWhereNotAllFit(t *testing.T) {
+func TestTopShowsTheFullestPoolsIfNotAllFit(t *testing.T) {
 	source := busyTop()
 	pools := source.frame.Status.Pools[:0:0]
 	for i := range 40 {
@@ -257,7 +257,7 @@ func TestTopShowsTheFullestPoolsWhereNotAllFit(t *testing.T) {
 	}
 }
 
-func TestTopHelpsAndGoesBack(t *testing.T) {
+func TestTopOpensAndClosesTheHelpScreen(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("ann", "? help")
 	s.Type("?")
@@ -268,7 +268,7 @@ func TestTopHelpsAndGoesBack(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-func TestTopShowsHostileNamesHarmlessly(t *testing.T) {
+func TestTopReplacesControlCharactersInNames(t *testing.T) {
 	source := busyTop()
 	source.frame.Leases = []*pb.LeaseEntry{clitest.LeaseEntry(1, "cad", "\x1b[2J\x07evil\u202e", "\nws", 1)}
 	m := top.NewModel(t.Context(), source, time.Second)
@@ -280,7 +280,7 @@ func TestTopShowsHostileNamesHarmlessly(t *testing.T) {
 	}
 }
 
-func TestTopHasNoColourWhereNoneIsWanted(t *testing.T) {
+func TestTopUsesNoColorIfColorIsDisabled(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop(), tea.WithColorProfile(colorprofile.Ascii))
 	s.See("none free", "ann")
 	s.Type("q")

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 )
 
-func TestBarShowsHowFarATransferIs(t *testing.T) {
+func TestProgressBarShowsTheProgressOfATransfer(t *testing.T) {
 	for _, c := range []struct {
 		done, total int64
 		want        string

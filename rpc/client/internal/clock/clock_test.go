@@ -19,7 +19,7 @@ func (m *machine) read() (mono, wall time.Duration) { return m.awake, m.awake + 
 
 func (m *machine) boot() time.Duration { m.asked++; return time.Hour + m.awake + m.asleep }
 
-func TestTheClockCountsWhatTheMachineStoodStill(t *testing.T) {
+func TestClockIncludesTimeSpentSuspendedOrPaused(t *testing.T) {
 	type moves struct {
 		name               string
 		awake, asleep, set time.Duration // how much to add to each field of the machine
@@ -64,7 +64,7 @@ func TestTheClockCountsWhatTheMachineStoodStill(t *testing.T) {
 	}
 }
 
-func TestTheClockSeldomAsksTheKernel(t *testing.T) {
+func TestClockRarelyReadsTheBootClock(t *testing.T) {
 	var m machine
 	clock := &stepClock{read: m.read, boot: m.boot}
 	const looks = 1000
@@ -79,7 +79,7 @@ func TestTheClockSeldomAsksTheKernel(t *testing.T) {
 
 // If the clock did not repeat its readings, it would mistake each pause between them for a clock jump and run further
 // ahead every time.
-func TestTheClockReadsAgainWhenTheProcessWasStoppedBetweenTheReadings(t *testing.T) {
+func TestClockRetriesIfTheProcessIsPausedBetweenReadings(t *testing.T) {
 	for _, at := range []string{"wall and monotonic clock", "these and the clock since boot"} {
 		t.Run(at, func(t *testing.T) {
 			var awake, pause time.Duration

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
-func TestFailedSaveLeavesNothing(t *testing.T) {
+func TestFailedSnapshotSaveLeavesNoFiles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-e2e runs it")
 	}

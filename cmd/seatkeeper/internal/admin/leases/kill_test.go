@@ -10,7 +10,7 @@ import (
 )
 
 // Revoking a borrowed lease does not free its seat. The output must say so, both for a dry run and for a real kill.
-func TestKillSaysWhatStaysInUse(t *testing.T) {
+func TestKillReportsThatBorrowedSeatsStayInUse(t *testing.T) {
 	for _, c := range []struct {
 		lent   string
 		dryRun bool

@@ -18,7 +18,7 @@ func TestImportCreatesItsOutputDirectory(t *testing.T) {
 	}
 }
 
-func TestImportWritesTheDocumentsOfALargeFileOnlyToADirectory(t *testing.T) {
+func TestImportOfALargeLicenseFileRequiresAnOutputDirectory(t *testing.T) {
 	var lines strings.Builder
 	for i := range 2001 {
 		fmt.Fprintf(&lines, "INCREMENT f%d acme 1.0 permanent 1\n", i)

@@ -53,7 +53,7 @@ func (f *forgetful) StatusLeader(context.Context, *pb.StatusLeaderRequest) (*pb.
 	return &pb.StatusLeaderResponse{Id: f.leader}, nil
 }
 
-func TestWhereNobodyKnowsWhatBecameOfAChangeTheCommandLooks(t *testing.T) {
+func TestRaftCommandsCheckTheClusterAfterAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		command string

@@ -19,7 +19,7 @@ func (c clusterAtVersion) Status(context.Context, *pb.StatusRequest, ...grpc.Cal
 	return &pb.StatusResponse{LogVersion: c.version}, nil
 }
 
-func TestAnOlderClusterGetsNoPolicyThatItWouldReadInPart(t *testing.T) {
+func TestPolicyIsRejectedIfTheClusterIsTooOldForItsFields(t *testing.T) {
 	for _, c := range []struct {
 		version uint32
 		rule    lease.Rule

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestPeriodsAreCalendarUnitsInTheZone(t *testing.T) {
+func TestParsePeriodUsesCalendarBoundariesInTheGivenTimeZone(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestPeriodsAreCalendarUnitsInTheZone(t *testing.T) {
 	}
 }
 
-func TestAPriceIsNeverMisread(t *testing.T) {
+func TestParsePriceRejectsAmbiguousAndInvalidNumbers(t *testing.T) {
 	for text, want := range map[string]float64{"4000": 4000, "1299.5": 1299.5, "0.07": 0.07, "0": 0} {
 		if got, err := parsePrice(text); err != nil || got != want {
 			t.Errorf("%s: %v, %v", text, got, err)

@@ -102,7 +102,7 @@ func someRecords(n int) (records []*pb.UsageRecord) {
 	return records
 }
 
-func TestAListingLooksLikeOneResponse(t *testing.T) {
+func TestPaginatedUsageIsPrintedAsASingleResponse(t *testing.T) {
 	for _, coverage := range []*pb.Coverage{{}, nil} {
 		for _, n := range []int{0, 1, 5} {
 			h := &historyServer{records: someRecords(n), coverage: coverage}
@@ -133,7 +133,7 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestAListingPrintsEachPageBeforeItFetchesTheNext(t *testing.T) {
+func TestUsagePrintsEachPageBeforeFetchingTheNext(t *testing.T) {
 	for _, format := range []string{"table", "csv", "json", "yaml"} {
 		out, printed, ends := &lineCounter{}, -1, map[string]bool{}
 		h := &historyServer{records: someRecords(7), coverage: &pb.Coverage{}, onPage: func(r *pb.UsageRequest) {
@@ -153,7 +153,7 @@ func TestAListingPrintsEachPageBeforeItFetchesTheNext(t *testing.T) {
 	}
 }
 
-func TestAnExportThatFailsMidwayIsWellFormedAndFails(t *testing.T) {
+func TestInterruptedUsageExportPrintsValidJSONAndFails(t *testing.T) {
 	h := &historyServer{records: someRecords(5), coverage: &pb.Coverage{}, failAt: "4"}
 	code, out, stderr := h.run(t, "usage -o json --allow-gaps")
 	var got pb.UsageResponse
@@ -163,7 +163,7 @@ func TestAnExportThatFailsMidwayIsWellFormedAndFails(t *testing.T) {
 	}
 }
 
-func TestReportsStateTheirGaps(t *testing.T) {
+func TestUsageReportsWarnAboutGapsInTheHistory(t *testing.T) {
 	gap := func(reason string) *pb.Coverage {
 		return &pb.Coverage{Gaps: []*pb.HistoryGap{{From: "2026-11-01T00:00:00Z", To: "2026-11-02T00:00:00Z", Reason: reason}}}
 	}
@@ -205,7 +205,7 @@ func TestReportsStateTheirGaps(t *testing.T) {
 	}
 }
 
-func TestAnOlderServerCannotIgnoreAFlag(t *testing.T) {
+func TestUsageFailsIfTheServerIsTooOldForAFlag(t *testing.T) {
 	for _, line := range []string{"usage --vendor acme", "usage --concurrency month"} {
 		if code, out, stderr := (&historyServer{}).run(t, line); code != 1 || out != "" || !strings.Contains(stderr, "too old") {
 			t.Errorf("%s: exit code %d\n%s%s", line, code, out, stderr)
@@ -237,7 +237,7 @@ func TestConcurrencyUsesCalendarUnitsAndShowsMissingData(t *testing.T) {
 	}
 }
 
-func TestRenewalTableAddsUpAndInventsNoFigures(t *testing.T) {
+func TestRenewalTableSumsCostsAndMarksMissingValuesAsUnknown(t *testing.T) {
 	cad := &pb.RenewalPool{Tenant: "default", Vendor: "acme", Feature: "cad", Version: "1", Seats: 400, Expiry: "2027-03-31T11:00:00Z", Peak: 310, P95: 280,
 		HoursAtCapacity: new(1234.5), Users: 1200, LastUse: "2026-12-24T23:30:00Z", Recommended: new(int32(300)),
 		Price: new(40000.1), AnnualCost: new(16000040.0), AnnualSaving: new(4000010.0)}
@@ -310,7 +310,7 @@ func (h *historyServer) Plan(context.Context, *pb.PlanRequest) (*pb.PlanResponse
 	return &pb.PlanResponse{Done: true, Requests: 2, Licensed: 2, Recommended: 2, TargetPercent: 1, LowerBound: true, Coverage: h.coverage}, nil
 }
 
-func TestReportsOnMirroredPoolsSayWhatIsUnknown(t *testing.T) {
+func TestReportsOnMirroredPoolsMarkUnknownValuesAndLowerBounds(t *testing.T) {
 	gaps := []*pb.ExternalGap{
 		{From: "2026-02-10T08:00:00Z", To: "2026-02-10T09:00:00Z", Server: "27000@lic1", Vendor: "acme"},
 		{From: "2026-02-10T09:00:00Z", To: "2026-02-10T10:00:00Z", Server: "27000@lic1", Vendor: "acme", Stale: true},
@@ -341,7 +341,7 @@ func (h *historyServer) UsageSums(context.Context, *pb.UsageSumsRequest) (*pb.Us
 	return &pb.UsageSumsResponse{Sums: []*pb.UsageSum{shared}, Coverage: h.coverage}, nil
 }
 
-func TestTheChargedTimeHasOneNameInEveryFormat(t *testing.T) {
+func TestChargedSecondsHasTheSameNameInEveryOutputFormat(t *testing.T) {
 	h := &historyServer{coverage: &pb.Coverage{}}
 	for format, want := range map[string]string{
 		"table": `^FEATURE +KEY +CHECKOUTS +SEAT_SECONDS +PEAK +DENIALS +CHARGED_SECONDS\ncad +ann +2 +2.000 +1 +0 +2.000\n`,

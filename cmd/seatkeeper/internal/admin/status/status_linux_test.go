@@ -57,7 +57,7 @@ func openTerminal(t *testing.T) (screen, terminal *os.File) {
 }
 
 // Without a leader, a status request takes seconds. The previous status must stay on the screen until the response arrives.
-func TestWatchedStatusIsClearedOnlyForTheNext(t *testing.T) {
+func TestWatchStatusClearsTheScreenOnlyAfterTheResponseArrives(t *testing.T) {
 	screen, terminal := openTerminal(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

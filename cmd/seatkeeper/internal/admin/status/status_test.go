@@ -6,7 +6,7 @@ import (
 )
 
 // If the status does not fit on the screen, its last lines are cut off, so that the line that names the leader stays visible.
-func TestWatchedStatusKeepsItsFirstLines(t *testing.T) {
+func TestWatchStatusKeepsTheFirstLinesOnASmallScreen(t *testing.T) {
 	text := "leader node-1\n" + strings.Repeat("x", 25) + "\n" + strings.Repeat("pool\n", 30)
 	for _, size := range [][2]int{{80, 40}, {80, 24}, {10, 24}, {20, 12}} {
 		got := fitScreen(text, size[0], size[1])

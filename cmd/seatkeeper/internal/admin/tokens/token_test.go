@@ -50,7 +50,7 @@ func (s *tokenServer) TokenList(context.Context, *pb.TokenListRequest) (*pb.Toke
 	return list, nil
 }
 
-func TestTokenCreateBindsAVendorOrSaysThatItHasNot(t *testing.T) {
+func TestTokenCreateScopesTheTokenToAVendorOrReportsWhyNot(t *testing.T) {
 	for _, c := range []struct {
 		flags  string
 		old    bool

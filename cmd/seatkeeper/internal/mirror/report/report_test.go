@@ -143,7 +143,7 @@ const (
 	rlmUsage = "acme license usage status on r (port 40100)\n"
 )
 
-func TestPools(t *testing.T) {
+func TestParseBuildsPoolsFromEachReportLayout(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"reservations are not in use", header(9, 7) + holder("ann a a") + "3 RESERVATIONs for USER batch (s/1)\n1 RESERVATION for HOST_GROUP farm (s/1)\n" +
 			"1 RESERVATION for USER batch (s/1)\n1 RESERVATION for PROJECT big bridge (s/1)",
@@ -189,7 +189,7 @@ func TestPools(t *testing.T) {
 	}
 }
 
-func TestFailures(t *testing.T) {
+func TestParseReportsServersAndDaemonsThatAreDown(t *testing.T) {
 	const (
 		refused = "Cannot connect to license server system. (-15,570:111 \"Connection refused\")\n"
 		down    = "zeta: The desired vendor daemon is down. (-97,121)\n"
@@ -215,7 +215,7 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-func TestNamesWithSpaces(t *testing.T) {
+func TestParseSplitsUserHostAndDisplayNamesThatContainSpaces(t *testing.T) {
 	for _, c := range []struct{ words, other, want string }{
 		{"cad lab PC7 pc7 3068", "", "cad lab|PC7|pc7 3068"},
 		{"ann ws :0 Solver 2 2", "", "ann|ws|:0 Solver 2 2"},
@@ -235,7 +235,7 @@ func TestNamesWithSpaces(t *testing.T) {
 	}
 }
 
-func TestHolderDetails(t *testing.T) {
+func TestParseReadsHolderStartTimeVersionAndLinger(t *testing.T) {
 	const lastYear = "Flexible License Manager status on Thu 1/2/2025 0:10\n"
 	for _, c := range []struct{ date, start, want string }{
 		{"", "Mon 2/16 8:00", "2026-02-16 08:00:00"},
@@ -280,7 +280,7 @@ func TestAHolderKeepsItsIDWhileItsCheckoutLasts(t *testing.T) {
 	}
 }
 
-func TestLongNames(t *testing.T) {
+func TestParseShortensOrRejectsNamesThatAreTooLong(t *testing.T) {
 	long := strings.Repeat("é", lease.MaxNameLen)
 	r := parse(t, server(long+"a")+header(1, 1)+holder(long+" "+long+" "+long)+server(long+"b")+header(1, 0))
 	if checkInvariants(t, r); len(r.Pools) != 2 {

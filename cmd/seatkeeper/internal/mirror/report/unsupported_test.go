@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestReportsOfOtherServersAreCalledUnsupported(t *testing.T) {
+func TestParseRejectsReportsFromUnsupportedLicenseServers(t *testing.T) {
 	for _, c := range []struct{ server, text string }{
 		{"LM-X", "LM-X End-user Utility v5.4\n\nLM-X License Server on 6200@lic1:\nFeature: mesh Version: 21.0 Vendor: ACME\n2 of 10 license(s) used\n"},
 		{"DSLS", "License Administration Tool Version 6.425.0 Built on Jun 1, 2022, 5:10:11 AM.\nadmin >\tSoftware version: 6.425.0\n"},
