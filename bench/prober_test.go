@@ -20,14 +20,14 @@ import (
 )
 
 // lossyServer is a mock server that records every request and fails the responses that a test selects.
-type forgetful struct {
+type lossyServer struct {
 	pb.UnimplementedSeatsServer
 	mu    sync.Mutex
 	lose  []codes.Code // status codes of the next responses; OK delivers the response
 	asked []string
 }
 
-func (f *forgetful) next(what string, seq uint64, session string) error {
+func (f *lossyServer) next(what string, seq uint64, session string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked = append(f.asked, fmt.Sprint(what, " ", seq, " ", session[:4]))
@@ -39,11 +39,11 @@ func (f *forgetful) next(what string, seq uint64, session string) error {
 	return status.Error(code, "lost")
 }
 
-func (f *forgetful) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
+func (f *lossyServer) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
 	return &pb.CheckoutResponse{Leases: []*pb.Lease{{Id: 7, FencingToken: 8}}}, f.next("checkout", r.Seq, r.SessionId)
 }
 
-func (f *forgetful) Checkin(_ context.Context, r *pb.CheckinRequest) (*pb.CheckinResponse, error) {
+func (f *lossyServer) Checkin(_ context.Context, r *pb.CheckinRequest) (*pb.CheckinResponse, error) {
 	if len(r.Refs) != 1 || r.Refs[0].Id != 7 {
 		return nil, status.Error(codes.Internal, "not the lease that was granted")
 	}
@@ -57,7 +57,7 @@ func TestProberRetriesWithTheSameSequenceNumber(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, f := grpc.NewServer(), &forgetful{lose: []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.OK, codes.Canceled, codes.OK}}
+	s, f := grpc.NewServer(), &lossyServer{lose: []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.OK, codes.Canceled, codes.OK}}
 	pb.RegisterSeatsServer(s, f)
 	go func() { _ = s.Serve(l) }()
 	defer s.Stop()

@@ -25,7 +25,7 @@ func corrupt(t *testing.T, n *Node) {
 }
 
 // sameAppliedIndex returns a condition that is true when all the nodes have applied the same entries.
-func abreast(nodes []*Node) func() bool {
+func sameAppliedIndex(nodes []*Node) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
 			return n.FSM().Status().AppliedIndex != nodes[0].FSM().Status().AppliedIndex
@@ -34,12 +34,12 @@ func abreast(nodes []*Node) func() bool {
 }
 
 func TestDivergedNodeExitsAndNeverBecomesLeader(t *testing.T) {
-	onWires(t, func(t *testing.T) {
-		ended := &gaveUp{}
+	onFakeNetwork(t, func(t *testing.T) {
+		ended := &exitReasons{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 		leader := leaderOf(t, nodes...)
 		propose(t, leader)
-		eventually(t, "all nodes have applied the entry", abreast(nodes))
+		eventually(t, "all nodes have applied the entry", sameAppliedIndex(nodes))
 		wrong := others(nodes, leader)[0]
 		corrupt(t, wrong)
 		if err := leader.TransferLeadership(t.Context(), wrong.ID()); err != nil {
@@ -49,7 +49,7 @@ func TestDivergedNodeExitsAndNeverBecomesLeader(t *testing.T) {
 			if wrong.Leading() {
 				t.Fatal("the diverged node became the leader")
 			}
-			return ended.saying("this node's replicated state has diverged")
+			return ended.anyMentions("this node's replicated state has diverged")
 		})
 		for _, n := range others(nodes, wrong) {
 			if !anyContains(n.Alarms(), wrong.ID(), "differs") {
@@ -57,7 +57,7 @@ func TestDivergedNodeExitsAndNeverBecomesLeader(t *testing.T) {
 			}
 		}
 		crash(t, wrong)
-		checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "restart with an empty one")
+		wantOneLineError(t, storage.CheckSpent(wrong.cfg.DataDir), "restart with an empty one")
 		commitTick(t, others(nodes, wrong)...)
 	})
 }
@@ -65,12 +65,12 @@ func TestDivergedNodeExitsAndNeverBecomesLeader(t *testing.T) {
 // The two running nodes of three have different states. Neither may serve, because it could grant a seat again that only the
 // other one knows to be in use. The third node breaks the tie when it comes back.
 func TestNoNodeServesUntilAQuorumAgreesOnTheState(t *testing.T) {
-	onWires(t, func(t *testing.T) {
-		ended := &gaveUp{}
+	onFakeNetwork(t, func(t *testing.T) {
+		ended := &exitReasons{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 		leader := leaderOf(t, nodes...)
 		propose(t, leader)
-		eventually(t, "all nodes have applied the entry", abreast(nodes))
+		eventually(t, "all nodes have applied the entry", sameAppliedIndex(nodes))
 		wrong, away := others(nodes, leader)[0], others(nodes, leader)[1]
 		crash(t, away)
 		leader = leaderOf(t, leader, wrong)
@@ -78,13 +78,13 @@ func TestNoNodeServesUntilAQuorumAgreesOnTheState(t *testing.T) {
 		eventually(t, "both nodes stop serving and raise an alarm", func() bool {
 			return !leader.Leading() && !wrong.Leading() && anyContains(leader.Alarms(), "no quorum agrees") && anyContains(wrong.Alarms(), "no quorum agrees")
 		})
-		if ended.saying("") {
+		if ended.anyMentions("") {
 			t.Error("a node exited although no quorum had decided which state is correct")
 		}
 		cfg := away.cfg
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), []string{gossipAddr(leader)}
 		back := start(t, cfg)
-		eventually(t, "the diverged node exits", func() bool { return ended.saying("this node's replicated state has diverged") })
+		eventually(t, "the diverged node exits", func() bool { return ended.anyMentions("this node's replicated state has diverged") })
 		crash(t, wrong)
 		next := leaderOf(t, leader, back)
 		propose(t, next)

@@ -26,7 +26,7 @@ func TestStatusQueriesAreCompatibleWithTheFirstRelease(t *testing.T) {
 		n.ID():        {ID: n.ID(), ClusterID: own, LogVersion: n.Understands(), Build: "test"},
 		"n1-00000000": {ID: n.ID(), ClusterID: own}, // the ID of an earlier node at this address
 	} {
-		conn := dialFor(t, n.raftAddress)
+		conn := dialWithDeadline(t, n.raftAddress)
 		fmt.Fprintf(conn, "seatkeeper-version 1 %s %s 1\n", id, own)
 		var got transport.Answer
 		if err := json.NewDecoder(conn).Decode(&got); err != nil {
@@ -62,14 +62,14 @@ func TestStatusQueriesAreCompatibleWithTheFirstRelease(t *testing.T) {
 	}
 }
 
-func dialFor(t *testing.T, addr string) net.Conn {
+func dialWithDeadline(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return conn

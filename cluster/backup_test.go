@@ -24,25 +24,25 @@ import (
 )
 
 // cadCluster is a testCluster with helpers for clients of the feature "cad".
-type office struct {
-	*bench
+type cadCluster struct {
+	*testCluster
 	t *testing.T
 }
 
-const officeSeats = 3
+const cadSeats = 3
 
-func newOffice(t *testing.T, size int) *office {
-	o := &office{newBench(t, size, 0), t}
+func newCADCluster(t *testing.T, size int) *cadCluster {
+	o := &cadCluster{newTestCluster(t, size, 0), t}
 	leaderOf(t, o.nodes...)
 	return o
 }
 
-func (o *office) license() {
+func (o *cadCluster) installLicense() {
 	o.must(lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
-		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: officeSeats, Serial: "1", Profile: lease.Profiles["ci"]}}}})
+		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: cadSeats, Serial: "1", Profile: lease.Profiles["ci"]}}}})
 }
 
-func (o *office) leader() (leader *Node) {
+func (o *cadCluster) leader() (leader *Node) {
 	o.t.Helper()
 	eventually(o.t, "a node is the leader", func() bool {
 		at := slices.IndexFunc(o.nodes, (*Node).Leading)
@@ -54,7 +54,7 @@ func (o *office) leader() (leader *Node) {
 	return leader
 }
 
-func (o *office) do(cmd lease.Command) Applied {
+func (o *cadCluster) do(cmd lease.Command) Applied {
 	o.t.Helper()
 	a, err := o.leader().Propose(o.t.Context(), cmd)
 	if err != nil {
@@ -63,7 +63,7 @@ func (o *office) do(cmd lease.Command) Applied {
 	return a
 }
 
-func (o *office) must(cmd lease.Command) Applied {
+func (o *cadCluster) must(cmd lease.Command) Applied {
 	o.t.Helper()
 	a := o.do(cmd)
 	if a.Reply.Refusal != nil {
@@ -72,7 +72,7 @@ func (o *office) must(cmd lease.Command) Applied {
 	return a
 }
 
-func (o *office) refusedFor(cmd lease.Command) lease.Reason {
+func (o *cadCluster) refusalReason(cmd lease.Command) lease.Reason {
 	o.t.Helper()
 	if r := o.do(cmd).Reply.Refusal; r != nil {
 		return r.Reason
@@ -80,16 +80,16 @@ func (o *office) refusedFor(cmd lease.Command) lease.Reason {
 	return ""
 }
 
-func person(n int) lease.SessionRef {
+func sessionOf(n int) lease.SessionRef {
 	return lease.SessionRef{ID: lease.SessionID{byte(n)}, Incarnation: 1, Seq: 1}
 }
 
-func wantsCAD(n int) lease.Checkout {
-	return lease.Checkout{Tenant: lease.DefaultTenant, Session: person(n), Principal: lease.Principal{User: fmt.Sprint("u", n), Host: "h"},
+func cadCheckout(n int) lease.Checkout {
+	return lease.Checkout{Tenant: lease.DefaultTenant, Session: sessionOf(n), Principal: lease.Principal{User: fmt.Sprint("u", n), Host: "h"},
 		Items: []lease.Item{{Feature: "cad", Version: "1", Count: 1}}}
 }
 
-func (o *office) backup() []byte {
+func (o *cadCluster) backup() []byte {
 	o.t.Helper()
 	b, err := o.leader().Backup(o.t.Context())
 	if err != nil {
@@ -103,7 +103,7 @@ func (o *office) backup() []byte {
 }
 
 // waitForSameState waits until all nodes have the same state.
-func (o *office) sameEverywhere() {
+func (o *cadCluster) waitForSameState() {
 	o.t.Helper()
 	eventually(o.t, "all nodes have the same state", func() bool {
 		first := o.nodes[0].FSM().Status()
@@ -126,13 +126,13 @@ func (o *office) sameEverywhere() {
 func TestRestoreRevertsStateButNotTimeOrFencingTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, 3)
-		o.license()
-		ann := o.must(wantsCAD(1)).Reply.Leases[0]
-		o.must(wantsCAD(4))
+		o := newCADCluster(t, 3)
+		o.installLicense()
+		ann := o.must(cadCheckout(1)).Reply.Leases[0]
+		o.must(cadCheckout(4))
 		file := o.backup()
-		o.must(lease.CheckIn{Session: lease.SessionRef{ID: person(4).ID, Incarnation: 1, Seq: 2}})
-		bob := o.must(wantsCAD(2)).Reply.Leases[0]
+		o.must(lease.CheckIn{Session: lease.SessionRef{ID: sessionOf(4).ID, Incarnation: 1, Seq: 2}})
+		bob := o.must(cadCheckout(2)).Reply.Leases[0]
 		time.Sleep(8 * time.Second)
 		before := o.must(lease.Tick{})
 
@@ -144,14 +144,14 @@ func TestRestoreRevertsStateButNotTimeOrFencingTokens(t *testing.T) {
 			t.Errorf("the fence is %v, want %v", r.Fence, want)
 		}
 		began := time.Now()
-		a := o.must(lease.Renew{Session: person(1)})
+		a := o.must(lease.Renew{Session: sessionOf(1)})
 		if a.Now < before.Now || a.Index <= before.Index {
 			t.Errorf("time %v after %v, index %d after %d", a.Now, before.Now, a.Index, before.Index)
 		}
 		if len(a.Reply.Leases) != 1 || a.Reply.Leases[0].Token != ann.Token {
 			t.Errorf("the backup's lease is %v, was %v", a.Reply.Leases, ann)
 		}
-		if reason := o.refusedFor(lease.Renew{Session: person(2)}); reason != lease.SessionUnknown {
+		if reason := o.refusalReason(lease.Renew{Session: sessionOf(2)}); reason != lease.SessionUnknown {
 			t.Errorf("a session that the backup does not know: %q", reason)
 		}
 		usage, ended := endedLeases(t, o.leader()), map[lease.ID]int{}
@@ -162,25 +162,25 @@ func TestRestoreRevertsStateButNotTimeOrFencingTokens(t *testing.T) {
 			t.Errorf("want one usage record for the released lease and one for the revoked lease: %+v", usage)
 		}
 		// A lease that was released after the backup is not restored, because its seat has had a new holder since.
-		if held := o.must(lease.Renew{Session: person(4)}).Reply.Leases; len(held) > 0 {
+		if held := o.must(lease.Renew{Session: sessionOf(4)}).Reply.Leases; len(held) > 0 {
 			t.Errorf("a released lease is held again: %v", held)
 		}
 		for time.Since(began) < r.Fence-3*time.Second {
-			reply := o.do(wantsCAD(3)).Reply
+			reply := o.do(cadCheckout(3)).Reply
 			if reply.Refusal == nil || reply.Refusal.Reason != lease.Overloaded || reply.Refusal.Final || reply.Refusal.RetryAfter <= 0 {
 				t.Fatalf("a checkout %v after a restore: %v", time.Since(began), reply.Refusal)
 			}
-			o.must(lease.Renew{Session: person(1)})
+			o.must(lease.Renew{Session: sessionOf(1)})
 			time.Sleep(5 * time.Second)
 		}
 		time.Sleep(r.Fence/lease.MarginParts + 5*time.Second)
-		checkout := wantsCAD(3)
+		checkout := cadCheckout(3)
 		checkout.Session.Seq = 0
 		carl := o.must(checkout).Reply.Leases[0]
 		if carl.Token <= bob.Token || carl.ID == bob.ID || carl.ID == ann.ID {
 			t.Errorf("lease %d with token %d after lease %d with token %d", carl.ID, carl.Token, bob.ID, bob.Token)
 		}
-		o.sameEverywhere()
+		o.waitForSameState()
 		o.stop(t)
 	})
 }
@@ -190,20 +190,20 @@ func TestRestoreRevertsStateButNotTimeOrFencingTokens(t *testing.T) {
 func TestRestoreDoesNotShortenLeases(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, 3)
-		o.license()
-		ann := o.must(wantsCAD(1)).Reply.Leases[0]
+		o := newCADCluster(t, 3)
+		o.installLicense()
+		ann := o.must(cadCheckout(1)).Reply.Leases[0]
 		file := o.backup()
 		var promised lease.Time
 		for range 10 {
 			time.Sleep(6 * time.Second)
-			promised = o.must(lease.Renew{Session: person(1)}).Reply.Leases[0].Deadline
+			promised = o.must(lease.Renew{Session: sessionOf(1)}).Reply.Leases[0].Deadline
 		}
 		if _, err := o.leader().Restore(t.Context(), bytes.NewReader(file), RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(lease.Profiles["ci"].Lifespan - time.Second)
-		held := o.must(lease.Renew{Session: person(1)}).Reply.Leases
+		held := o.must(lease.Renew{Session: sessionOf(1)}).Reply.Leases
 		if len(held) != 1 || held[0].Token != ann.Token || held[0].Deadline < promised {
 			t.Errorf("held after the restore: %v, promised until %v", held, promised)
 		}
@@ -214,10 +214,10 @@ func TestRestoreDoesNotShortenLeases(t *testing.T) {
 func TestBadBackupChangesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o, other := newOffice(t, 1), newOffice(t, 1)
-		o.license()
-		other.license()
-		o.must(wantsCAD(1))
+		o, other := newCADCluster(t, 1), newCADCluster(t, 1)
+		o.installLicense()
+		other.installLicense()
+		o.must(cadCheckout(1))
 		file := o.backup()
 		flipped := bytes.Clone(file)
 		flipped[len(flipped)/2] ^= 1
@@ -235,7 +235,7 @@ func TestBadBackupChangesNothing(t *testing.T) {
 				t.Errorf("%s: %d entries were written", name, after.Index-before.Index)
 			}
 		}
-		if held := o.must(lease.Renew{Session: person(1)}).Reply.Leases; len(held) != 1 || o.nodes[0].FSM().Fence() != 0 {
+		if held := o.must(lease.Renew{Session: sessionOf(1)}).Reply.Leases; len(held) != 1 || o.nodes[0].FSM().Fence() != 0 {
 			t.Errorf("holds %v, fence %v", held, o.nodes[0].FSM().Fence())
 		}
 		o.stop(t)
@@ -251,7 +251,7 @@ func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 func TestOversizedBackupIsRefusedAndErrorNamesTheLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, 1)
+		o := newCADCluster(t, 1)
 		_, err := o.leader().Restore(t.Context(), zeros{}, RestoreOptions{})
 		if want := fmt.Sprintf("cannot restore the backup: it is larger than the limit of %d MiB", fsm.MaxBackup>>20); err == nil || err.Error() != want {
 			t.Errorf("%v", err)
@@ -265,16 +265,16 @@ func TestOversizedBackupIsRefusedAndErrorNamesTheLimit(t *testing.T) {
 func TestNewClusterContinuesTimeAndTokensFromABackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		old := newOffice(t, 1)
-		old.license()
+		old := newCADCluster(t, 1)
+		old.installLicense()
 		time.Sleep(time.Hour)
-		ann := old.must(wantsCAD(1)).Reply.Leases[0]
+		ann := old.must(cadCheckout(1)).Reply.Leases[0]
 		file := old.backup()
 		was := old.nodes[0].FSM().Status()
-		lost := old.must(wantsCAD(3)).Reply.Leases[0] // granted after the backup, so the new cluster never learns of it
+		lost := old.must(cadCheckout(3)).Reply.Leases[0] // granted after the backup, so the new cluster never learns of it
 		old.stop(t)
 
-		o := newOffice(t, 3)
+		o := newCADCluster(t, 3)
 		if _, err := o.leader().Restore(t.Context(), bytes.NewReader(file), RestoreOptions{}); !errors.Is(err, ErrBadBackup) {
 			t.Fatalf("another cluster's backup: %v", err)
 		}
@@ -285,7 +285,7 @@ func TestNewClusterContinuesTimeAndTokensFromABackup(t *testing.T) {
 		if want := lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace; r.Fence != want {
 			t.Errorf("the fence is %v, want %v", r.Fence, want)
 		}
-		a := o.must(lease.Renew{Session: person(1)})
+		a := o.must(lease.Renew{Session: sessionOf(1)})
 		if a.Now < was.Now || len(a.Reply.Leases) != 1 || a.Reply.Leases[0].ID != ann.ID {
 			t.Errorf("at %v the session holds %v; the backup was taken at %v", a.Now, a.Reply.Leases, was.Now)
 		}
@@ -297,31 +297,31 @@ func TestNewClusterContinuesTimeAndTokensFromABackup(t *testing.T) {
 			t.Errorf("cluster time moved by %v in 20s after the restore", passed)
 		}
 		time.Sleep(5 * time.Minute)
-		checkout := wantsCAD(2)
+		checkout := cadCheckout(2)
 		if bob := o.must(checkout).Reply.Leases[0]; bob.Token <= max(ann.Token, lost.Token) || bob.ID <= lost.ID {
 			t.Errorf("lease %d with token %d after lease %d with token %d", bob.ID, bob.Token, lost.ID, lost.Token)
 		}
-		o.must(wantsCAD(4))
-		if carl := o.must(wantsCAD(5)).Reply.Leases[0]; carl.Token <= lost.Token {
+		o.must(cadCheckout(4))
+		if carl := o.must(cadCheckout(5)).Reply.Leases[0]; carl.Token <= lost.Token {
 			t.Errorf("token %d after %d", carl.Token, lost.Token)
 		}
-		o.sameEverywhere()
+		o.waitForSameState()
 		o.stop(t)
 	})
 }
 
 // pausedReader blocks its first Read until the resume channel is closed. It closes began when that Read starts.
-type stuck struct {
+type pausedReader struct {
 	io.Reader
-	began, rest chan struct{}
-	once        bool
+	began, resume chan struct{}
+	once          bool
 }
 
-func (s *stuck) Read(p []byte) (int, error) {
+func (s *pausedReader) Read(p []byte) (int, error) {
 	if !s.once {
 		s.once = true
 		close(s.began)
-		<-s.rest
+		<-s.resume
 	}
 	return s.Reader.Read(p)
 }
@@ -329,9 +329,9 @@ func (s *stuck) Read(p []byte) (int, error) {
 func TestConcurrentRestoreIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, 1)
+		o := newCADCluster(t, 1)
 		file := o.backup()
-		first := &stuck{Reader: bytes.NewReader(file), began: make(chan struct{}), rest: make(chan struct{})}
+		first := &pausedReader{Reader: bytes.NewReader(file), began: make(chan struct{}), resume: make(chan struct{})}
 		done := make(chan error)
 		go func() {
 			_, err := o.nodes[0].Restore(context.Background(), first, RestoreOptions{})
@@ -341,7 +341,7 @@ func TestConcurrentRestoreIsRefused(t *testing.T) {
 		if _, err := o.nodes[0].Restore(t.Context(), bytes.NewReader(file), RestoreOptions{}); !errors.Is(err, ErrRestoring) {
 			t.Errorf("%v", err)
 		}
-		close(first.rest)
+		close(first.resume)
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -352,7 +352,7 @@ func TestConcurrentRestoreIsRefused(t *testing.T) {
 func TestLargeBackupExtendsTheRestoreTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, 1)
+		o := newCADCluster(t, 1)
 		for i := range 3 * loadRate / largeLicense {
 			o.must(lease.InstallLicense{Licence: aLargeLicense(i)})
 		}
@@ -361,7 +361,7 @@ func TestLargeBackupExtendsTheRestoreTimeout(t *testing.T) {
 				time.Sleep(restoreTimeout + time.Second)
 			}
 		}
-		o.hold.Store(&hold)
+		o.beforeRaft.Store(&hold)
 		if _, err := o.nodes[0].Restore(t.Context(), bytes.NewReader(o.backup()), RestoreOptions{By: "ann"}); err != nil {
 			t.Error(err)
 		}
@@ -372,11 +372,11 @@ func TestLargeBackupExtendsTheRestoreTimeout(t *testing.T) {
 func TestRestoreNeedsTheLeaderAndAQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, 3)
-		o.license()
-		o.must(wantsCAD(1))
+		o := newCADCluster(t, 3)
+		o.installLicense()
+		o.must(cadCheckout(1))
 		file := o.backup()
-		o.must(wantsCAD(2))
+		o.must(cadCheckout(2))
 		leader := o.leader()
 		var nl *NotLeaderError
 		for _, n := range others(o.nodes, leader) {
@@ -387,18 +387,18 @@ func TestRestoreNeedsTheLeaderAndAQuorum(t *testing.T) {
 				t.Errorf("backup of a follower: %v", err)
 			}
 		}
-		cutOff := &stuck{Reader: bytes.NewReader(file), began: make(chan struct{}), rest: make(chan struct{})}
+		cutOff := &pausedReader{Reader: bytes.NewReader(file), began: make(chan struct{}), resume: make(chan struct{})}
 		go func() {
 			<-cutOff.began
-			o.cut(o.index(leader))
-			close(cutOff.rest)
+			o.partition(o.index(leader))
+			close(cutOff.resume)
 		}()
 		_, err := leader.Restore(t.Context(), cutOff, RestoreOptions{})
 		if err == nil || errors.Is(err, ErrUnknown) {
 			t.Errorf("restore without a quorum: %v", err)
 		}
 		next := leaderOf(t, others(o.nodes, leader)...)
-		a, err := next.Propose(t.Context(), lease.Renew{Session: person(2)})
+		a, err := next.Propose(t.Context(), lease.Renew{Session: sessionOf(2)})
 		if err != nil || a.Reply.Refusal != nil {
 			t.Errorf("renewing the session that was opened after the backup: %v, %v", err, a.Reply.Refusal)
 		}
@@ -409,7 +409,7 @@ func TestRestoreNeedsTheLeaderAndAQuorum(t *testing.T) {
 // A new cluster restores the backup of a lost cluster and takes its cluster ID. A node of the lost cluster that comes back is
 // told that it was replaced, and is never admitted.
 func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		lost := start(t, testConfig(t, "old", filepath.Join(t.TempDir(), "old"), 1))
 		leaderOf(t, lost)
 		propose(t, lost)
@@ -435,16 +435,16 @@ func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 		})
 
 		// The old node refuses to start if the new node is among its join addresses.
-		joining := again(lost, gossipAddr(taker))
+		joining := restartConfig(lost, gossipAddr(taker))
 		joining.BootstrapExpect = 0
 		_, err := Start(joining)
-		checkLine(t, err, "replaced from a backup")
-		checkLine(t, err, "restart with an empty one")
+		wantOneLineError(t, err, "replaced from a backup")
+		wantOneLineError(t, err, "restart with an empty one")
 		// Without that join address and without the file that invalidates its directory, the old node serves as the lost
 		// cluster until it learns of the new one.
 		must(t, os.Remove(filepath.Join(lost.cfg.DataDir, "spent")))
 		fatal := make(chan string, 1)
-		cfg := again(lost)
+		cfg := restartConfig(lost)
 		cfg.Fatal = func(reason string) { fatal <- reason }
 		back := start(t, cfg)
 		leaderOf(t, back)
@@ -482,7 +482,7 @@ func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 			t.Errorf("the origin in the data directory is %+v, %v", found, err)
 		}
 		must(t, s.Close())
-		taken := start(t, again(taker))
+		taken := start(t, restartConfig(taker))
 		leaderOf(t, taken)
 		if now := taken.FSM().Status(); now.Recoveries != 1 || now.Lineage != st.Lineage || now.ClusterID != st.ClusterID {
 			t.Errorf("after a restart: %+v", now)

@@ -22,13 +22,13 @@ import (
 // These tests run complete nodes on virtual time. synctest.Test fails if a goroutine is still running when the test returns.
 
 // hangableLog is an in-memory log store whose writes can be blocked and released, to simulate a hung disk.
-type slowLog struct {
+type hangableLog struct {
 	*raft.InmemStore
 	mu   sync.Mutex
 	hung chan struct{}
 }
 
-func (s *slowLog) StoreLogs(logs []*raft.Log) error {
+func (s *hangableLog) StoreLogs(logs []*raft.Log) error {
 	s.mu.Lock()
 	hung := s.hung
 	s.mu.Unlock()
@@ -38,9 +38,9 @@ func (s *slowLog) StoreLogs(logs []*raft.Log) error {
 	return s.InmemStore.StoreLogs(logs)
 }
 
-func (s *slowLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+func (s *hangableLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-func (s *slowLog) hang() (free func()) {
+func (s *hangableLog) hang() (free func()) {
 	hung := make(chan struct{})
 	s.mu.Lock()
 	s.hung = hung
@@ -54,23 +54,23 @@ func (s *slowLog) hang() (free func()) {
 }
 
 // testCluster is a cluster that runs on virtual time. It is bootstrapped with a fixed Raft configuration, without gossip.
-type bench struct {
-	nodes []*Node
-	disks []*slowLog
-	snaps []*sizedSnapshots
-	nets  []*raft.InmemTransport
-	fatal chan string
-	hold  atomic.Pointer[func(entry []byte)] // called with each entry before it is passed to Raft
+type testCluster struct {
+	nodes      []*Node
+	disks      []*hangableLog
+	snaps      []*inflatedSnapshots
+	nets       []*raft.InmemTransport
+	fatal      chan string
+	beforeRaft atomic.Pointer[func(entry []byte)] // called with each entry before it is passed to Raft
 }
 
-func newBench(t *testing.T, size, nonVoters int) *bench {
+func newTestCluster(t *testing.T, size, nonVoters int) *testCluster {
 	t.Helper()
-	return newBenchWith(t, size, nonVoters, func(*Config) {})
+	return newTestClusterWith(t, size, nonVoters, func(*Config) {})
 }
 
-func newBenchWith(t *testing.T, size, nonVoters int, set func(*Config)) *bench {
+func newTestClusterWith(t *testing.T, size, nonVoters int, set func(*Config)) *testCluster {
 	t.Helper()
-	b := &bench{fatal: make(chan string, 10)}
+	b := &testCluster{fatal: make(chan string, 10)}
 	var first raft.Configuration
 	for i := range size {
 		id := fmt.Sprintf("n%d-%08x", i+1, i+1)
@@ -93,17 +93,17 @@ func newBenchWith(t *testing.T, size, nonVoters int, set func(*Config)) *bench {
 }
 
 // add starts one of the initial members on an empty disk.
-func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raft.Configuration, set func(*Config)) {
+func (b *testCluster) add(t *testing.T, s raft.Server, trans raft.Transport, first raft.Configuration, set func(*Config)) {
 	t.Helper()
 	name, _, _ := storage.SplitID(string(s.ID))
-	disk := &slowLog{InmemStore: raft.NewInmemStore()}
+	disk := &hangableLog{InmemStore: raft.NewInmemStore()}
 	// Raft's in-memory store lists a snapshot while it is still being written, which is a data race with the node's
 	// size check. The file store lists only complete snapshots.
 	files, err := raft.NewFileSnapshotStore(t.TempDir(), 2, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	snaps := &sizedSnapshots{SnapshotStore: files}
+	snaps := &inflatedSnapshots{SnapshotStore: files}
 	rc := raft.DefaultConfig()
 	rc.LocalID = s.ID
 	if err := raft.BootstrapCluster(rc, disk, disk, snaps, trans, first); err != nil {
@@ -125,7 +125,7 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 		Clocks: Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
 		FSM:    machine, history: link, Close: kept.Close,
 		HandOver: func(entry []byte) []byte {
-			if hold := b.hold.Load(); hold != nil {
+			if hold := b.beforeRaft.Load(); hold != nil {
 				(*hold)(entry)
 			}
 			return nil
@@ -137,7 +137,7 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 	b.nodes, b.disks, b.snaps = append(b.nodes, n), append(b.disks, disk), append(b.snaps, snaps)
 }
 
-func (b *bench) stop(t *testing.T) {
+func (b *testCluster) stop(t *testing.T) {
 	for _, n := range b.nodes {
 		if err := n.Shutdown(context.Background()); err != nil {
 			t.Errorf("%s: %v", n.Name(), err)
@@ -148,7 +148,7 @@ func (b *bench) stop(t *testing.T) {
 }
 
 // partition disconnects node i from all other nodes, except those listed in but.
-func (b *bench) cut(i int, but ...int) {
+func (b *testCluster) partition(i int, but ...int) {
 	for j, other := range b.nets {
 		keep := j == i
 		for _, k := range but {
@@ -161,7 +161,7 @@ func (b *bench) cut(i int, but ...int) {
 	}
 }
 
-func (b *bench) index(n *Node) int {
+func (b *testCluster) index(n *Node) int {
 	for i := range b.nodes {
 		if b.nodes[i] == n {
 			return i
@@ -173,7 +173,7 @@ func (b *bench) index(n *Node) int {
 func TestSingleNodeAdvancesTimeServesReadsAndStopsCleanly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 1, 0)
+		b := newTestCluster(t, 1, 0)
 		n := b.nodes[0]
 		leaderOf(t, n)
 		a := propose(t, n)
@@ -192,7 +192,7 @@ func TestSingleNodeAdvancesTimeServesReadsAndStopsCleanly(t *testing.T) {
 func TestUnrenewedLeasesExpireAfterTTLAndGracePeriod(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 1, 0)
+		b := newTestCluster(t, 1, 0)
 		n := b.nodes[0]
 		leaderOf(t, n)
 		do := func(cmd lease.Command) lease.Reply {
@@ -231,12 +231,12 @@ func TestUnrenewedLeasesExpireAfterTTLAndGracePeriod(t *testing.T) {
 func TestFailoverAfterPartitionKeepsClusterTimeMonotonic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 3, 0)
+		b := newTestCluster(t, 3, 0)
 		leader := leaderOf(t, b.nodes...)
 		time.Sleep(30 * time.Second)
 		a := propose(t, leader)
 		began := time.Now()
-		b.cut(b.index(leader))
+		b.partition(b.index(leader))
 		next := leaderOf(t, others(b.nodes, leader)...)
 		if gap := time.Since(began); gap > 2*time.Second {
 			t.Errorf("leaderless for %v", gap)
@@ -261,7 +261,7 @@ func TestFailoverAfterPartitionKeepsClusterTimeMonotonic(t *testing.T) {
 func TestShutdownTransfersLeadershipWithoutAnElectionTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 3, 0)
+		b := newTestCluster(t, 3, 0)
 		leader := leaderOf(t, b.nodes...)
 		stop(t, leader)
 		if _, err := leader.Propose(t.Context(), lease.Tick{}); !errors.Is(err, ErrStopped) {
@@ -282,12 +282,12 @@ func TestShutdownTransfersLeadershipWithoutAnElectionTimeout(t *testing.T) {
 func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 4, 1)
+		b := newTestCluster(t, 4, 1)
 		leader := leaderOf(t, b.nodes...)
 		if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err != nil {
 			t.Fatal(err)
 		}
-		b.cut(b.index(leader), 3) // Raft's VerifyLeader counts the non-voter's response
+		b.partition(b.index(leader), 3) // Raft's VerifyLeader counts the non-voter's response
 		for leader.Leading() {
 			if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err == nil {
 				t.Fatal("a read was served without a quorum of voters")
@@ -300,7 +300,7 @@ func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 func TestClusterTimeSkipsAnOutageOfTheLeadersDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBenchWith(t, 1, 0, func(c *Config) { c.Watchdog = time.Minute })
+		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.Watchdog = time.Minute })
 		n := b.nodes[0]
 		leaderOf(t, n)
 		before := propose(t, n)
@@ -320,7 +320,7 @@ func TestClusterTimeSkipsAnOutageOfTheLeadersDisk(t *testing.T) {
 func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 1, 0)
+		b := newTestCluster(t, 1, 0)
 		n := b.nodes[0]
 		leaderOf(t, n)
 		free := b.disks[0].hang()
@@ -344,7 +344,7 @@ func TestCrashWithRequestsInFlightLeaksNoGoroutines(t *testing.T) {
 	for _, hung := range []bool{false, true} {
 		for size := 1; size <= 3; size += 2 {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, size, 0)
+				b := newTestCluster(t, size, 0)
 				leader := leaderOf(t, b.nodes...)
 				free := func() {}
 				if hung {
@@ -370,7 +370,7 @@ func TestCrashWithRequestsInFlightLeaksNoGoroutines(t *testing.T) {
 func TestWatchdogDoesNotStopAnIdleLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 3, 0)
+		b := newTestCluster(t, 3, 0)
 		leaderOf(t, b.nodes...)
 		time.Sleep(time.Minute)
 		select {
@@ -418,7 +418,7 @@ func TestWatchdogStopsALeaderStuckInALeadershipTransfer(t *testing.T) {
 func TestEntryIsNotAppliedUntilItIsOnTheLeadersDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 3, 0)
+		b := newTestCluster(t, 3, 0)
 		leader := leaderOf(t, b.nodes...)
 		propose(t, leader)
 		time.Sleep(time.Second)

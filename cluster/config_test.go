@@ -39,7 +39,7 @@ func TestInvalidConfigIsRefusedWithAOneLineError(t *testing.T) {
 			if err == nil {
 				stop(t, n)
 			}
-			checkLine(t, err, tc.want)
+			wantOneLineError(t, err, tc.want)
 		})
 	}
 }

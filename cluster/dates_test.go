@@ -14,7 +14,7 @@ import (
 func TestCompareClocksUsesTheMedianAndNamesOutliers(t *testing.T) {
 	said := func(by ...time.Duration) (list []ahead) {
 		for i, d := range by {
-			list = append(list, ahead{id: string(rune('a' + i)), by: d, known: d != silent})
+			list = append(list, ahead{id: string(rune('a' + i)), by: d, known: d != noResponse})
 		}
 		return list
 	}
@@ -30,8 +30,8 @@ func TestCompareClocksUsesTheMedianAndNamesOutliers(t *testing.T) {
 		{"all agree", said(0, time.Second, -time.Second), 0, true, ""},
 		{"the leader's clock is wrong", said(0, -years, -years+time.Second), -years + time.Second, true, "node a: its clock differs from the other nodes' by 87599h59m59s"},
 		{"a follower's clock is wrong", said(0, years, time.Second), time.Second, true, "node b: its clock differs"},
-		{"the earlier of two clocks is used", said(0, years, silent), 0, false, "clocks disagree"},
-		{"no quorum responds", said(0, silent, silent), 0, false, ""},
+		{"the earlier of two clocks is used", said(0, years, noResponse), 0, false, "clocks disagree"},
+		{"no quorum responds", said(0, noResponse, noResponse), 0, false, ""},
 		{"all disagree", said(0, years, -years), 0, false, "clocks disagree"},
 	} {
 		got := compareClocks(c.said)
@@ -42,12 +42,12 @@ func TestCompareClocksUsesTheMedianAndNamesOutliers(t *testing.T) {
 }
 
 // noResponse is the clock offset that marks a node that does not respond.
-const silent = time.Duration(1<<63 - 1)
+const noResponse = time.Duration(1<<63 - 1)
 
 // A single clock that is ten years ahead does not make licenses expire. A small jump on which all clocks agree is accepted
 // immediately.
 func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		dir := t.TempDir()
 		var off [3]atomic.Int64
 		var nodes []*Node
@@ -147,7 +147,7 @@ func startClocked(t *testing.T) *clockedCluster {
 func (c *clockedCluster) restartAll(clockError time.Duration) {
 	var configs []Config
 	for _, n := range c.nodes {
-		configs = append(configs, again(n))
+		configs = append(configs, restartConfig(n))
 		stop(c.t, n)
 	}
 	c.error.Store(int64(clockError))
@@ -212,7 +212,7 @@ func TestClusterRecoversFromWrongClocksOnAllNodes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onWires(t, func(t *testing.T) { story(startClocked(t)) })
+			onFakeNetwork(t, func(t *testing.T) { story(startClocked(t)) })
 		})
 	}
 }

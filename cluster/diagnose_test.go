@@ -37,7 +37,7 @@ func (b *lockedBuffer) String() string {
 }
 
 // findProbe returns the probe result for one port of one node, or nil if there is none.
-func tried(list []transport.Reached, id, port string) *transport.Reached {
+func findProbe(list []transport.Reached, id, port string) *transport.Reached {
 	i := slices.IndexFunc(list, func(r transport.Reached) bool { return r.ID == id && r.Port == port })
 	if i < 0 {
 		return nil
@@ -55,7 +55,7 @@ func TestReachProbesEveryPortOfEveryPeer(t *testing.T) {
 		list := a.Reach(t.Context())
 		for _, n := range nodes[1:] {
 			for _, port := range []string{transport.PortRaft, transport.PortGossipTCP, transport.PortGossipUDP} {
-				if r := tried(list, n.ID(), port); r == nil || r.Err != nil {
+				if r := findProbe(list, n.ID(), port); r == nil || r.Err != nil {
 					return false
 				}
 			}
@@ -74,10 +74,10 @@ func TestReachProbesEveryPortOfEveryPeer(t *testing.T) {
 	gone := nodes[1]
 	crash(t, gone)
 	list := a.Reach(t.Context())
-	if r := tried(list, gone.ID(), transport.PortRaft); r == nil || r.Err == nil || !strings.Contains(r.Err.Error(), "refused") {
+	if r := findProbe(list, gone.ID(), transport.PortRaft); r == nil || r.Err == nil || !strings.Contains(r.Err.Error(), "refused") {
 		t.Errorf("the Raft port of the crashed node: %+v", r)
 	}
-	if r := tried(list, nodes[2].ID(), transport.PortRaft); r == nil || r.Err != nil {
+	if r := findProbe(list, nodes[2].ID(), transport.PortRaft); r == nil || r.Err != nil {
 		t.Errorf("the Raft port of the running node: %+v", r)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestARotatedGossipKeyLastsUntilTheConfigChanges(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		key := func(b byte) []byte { return bytes.Repeat([]byte{b}, gossipKeyLen) }
 		configured, rotated, edited := key(1), key(2), key(3)
 		cfg := testConfig(t, "n", t.TempDir(), 1)
@@ -22,9 +22,9 @@ func TestARotatedGossipKeyLastsUntilTheConfigChanges(t *testing.T) {
 		}
 		ids := []string{transport.GossipKeyID(rotated)}
 		_, err := n.ChangeGossipKeys(ids, nil)
-		checkLine(t, err, "has no gossip key")
+		wantOneLineError(t, err, "has no gossip key")
 		_, err = n.ChangeGossipKeys(ids, rotated[:16])
-		checkLine(t, err, "must be 32 bytes")
+		wantOneLineError(t, err, "must be 32 bytes")
 		uses("refusals", configured)
 
 		_, err = n.ChangeGossipKeys(ids, rotated)

@@ -33,9 +33,9 @@ func (c countedConn) Write(p []byte) (int, error) {
 }
 
 // count connects a node's Raft port to the network w and counts the node's outgoing connections and their bytes.
-func (r *raftTraffic) count(w *wires, cfg *Config) {
+func (r *raftTraffic) count(w *fakeNetwork, cfg *Config) {
 	cfg.listenRaft = func(addr string, c transport.RaftConfig) (*transport.Raft, error) {
-		p := w.port(addr)
+		p := w.listen(addr)
 		c.Dialer.Connect = func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := p.connect(ctx, address)
 			if err != nil {
@@ -49,8 +49,8 @@ func (r *raftTraffic) count(w *wires, cfg *Config) {
 }
 
 func TestIdleNodesReuseConnectionsAndStayWithinATrafficBudget(t *testing.T) {
-	onWires(t, func(t *testing.T) {
-		w, _ := wiresOf.Load(t)
+	onFakeNetwork(t, func(t *testing.T) {
+		w, _ := fakeNetworks.Load(t)
 		roots, sign := raftCA(t)
 		var traffic raftTraffic
 		var nodes []*Node
@@ -59,7 +59,7 @@ func TestIdleNodesReuseConnectionsAndStayWithinATrafficBudget(t *testing.T) {
 			name := fmt.Sprint("n", i)
 			cfg := testConfig(t, name, filepath.Join(t.TempDir(), name), 3, join...)
 			cfg.RaftTLS = raftTLS(roots, sign("node.test"))
-			traffic.count(w.(*wires), &cfg)
+			traffic.count(w.(*fakeNetwork), &cfg)
 			nodes = append(nodes, start(t, cfg))
 			join = []string{gossipAddr(nodes[0])}
 		}

@@ -15,7 +15,7 @@ func TestClusterRecoversAfterAllNodesChangeAddresses(t *testing.T) {
 		"swapped": func(old []*Node, i int) string { return old[(i+1)%3].raftAddress },
 	} {
 		t.Run(name, func(t *testing.T) {
-			onWires(t, func(t *testing.T) {
+			onFakeNetwork(t, func(t *testing.T) {
 				old := startThree(t)
 				before := commitTick(t, old...)
 				for _, n := range old {
@@ -39,7 +39,7 @@ func TestClusterRecoversAfterAllNodesChangeAddresses(t *testing.T) {
 }
 
 func TestFalseRaftAddressInGossipIsIgnored(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		outsider := start(t, testConfig(t, "outsider", t.TempDir(), 1))
 		time.Sleep(3 * memberInterval) // wait until all nodes have published their metadata
@@ -65,7 +65,7 @@ func TestFalseRaftAddressInGossipIsIgnored(t *testing.T) {
 // A restarted member may have no usable join address. The first node of a cluster that grew from one node has none, and the
 // join addresses of the other nodes may belong to nodes that no longer exist.
 func TestGossipFindsARestartedMemberWithoutJoinAddresses(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		time.Sleep(2 * memberInterval)
 		away := nodes[2]

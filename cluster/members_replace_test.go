@@ -10,7 +10,7 @@ import (
 
 // runReplacement calls ReplacePeer on the current leader among the living nodes until the replacement is done. After each step,
 // it checks that a quorum of voters responds.
-func replaced(t *testing.T, living []*Node, old, next string) (steps []string) {
+func runReplacement(t *testing.T, living []*Node, old, next string) (steps []string) {
 	t.Helper()
 	begun := false
 	eventually(t, "the replacement is done", func() bool {
@@ -31,7 +31,7 @@ func replaced(t *testing.T, living []*Node, old, next string) (steps []string) {
 	return steps
 }
 
-func votes(n *Node, id string) bool {
+func listsAsVoter(n *Node, id string) bool {
 	for _, p := range n.Peers() {
 		if p.ID == id {
 			return p.Voter
@@ -41,7 +41,7 @@ func votes(n *Node, id string) bool {
 }
 
 func TestReplacePeerReplacesADeadNodeWithANewOne(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		rest := others(nodes, leader)
@@ -62,9 +62,9 @@ func TestReplacePeerReplacesADeadNodeWithANewOne(t *testing.T) {
 		eventually(t, "gossip notices the loss", func() bool { return !leaderOf(t, living...).aliveInGossip(lost.ID()) })
 		refused(lost.ID(), "n5", "no running node has the name or ID")
 
-		steps := replaced(t, living, lost.Name(), "n4")
+		steps := runReplacement(t, living, lost.Name(), "n4")
 		leader = leaderOf(t, living...)
-		if !votes(leader, fresh.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
+		if !listsAsVoter(leader, fresh.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
 			t.Errorf("members afterwards: %+v", leader.Peers())
 		}
 		gets, goes := -1, -1
@@ -88,7 +88,7 @@ func TestReplacePeerReplacesADeadNodeWithANewOne(t *testing.T) {
 }
 
 func TestNodeRebuiltAtTheSameAddressReplacesItsOldID(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		lost := others(nodes, leader)[0]
@@ -105,11 +105,11 @@ func TestNodeRebuiltAtTheSameAddressReplacesItsOldID(t *testing.T) {
 			return err == nil && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "replace-peer "+lost.ID()+" "+again.ID())
 		})
 		_, err := leader.AddPeer(t.Context(), again.ID(), "")
-		checkLine(t, err, "cannot join because member "+lost.ID()+" has the same address")
+		wantOneLineError(t, err, "cannot join because member "+lost.ID()+" has the same address")
 
-		replaced(t, others(nodes, lost), lost.Name(), lost.Name()) // the old and the new node have the same name
+		runReplacement(t, others(nodes, lost), lost.Name(), lost.Name()) // the old and the new node have the same name
 		leader = leaderOf(t, others(nodes, lost)...)
-		if !votes(leader, again.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
+		if !listsAsVoter(leader, again.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
 			t.Errorf("members afterwards: %+v", leader.Peers())
 		}
 	})
@@ -133,13 +133,13 @@ func TestAddPeerByIDAndAddressWorksWithoutGossip(t *testing.T) {
 	}
 	a := propose(t, leader)
 	eventually(t, "the added node applies the entry", func() bool { return quiet.FSM().Status().AppliedIndex >= a.Index })
-	if votes(leader, quiet.ID()) {
+	if listsAsVoter(leader, quiet.ID()) {
 		t.Error("the added node became a voter although no voter was missing")
 	}
 }
 
 func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		var before Autopilot

@@ -25,7 +25,7 @@ func retire(t *testing.T, leader *Node, ref string) {
 }
 
 // wantLockedOut checks that the running node out is not a member, receives no log entries, and raises the retired alarm.
-func staysOut(t *testing.T, out *Node, members ...*Node) {
+func wantLockedOut(t *testing.T, out *Node, members ...*Node) {
 	t.Helper()
 	time.Sleep(5 * time.Second)
 	last := out.raft.LastIndex()
@@ -44,7 +44,7 @@ func wantOnlyRetiredAlarm(t *testing.T, n *Node) {
 	}
 }
 
-func rejoins(t *testing.T, n, leader *Node, retiredID string) {
+func admitAndWaitForVoter(t *testing.T, n, leader *Node, retiredID string) {
 	t.Helper()
 	_, err := leader.Propose(t.Context(), fsm.RetireNode{ID: retiredID, Admit: true})
 	must(t, err)
@@ -54,76 +54,76 @@ func rejoins(t *testing.T, n, leader *Node, retiredID string) {
 }
 
 func TestRetiredNodeIsLockedOutUntilItIsAdmitted(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		out, other := followers[0], followers[1]
 		retire(t, leader, out.Name())
 		retire(t, leader, out.Name())
-		staysOut(t, out, leader, other)
+		wantLockedOut(t, out, leader, other)
 		if alarms := leader.Alarms(); len(alarms) > 0 {
 			t.Errorf("the cluster raises %q", alarms)
 		}
 		_, err := leader.AddPeer(t.Context(), out.ID(), "")
-		checkLine(t, err, "admit-peer "+out.ID())
+		wantOneLineError(t, err, "admit-peer "+out.ID())
 
 		for _, n := range []*Node{out, leader, other} {
 			crash(t, n)
 		}
-		out = start(t, again(out))
+		out = start(t, restartConfig(out))
 		time.Sleep(10 * time.Second)
 		wantOnlyRetiredAlarm(t, out) // the node remembers its retirement even though no member is running
-		members := []*Node{start(t, again(leader, gossipAddr(out))), start(t, again(other, gossipAddr(out)))}
-		staysOut(t, out, members...)
-		rejoins(t, out, leaderOf(t, members...), out.ID())
+		members := []*Node{start(t, restartConfig(leader, gossipAddr(out))), start(t, restartConfig(other, gossipAddr(out)))}
+		wantLockedOut(t, out, members...)
+		admitAndWaitForVoter(t, out, leaderOf(t, members...), out.ID())
 	})
 }
 
 func TestNodeRetiredWhileDownIsLockedOutEvenAfterAWipe(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		out, other := followers[0], followers[1]
 		id := out.ID()
 		crash(t, out)
 		retire(t, leader, id)
-		out = start(t, again(out))
-		staysOut(t, out, leader, other)
+		out = start(t, restartConfig(out))
+		wantLockedOut(t, out, leader, other)
 
 		stop(t, out)
-		cfg := again(out)
+		cfg := restartConfig(out)
 		cfg.DataDir = t.TempDir()
 		cfg.Join = []string{gossipAddr(leader)}
 		out = start(t, cfg)
-		staysOut(t, out, leader, other)
+		wantLockedOut(t, out, leader, other)
 		if alarms := strings.Join(leader.Alarms(), "\n"); !strings.Contains(alarms, out.ID()+" cannot join because "+id+" was retired") {
 			t.Errorf("the cluster raises %q", alarms)
 		}
-		rejoins(t, out, leader, id)
+		admitAndWaitForVoter(t, out, leader, id)
 	})
 }
 
 func TestALeaderThatIsRetiredTransfersLeadership(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		_, err := leader.RetirePeer(t.Context(), Retirement{Node: leader.Name()})
 		if _, is := errors.AsType[*NotLeaderError](err); !is {
 			t.Fatalf("got %v, want a redirect", err)
 		}
 		retire(t, leaderOf(t, followers...), leader.Name())
-		staysOut(t, leader, followers...)
+		wantLockedOut(t, leader, followers...)
 	})
 }
 
 func TestAnInterruptedRetirementIsFinished(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		_, err := leader.Propose(t.Context(), fsm.RetireNode{ID: leader.ID()})
 		must(t, err)
-		staysOut(t, leader, followers...)
+		wantLockedOut(t, leader, followers...)
 	})
 }
 
 func TestARefusedRetirementChangesNothing(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		crash(t, followers[0]) // the crash is so recent that the node's last response still looks fresh
 		for _, c := range []struct{ node, want string }{
@@ -133,7 +133,7 @@ func TestARefusedRetirementChangesNothing(t *testing.T) {
 			{leader.Name() + "-00000000", "the member with that name is " + leader.ID()},
 		} {
 			_, err := leader.RetirePeer(t.Context(), Retirement{Node: c.node})
-			checkLine(t, err, c.want)
+			wantOneLineError(t, err, c.want)
 		}
 		if retired := leader.fsm.Status().Retired.IDs(); len(retired) > 0 || voters(leader) != 3 || !leader.Leading() {
 			t.Errorf("retired: %q, voters: %d, still the leader: %v", retired, voters(leader), leader.Leading())
@@ -141,6 +141,6 @@ func TestARefusedRetirementChangesNothing(t *testing.T) {
 		retire(t, leader, followers[0].Name())
 		retire(t, leader, followers[1].Name())
 		_, err := leader.RetirePeer(t.Context(), Retirement{Node: leader.Name()})
-		checkLine(t, err, "it is the only voter")
+		wantOneLineError(t, err, "it is the only voter")
 	})
 }

@@ -44,7 +44,7 @@ func TestChooseFoundersSelectsBootstrapNodesDeterministically(t *testing.T) {
 }
 
 func TestDuplicateNodeNamesBlockBootstrapAndAreReported(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		var logs [2]lockedBuffer
 		var nodes []*Node
 		var join []string
@@ -80,7 +80,7 @@ func TestGossipCarriesTheLongestNamesAndAddresses(t *testing.T) {
 		}
 		return string(b)
 	}
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThreeWith(t, func(c *Config) {
 			host := name(255)
 			c.Name, c.APIAddress, c.RaftAddr = name(maxNameLen), host+":65535", host+":7801"
@@ -92,9 +92,9 @@ func TestGossipCarriesTheLongestNamesAndAddresses(t *testing.T) {
 		}
 		cfg := nodes[0].cfg
 		cfg.RaftAdvertise = name(255) + ":7801"
-		checkLine(t, cfg.ValidateStart(), "advertise the same host")
+		wantOneLineError(t, cfg.ValidateStart(), "advertise the same host")
 		cfg.APIAddress = "x" + cfg.APIAddress
-		checkLine(t, cfg.ValidateStart(), "longer than 261 bytes")
+		wantOneLineError(t, cfg.ValidateStart(), "longer than 261 bytes")
 		if err := nodes[0].gossip.Publish(Member{RaftAddress: name(1000)}); err == nil {
 			t.Error("Publish accepted metadata that would make memberlist panic")
 		}
@@ -102,7 +102,7 @@ func TestGossipCarriesTheLongestNamesAndAddresses(t *testing.T) {
 }
 
 func TestClusterGrowsWithoutRestartAndExplainsNonVoters(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		first := leaderOf(t, start(t, testConfig(t, "n1", t.TempDir(), 1)))
 		var nodes []*Node
 		for i, step := range []struct{ expect, voters int }{{3, 2}, {3, 3}, {5, 4}, {5, 5}, {5, 5}} {

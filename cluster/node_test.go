@@ -19,12 +19,12 @@ import (
 
 // waitTimeout limits every wait in these tests. It is long because it only has to end a hung test, and a busy machine must not
 // cause a failure.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // eventually polls cond until it is true, and fails the test after waitTimeout.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
 	for !cond() {
@@ -50,8 +50,8 @@ func testConfig(t testing.TB, name, dir string, expect int, join ...string) Conf
 		BootstrapExpect: expect, Join: join, Version: "test", Logger: testLogger(name),
 		Fatal: func(reason string) { t.Errorf("%s exited with a fatal error: %s", name, reason) },
 	}
-	if w, ok := wiresOf.Load(t); ok {
-		w.(*wires).plugIn(&cfg)
+	if w, ok := fakeNetworks.Load(t); ok {
+		w.(*fakeNetwork).attach(&cfg)
 	}
 	return cfg
 }
@@ -68,7 +68,7 @@ func start(t testing.TB, cfg Config) *Node {
 
 func stop(t testing.TB, n *Node) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.Shutdown(ctx); err != nil {
 		t.Errorf("%s: %v", n.Name(), err)
@@ -212,7 +212,7 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 }
 
 func TestFourthNodeStaysNonVoterWhileThreeVotersExist(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		fourth := start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
@@ -228,13 +228,13 @@ func TestFourthNodeStaysNonVoterWhileThreeVotersExist(t *testing.T) {
 }
 
 func TestNonVoterIsPromotedIfAVoterIsMissing(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		lost := others(nodes, leader)[0]
 		crash(t, lost)
 		// The operator removes the dead voter, so a new node can become a voter instead.
-		if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, patience).Error(); err != nil {
+		if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, waitTimeout).Error(); err != nil {
 			t.Fatal(err)
 		}
 		start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
@@ -252,7 +252,7 @@ func TestNonVoterIsPromotedIfAVoterIsMissing(t *testing.T) {
 // Raft's messages do not name their recipient. Without an extra check, a voter that restarts at its old address with an emptied
 // data directory would acknowledge entries under its old server ID.
 func TestWipedNodeNeverActsUnderItsOldServerID(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		lost := others(nodes, leader)[0]
@@ -280,7 +280,7 @@ func TestWipedNodeNeverActsUnderItsOldServerID(t *testing.T) {
 		}
 		alive := others(others(nodes, lost), leader)[0]
 		for id, want := range map[string]string{again.ID(): "no member has", leader.ID(): "transfer leadership first", alive.ID(): "it is still running; stop it first"} {
-			checkLine(t, leader.RemovePeer(t.Context(), id), want)
+			wantOneLineError(t, leader.RemovePeer(t.Context(), id), want)
 		}
 		eventually(t, "gossip reports the old member as dead, and it can be removed", func() bool { return leader.RemovePeer(t.Context(), old) == nil })
 		eventually(t, "the wiped node becomes a voter after its old ID is removed", func() bool {
@@ -298,7 +298,7 @@ func TestWipedNodeNeverActsUnderItsOldServerID(t *testing.T) {
 }
 
 func TestLeaderCrashStartsANewEpochAndClusterTimeContinues(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		before := propose(t, leader)
@@ -323,7 +323,7 @@ func TestLeaderCrashStartsANewEpochAndClusterTimeContinues(t *testing.T) {
 }
 
 func TestTransferLeadershipToANamedVoter(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		target := others(nodes, leader)[1]
@@ -338,7 +338,7 @@ func TestTransferLeadershipToANamedVoter(t *testing.T) {
 }
 
 func TestRestartKeepsTheIDAndAnEmptiedDirectoryGetsANewOne(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "data")
 		cfg := testConfig(t, "solo", dir, 1)
 		reg := prometheus.NewRegistry()
@@ -369,7 +369,7 @@ func TestRestartKeepsTheIDAndAnEmptiedDirectoryGetsANewOne(t *testing.T) {
 }
 
 func TestLeaderUpdatesTheAddressOfAMovedNode(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		moved := others(nodes, leader)[0]
@@ -429,7 +429,7 @@ func must(t *testing.T, err error) {
 }
 
 // wantOneLineError checks that err is a single line that contains want.
-func checkLine(t *testing.T, err error, want string) {
+func wantOneLineError(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case err == nil:

@@ -15,37 +15,37 @@ func TestInterruptedMembershipChangeReportsUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
-		do   func(ctx context.Context, b *bench, leader *Node, rest []*Node) error
+		do   func(ctx context.Context, b *testCluster, leader *Node, rest []*Node) error
 	}{
-		{"the leader is deposed during a removal", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
-			b.cut(b.index(leader))
+		{"the leader is deposed during a removal", func(ctx context.Context, b *testCluster, leader *Node, rest []*Node) error {
+			b.partition(b.index(leader))
 			return leader.RemovePeer(ctx, rest[0].ID())
 		}},
-		{"a removal times out", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
+		{"a removal times out", func(ctx context.Context, b *testCluster, leader *Node, rest []*Node) error {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 			defer cancel()
-			b.cut(b.index(leader))
+			b.partition(b.index(leader))
 			return leader.RemovePeer(ctx, rest[0].ID())
 		}},
-		{"the leader is deposed while adding a member", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
-			b.cut(b.index(leader))
+		{"the leader is deposed while adding a member", func(ctx context.Context, b *testCluster, leader *Node, rest []*Node) error {
+			b.partition(b.index(leader))
 			_, err := leader.AddPeer(ctx, "n9-00000009", "127.0.0.1:7801")
 			return err
 		}},
-		{"leadership transfer to an unreachable node", func(ctx context.Context, b *bench, leader *Node, rest []*Node) error {
-			b.cut(b.index(rest[0]))
+		{"leadership transfer to an unreachable node", func(ctx context.Context, b *testCluster, leader *Node, rest []*Node) error {
+			b.partition(b.index(rest[0]))
 			return leader.TransferLeadership(ctx, rest[0].ID())
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBench(t, 3, 0)
+				b := newTestCluster(t, 3, 0)
 				leader := leaderOf(t, b.nodes...)
 				time.Sleep(time.Second) // wait until all followers have caught up
 				if err := c.do(t.Context(), b, leader, others(b.nodes, leader)); !errors.Is(err, ErrUnknown) {
 					t.Errorf("%v, want an unknown outcome", err)
 				} else {
-					checkLine(t, err, "")
+					wantOneLineError(t, err, "")
 				}
 				b.stop(t)
 			})
@@ -56,7 +56,7 @@ func TestInterruptedMembershipChangeReportsUnknownOutcome(t *testing.T) {
 func TestLeadershipTransferFailsOnASingleNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 1, 0)
+		b := newTestCluster(t, 1, 0)
 		err := leaderOf(t, b.nodes...).TransferLeadership(t.Context(), "")
 		if err == nil || errors.Is(err, ErrUnknown) {
 			t.Error(err)
@@ -66,14 +66,14 @@ func TestLeadershipTransferFailsOnASingleNode(t *testing.T) {
 }
 
 // completedFuture is a Raft future that has already completed with the given error.
-type answered struct{ error }
+type completedFuture struct{ error }
 
-func (a answered) Error() error { return a.error }
+func (a completedFuture) Error() error { return a.error }
 
 func TestAwaitChangeMapsRaftErrorsToOutcomes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, 1, 0)
+		b := newTestCluster(t, 1, 0)
 		n := leaderOf(t, b.nodes...)
 		for said, want := range map[error]error{
 			nil:                                       nil,
@@ -84,12 +84,12 @@ func TestAwaitChangeMapsRaftErrorsToOutcomes(t *testing.T) {
 			raft.ErrRaftShutdown:                      ErrUnknown,
 			errors.New("leadership transfer timeout"): ErrUnknown,
 		} {
-			if err := n.awaitChange(t.Context(), answered{said}); !errors.Is(err, want) {
+			if err := n.awaitChange(t.Context(), completedFuture{said}); !errors.Is(err, want) {
 				t.Errorf("%v is mapped to %v, want %v", said, err, want)
 			}
 		}
 		var elsewhere *NotLeaderError
-		if err := n.awaitChange(t.Context(), answered{raft.ErrNotLeader}); !errors.As(err, &elsewhere) {
+		if err := n.awaitChange(t.Context(), completedFuture{raft.ErrNotLeader}); !errors.As(err, &elsewhere) {
 			t.Errorf("got %v, want a NotLeaderError", err)
 		}
 		b.stop(t)

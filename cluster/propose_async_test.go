@@ -46,7 +46,7 @@ func (p *proposer) submitMany(ctx context.Context, cmds []lease.Command) ([]Prop
 }
 
 func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		done := make(chan []Proposed, 1)
 		go func() {
 			answers, err := p.submitMany(t.Context(), ticks(2*fsm.MaxBatch))
@@ -79,7 +79,7 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 }
 
 func TestSubmissionIsQueuedCompletelyOrNotAtAll(t *testing.T) {
-	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		if _, err := p.submitMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("three commands for a queue of two: %v", err)
 		}
@@ -93,7 +93,7 @@ func TestSubmissionIsQueuedCompletelyOrNotAtAll(t *testing.T) {
 }
 
 func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		done := make(chan []Proposed, 1)
@@ -136,7 +136,7 @@ func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
 
 // The checkout is refused immediately because the disk is full. The other commands of the same submission are still applied.
 func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		full := &fullError{"full"}
 		p.full.Store(full)
 		got := map[int]Proposed{}
@@ -168,7 +168,7 @@ func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
 }
 
 func TestLateOutcomeOfAnAbandonedSubmissionIsNotDelivered(t *testing.T) {
-	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		var got []Proposed
 		w := &submission{answered: func(_ int, answers []Proposed) { got = append(got, answers...) }}
 		must(t, p.enqueue(w, ticks(2)...))

@@ -14,7 +14,7 @@ import (
 )
 
 // sendHeartbeats proposes one heartbeat after each pause. When all have completed, it returns the latency of each.
-func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
+func sendHeartbeats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 	took := make([]time.Duration, len(pauses))
 	var all sync.WaitGroup
 	for i, pause := range pauses {
@@ -33,7 +33,7 @@ func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 
 // assumeConcurrency makes the proposer believe that the given number of calls were recently pending at once, and that it has
 // just written an entry with heartbeats.
-func expectMany(p *proposer, concurrency int) {
+func assumeConcurrency(p *proposer, concurrency int) {
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
 	now := time.Now()
@@ -41,7 +41,7 @@ func expectMany(p *proposer, concurrency int) {
 	p.queue.batching.recordConcurrency(now, concurrency)
 }
 
-func every(pause time.Duration, n int) []time.Duration {
+func equalPauses(pause time.Duration, n int) []time.Duration {
 	list := make([]time.Duration, n)
 	for i := range list {
 		list[i] = pause
@@ -53,10 +53,10 @@ func TestHeartbeatsShareEntriesAtEveryFleetSize(t *testing.T) {
 	const span = 2 * time.Second
 	for _, perSecond := range []int{30, 140, 2800} {
 		for _, commit := range []time.Duration{2 * time.Millisecond, 55 * time.Millisecond} {
-			proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-				r.takes = commit
+			withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+				r.latency = commit
 				pause := time.Second / time.Duration(perSecond)
-				longest := slices.Max(beats(t, p, every(pause, int(span/pause))...))
+				longest := slices.Max(sendHeartbeats(t, p, equalPauses(pause, int(span/pause))...))
 				if longest > heartbeatTick+commit {
 					t.Errorf("%d heartbeats a second, commits of %v: one took %v", perSecond, commit, longest)
 				}
@@ -69,10 +69,10 @@ func TestHeartbeatsShareEntriesAtEveryFleetSize(t *testing.T) {
 }
 
 func TestARareHeartbeatIsProposedImmediately(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = 2 * time.Millisecond
-		if longest := slices.Max(beats(t, p, every(heartbeatTick, 20)...)); longest != r.takes {
-			t.Errorf("a heartbeat took %v, want %v", longest, r.takes)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = 2 * time.Millisecond
+		if longest := slices.Max(sendHeartbeats(t, p, equalPauses(heartbeatTick, 20)...)); longest != r.latency {
+			t.Errorf("a heartbeat took %v, want %v", longest, r.latency)
 		}
 	})
 }
@@ -80,17 +80,17 @@ func TestARareHeartbeatIsProposedImmediately(t *testing.T) {
 func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
 	expiring := lease.Renew{Session: lease.SessionRef{Incarnation: 7}}
 	for name, cmd := range map[string]lease.Command{"checkout": lease.Checkout{}, "check-in": lease.CheckIn{}, "heartbeat near expiry": expiring} {
-		proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-			r.takes = 50 * time.Millisecond
+		withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+			r.latency = 50 * time.Millisecond
 			p.renewsWithin = func(cmd lease.Command, _ time.Duration) bool { return cmd.(lease.Renew).Session == expiring.Session }
 			var fleet sync.WaitGroup
 			defer fleet.Wait()
-			fleet.Go(func() { beats(t, p, every(time.Millisecond, 2000)...) })
+			fleet.Go(func() { sendHeartbeats(t, p, equalPauses(time.Millisecond, 2000)...) })
 			for range 8 { // the pause puts each command at a different point in the heartbeat batching interval
 				time.Sleep(heartbeatTick + 63*time.Millisecond)
 				began := time.Now()
-				if _, err := p.submit(t.Context(), cmd); err != nil || time.Since(began) != r.takes {
-					t.Errorf("a %s took %v, want %v; error: %v", name, time.Since(began), r.takes, err)
+				if _, err := p.submit(t.Context(), cmd); err != nil || time.Since(began) != r.latency {
+					t.Errorf("a %s took %v, want %v; error: %v", name, time.Since(began), r.latency, err)
 				}
 			}
 		})
@@ -98,11 +98,11 @@ func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
 }
 
 func TestWaitingHeartbeatsJoinTheEntryOfACheckout(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = 2 * time.Millisecond
-		expectMany(p, 1)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = 2 * time.Millisecond
+		assumeConcurrency(p, 1)
 		var done sync.WaitGroup
-		done.Go(func() { beats(t, p, every(0, 3)...) })
+		done.Go(func() { sendHeartbeats(t, p, equalPauses(0, 3)...) })
 		synctest.Wait()
 		if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 			t.Error(err)
@@ -115,11 +115,11 @@ func TestWaitingHeartbeatsJoinTheEntryOfACheckout(t *testing.T) {
 }
 
 func TestFullBatchOfHeartbeatsIsProposedImmediately(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = time.Millisecond
-		expectMany(p, 1)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = time.Millisecond
+		assumeConcurrency(p, 1)
 		began := time.Now()
-		beats(t, p, every(10*time.Microsecond, maxDeferred)...)
+		sendHeartbeats(t, p, equalPauses(10*time.Microsecond, maxDeferred)...)
 		if first := r.sent()[0]; first.commands != maxDeferred || first.at.Sub(began) != maxDeferred*10*time.Microsecond {
 			t.Errorf("the entry has %d commands and was proposed after %v", first.commands, first.at.Sub(began))
 		}
@@ -132,8 +132,8 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 	t.Parallel()
 	for name, cmd := range map[string]lease.Command{"check-ins": lease.CheckIn{}, "checkouts": lease.Checkout{}} {
 		for _, clients := range []int{1, 2, 4, 8, 16, 31, 64, 200} {
-			proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-				r.takes = time.Millisecond
+			withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+				r.latency = time.Millisecond
 				const span = 500 * time.Millisecond
 				var done atomic.Int64
 				var all sync.WaitGroup
@@ -150,7 +150,7 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 				}
 				all.Wait()
 				// With two entries in flight, a client waits for its own entry and for half of another.
-				if rounds := float64(done.Load()) / float64(clients); rounds < float64(span/r.takes)/2 {
+				if rounds := float64(done.Load()) / float64(clients); rounds < float64(span/r.latency)/2 {
 					t.Errorf("%d clients: %.0f %s each in %v", clients, rounds, name, span)
 				}
 				if a := int(done.Load()) / len(r.sent()); clients >= regroupThreshold && a < clients/2 {
@@ -164,8 +164,8 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 // Under high concurrency, the proposer waits for the callers that just got a response to send their next commands. The wait is
 // limited to maxRegroupDelay, because those callers may not come back.
 func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = time.Millisecond
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = time.Millisecond
 		var all sync.WaitGroup
 		asked := func(n int) {
 			for range n {
@@ -178,7 +178,7 @@ func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
 		}
 		asked(64)
 		all.Wait()
-		expectMany(p, 64) // some of the 64 calls may have started too late to count as concurrent
+		assumeConcurrency(p, 64) // some of the 64 calls may have started too late to count as concurrent
 		before := len(r.sent())
 		asked(20)
 		time.Sleep(maxRegroupDelay / 4)
@@ -187,14 +187,14 @@ func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
 		again := time.Now()
 		asked(1)
 		all.Wait()
-		if took := time.Since(again); took != maxRegroupDelay+r.takes {
+		if took := time.Since(again); took != maxRegroupDelay+r.latency {
 			t.Errorf("a single returning caller got its response after %v", took)
 		}
 		time.Sleep(2*concurrencyWindow + time.Millisecond)
 		alone := time.Now()
 		asked(1)
 		all.Wait()
-		if took := time.Since(alone); took != r.takes {
+		if took := time.Since(alone); took != r.latency {
 			t.Errorf("a caller that arrived after the burst got its response after %v", took)
 		}
 		var sizes []int
@@ -210,8 +210,8 @@ func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
 // Commands that arrive while an entry is in flight also wait for that entry's callers to send their next commands, so that both
 // groups share the next entry.
 func TestQueuedCommandsWaitForCallersOfThePreviousEntry(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = 5 * time.Millisecond
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = 5 * time.Millisecond
 		var all sync.WaitGroup
 		for range regroupThreshold { // each client sends two commands
 			all.Go(func() {
@@ -223,7 +223,7 @@ func TestQueuedCommandsWaitForCallersOfThePreviousEntry(t *testing.T) {
 		}
 		synctest.Wait()
 		before := len(r.sent())
-		time.Sleep(r.takes / 2)
+		time.Sleep(r.latency / 2)
 		for range regroupThreshold / 2 {
 			all.Go(func() { p.submit(t.Context(), lease.Checkout{}) })
 		}
@@ -236,17 +236,17 @@ func TestQueuedCommandsWaitForCallersOfThePreviousEntry(t *testing.T) {
 
 // A checkout that joins a batch of waiting heartbeats is proposed at its own deadline, not at their later one.
 func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = time.Millisecond
-		expectMany(p, 1000)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = time.Millisecond
+		assumeConcurrency(p, 1000)
 		var done sync.WaitGroup
-		done.Go(func() { beats(t, p, every(0, 3)...) })
+		done.Go(func() { sendHeartbeats(t, p, equalPauses(0, 3)...) })
 		synctest.Wait()
 		began := time.Now()
 		if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(began); took != maxRegroupDelay+r.takes {
+		if took := time.Since(began); took != maxRegroupDelay+r.latency {
 			t.Errorf("the checkout was answered after %v", took)
 		}
 		done.Wait()
@@ -255,14 +255,14 @@ func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
 
 // A hung entry does not prevent the next entry from being passed to Raft.
 func TestBatchWaitsAtMostMaxEntryWaitForAnEntryInFlight(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		r.answerAfter(0) // entries never complete
+		r.setLatency(0) // entries never complete
 		go p.submitMany(ctx, ticks(regroupThreshold))
 		synctest.Wait()
 		before := len(r.sent())
-		ask(ctx, p, 10*regroupThreshold)
+		proposeTicks(ctx, p, 10*regroupThreshold)
 		time.Sleep(maxEntryWait - time.Microsecond)
 		synctest.Wait()
 		if n := len(r.sent()); n != before {
@@ -278,9 +278,9 @@ func TestBatchWaitsAtMostMaxEntryWaitForAnEntryInFlight(t *testing.T) {
 
 // A large command justifies an entry of its own, even if many more commands are expected.
 func TestLargeCommandIsProposedImmediately(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.answerAfter(0) // entries never complete
-		expectMany(p, 1000)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.setLatency(0) // entries never complete
+		assumeConcurrency(p, 1000)
 		large := lease.RenewMany{Sessions: make([]lease.Heartbeat, 2000)}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -294,9 +294,9 @@ func TestLargeCommandIsProposedImmediately(t *testing.T) {
 
 // Heartbeats are proposed after heartbeatTick, no matter how long the previous entry takes.
 func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = 2 * time.Millisecond
-		r.answerAfter(0) // entries never complete
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = 2 * time.Millisecond
+		r.setLatency(0) // entries never complete
 		before := len(r.sent())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -304,7 +304,7 @@ func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
 		defer done.Wait()
 		done.Go(func() { p.submitMany(ctx, ticks(5)) })
 		synctest.Wait()
-		expectMany(p, 1000)
+		assumeConcurrency(p, 1000)
 		for range 5 {
 			time.Sleep(time.Millisecond)
 			done.Go(func() { p.submit(ctx, lease.Renew{}) })
@@ -317,9 +317,9 @@ func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
 }
 
 func TestHeartbeatCanceledWhileQueuedIsNotApplied(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = 2 * time.Millisecond
-		expectMany(p, 1000)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = 2 * time.Millisecond
+		assumeConcurrency(p, 1000)
 		before := len(r.sent())
 		ctx, cancel := context.WithTimeout(t.Context(), heartbeatTick/2)
 		defer cancel()
@@ -330,9 +330,9 @@ func TestHeartbeatCanceledWhileQueuedIsNotApplied(t *testing.T) {
 		if n := len(r.sent()); n != before {
 			t.Errorf("%d entries were proposed although no command was waiting", n-before)
 		}
-		expectMany(p, 1000)
+		assumeConcurrency(p, 1000)
 		began := time.Now()
-		if _, err := p.submit(t.Context(), lease.Renew{}); err != nil || time.Since(began) != heartbeatTick+r.takes {
+		if _, err := p.submit(t.Context(), lease.Renew{}); err != nil || time.Since(began) != heartbeatTick+r.latency {
 			t.Errorf("the next heartbeat: %v after %v", err, time.Since(began))
 		}
 	})
@@ -341,16 +341,16 @@ func TestHeartbeatCanceledWhileQueuedIsNotApplied(t *testing.T) {
 // The proposer remembers a burst of concurrent calls for at least 100 ms. Sequential calls after the burst must not each wait
 // for concurrent callers that are gone.
 func TestOnlyTheFirstCallAfterABurstIsDelayed(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		r.takes = time.Millisecond
-		expectMany(p, 4*regroupThreshold)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = time.Millisecond
+		assumeConcurrency(p, 4*regroupThreshold)
 		for i := range 10 {
 			began := time.Now()
 			if _, err := p.submit(t.Context(), lease.Tick{}); err != nil {
 				t.Fatal(err)
 			}
-			if took := time.Since(began); i > 0 && took > r.takes {
-				t.Fatalf("call %d after the burst took %v, want %v", i+1, took, r.takes)
+			if took := time.Since(began); i > 0 && took > r.latency {
+				t.Fatalf("call %d after the burst took %v, want %v", i+1, took, r.latency)
 			}
 		}
 	})

@@ -19,7 +19,7 @@ import (
 
 // fakeRaft keeps proposed entries pending until the test completes them or their latency has passed.
 type fakeRaft struct {
-	takes   time.Duration // how long until an entry succeeds automatically; if 0, the test completes it
+	latency time.Duration // how long until an entry succeeds automatically; if 0, the test completes it
 	mu      sync.Mutex
 	entries []*fakeFuture
 }
@@ -56,16 +56,16 @@ func (r *fakeRaft) Apply(entry []byte, _ time.Duration) raft.ApplyFuture {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.entries = append(r.entries, f)
-	if index := uint64(len(r.entries)); r.takes > 0 {
-		time.AfterFunc(r.takes, func() { f.succeed(index) })
+	if index := uint64(len(r.entries)); r.latency > 0 {
+		time.AfterFunc(r.latency, func() { f.succeed(index) })
 	}
 	return f
 }
 
-func (r *fakeRaft) answerAfter(d time.Duration) {
+func (r *fakeRaft) setLatency(d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.takes = d
+	r.latency = d
 }
 
 func (r *fakeRaft) sent() []*fakeFuture {
@@ -75,7 +75,7 @@ func (r *fakeRaft) sent() []*fakeFuture {
 }
 
 // withProposer runs test with a proposer on virtual time. Calling stop ends the proposer's epoch (its period of leadership).
-func proposing(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, r *fakeRaft, stop func())) {
+func withProposer(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, r *fakeRaft, stop func())) {
 	synctest.Test(t, func(t *testing.T) {
 		m, _ := newMetrics(nil)
 		r, began := &fakeRaft{}, time.Now()
@@ -104,18 +104,18 @@ func proposing(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, 
 	})
 }
 
-type answer struct {
+type proposeResult struct {
 	applied Applied
 	err     error
 }
 
 // proposeTicks proposes n ticks concurrently and returns the channel that receives their results.
-func ask(ctx context.Context, p *proposer, n int) chan answer {
-	answers := make(chan answer, n)
+func proposeTicks(ctx context.Context, p *proposer, n int) chan proposeResult {
+	answers := make(chan proposeResult, n)
 	for range n {
 		go func() {
 			a, err := p.submit(ctx, lease.Tick{})
-			answers <- answer{a, err}
+			answers <- proposeResult{a, err}
 		}()
 	}
 	synctest.Wait()
@@ -123,10 +123,10 @@ func ask(ctx context.Context, p *proposer, n int) chan answer {
 }
 
 func TestProposerBatchesCommandsWhileEntriesAreInFlight(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		first := ask(t.Context(), p, 1)
-		second := ask(t.Context(), p, 1)
-		rest := ask(t.Context(), p, fsm.MaxBatch+10)
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		first := proposeTicks(t.Context(), p, 1)
+		second := proposeTicks(t.Context(), p, 1)
+		rest := proposeTicks(t.Context(), p, fsm.MaxBatch+10)
 		if n := len(r.sent()); n != DefaultEntriesInFlight {
 			t.Fatalf("%d entries in flight, want %d", n, DefaultEntriesInFlight)
 		}
@@ -165,7 +165,7 @@ func TestProposerBatchesCommandsWhileEntriesAreInFlight(t *testing.T) {
 // A small entry that is proposed alongside a large one costs more than it saves its commands, so they wait. Commands do not
 // wait if nothing is in flight, or if there are as many of them as are already in flight.
 func TestSmallBatchWaitsWhileALargerBatchIsInFlight(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		sizes := func(want ...int) {
 			t.Helper()
 			synctest.Wait()
@@ -177,18 +177,18 @@ func TestSmallBatchWaitsWhileALargerBatchIsInFlight(t *testing.T) {
 				t.Fatalf("entries of %v commands, want %v", got, want)
 			}
 		}
-		ask(t.Context(), p, 1)
-		ask(t.Context(), p, 1)
-		ask(t.Context(), p, 4)
+		proposeTicks(t.Context(), p, 1)
+		proposeTicks(t.Context(), p, 1)
+		proposeTicks(t.Context(), p, 4)
 		sizes(1, 1)
 		r.sent()[0].succeed(10)
 		r.sent()[1].succeed(11)
 		sizes(1, 1, 4)
-		ask(t.Context(), p, 3)
+		proposeTicks(t.Context(), p, 3)
 		sizes(1, 1, 4)
-		ask(t.Context(), p, 1)
+		proposeTicks(t.Context(), p, 1)
 		sizes(1, 1, 4, 4)
-		ask(t.Context(), p, 1)
+		proposeTicks(t.Context(), p, 1)
 		r.sent()[2].succeed(12)
 		sizes(1, 1, 4, 4)
 		r.sent()[3].succeed(13)
@@ -197,7 +197,7 @@ func TestSmallBatchWaitsWhileALargerBatchIsInFlight(t *testing.T) {
 }
 
 func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
-	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		big := lease.InstallLicense{Licence: lease.License{ID: "x", Text: make([]byte, fsm.MaxEntryBytes/3)}}
 		answers := make(chan error, 8)
 		for range 8 {
@@ -263,10 +263,10 @@ func TestProposerMapsRaftResultsToOutcomes(t *testing.T) {
 		{"timeout", func(*fakeFuture) {}, ErrUnknown},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+			withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				answers := ask(ctx, p, 1)
+				answers := proposeTicks(ctx, p, 1)
 				tc.answer(r.sent()[0])
 				if a := <-answers; !errors.Is(a.err, tc.want) {
 					t.Errorf("got %v, want %v", a.err, tc.want)
@@ -277,11 +277,11 @@ func TestProposerMapsRaftResultsToOutcomes(t *testing.T) {
 }
 
 func TestCommandCanceledBeforeEncodingIsRemovedFromTheQueue(t *testing.T) {
-	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		ask(t.Context(), p, 1)
-		ask(t.Context(), p, 1) // the maximum number of entries is now in flight
+	withProposer(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		proposeTicks(t.Context(), p, 1)
+		proposeTicks(t.Context(), p, 1) // the maximum number of entries is now in flight
 		ctx, cancel := context.WithCancel(t.Context())
-		waiting := ask(ctx, p, 2)
+		waiting := proposeTicks(ctx, p, 2)
 		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("queue full: %v", err)
 		}
@@ -291,7 +291,7 @@ func TestCommandCanceledBeforeEncodingIsRemovedFromTheQueue(t *testing.T) {
 				t.Errorf("canceled in the queue: %v", a.err)
 			}
 		}
-		late := ask(t.Context(), p, 1) // the queue has space again
+		late := proposeTicks(t.Context(), p, 1) // the queue has space again
 		for _, f := range r.sent() {
 			f.succeed(1)
 		}
@@ -307,17 +307,17 @@ func TestCommandCanceledBeforeEncodingIsRemovedFromTheQueue(t *testing.T) {
 }
 
 func TestEndOfEpochFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) {
-	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, stop func()) {
-		inFlight := ask(t.Context(), p, 1)
-		second := ask(t.Context(), p, 1)
-		queued := ask(t.Context(), p, 3)
+	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, stop func()) {
+		inFlight := proposeTicks(t.Context(), p, 1)
+		second := proposeTicks(t.Context(), p, 1)
+		queued := proposeTicks(t.Context(), p, 3)
 		stop()
 		for range 3 {
 			if a := <-queued; !errors.Is(a.err, errEpochOver) {
 				t.Errorf("queued: %v", a.err)
 			}
 		}
-		if a := <-ask(t.Context(), p, 1); !errors.Is(a.err, errEpochOver) {
+		if a := <-proposeTicks(t.Context(), p, 1); !errors.Is(a.err, errEpochOver) {
 			t.Errorf("submitted after the epoch ended: %v", a.err)
 		}
 		r.sent()[0].succeed(5) // a known outcome is still delivered after the epoch has ended
@@ -332,9 +332,9 @@ func TestEndOfEpochFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) {
 }
 
 func TestInternalCommandsBypassTheQueueLimit(t *testing.T) {
-	proposing(t, 1, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 1, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		for range 3 {
-			ask(t.Context(), p, 1) // two in flight, one waits
+			proposeTicks(t.Context(), p, 1) // two in flight, one waits
 		}
 		own := make(chan error, 1)
 		go func() { own <- p.submitOwn(t.Context(), []lease.Command{lease.Tick{}, lease.Tick{}}) }()
@@ -350,10 +350,10 @@ func TestInternalCommandsBypassTheQueueLimit(t *testing.T) {
 }
 
 func TestEntriesAreStampedWhenTheyAreEncoded(t *testing.T) {
-	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		ask(t.Context(), p, 1)
-		ask(t.Context(), p, 1)
-		queued := ask(t.Context(), p, 1)
+	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		proposeTicks(t.Context(), p, 1)
+		proposeTicks(t.Context(), p, 1)
+		queued := proposeTicks(t.Context(), p, 1)
 		time.Sleep(2 * time.Second) // virtual time; the third command stays queued while two entries are in flight
 		for _, f := range r.sent() {
 			f.succeed(1)

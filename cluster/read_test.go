@@ -40,7 +40,7 @@ func (c *fakeChecker) begun() int {
 
 // withVerifier runs test with a verifier on virtual time. confirmed reports whether a quorum of voters has responded since the
 // given mark.
-func verifying(t *testing.T, confirmed func(mark uint64) bool, test func(t *testing.T, v *verifier, c *fakeChecker)) {
+func withVerifier(t *testing.T, confirmed func(mark uint64) bool, test func(t *testing.T, v *verifier, c *fakeChecker)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var waiting waiters
@@ -68,10 +68,10 @@ func verifyAll(ctx context.Context, v *verifier, n int) chan error {
 	return errs
 }
 
-func yes(uint64) bool { return true }
+func alwaysConfirmed(uint64) bool { return true }
 
 func TestReadsShareALeaderCheckThatStartsAfterThem(t *testing.T) {
-	verifying(t, yes, func(t *testing.T, v *verifier, c *fakeChecker) {
+	withVerifier(t, alwaysConfirmed, func(t *testing.T, v *verifier, c *fakeChecker) {
 		first := verifyAll(t.Context(), v, 1)
 		late := verifyAll(t.Context(), v, 100)
 		if n := c.begun(); n != 1 {
@@ -114,7 +114,7 @@ func TestLeaderCheckResultDeterminesTheReadError(t *testing.T) {
 		{"shut down", raft.ErrRaftShutdown, 4, ErrUnknown},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			verifying(t, yes, func(t *testing.T, v *verifier, c *fakeChecker) {
+			withVerifier(t, alwaysConfirmed, func(t *testing.T, v *verifier, c *fakeChecker) {
 				c.term = tc.term
 				errs := verifyAll(t.Context(), v, 1)
 				c.checks[0] <- tc.answer
@@ -127,7 +127,7 @@ func TestLeaderCheckResultDeterminesTheReadError(t *testing.T) {
 }
 
 func TestReaderDoesNotWaitPastItsDeadlineForAHungCheck(t *testing.T) {
-	verifying(t, yes, func(t *testing.T, v *verifier, _ *fakeChecker) {
+	withVerifier(t, alwaysConfirmed, func(t *testing.T, v *verifier, _ *fakeChecker) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := <-verifyAll(ctx, v, 1); !errors.Is(err, ErrUnknown) {
@@ -138,7 +138,7 @@ func TestReaderDoesNotWaitPastItsDeadlineForAHungCheck(t *testing.T) {
 
 func TestLeaderCheckRepeatsUntilAQuorumOfVotersResponds(t *testing.T) {
 	answered := false
-	verifying(t, func(uint64) bool { return answered }, func(t *testing.T, v *verifier, c *fakeChecker) {
+	withVerifier(t, func(uint64) bool { return answered }, func(t *testing.T, v *verifier, c *fakeChecker) {
 		errs := verifyAll(t.Context(), v, 1)
 		c.checks[0] <- nil // Raft's check succeeds even if only a non-voter responded
 		synctest.Wait()

@@ -40,13 +40,13 @@ func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			nodes := lostMajority(t)
-			o := recoveryOf(nodes[0])
+			nodes := crashedCluster(t)
+			o := recoverOptionsOf(nodes[0])
 			if meet.moved {
 				o.RaftAddress = "127.0.0.1:0"
 			}
 			plan := recoverNode(t, o)
-			cfg := again(nodes[0])
+			cfg := restartConfig(nodes[0])
 			cfg.RaftAddr = o.RaftAddress
 			recovered := start(t, cfg) // the recovered node serves once before the old nodes come back
 			leaderOf(t, recovered)
@@ -54,7 +54,7 @@ func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 			fatal := make(chan string, 2)
 			var old []*Node
 			for i, n := range nodes[1:] {
-				cfg := again(n, gossipAddr(nodes[2-i]))
+				cfg := restartConfig(n, gossipAddr(nodes[2-i]))
 				cfg.Fatal = func(reason string) { fatal <- reason }
 				old = append(old, start(t, cfg))
 			}
@@ -79,7 +79,7 @@ func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 			for _, n := range old {
 				crash(t, n)
 				var spent *storage.SpentError
-				if _, err := Start(again(n)); !errors.As(err, &spent) {
+				if _, err := Start(restartConfig(n)); !errors.As(err, &spent) {
 					t.Errorf("restarting an old node returned %v, want a SpentError", err)
 				}
 			}
@@ -91,22 +91,22 @@ func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 // stored.
 func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 	t.Parallel()
-	nodes := lostMajority(t)
-	recoverNode(t, recoveryOf(nodes[0]))
-	recovered := start(t, again(nodes[0]))
+	nodes := crashedCluster(t)
+	recoverNode(t, recoverOptionsOf(nodes[0]))
+	recovered := start(t, restartConfig(nodes[0]))
 	leaderOf(t, recovered)
-	_, err := OpenRecovery(recoveryOf(nodes[1]))
-	checkLine(t, err, "recovered without this node")
+	_, err := OpenRecovery(recoverOptionsOf(nodes[1]))
+	wantOneLineError(t, err, "recovered without this node")
 	for i, n := range nodes[1:] {
-		_, err := Start(again(n, gossipAddr(nodes[2-i])))
-		checkLine(t, err, "recovered without this node")
+		_, err := Start(restartConfig(n, gossipAddr(nodes[2-i])))
+		wantOneLineError(t, err, "recovered without this node")
 		if err := os.RemoveAll(n.cfg.DataDir); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// For a while, gossip still lists the node that refused to start as a member at this address.
-	empty := start(t, again(nodes[1], gossipAddr(recovered)))
-	eventually(t, "the wiped node joins and becomes a voter", func() bool { return votes(recovered, empty.ID()) })
+	empty := start(t, restartConfig(nodes[1], gossipAddr(recovered)))
+	eventually(t, "the wiped node joins and becomes a voter", func() bool { return listsAsVoter(recovered, empty.ID()) })
 	if a, b := recovered.FSM().Status().Lineage, empty.FSM().Status().Lineage; a == "" || a != b {
 		t.Errorf("lineages %q and %q", a, b)
 	}
@@ -116,7 +116,7 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 // recovery. A member that was down in the meantime has the cluster's ID and a lower recovery count, but it is still a member,
 // so it must catch up instead of exiting.
 func TestMemberThatMissedTwoClusterIDChangesCatchesUp(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
 		cfg.Understands = 1 // a backup at log version 1 can be restored while a member is down
 		other := start(t, cfg)
@@ -131,7 +131,7 @@ func TestMemberThatMissedTwoClusterIDChangesCatchesUp(t *testing.T) {
 			}
 		}
 		a := propose(t, leader)
-		back := start(t, again(away, gossipAddr(leader)))
+		back := start(t, restartConfig(away, gossipAddr(leader)))
 		eventually(t, "the restarted member catches up", func() bool { return back.FSM().Status().AppliedIndex >= a.Index })
 		if got := back.FSM().Status(); got.Recoveries != 2 {
 			t.Errorf("the member's status is %+v, want 2 recoveries", got)
@@ -151,7 +151,7 @@ func TestInvalidatedDataDirectoryCannotBeStartedOrRecovered(t *testing.T) {
 		t.Errorf("a serving node reports that it is invalidated: %v", n.Spent())
 	}
 	n.invalidateAndExit("the first\nreason")
-	checkLine(t, errors.New(<-ended), "the first reason; data directory "+dir+" can no longer be used: move it away")
+	wantOneLineError(t, errors.New(<-ended), "the first reason; data directory "+dir+" can no longer be used: move it away")
 	if s := n.Spent(); s == nil || s.Why != "the first reason" {
 		t.Errorf("the invalidated node reports %v, want the first reason", s)
 	}
@@ -162,8 +162,8 @@ func TestInvalidatedDataDirectoryCannotBeStartedOrRecovered(t *testing.T) {
 	if _, err := Start(cfg); !errors.As(err, &spent) || spent.Why != "the first reason" || spent.Dir != dir {
 		t.Errorf("Start returned %v, want a SpentError with the first reason", err)
 	}
-	checkLine(t, storage.CheckSpent(dir), "the first reason; data directory "+dir+" can no longer be used: move it away")
-	if _, err := OpenRecovery(recoveryOf(n)); !errors.As(err, &spent) {
+	wantOneLineError(t, storage.CheckSpent(dir), "the first reason; data directory "+dir+" can no longer be used: move it away")
+	if _, err := OpenRecovery(recoverOptionsOf(n)); !errors.As(err, &spent) {
 		t.Errorf("OpenRecovery returned %v, want a SpentError", err)
 	}
 	must(t, os.RemoveAll(dir))

@@ -15,7 +15,7 @@ import (
 
 // wantInvalidatedAtStart checks that a recovered node refuses its first start for the given reason, and that the refusal is
 // permanent.
-func endsUnserved(t *testing.T, recovered Config, why string) {
+func wantInvalidatedAtStart(t *testing.T, recovered Config, why string) {
 	t.Helper()
 	for range 2 {
 		var spent *storage.SpentError
@@ -24,7 +24,7 @@ func endsUnserved(t *testing.T, recovered Config, why string) {
 			crash(t, n)
 			t.Fatal("the recovered node started")
 		}
-		checkLine(t, err, why)
+		wantOneLineError(t, err, why)
 		if !errors.As(err, &spent) {
 			t.Errorf("got %v, want a SpentError so that a supervisor does not restart the node", err)
 		}
@@ -35,17 +35,17 @@ func endsUnserved(t *testing.T, recovered Config, why string) {
 // has a quorum, and the cluster is unaffected.
 func TestRecoveryRefusesACopyOfARunningNode(t *testing.T) {
 	t.Parallel()
-	nodes := lostMajority(t)
-	o := recoveryOf(nodes[0])
+	nodes := crashedCluster(t)
+	o := recoverOptionsOf(nodes[0])
 	o.DataDir, o.RaftAddress = filepath.Join(t.TempDir(), "copy"), "127.0.0.1:1"
 	must(t, os.CopyFS(o.DataDir, os.DirFS(nodes[0].cfg.DataDir)))
-	first := start(t, again(nodes[0]))
+	first := start(t, restartConfig(nodes[0]))
 	_, err := OpenRecovery(o)
-	checkLine(t, err, "copy of a running node's data: "+first.ID()+" is running at "+first.raftAddress)
-	second := start(t, again(nodes[1], gossipAddr(first)))
+	wantOneLineError(t, err, "copy of a running node's data: "+first.ID()+" is running at "+first.raftAddress)
+	second := start(t, restartConfig(nodes[1], gossipAddr(first)))
 	leaderOf(t, first, second)
 	_, err = OpenRecovery(o)
-	checkLine(t, err, "copy of a running node's data")
+	wantOneLineError(t, err, "copy of a running node's data")
 	commitTick(t, first, second)
 }
 
@@ -53,19 +53,19 @@ func TestRecoveryRefusesACopyOfARunningNode(t *testing.T) {
 // to serve, it would shut that cluster down.
 func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
 	t.Parallel()
-	nodes := lostMajority(t)
-	recoverNode(t, recoveryOf(nodes[0]))
-	a := start(t, again(nodes[1]))
-	b := start(t, again(nodes[2], gossipAddr(a)))
+	nodes := crashedCluster(t)
+	recoverNode(t, recoverOptionsOf(nodes[0]))
+	a := start(t, restartConfig(nodes[1]))
+	b := start(t, restartConfig(nodes[2], gossipAddr(a)))
 	leaderOf(t, a, b)
-	_, err := OpenRecovery(recoveryOf(nodes[0]))
-	checkLine(t, err, "still has a quorum (2 of 3 voters are reachable)")
-	endsUnserved(t, again(nodes[0], gossipAddr(a)), "has a quorum again (2 of 3 voters are reachable)")
+	_, err := OpenRecovery(recoverOptionsOf(nodes[0]))
+	wantOneLineError(t, err, "still has a quorum (2 of 3 voters are reachable)")
+	wantInvalidatedAtStart(t, restartConfig(nodes[0], gossipAddr(a)), "has a quorum again (2 of 3 voters are reachable)")
 	commitTick(t, a, b)
 
 	crash(t, a)
 	crash(t, b)
-	o := recoveryOf(nodes[0])
+	o := recoverOptionsOf(nodes[0])
 	kept, err := filepath.Glob(filepath.Join(o.DataDir, "before-recovery-*"))
 	if err != nil || len(kept) != 1 {
 		t.Fatal(kept, err)
@@ -77,31 +77,31 @@ func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
 // Both nodes were recovered while neither was running, so the second recovery could not detect the first.
 func TestOnlyTheFirstOfTwoRecoveredNodesServes(t *testing.T) {
 	t.Parallel()
-	nodes := lostMajority(t)
-	recoverNode(t, recoveryOf(nodes[0]))
-	recoverNode(t, recoveryOf(nodes[1]))
-	first := start(t, again(nodes[0]))
+	nodes := crashedCluster(t)
+	recoverNode(t, recoverOptionsOf(nodes[0]))
+	recoverNode(t, recoverOptionsOf(nodes[1]))
+	first := start(t, restartConfig(nodes[0]))
 	leaderOf(t, first)
-	_, err := OpenRecovery(recoveryOf(nodes[1]))
-	checkLine(t, err, "recovered without this node")
-	endsUnserved(t, again(nodes[1]), "recovered without this node")
+	_, err := OpenRecovery(recoverOptionsOf(nodes[1]))
+	wantOneLineError(t, err, "recovered without this node")
+	wantInvalidatedAtStart(t, restartConfig(nodes[1]), "recovered without this node")
 	propose(t, first)
 }
 
 // Nodes with empty data directories wait at the old addresses for a cluster to join. They do not count toward the old quorum.
 func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 	t.Parallel()
-	nodes := lostMajority(t)
+	nodes := crashedCluster(t)
 	var empty []*Node
 	for _, n := range nodes[1:] {
 		must(t, os.RemoveAll(n.cfg.DataDir))
-		empty = append(empty, start(t, again(n)))
+		empty = append(empty, start(t, restartConfig(n)))
 	}
-	recoverNode(t, recoveryOf(nodes[0]))
-	recovered := start(t, again(nodes[0], gossipAddr(empty[0]), gossipAddr(empty[1])))
+	recoverNode(t, recoverOptionsOf(nodes[0]))
+	recovered := start(t, restartConfig(nodes[0], gossipAddr(empty[0]), gossipAddr(empty[1])))
 	leaderOf(t, recovered)
 	for _, n := range empty {
-		eventually(t, "the wiped node joins and becomes a voter", func() bool { return votes(recovered, n.ID()) })
+		eventually(t, "the wiped node joins and becomes a voter", func() bool { return listsAsVoter(recovered, n.ID()) })
 	}
 	if _, err := os.Stat(filepath.Join(nodes[0].cfg.DataDir, "lost-voters")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the serving node kept lost-voters, so it would yield to old nodes at its next start: %v", err)
@@ -111,15 +111,15 @@ func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 // Nodes of the first release respond only to queries for their own server ID, and do not report a cluster ID.
 func TestFirstReleaseVotersCountTowardTheOldQuorum(t *testing.T) {
 	t.Parallel()
-	nodes := lostMajority(t)
-	recoverNode(t, recoveryOf(nodes[0]))
+	nodes := crashedCluster(t)
+	recoverNode(t, recoverOptionsOf(nodes[0]))
 	for _, n := range nodes[1:] {
-		answerAsFirstRelease(t, n.raftAddress, n.ID())
+		respondAsFirstRelease(t, n.raftAddress, n.ID())
 	}
-	endsUnserved(t, again(nodes[0]), "has a quorum again (2 of 3 voters are reachable)")
+	wantInvalidatedAtStart(t, restartConfig(nodes[0]), "has a quorum again (2 of 3 voters are reachable)")
 }
 
-func answerAsFirstRelease(t *testing.T, address, id string) {
+func respondAsFirstRelease(t *testing.T, address, id string) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)

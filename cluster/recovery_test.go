@@ -8,7 +8,7 @@ import (
 )
 
 // crashedCluster starts a cluster of three nodes, commits an entry, and then crashes all the nodes.
-func lostMajority(t *testing.T) (stopped []*Node) {
+func crashedCluster(t *testing.T) (stopped []*Node) {
 	t.Helper()
 	stopped = startThree(t)
 	a := commitTick(t, stopped...)
@@ -21,12 +21,12 @@ func lostMajority(t *testing.T) (stopped []*Node) {
 	return stopped
 }
 
-func recoveryOf(n *Node) RecoverOptions {
+func recoverOptionsOf(n *Node) RecoverOptions {
 	return RecoverOptions{DataDir: n.cfg.DataDir, Name: n.Name(), RaftAddress: n.raftAddress}
 }
 
 // restartConfig returns the config that restarts a stopped node at its previous addresses.
-func again(n *Node, join ...string) Config {
+func restartConfig(n *Node, join ...string) Config {
 	cfg := n.cfg
 	cfg.RaftAddr, cfg.GossipAddr, cfg.Join = n.raftAddress, gossipAddr(n), join
 	return cfg
@@ -36,26 +36,26 @@ func TestRecoveryRequiresAStoppedMemberAndALostQuorum(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	leaderOf(t, nodes...)
-	_, err := OpenRecovery(recoveryOf(nodes[0]))
-	checkLine(t, err, "stop the server first")
+	_, err := OpenRecovery(recoverOptionsOf(nodes[0]))
+	wantOneLineError(t, err, "stop the server first")
 	crash(t, nodes[0])
-	_, err = OpenRecovery(recoveryOf(nodes[0]))
-	checkLine(t, err, "the cluster still has a quorum")
+	_, err = OpenRecovery(recoverOptionsOf(nodes[0]))
+	wantOneLineError(t, err, "the cluster still has a quorum")
 	crash(t, nodes[1])
-	r, err := OpenRecovery(recoveryOf(nodes[0]))
+	r, err := OpenRecovery(recoverOptionsOf(nodes[0]))
 	if err != nil {
 		t.Fatalf("recovery was refused although only one of three nodes is running: %v", err)
 	}
 	r.Close()
 
-	empty := recoveryOf(nodes[0])
+	empty := recoverOptionsOf(nodes[0])
 	empty.DataDir = t.TempDir()
 	_, err = OpenRecovery(empty)
-	checkLine(t, err, "is not a node's data directory")
+	wantOneLineError(t, err, "is not a node's data directory")
 	fresh := start(t, testConfig(t, "n9", filepath.Join(t.TempDir(), "n9"), 0))
 	crash(t, fresh)
-	_, err = OpenRecovery(recoveryOf(fresh))
-	checkLine(t, err, "was never a member")
+	_, err = OpenRecovery(recoverOptionsOf(fresh))
+	wantOneLineError(t, err, "was never a member")
 }
 
 func TestRecoveryRefusesCheckoutsAndKeepsExistingLeases(t *testing.T) {
@@ -67,13 +67,13 @@ func TestRecoveryRefusesCheckoutsAndKeepsExistingLeases(t *testing.T) {
 	if _, err := n.Propose(t.Context(), install); err != nil {
 		t.Fatal(err)
 	}
-	before, err := n.Propose(t.Context(), wantsCAD(1))
+	before, err := n.Propose(t.Context(), cadCheckout(1))
 	if err != nil || before.Reply.Refusal != nil {
 		t.Fatal(err, before.Reply.Refusal)
 	}
 	last := propose(t, n)
 	crash(t, n)
-	o := recoveryOf(n)
+	o := recoverOptionsOf(n)
 	o.Fence = 1 // too short; the fence is never shorter than the longest TTL plus grace period
 	r, err := OpenRecovery(o)
 	if err != nil {
@@ -86,17 +86,17 @@ func TestRecoveryRefusesCheckoutsAndKeepsExistingLeases(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Close()
-	n = start(t, again(n))
+	n = start(t, restartConfig(n))
 	leaderOf(t, n)
 	after := propose(t, n)
 	if after.Index <= last.Index+recoveryIndexJump || after.Now < last.Now {
 		t.Errorf("index %d after %d, time %v after %v", after.Index, last.Index, after.Now, last.Now)
 	}
-	got, err := n.Propose(t.Context(), wantsCAD(2))
+	got, err := n.Propose(t.Context(), cadCheckout(2))
 	if err != nil || got.Reply.Refusal == nil || got.Reply.Refusal.Reason != lease.Overloaded || got.Reply.Refusal.Final {
 		t.Errorf("a checkout within the fence: %+v, %v", got.Reply, err)
 	}
-	got, err = n.Propose(t.Context(), lease.Renew{Session: person(1)})
+	got, err = n.Propose(t.Context(), lease.Renew{Session: sessionOf(1)})
 	if err != nil || len(got.Reply.Leases) != 1 || got.Reply.Leases[0].Token != before.Reply.Leases[0].Token {
 		t.Errorf("renewing an existing session: %+v, %v", got.Reply, err)
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
-	onWires(t, func(t *testing.T) {
-		ended := &gaveUp{}
+	onFakeNetwork(t, func(t *testing.T) {
+		ended := &exitReasons{}
 		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 		leader := leaderOf(t, nodes...)
 		_, err := leader.Propose(t.Context(), licenseOf(2))
@@ -22,20 +22,20 @@ func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		original := others(nodes, leader)[0]
 		crash(t, original)
-		o := recoveryOf(original)
+		o := recoverOptionsOf(original)
 		o.Rehearsal = true
 		recovery, err := OpenRecovery(o)
 		must(t, err)
 		_, err = recovery.Commit()
 		must(t, errors.Join(err, recovery.Close()))
-		rehearsal := leaderOf(t, start(t, again(original))) // at an address that the original cluster knows
+		rehearsal := leaderOf(t, start(t, restartConfig(original))) // at an address that the original cluster knows
 		time.Sleep(time.Minute)
 
 		propose(t, leader)
 		if !hasLicense(rehearsal) || !anyContains(rehearsal.Alarms(), "rehearsal") {
 			t.Errorf("the copy lacks the license or the alarm: %q", rehearsal.Alarms())
 		}
-		if alarms := leader.Alarms(); anyContains(alarms, rehearsal.ID()) || ended.saying("") {
+		if alarms := leader.Alarms(); anyContains(alarms, rehearsal.ID()) || ended.anyMentions("") {
 			t.Errorf("the original cluster has noticed the copy: %q", alarms)
 		}
 		if key := clusterKeyOf(rehearsal); key == clusterKeyOf(leader) || key == (lease.ClusterSeed{}) {
@@ -43,7 +43,7 @@ func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
 		}
 
 		crash(t, rehearsal)
-		recovery, err = OpenRecovery(recoveryOf(rehearsal))
+		recovery, err = OpenRecovery(recoverOptionsOf(rehearsal))
 		must(t, err)
 		defer recovery.Close()
 		if recovery.Plan.RehearsalID == "" {
@@ -58,7 +58,7 @@ func clusterKeyOf(n *Node) (seed lease.ClusterSeed) {
 }
 
 func TestRestoreRefusesToMixRehearsalsAndRealClusters(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		single := func(name string) *Node {
 			return leaderOf(t, start(t, testConfig(t, name, filepath.Join(t.TempDir(), name), 1)))
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // parseAuditLines parses an audit log. It returns the lines for log entries by index, and the other lines in order.
-func linesOf(t *testing.T, text []byte) (entries map[uint64]string, rest []string) {
+func parseAuditLines(t *testing.T, text []byte) (entries map[uint64]string, rest []string) {
 	t.Helper()
 	entries = map[uint64]string{}
 	for line := range strings.Lines(string(text)) {
@@ -47,7 +47,7 @@ func replay(t *testing.T, dir string, r storage.Replay) (map[uint64]string, []st
 	if err := storage.ReplayLog(dir, r, &out); err != nil {
 		t.Fatal(err)
 	}
-	return linesOf(t, out.Bytes())
+	return parseAuditLines(t, out.Bytes())
 }
 
 func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
@@ -61,7 +61,7 @@ func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	checkLine(t, storage.ReplayLog(cfg.DataDir, storage.Replay{}, &bytes.Buffer{}), "is in use by another seatkeeper process")
+	wantOneLineError(t, storage.ReplayLog(cfg.DataDir, storage.Replay{}, &bytes.Buffer{}), "is in use by another seatkeeper process")
 	stop(t, n)
 	n = start(t, cfg) // the restarted node applies all entries again
 	leaderOf(t, n)
@@ -70,7 +70,7 @@ func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
 
 	text, err := os.ReadFile(cfg.AuditLog)
 	must(t, err)
-	want, rest := linesOf(t, text)
+	want, rest := parseAuditLines(t, text)
 	if len(rest) != 2 || !strings.Contains(rest[0], `"run"`) {
 		t.Errorf("want two run headers besides the entries, got %q", rest)
 	}
@@ -170,5 +170,5 @@ func TestAuditLogWriteErrorIsToleratedButOpenErrorIsNot(t *testing.T) {
 	cfg.AuditLog = filepath.Join(t.TempDir(), "no", "such", "dir")
 	cfg.DataDir += "2"
 	_, err := Start(cfg)
-	checkLine(t, err, "audit log")
+	wantOneLineError(t, err, "audit log")
 }

@@ -11,7 +11,7 @@ import (
 // which they were created. A node that restarts from a snapshot must still evaluate the next checkout as the other nodes do.
 // When it becomes the leader, it must not grant seats that are in use.
 func TestRestartedNodeKeepsPoolOrderAndGrantsNoSeatTwice(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leaderOf(t, nodes...)
 		eventually(t, "the log version to rise", atVersion(fsm.LatestVersion, nodes...))

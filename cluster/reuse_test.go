@@ -26,14 +26,14 @@ type queryPeer struct {
 
 func newQueryPeer(t *testing.T, id string, settings func() (dial, accept *tls.Config)) *queryPeer {
 	t.Helper()
-	w, _ := wiresOf.Load(t)
+	w, _ := fakeNetworks.Load(t)
 	p := &queryPeer{}
 	p.settings.Store(settings)
 	current := func() (dial, accept *tls.Config) { return p.settings.Load().(func() (dial, accept *tls.Config))() }
 	m, _, err := transport.NewMetrics(nil)
 	must(t, err)
 	var cfg Config
-	p.traffic.count(w.(*wires), &cfg)
+	p.traffic.count(w.(*fakeNetwork), &cfg)
 	p.Raft, err = cfg.listenRaft(id+":1", transport.RaftConfig{ID: id, Dialer: transport.Dialer{TLS: current}, Logger: testLogger(id), Metrics: m})
 	must(t, err)
 	t.Cleanup(func() { p.Close() })
@@ -47,7 +47,7 @@ func newQueryPeer(t *testing.T, id string, settings func() (dial, accept *tls.Co
 // expect queries server b, and checks the outcome and how many connections p has opened in total.
 func (p *queryPeer) expect(t *testing.T, what string, responds bool, conns int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	p.asked++
 	a, err := p.Ask(ctx, raft.Server{ID: "b", Address: "b:1"}, transport.Question{UpTo: p.asked, From: "a"})
@@ -58,7 +58,7 @@ func (p *queryPeer) expect(t *testing.T, what string, responds bool, conns int64
 }
 
 func TestReusedConnectionDoesNotHidePeerOrTLSFailures(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		roots, sign := raftCA(t)
 		otherRoots, otherSign := raftCA(t)
 		cert := sign("node.test")
@@ -67,7 +67,7 @@ func TestReusedConnectionDoesNotHidePeerOrTLSFailures(t *testing.T) {
 		a.expect(t, "the first query", true, 1)
 		a.expect(t, "the second query", true, 1)
 
-		b.delay.Store(int64(patience + time.Second))
+		b.delay.Store(int64(waitTimeout + time.Second))
 		a.expect(t, "a silent peer", false, 1)
 		b.delay.Store(0)
 		a.expect(t, "a peer that responds again", true, 2)
@@ -94,7 +94,7 @@ func TestReusedConnectionDoesNotHidePeerOrTLSFailures(t *testing.T) {
 }
 
 func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		roots, sign := raftCA(t) // valid for an hour
 		settings := raftTLS(roots, sign("node.test"))
 		a, _ := newQueryPeer(t, "a", settings), newQueryPeer(t, "b", settings)
@@ -107,13 +107,13 @@ func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
 
 // Released builds negotiate no encoding, and use a connection for one query.
 func TestQueriesWorkWithOlderBuildsOverTLS(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		roots, sign := raftCA(t)
 		settings := raftTLS(roots, sign("node.test"))
 		dial, accept := settings()
 		a := newQueryPeer(t, "a", settings)
-		w, _ := wiresOf.Load(t)
-		old := w.(*wires).port("b:1")
+		w, _ := fakeNetworks.Load(t)
+		old := w.(*fakeNetwork).listen("b:1")
 		defer old.Close()
 		go func() {
 			for raw, err := old.Accept(); err == nil; raw, err = old.Accept() {

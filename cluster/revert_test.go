@@ -22,13 +22,13 @@ import (
 type reversion struct {
 	witness  *Node // still running; the only node that has the license
 	reverted []*Node
-	ended    *gaveUp
+	exitLog  *exitReasons
 }
 
 // revertFollowers builds a reversion. If newTerm is true, the followers also forget an election.
 func revertFollowers(t *testing.T, newTerm bool) reversion {
 	t.Helper()
-	ended := &gaveUp{}
+	ended := &exitReasons{}
 	nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 	witness := leaderOf(t, nodes...)
 	time.Sleep(5 * time.Second) // the log version is raised
@@ -57,7 +57,7 @@ func revertFollowers(t *testing.T, newTerm bool) reversion {
 func (r *reversion) startReverted(t *testing.T) {
 	t.Helper()
 	for i, n := range r.reverted {
-		r.reverted[i] = start(t, again(n))
+		r.reverted[i] = start(t, restartConfig(n))
 	}
 }
 
@@ -65,7 +65,7 @@ func (r *reversion) startReverted(t *testing.T) {
 func (r *reversion) restartSlowly(t *testing.T) {
 	t.Helper()
 	crash(t, r.witness)
-	cfg := again(r.witness)
+	cfg := restartConfig(r.witness)
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.Watchdog = time.Minute, time.Minute, time.Hour
 	r.witness = start(t, cfg)
 }
@@ -80,7 +80,7 @@ func hasLicense(n *Node) (has bool) {
 func TestRevertedNodesWaitForTheNodeWithCommittedEntries(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(map[bool]string{false: "the node comes back", true: "the node is lost"}[lost], func(t *testing.T) {
-			onWires(t, func(t *testing.T) {
+			onFakeNetwork(t, func(t *testing.T) {
 				r := revertFollowers(t, true)
 				r.restartSlowly(t)
 				r.startReverted(t)
@@ -96,7 +96,7 @@ func TestRevertedNodesWaitForTheNodeWithCommittedEntries(t *testing.T) {
 				}
 				for i, n := range r.reverted { // as a supervisor or a reboot would
 					crash(t, n)
-					r.reverted[i] = start(t, again(n))
+					r.reverted[i] = start(t, restartConfig(n))
 				}
 				for _, n := range r.reverted {
 					eventually(t, "the node is held back again", func() bool { return n.faults.ofSelf()["held_back"] != "" })
@@ -107,7 +107,7 @@ func TestRevertedNodesWaitForTheNodeWithCommittedEntries(t *testing.T) {
 					}
 					return
 				}
-				cfg := again(r.witness)
+				cfg := restartConfig(r.witness)
 				cfg.HeartbeatTimeout, cfg.ElectionTimeout = r.reverted[0].cfg.HeartbeatTimeout, r.reverted[0].cfg.ElectionTimeout
 				r.witness = start(t, cfg)
 				for _, n := range r.all() {
@@ -124,19 +124,19 @@ func recoverFrom(t *testing.T, survivor *Node, others []*Node) *Node {
 	for _, n := range append([]*Node{survivor}, others...) {
 		crash(t, n)
 	}
-	recovery, err := OpenRecovery(recoveryOf(survivor))
+	recovery, err := OpenRecovery(recoverOptionsOf(survivor))
 	must(t, err)
 	_, err = recovery.Commit()
 	must(t, errors.Join(err, recovery.Close()))
-	return leaderOf(t, start(t, again(survivor)))
+	return leaderOf(t, start(t, restartConfig(survivor)))
 }
 
 func TestRevertedNodeDoesNotVoteAgainInAForgottenTerm(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		r := revertFollowers(t, true)
 		term := r.witness.raft.CurrentTerm()
 		r.restartSlowly(t)
-		voter := start(t, again(r.reverted[0]))
+		voter := start(t, restartConfig(r.reverted[0]))
 		granted := func(term uint64) bool {
 			var resp raft.RequestVoteResponse
 			must(t, r.witness.locator.RequestVote(raft.ServerID(voter.ID()), raft.ServerAddress(voter.raftAddress), &raft.RequestVoteRequest{
@@ -163,16 +163,16 @@ func TestForkedNodeIsExcludedAndKeepsItsCommittedEntries(t *testing.T) {
 		"fork unknown, and same term": {noLandmarks: true, sameTerm: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onWires(t, func(t *testing.T) {
+			onFakeNetwork(t, func(t *testing.T) {
 				r := revertFollowers(t, c.sameTerm)
 				if c.snapshot {
 					must(t, r.witness.raft.Snapshot().Error())
 				}
-				w, _ := wiresOf.Load(t)
-				link := w.(*wires).find(r.witness.raftAddress)
+				w, _ := fakeNetworks.Load(t)
+				link := w.(*fakeNetwork).find(r.witness.raftAddress)
 				if c.running {
-					link.set(0, true)
-					link.hangUp()
+					link.setLink(0, true)
+					link.closeConns()
 				} else {
 					crash(t, r.witness)
 				}
@@ -182,13 +182,13 @@ func TestForkedNodeIsExcludedAndKeepsItsCommittedEntries(t *testing.T) {
 					hideLandmarks(t, r.reverted)
 				}
 				if c.running {
-					link.set(0, false)
+					link.setLink(0, false)
 				} else {
-					r.witness = start(t, again(r.witness))
+					r.witness = start(t, restartConfig(r.witness))
 				}
 				eventually(t, "the leader shows the alarm", func() bool { return anyContains(leader.Alarms(), r.witness.ID(), "stays out") })
 				crash(t, r.witness)
-				r.witness = start(t, again(r.witness))
+				r.witness = start(t, restartConfig(r.witness))
 				eventually(t, "the alarm is raised again", func() bool { return r.witness.faults.ofSelf()[FaultOverwritten] != "" })
 				propose(t, leader)
 				copies, _ := filepath.Glob(filepath.Join(r.witness.cfg.DataDir, "overwritten-*"))
@@ -222,7 +222,7 @@ func hideLandmarks(t *testing.T, nodes []*Node) {
 }
 
 func TestDirectoryInvalidatedByAForkCanBeRecovered(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		r := revertFollowers(t, false)
 		crash(t, r.witness)
 		must(t, storage.MarkSpent(r.witness.cfg.DataDir, "the leader lacks log entries that this node has committed, probably because other "+

@@ -51,7 +51,7 @@ const mbit = 1_000_000 / 8 // 1 Mbit/s in bytes per second
 const quorumLink = 25 * mbit
 
 // waitForCatchUp waits until n has applied all entries that the leader had applied at the time of the call.
-func level(t *testing.T, n, leader *Node) {
+func waitForCatchUp(t *testing.T, n, leader *Node) {
 	t.Helper()
 	goal := leader.FSM().Status()
 	for began := time.Now(); n.FSM().Status().AppliedIndex < goal.AppliedIndex; time.Sleep(time.Second) {
@@ -79,17 +79,17 @@ func TestLaggingNodeCatchesUpOverASlowLink(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ports := newWiredBench(t, 3, func(*Config) {})
+				b, ports := newFakeNetworkCluster(t, 3, func(*Config) {})
 				defer b.stop(t)
 				leader := leaderOf(t, b.nodes...)
 				away := others(b.nodes, leader)[0]
 				line := ports[b.index(away)]
-				line.set(0, true)
+				line.setLink(0, true)
 				fillLog(t, leader, 22<<20, c.size)
-				line.set(c.rate, false)
-				level(t, away, leader)
+				line.setLink(c.rate, false)
+				waitForCatchUp(t, away, leader)
 				// The node counts toward the quorum again: if the leader is lost, it and the other follower can still commit.
-				ports[b.index(leader)].set(0, true)
+				ports[b.index(leader)].setLink(0, true)
 				propose(t, leaderOf(t, others(b.nodes, leader)...))
 			})
 		})
@@ -99,13 +99,13 @@ func TestLaggingNodeCatchesUpOverASlowLink(t *testing.T) {
 func TestLargeEntriesOverSlowLinksCauseNoElection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, ports := newWiredBench(t, 3, func(*Config) {})
+		b, ports := newFakeNetworkCluster(t, 3, func(*Config) {})
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		began, _ := leader.Leader()
 		time.Sleep(time.Second) // let heartbeats open their connections first; dialing on a saturated link would queue a second time
 		for _, p := range ports {
-			p.set(quorumLink, false)
+			p.setLink(quorumLink, false)
 		}
 		var writers sync.WaitGroup
 		for range 4 {
@@ -123,17 +123,17 @@ func TestLargeEntriesOverSlowLinksCauseNoElection(t *testing.T) {
 func TestFollowerMissesNoEntriesOfTruncatedPipelinedMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, ports := newWiredBench(t, 3, func(c *Config) { c.EntriesInFlight = 32 })
+		b, ports := newFakeNetworkCluster(t, 3, func(c *Config) { c.EntriesInFlight = 32 })
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		slow := others(b.nodes, leader)[0]
-		ports[b.index(slow)].set(25*mbit, false)
+		ports[b.index(slow)].setLink(25*mbit, false)
 		var writers sync.WaitGroup
 		for range 32 {
 			writers.Go(func() { fillLog(t, leader, 1<<20, 300<<10) })
 		}
 		writers.Wait()
-		level(t, slow, leader)
+		waitForCatchUp(t, slow, leader)
 		var want, got fsm.Status
 		eventually(t, "both have applied the same entries", func() bool { // the follower lags briefly after each tick
 			want, got = leader.FSM().Status(), slow.FSM().Status()
@@ -150,7 +150,7 @@ func TestFollowerMissesNoEntriesOfTruncatedPipelinedMessages(t *testing.T) {
 func TestFollowerCatchesUpFromTheLogAfterALargeSnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, ports := newWiredBench(t, 3, func(c *Config) {
+		b, ports := newFakeNetworkCluster(t, 3, func(c *Config) {
 			c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 500, time.Second, MaxEntriesInFlight+1
 		})
 		defer b.stop(t)
@@ -160,14 +160,14 @@ func TestFollowerCatchesUpFromTheLogAfterALargeSnapshot(t *testing.T) {
 		}
 		away := others(b.nodes, leader)[0]
 		line := ports[b.index(away)]
-		line.set(0, true)
+		line.setLink(0, true)
 		work := func(d time.Duration) { // 500 entries a second
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 				propose(t, leader)
 			}
 		}
 		work(5 * time.Second)
-		line.set(10*mbit, false)
+		line.setLink(10*mbit, false)
 		for began := time.Now(); away.FSM().Status().AppliedIndex+100 < leader.FSM().Status().AppliedIndex; work(time.Second) {
 			if time.Since(began) > 30*time.Second { // one snapshot transfer takes seven seconds
 				t.Fatalf("the follower has applied only %d of %d entries", away.FSM().Status().AppliedIndex, leader.FSM().Status().AppliedIndex)
@@ -182,13 +182,13 @@ func TestNodeStopsDuringASnapshotTransfer(t *testing.T) {
 	for _, who := range []string{"who sends it", "who gets it"} {
 		t.Run(who, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, ports := newWiredBench(t, 3, func(c *Config) {
+				b, ports := newFakeNetworkCluster(t, 3, func(c *Config) {
 					c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 500, time.Second, MaxEntriesInFlight+1
 				})
 				leader := leaderOf(t, b.nodes...)
 				away := others(b.nodes, leader)[0]
 				line := ports[b.index(away)]
-				line.set(0, true)
+				line.setLink(0, true)
 				for i := range 16 << 20 / largeLicense {
 					install(t, leader, aLargeLicense(i))
 				}
@@ -196,7 +196,7 @@ func TestNodeStopsDuringASnapshotTransfer(t *testing.T) {
 					propose(t, leader)
 				}
 				time.Sleep(5 * time.Second) // wait for the leader to take a snapshot
-				line.set(10*mbit, false)
+				line.setLink(10*mbit, false)
 				time.Sleep(5 * time.Second)
 				if got := away.FSM().Status().AppliedIndex; got > 10 {
 					t.Fatalf("the transfer finished too early: the follower has applied entry %d", got)
@@ -216,22 +216,22 @@ func TestNodeStopsDuringASnapshotTransfer(t *testing.T) {
 func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, ports := newWiredBench(t, 3, func(c *Config) { c.HeartbeatTimeout = 400 * time.Millisecond })
+		b, ports := newFakeNetworkCluster(t, 3, func(c *Config) { c.HeartbeatTimeout = 400 * time.Millisecond })
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		rest := others(b.nodes, leader)
-		ports[b.index(rest[0])].set(0, true)
+		ports[b.index(rest[0])].setLink(0, true)
 		fillLog(t, leader, 6<<20, largeLicense)
-		ports[b.index(rest[0])].set(2*mbit, false)
+		ports[b.index(rest[0])].setLink(2*mbit, false)
 		time.Sleep(2 * time.Second)
-		ports[b.index(rest[1])].set(0, true)
+		ports[b.index(rest[1])].setLink(0, true)
 		for range 20 { // the backlog takes 25 s
 			time.Sleep(time.Second)
 			if stalled := leader.Facts().Stalled[rest[0].ID()]; stalled >= StallLimit {
 				t.Fatalf("a follower that is catching up counts as stalled for %v", stalled)
 			}
 		}
-		level(t, rest[0], leader)
+		waitForCatchUp(t, rest[0], leader)
 		select {
 		case reason := <-b.fatal:
 			t.Fatalf("the leader exited: %s", reason)
@@ -244,7 +244,7 @@ func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
 func TestAFollowerThatDoesNotAdvanceIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, _ := newWiredBench(t, 3, func(*Config) {})
+		b, _ := newFakeNetworkCluster(t, 3, func(*Config) {})
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		rest := others(b.nodes, leader)

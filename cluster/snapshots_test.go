@@ -14,22 +14,22 @@ import (
 )
 
 // inflatedSnapshots reports the newest snapshot as extraBytes larger than it is.
-type sizedSnapshots struct {
+type inflatedSnapshots struct {
 	raft.SnapshotStore
-	more atomic.Int64
+	extraBytes atomic.Int64
 }
 
-func (s *sizedSnapshots) List() ([]*raft.SnapshotMeta, error) {
+func (s *inflatedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	list, err := s.SnapshotStore.List()
 	if err == nil && len(list) > 0 {
 		newest := *list[0]
-		newest.Size += s.more.Load()
+		newest.Size += s.extraBytes.Load()
 		list[0] = &newest
 	}
 	return list, err
 }
 
-func (s *sizedSnapshots) newest(t *testing.T) (index uint64) {
+func (s *inflatedSnapshots) newest(t *testing.T) (index uint64) {
 	t.Helper()
 	list, err := s.SnapshotStore.List()
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *sizedSnapshots) newest(t *testing.T) (index uint64) {
 func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
+		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n, snaps := b.nodes[0], b.snaps[0]
 		leaderOf(t, n)
 		// fill proposes about the given number of bytes, and waits for the node to check the size of its log.
@@ -66,7 +66,7 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 			t.Fatalf("%d bytes of log triggered no snapshot", n.fsm.Unsaved())
 		}
 		// A node does not write another large snapshot to compact a smaller log.
-		snaps.more.Store(3 * minSnapshotBytes)
+		snaps.extraBytes.Store(3 * minSnapshotBytes)
 		fill(2 * minSnapshotBytes)
 		if at := snaps.newest(t); at != first {
 			t.Errorf("a log smaller than the last snapshot triggered another one, at index %d", at)
@@ -82,7 +82,7 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 func TestFewerEntriesAreKeptAfterASnapshotIfTheyAreLarge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
+		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n := b.nodes[0]
 		leaderOf(t, n)
 		// grow calls more until the node has taken another snapshot.

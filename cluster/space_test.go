@@ -19,10 +19,10 @@ import (
 )
 
 // fakeDisk is a 100 MiB disk whose percentage of free space the test can set.
-type fakeDisk struct{ percent atomic.Int64 }
+type fakeDisk struct{ freePercent atomic.Int64 }
 
 func (d *fakeDisk) measure(string) (free, total uint64, err error) {
-	return uint64(d.percent.Load()) << 20, 100 << 20, nil
+	return uint64(d.freePercent.Load()) << 20, 100 << 20, nil
 }
 
 // fakeDisks returns a config option that gives each node its own half-full fakeDisk, and stores the disks in nodes by node
@@ -31,7 +31,7 @@ func fakeDisks(nodes *map[string]*fakeDisk) (set func(*Config)) {
 	*nodes = map[string]*fakeDisk{}
 	return func(c *Config) {
 		d := &fakeDisk{}
-		d.percent.Store(50)
+		d.freePercent.Store(50)
 		(*nodes)[c.Name], c.DataDir, c.DiskSpace = d, cmp.Or(c.DataDir, "d"), d.measure
 	}
 }
@@ -53,8 +53,8 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disk fakeDisk
-		disk.percent.Store(50)
-		b := newBenchWith(t, 1, 0, func(c *Config) { c.DataDir, c.DiskSpace, c.Metrics = "d", disk.measure, prometheus.NewRegistry() })
+		disk.freePercent.Store(50)
+		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.DataDir, c.DiskSpace, c.Metrics = "d", disk.measure, prometheus.NewRegistry() })
 		n := b.nodes[0]
 		leaderOf(t, n)
 		do := func(cmd lease.Command) (*lease.Reply, error) {
@@ -73,7 +73,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		if a := n.Alarms(); len(a) != 0 {
 			t.Errorf("alarms %q on a disk with space", a)
 		}
-		disk.percent.Store(9)
+		disk.freePercent.Store(9)
 		time.Sleep(2 * spaceInterval)
 		if _, err := do(checkoutOf(3)); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "disks of all running voters are nearly full") {
 			t.Errorf("checkout on a nearly full disk: %v", err)
@@ -98,12 +98,12 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		if left != 0 {
 			t.Errorf("%d leases not reclaimed", left)
 		}
-		disk.percent.Store(11) // not enough to clear the alarm, which must not flap
+		disk.freePercent.Store(11) // not enough to clear the alarm, which must not flap
 		time.Sleep(2 * spaceInterval)
 		if _, err := do(checkoutOf(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("checkout at 11 %%: %v", err)
 		}
-		disk.percent.Store(12)
+		disk.freePercent.Store(12)
 		time.Sleep(2 * spaceInterval)
 		must2(checkoutOf(3))
 		if a := n.Alarms(); len(a) != 0 {
@@ -117,10 +117,10 @@ func TestFullDiskOnAFollowerRaisesOnlyItsOwnAlarm(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
-		b := newBenchWith(t, 3, 0, fakeDisks(&disks))
+		b := newTestClusterWith(t, 3, 0, fakeDisks(&disks))
 		leader := leaderOf(t, b.nodes...)
 		n := others(b.nodes, leader)[0]
-		disks[n.Name()].percent.Store(9)
+		disks[n.Name()].freePercent.Store(9)
 		time.Sleep(2 * spaceInterval)
 		if a := n.Alarms(); len(a) != 1 || !strings.Contains(a[0], n.ID()) {
 			t.Errorf("alarms %q", a)
@@ -194,7 +194,7 @@ func TestCheckoutsStopOnlyIfTooManyVotersLackDiskSpace(t *testing.T) {
 
 // One nearly full disk does not stop checkouts, as long as a node with space can become the leader.
 func TestLeaderWithoutDiskSpaceTransfersToANodeWithSpace(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		nodes := startThreeWith(t, fakeDisks(&disks))
 		served := func(cmd lease.Command) {
@@ -209,12 +209,12 @@ func TestLeaderWithoutDiskSpaceTransfersToANodeWithSpace(t *testing.T) {
 		}
 		served(licenseOf(5))
 		first := leaderOf(t, nodes...)
-		disks[first.Name()].percent.Store(0)
+		disks[first.Name()].freePercent.Store(0)
 		eventually(t, "another node becomes the leader", func() bool { return leaderOf(t, nodes...) != first })
 		served(checkoutOf(1))
 
 		second := leaderOf(t, nodes...)
-		disks[second.Name()].percent.Store(9)
+		disks[second.Name()].freePercent.Store(9)
 		eventually(t, "the last node with space becomes the leader", func() bool {
 			n := leaderOf(t, nodes...)
 			return n != first && n != second
@@ -226,16 +226,16 @@ func TestLeaderWithoutDiskSpaceTransfersToANodeWithSpace(t *testing.T) {
 			known := third.space.disks()
 			return known[first.ID()] != hasSpace && known[second.ID()] != hasSpace
 		})
-		disks[third.Name()].percent.Store(9)
+		disks[third.Name()].freePercent.Store(9)
 		var refused error
 		eventually(t, "new checkouts are refused when no node has space", func() bool {
 			_, refused = leaderOf(t, nodes...).Propose(t.Context(), checkoutOf(3))
 			return errors.Is(refused, ErrOverloaded)
 		})
-		checkLine(t, refused, "nearly full: new checkouts, borrows and bookings are refused")
+		wantOneLineError(t, refused, "nearly full: new checkouts, borrows and bookings are refused")
 		served(lease.Renew{Session: checkoutOf(1).Session})
 
-		disks[first.Name()].percent.Store(50)
+		disks[first.Name()].freePercent.Store(50)
 		eventually(t, "the node that has space again becomes the leader", func() bool { return leaderOf(t, nodes...) == first })
 		served(checkoutOf(3))
 	})
@@ -245,10 +245,10 @@ func TestLeadershipMovesOnlyOnceWhenTheLeadersDiskFills(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
-		b := newBenchWith(t, 3, 0, fakeDisks(&disks))
+		b := newTestClusterWith(t, 3, 0, fakeDisks(&disks))
 		first := leaderOf(t, b.nodes...)
 		term := first.raft.CurrentTerm()
-		disks[first.Name()].percent.Store(5)
+		disks[first.Name()].freePercent.Store(5)
 		time.Sleep(5 * time.Minute)
 		if n := leaderOf(t, b.nodes...); n == first || n.raft.CurrentTerm() != term+1 {
 			t.Errorf("%s leads in term %d after %s did in %d", n.Name(), n.raft.CurrentTerm(), first.Name(), term)
@@ -263,10 +263,10 @@ func TestLeadershipTransfersAreRateLimitedIfAllDisksFill(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
-		b := newBenchWith(t, 3, 0, fakeDisks(&disks))
+		b := newTestClusterWith(t, 3, 0, fakeDisks(&disks))
 		term := leaderOf(t, b.nodes...).raft.CurrentTerm()
 		for _, d := range disks {
-			d.percent.Store(5)
+			d.freePercent.Store(5)
 		}
 		const long = 5 * time.Minute
 		time.Sleep(long)
@@ -283,7 +283,7 @@ func TestNodeOnAFullDiskDoesNotStartUntilThereIsSpace(t *testing.T) {
 	var free atomic.Uint64
 	cfg.DiskSpace = func(string) (uint64, uint64, error) { return free.Load(), 1 << 30, nil }
 	_, err := Start(cfg)
-	checkLine(t, err, "is full: 0 KiB is free")
+	wantOneLineError(t, err, "is full: 0 KiB is free")
 	free.Store(1 << 29)
 	leaderOf(t, start(t, cfg))
 }
@@ -299,8 +299,8 @@ func TestNoSpaceForTheJournalIsReportedAsAFullDisk(t *testing.T) {
 	left := filepath.Join(cfg.DataDir, "raft.journal.tmp")
 	must(t, os.Symlink("/dev/full", left))
 	_, err := Start(cfg)
-	checkLine(t, err, "disk of data directory "+cfg.DataDir+" is full")
-	checkLine(t, err, "free up space, then restart the node")
+	wantOneLineError(t, err, "disk of data directory "+cfg.DataDir+" is full")
+	wantOneLineError(t, err, "free up space, then restart the node")
 	if _, err := os.Lstat(left); err == nil {
 		t.Error("the partially written journal was not removed")
 	}
@@ -308,7 +308,7 @@ func TestNoSpaceForTheJournalIsReportedAsAFullDisk(t *testing.T) {
 }
 
 func TestHungDiskSpaceCheckDoesNotBlockShutdown(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		free := make(chan struct{})
 		defer close(free)
 		cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
@@ -322,7 +322,7 @@ func TestHungDiskSpaceCheckDoesNotBlockShutdown(t *testing.T) {
 		n := start(t, cfg)
 		leaderOf(t, n)
 		eventually(t, "the disk space check hangs", func() bool { return calls.Load() > 1 })
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		if err := n.Shutdown(ctx); err != nil {
 			t.Error(err)

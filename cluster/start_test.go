@@ -19,7 +19,7 @@ import (
 
 // Under another name, a node would join as a new non-voter. Renaming two of three nodes would cost the cluster its quorum.
 func TestRenamedMemberRefusesToStartAndReportsItsOldName(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		for _, compacted := range []bool{false, true} {
 			cfg := testConfig(t, "before", filepath.Join(t.TempDir(), "data"), 1)
 			n := start(t, cfg)
@@ -42,7 +42,7 @@ func TestRenamedMemberRefusesToStartAndReportsItsOldName(t *testing.T) {
 			}
 			cfg.Name = "after"
 			_, err := Start(cfg)
-			checkLine(t, err, "set name back to before")
+			wantOneLineError(t, err, "set name back to before")
 			cfg.Name = "before"
 			leaderOf(t, start(t, cfg))
 		}
@@ -62,7 +62,7 @@ func TestPortInUseIsReportedInAOneLineError(t *testing.T) {
 		cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 		set(&cfg)
 		_, err := Start(cfg)
-		checkLine(t, err, what+" "+l.Addr().String()+" is in use by another process")
+		wantOneLineError(t, err, what+" "+l.Addr().String()+" is in use by another process")
 		// The failed start leaves nothing open, so a node can start from the same directory on other ports.
 		stop(t, start(t, testConfig(t, "n", cfg.DataDir, 1)))
 	}
@@ -75,7 +75,7 @@ func TestGapBetweenSnapshotAndLogIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	checkLine(t, checkLog(logs, snaps), "entries are missing")
+	wantOneLineError(t, checkLog(logs, snaps), "entries are missing")
 	_, trans := raft.NewInmemTransport("")
 	sink, err := snaps.Create(raft.SnapshotVersionMax, 4, 1, raft.Configuration{}, 1, trans)
 	if err != nil {
@@ -105,7 +105,7 @@ func TestNodeOnDamagedDiskDoesNotStart(t *testing.T) {
 	})
 	must(t, errors.Join(err, db.Close()))
 	_, err = Start(cfg)
-	checkLine(t, err, "rebuild this node, move "+cfg.DataDir+" away")
+	wantOneLineError(t, err, "rebuild this node, move "+cfg.DataDir+" away")
 	if err != nil && !strings.Contains(err.Error(), "remove "+id) {
 		t.Errorf("%v does not name %s", err, id)
 	}
@@ -122,7 +122,7 @@ func breakLog(t *testing.T, n *Node) {
 func TestLogWriteFailureStopsTheNodeButNotTheCluster(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
-			onWires(t, func(t *testing.T) {
+			onFakeNetwork(t, func(t *testing.T) {
 				gaveUp := make(chan string, 9)
 				nodes := startThreeWith(t, func(c *Config) { c.Fatal = func(reason string) { gaveUp <- reason } })
 				leader := leaderOf(t, nodes...)
@@ -136,8 +136,8 @@ func TestLogWriteFailureStopsTheNodeButNotTheCluster(t *testing.T) {
 				_, _ = leader.Propose(ctx, tick)
 				select {
 				case reason := <-gaveUp:
-					checkLine(t, errors.New(reason), "cannot be written") // the reason must be the failed write, not the watchdog
-				case <-time.After(patience):
+					wantOneLineError(t, errors.New(reason), "cannot be written") // the reason must be the failed write, not the watchdog
+				case <-time.After(waitTimeout):
 					t.Fatal("no node reported a fatal error")
 				}
 				next := leaderOf(t, others(nodes, victim)...)
@@ -151,7 +151,7 @@ func TestLogWriteFailureStopsTheNodeButNotTheCluster(t *testing.T) {
 				}()
 				select {
 				case <-stopped:
-				case <-time.After(patience):
+				case <-time.After(waitTimeout):
 					t.Fatal("the node did not shut down")
 				}
 				cfg := victim.cfg

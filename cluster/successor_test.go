@@ -33,7 +33,7 @@ func leadershipSettles(t *testing.T, nodes []*Node) *Node {
 }
 
 func TestATieBreakerDoesNotKeepOrReceiveLeadership(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes, _ := startWithTieBreakers(t, 1)
 		marked := nodes[0]
 		if leader := leaderOf(t, nodes...); leader != marked {
@@ -62,28 +62,28 @@ func TestATieBreakerDoesNotKeepOrReceiveLeadership(t *testing.T) {
 }
 
 func TestATieBreakerLeadsOnlyWhileNoOtherVoterHasDiskSpace(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes, disks := startWithTieBreakers(t, 1)
 		eventually(t, "another node leads", func() bool { return leaderOf(t, nodes...) != nodes[0] })
 		time.Sleep(time.Second)
 		first := leaderOf(t, nodes...)
-		disks[first.Name()].percent.Store(5)
+		disks[first.Name()].freePercent.Store(5)
 		second := leaderOf(t, others(nodes, first)...)
 		if second == nodes[0] {
 			t.Fatal("a leader with a full disk chose the tie-breaker")
 		}
 		eventually(t, "gossip reports the full disk", func() bool { return second.space.disks()[first.ID()] != hasSpace })
-		disks[second.Name()].percent.Store(5)
+		disks[second.Name()].freePercent.Store(5)
 		if leader := leadershipSettles(t, nodes); leader != nodes[0] {
 			t.Fatalf("%s leads with a full disk", leader.Name())
 		}
-		disks[first.Name()].percent.Store(50)
+		disks[first.Name()].freePercent.Store(50)
 		eventually(t, "the node that has space again leads", first.Leading)
 	})
 }
 
 func TestLeadershipStaysIfAllVotersAreTieBreakers(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes, _ := startWithTieBreakers(t, 3)
 		must(t, leadershipSettles(t, nodes).TransferLeadership(t.Context(), ""))
 	})

@@ -83,7 +83,7 @@ func TestNodesReplicateOverTLSAndRejectUntrustedPeers(t *testing.T) {
 		"another CA":             {RootCAs: roots, ServerName: "node.test", Certificates: []tls.Certificate{foreign("node.test")}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := greetRaft(a, settings, patience); err == nil {
+			if err := greetRaft(a, settings, waitTimeout); err == nil {
 				t.Error("the connection is kept open")
 			} else if e := (net.Error)(nil); errors.As(err, &e) && e.Timeout() {
 				t.Errorf("the connection is kept open: %v", err)
@@ -97,7 +97,7 @@ func TestNodesReplicateOverTLSAndRejectUntrustedPeers(t *testing.T) {
 }
 
 func TestConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		oldRoots, sign := raftCA(t)
 		newRoots, signNew := raftCA(t)
 		before, after := raftTLS(oldRoots, sign("node.test")), raftTLS(newRoots, signNew("node.test"))

@@ -13,7 +13,7 @@ import (
 // After a power failure, only one of three nodes comes back. It has not applied any entries yet, but it must still enforce
 // authentication and accept the operator's access token.
 func TestAccessTokensAreEnforcedAfterRestartWithoutQuorum(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		text := access.Text([8]byte{1}, [32]byte{2})

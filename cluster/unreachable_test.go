@@ -10,12 +10,12 @@ import (
 )
 
 func TestNodeAdvertisingAStaleAddressRaisesUnreachableAlarm(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThreeWith(t, func(*Config) {})
 		moved := others(nodes, leaderOf(t, nodes...))[0]
 		crash(t, moved)
 		time.Sleep(3 * time.Second)
-		cfg := again(moved)
+		cfg := restartConfig(moved)
 		cfg.RaftAdvertise = cfg.RaftAddr
 		cfg.RaftAddr = "127.0.0.1:0"
 		moved = start(t, cfg)
@@ -29,7 +29,7 @@ func TestNodeAdvertisingAStaleAddressRaisesUnreachableAlarm(t *testing.T) {
 }
 
 func TestAJoiningNodeWithABlockedRaftPortIsReportedAsUnreachable(t *testing.T) {
-	onWires(t, func(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
 		first := start(t, testConfig(t, "n1", t.TempDir(), 1))
 		eventually(t, "the log version is raised", atVersion(lease.LatestLogVersion, first))
 		cfg := testConfig(t, "n2", t.TempDir(), 0, gossipAddr(first))

@@ -14,18 +14,18 @@ import (
 )
 
 // exitReasons collects the reasons that nodes pass to Config.Fatal.
-type gaveUp struct {
+type exitReasons struct {
 	mu      sync.Mutex
 	reasons []string
 }
 
-func (g *gaveUp) fatal(reason string) {
+func (g *exitReasons) fatal(reason string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reasons = append(g.reasons, reason)
 }
 
-func (g *gaveUp) saying(words string) bool {
+func (g *exitReasons) anyMentions(words string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.ContainsFunc(g.reasons, func(r string) bool { return strings.Contains(r, words) })
@@ -51,8 +51,8 @@ func atVersion(v uint32, nodes ...*Node) func() bool {
 // During a rolling upgrade, the log version is raised only when every member supports it, including members that are down and
 // non-voters. After that, a build that does not support the version cannot start, keep running or join.
 func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
-	onWires(t, func(t *testing.T) {
-		dir, ended := t.TempDir(), &gaveUp{}
+	onFakeNetwork(t, func(t *testing.T) {
+		dir, ended := t.TempDir(), &exitReasons{}
 		at := map[string][2]string{} // Raft and gossip addresses, kept across restarts
 		config := func(name string, understands uint32, join ...string) Config {
 			cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
@@ -109,14 +109,14 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 			t.Error("the node with the old build joined")
 		}
 		eventually(t, "the new node exits", func() bool {
-			return ended.saying("the cluster needs log version 2, but this build supports only up to 1")
+			return ended.anyMentions("the cluster needs log version 2, but this build supports only up to 1")
 		})
 	})
 }
 
 // A command that needs a higher log version than the cluster has is not queued, and its caller gets a VersionError.
 func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
-	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even a tick needs a higher version
 		var v *VersionError
 		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.As(err, &v) || v.Needs != 1 || v.Cluster != 0 {

@@ -20,60 +20,60 @@ import (
 )
 
 // fakeNetwork carries the traffic between real nodes in memory, on virtual time.
-type wires struct {
+type fakeNetwork struct {
 	mu    sync.Mutex
-	ports map[string]*port
+	ports map[string]*fakePort
 }
 
 // fakePort is one node's endpoint on a fakeNetwork. Its link can have limited bandwidth, so that outgoing and incoming data
 // queue up.
-type port struct {
-	all      *wires
+type fakePort struct {
+	network  *fakeNetwork
 	addr     string
 	accepted chan net.Conn
 	packets  chan *memberlist.Packet
 	closed   chan struct{}
 
-	mu    sync.Mutex
-	rate  int // bytes per second in each direction; 0 means unlimited
-	free  [2]time.Time
-	down  bool
-	conns []net.Conn
+	mu        sync.Mutex
+	rate      int // bytes per second in each direction; 0 means unlimited
+	busyUntil [2]time.Time
+	down      bool
+	conns     []net.Conn
 }
 
 var errDown = &net.OpError{Op: "dial", Err: errors.New("nobody is there")}
 
 // listen creates an endpoint at addr. As with sockets, port 0 picks a free port.
-func (w *wires) port(addr string) *port {
+func (w *fakeNetwork) listen(addr string) *fakePort {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ports == nil {
-		w.ports = map[string]*port{}
+		w.ports = map[string]*fakePort{}
 	}
 	if host, free := strings.CutSuffix(addr, ":0"); free {
 		addr = fmt.Sprint(host, ":", 1+len(w.ports))
 	}
-	w.ports[addr] = &port{all: w, addr: addr, accepted: make(chan net.Conn), packets: make(chan *memberlist.Packet, 100), closed: make(chan struct{})}
+	w.ports[addr] = &fakePort{network: w, addr: addr, accepted: make(chan net.Conn), packets: make(chan *memberlist.Packet, 100), closed: make(chan struct{})}
 	return w.ports[addr]
 }
 
-func (w *wires) find(addr string) *port {
+func (w *fakeNetwork) find(addr string) *fakePort {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.ports[addr]
 }
 
 // setLink sets the link's bandwidth in bytes per second (0 means unlimited). If down is true, it disconnects the node.
-func (p *port) set(rate int, down bool) {
+func (p *fakePort) setLink(rate int, down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.rate, p.down = rate, down
 	if down {
-		p.hangUp()
+		p.closeConns()
 	}
 }
 
-func (p *port) hangUp() {
+func (p *fakePort) closeConns() {
 	for _, c := range p.conns {
 		c.Close()
 	}
@@ -81,24 +81,24 @@ func (p *port) hangUp() {
 }
 
 // transmit waits for as long as the link needs to carry the given number of bytes in one direction.
-func (p *port) carry(bytes, way int) {
+func (p *fakePort) transmit(bytes, way int) {
 	p.mu.Lock()
 	if p.rate == 0 {
 		p.mu.Unlock()
 		return
 	}
 	now := time.Now()
-	if p.free[way].Before(now) {
-		p.free[way] = now
+	if p.busyUntil[way].Before(now) {
+		p.busyUntil[way] = now
 	}
-	p.free[way] = p.free[way].Add(time.Duration(bytes) * time.Second / time.Duration(p.rate))
-	left := p.free[way].Sub(now)
+	p.busyUntil[way] = p.busyUntil[way].Add(time.Duration(bytes) * time.Second / time.Duration(p.rate))
+	left := p.busyUntil[way].Sub(now)
 	p.mu.Unlock()
 	<-time.After(left) // the simulated transmission time, on virtual time
 }
 
 // track registers a connection and reports whether the link is up.
-func (p *port) take(c net.Conn) bool {
+func (p *fakePort) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.down {
@@ -108,25 +108,25 @@ func (p *port) take(c net.Conn) bool {
 }
 
 // fakeConn is one end of a connection on a fakeNetwork.
-type wired struct {
+type fakeConn struct {
 	net.Conn
-	from, to *port
+	from, to *fakePort
 }
 
-func (c *wired) Write(b []byte) (int, error) {
-	c.from.carry(len(b), 0)
-	c.to.carry(len(b), 1)
+func (c *fakeConn) Write(b []byte) (int, error) {
+	c.from.transmit(len(b), 0)
+	c.to.transmit(len(b), 1)
 	return c.Conn.Write(b)
 }
 
 // connect opens a connection from this endpoint to the one at host.
-func (p *port) connect(_ context.Context, host string) (net.Conn, error) {
-	other := p.all.find(host)
+func (p *fakePort) connect(_ context.Context, host string) (net.Conn, error) {
+	other := p.network.find(host)
 	here, there := net.Pipe()
-	if other != nil && p.take(here) && other.take(there) {
+	if other != nil && p.track(here) && other.track(there) {
 		select {
-		case other.accepted <- &wired{there, other, p}:
-			return &wired{here, p, other}, nil
+		case other.accepted <- &fakeConn{there, other, p}:
+			return &fakeConn{here, p, other}, nil
 		case <-other.closed:
 		}
 	}
@@ -134,7 +134,7 @@ func (p *port) connect(_ context.Context, host string) (net.Conn, error) {
 	return nil, errDown
 }
 
-func (p *port) Accept() (net.Conn, error) {
+func (p *fakePort) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.accepted:
 		return c, nil
@@ -143,26 +143,26 @@ func (p *port) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *port) Close() error {
+func (p *fakePort) Close() error {
 	close(p.closed)
-	p.set(0, true)
+	p.setLink(0, true)
 	return nil
 }
 
-func (p *port) Addr() net.Addr { return &net.UnixAddr{Name: p.addr} }
+func (p *fakePort) Addr() net.Addr { return &net.UnixAddr{Name: p.addr} }
 
 // newFakeNetworkCluster is like newTestCluster, but it uses the production Raft transport over a fakeNetwork.
-func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) {
+func newFakeNetworkCluster(t *testing.T, size int, set func(*Config)) (*testCluster, []*fakePort) {
 	t.Helper()
-	b, w := &bench{fatal: make(chan string, 10)}, &wires{}
+	b, w := &testCluster{fatal: make(chan string, 10)}, &fakeNetwork{}
 	var first raft.Configuration
-	var ports []*port
+	var ports []*fakePort
 	for i := range size {
 		id := fmt.Sprintf("n%d-%08x", i+1, i+1)
 		first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 	}
 	for _, s := range first.Servers {
-		p := w.port(string(s.Address))
+		p := w.listen(string(s.Address))
 		ports = append(ports, p)
 		m, _, err := transport.NewMetrics(nil)
 		must(t, err)
@@ -174,7 +174,7 @@ func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) 
 }
 
 // gossipPort adapts a fakePort to memberlist.Transport.
-type gossipPort struct{ *port }
+type gossipPort struct{ *fakePort }
 
 func (p gossipPort) PacketCh() <-chan *memberlist.Packet { return p.packets }
 func (p gossipPort) StreamCh() <-chan net.Conn           { return p.accepted }
@@ -196,24 +196,24 @@ func (p gossipPort) WriteTo(b []byte, addr string) (time.Time, error) {
 	default:
 	}
 	select {
-	case p.all.find(addr).packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: p.Addr(), Timestamp: time.Now()}:
+	case p.network.find(addr).packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: p.Addr(), Timestamp: time.Now()}:
 	default: // drop the packet, as UDP would
 	}
 	return time.Now(), nil
 }
 
 // fakeNetworks maps each test that runs in onFakeNetwork to its *fakeNetwork.
-var wiresOf sync.Map
+var fakeNetworks sync.Map
 
 // onFakeNetwork runs a test of complete nodes on virtual time. Nodes that are configured by testConfig have real data
 // directories, but their Raft and gossip ports are on a fakeNetwork. Waiting for gossip to detect a dead node then takes no
 // real time, and a busy machine cannot cause an election. Tests of recovery and of Reach need real sockets instead.
-func onWires(t *testing.T, test func(t *testing.T)) {
+func onFakeNetwork(t *testing.T, test func(t *testing.T)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		wiresOf.Store(t, &wires{})
+		fakeNetworks.Store(t, &fakeNetwork{})
 		t.Cleanup(func() {
-			wiresOf.Delete(t)
+			fakeNetworks.Delete(t)
 			time.Sleep(time.Minute) // let the libraries' remaining goroutines time out and exit
 		})
 		test(t)
@@ -221,14 +221,14 @@ func onWires(t *testing.T, test func(t *testing.T)) {
 }
 
 // attach configures a node to open its ports on this network.
-func (w *wires) plugIn(cfg *Config) {
+func (w *fakeNetwork) attach(cfg *Config) {
 	cfg.listenRaft = func(addr string, c transport.RaftConfig) (*transport.Raft, error) {
-		p := w.port(addr)
+		p := w.listen(addr)
 		c.Dialer.Connect = p.connect
 		return transport.NewRaft(p, c), nil
 	}
 	cfg.startGossip = func(c transport.GossipConfig, self Member) (*transport.Gossip, error) {
-		c.Network = gossipPort{w.port(c.Address)}
+		c.Network = gossipPort{w.listen(c.Address)}
 		return transport.StartGossip(c, self)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // documentedMetrics returns the type of each metric in docs/reference/metrics.md, by name. Another test compares that
 // page with the metrics that a cluster exposes.
-func documented(t *testing.T) map[string]string {
+func documentedMetrics(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
@@ -36,7 +36,7 @@ func documented(t *testing.T) map[string]string {
 var metric = regexp.MustCompile(`\b(?:seatkeeper|process)_[a-z_]+\b`)
 
 // undocumentedMetrics returns the metrics in an expression that are not documented.
-func unknown(kinds map[string]string, expr string) (names []string) {
+func undocumentedMetrics(kinds map[string]string, expr string) (names []string) {
 	for _, name := range metric.FindAllString(expr, -1) {
 		base := name
 		for _, part := range []string{"_bucket", "_sum", "_count"} {
@@ -62,7 +62,7 @@ type ruleFile struct {
 }
 
 func TestAlertRulesUseExistingMetricsAndAreDocumentedAndTested(t *testing.T) {
-	kinds := documented(t)
+	kinds := documentedMetrics(t)
 	text, err := os.ReadFile("prometheus/rules.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestAlertRulesUseExistingMetricsAndAreDocumentedAndTested(t *testing.T) {
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
 			n++
-			if names := unknown(kinds, r.Expr); names != nil {
+			if names := undocumentedMetrics(kinds, r.Expr); names != nil {
 				t.Errorf("%s names %v, which docs/reference/metrics.md does not", r.Alert, names)
 			}
 			if r.Annotations["summary"] == "" || r.Annotations["action"] == "" || r.Labels["severity"] == "" {
@@ -150,7 +150,7 @@ func TestAlertRulesFireWhenTheyShould(t *testing.T) {
 }
 
 func TestDashboardUsesOnlyExistingMetrics(t *testing.T) {
-	kinds := documented(t)
+	kinds := documentedMetrics(t)
 	text, err := os.ReadFile("grafana/seatkeeper.json")
 	if err != nil {
 		t.Fatal(err)
@@ -185,13 +185,13 @@ func TestDashboardUsesOnlyExistingMetrics(t *testing.T) {
 		}
 		for _, x := range p.Targets {
 			graphs++
-			if names := unknown(kinds, x.Expr); names != nil {
+			if names := undocumentedMetrics(kinds, x.Expr); names != nil {
 				t.Errorf("panel %q names %v, which docs/reference/metrics.md does not", p.Title, names)
 			}
 		}
 	}
 	for _, v := range board.Templating.List {
-		if names := unknown(kinds, v.Query); names != nil {
+		if names := undocumentedMetrics(kinds, v.Query); names != nil {
 			t.Errorf("a variable names %v, which docs/reference/metrics.md does not", names)
 		}
 	}

@@ -22,11 +22,11 @@ import (
 var nextSteps = regexp.MustCompile(`To create a cluster, run: ([^\r\n]+)`)
 
 // manualConfigCommand writes the configuration of a node without TLS.
-const byHand = "seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
+const manualConfigCommand = "seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
 
 func TestPackagePrintsAWorkingSetupCommandAfterInstallation(t *testing.T) {
 	m := newMachine(t)
-	said := m.install(thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb"))
+	said := m.install(findPackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb"))
 	hint := nextSteps.FindStringSubmatch(said)
 	if hint == nil {
 		t.Fatalf("the package does not print the next steps:\n%s", said)
@@ -47,15 +47,15 @@ func TestPackagePrintsAWorkingSetupCommandAfterInstallation(t *testing.T) {
 func TestDebianPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	m := newMachine(t)
 	before := m.files()
-	deb := thePackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb")
+	deb := findPackage(t, "seatkeeper_*_"+strings.TrimSpace(m.run("dpkg", "--print-architecture"))+".deb")
 	m.install(deb)
-	m.installed(t)
-	m.hasItsUsers(t)
-	m.hasWhatShellsAndReadersLookFor(t)
+	m.checkInstalled(t)
+	m.checkUsersAndUnits(t)
+	m.checkLinksCompletionAndManPages(t)
 
-	m.run("sh", "-c", byHand)
-	api := m.edit(t)
-	if got := m.has("/etc/seatkeeper/seatkeeper.yaml"); got != "600 seatkeeper:seatkeeper" {
+	m.run("sh", "-c", manualConfigCommand)
+	api := m.assignFreePorts(t)
+	if got := m.modeAndOwner("/etc/seatkeeper/seatkeeper.yaml"); got != "600 seatkeeper:seatkeeper" {
 		t.Errorf("the config is %s", got)
 	}
 	m.as("seatkeeper", "seatkeeper", "config", "validate", "/etc/seatkeeper/seatkeeper.yaml")
@@ -66,29 +66,29 @@ func TestDebianPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	}
 
 	config := m.read("etc/seatkeeper/seatkeeper.yaml")
-	if again := m.install(later(t, deb)); nextSteps.MatchString(again) {
+	if again := m.install(withHigherVersion(t, deb)); nextSteps.MatchString(again) {
 		t.Errorf("an upgrade prints the setup steps although a configuration exists:\n%s", again)
 	}
-	m.installed(t)
+	m.checkInstalled(t)
 	if version := m.run("dpkg-query", "-W", "-f", "${Version}", "seatkeeper"); !strings.HasSuffix(version, "+later") {
 		t.Errorf("version %s is installed", version)
 	}
-	node.becomesReady() // the old version keeps running until the operator restarts it
-	m.kept(t, config)
+	node.waitReady() // the old version keeps running until the operator restarts it
+	m.checkConfigUnchanged(t, config)
 	node.stop()
 	m.startService().stop()
 
 	data := "/var/lib/seatkeeper"
 	for _, end := range []string{"--remove", "--purge"} {
 		m.run("dpkg", end, "seatkeeper")
-		if m.has("/usr/bin/seatkeeper") != "" || m.has("/usr/lib/systemd/system/seatkeeper.service") != "" {
+		if m.modeAndOwner("/usr/bin/seatkeeper") != "" || m.modeAndOwner("/usr/lib/systemd/system/seatkeeper.service") != "" {
 			t.Errorf("the program is still installed after %s", end)
 		}
-		m.kept(t, config)
-		if m.has(data) != "700 seatkeeper:seatkeeper" {
-			t.Errorf("after %s the data is %q", end, m.has(data))
+		m.checkConfigUnchanged(t, config)
+		if m.modeAndOwner(data) != "700 seatkeeper:seatkeeper" {
+			t.Errorf("after %s the data is %q", end, m.modeAndOwner(data))
 		}
-		if left := m.left(before); left != nil {
+		if left := m.leftoverFiles(before); left != nil {
 			t.Errorf("%s leaves %v", end, left)
 		}
 		m.install(deb)
@@ -101,7 +101,7 @@ func TestDebianPackageLifecyclePreservesConfigAndData(t *testing.T) {
 }
 
 // checkInstalled checks that dpkg reports no problems, and that the installed files match the package.
-func (m *machine) installed(t *testing.T) {
+func (m *machine) checkInstalled(t *testing.T) {
 	t.Helper()
 	if status := m.run("dpkg-query", "-W", "-f", "${Status}", "seatkeeper"); status != "install ok installed" {
 		t.Errorf("dpkg says %q", status)
@@ -117,12 +117,12 @@ func (m *machine) installed(t *testing.T) {
 	}
 }
 
-func (m *machine) hasItsUsers(t *testing.T) {
+func (m *machine) checkUsersAndUnits(t *testing.T) {
 	t.Helper()
 	for _, unit := range []string{"system/seatkeeper.service", "system/seatkeeper-agent.service", "user/seatkeeper-agent.service"} {
 		programs := regexp.MustCompile(`(?m)^Exec[A-Za-z]+=(\S+)`).FindAllStringSubmatch(m.read("usr/lib/systemd/"+unit), -1)
 		for _, p := range programs {
-			if m.has(p[1]) == "" {
+			if m.modeAndOwner(p[1]) == "" {
 				t.Errorf("%s runs %s, which a minimal system does not have", unit, p[1])
 			}
 		}
@@ -130,7 +130,7 @@ func (m *machine) hasItsUsers(t *testing.T) {
 			t.Errorf("%s runs %v", unit, programs)
 		}
 	}
-	if got := m.has("/etc/seatkeeper"); got != "750 root:seatkeeper" {
+	if got := m.modeAndOwner("/etc/seatkeeper"); got != "750 root:seatkeeper" {
 		t.Errorf("/etc/seatkeeper is %s", got)
 	}
 	for unit, name := range map[string]string{"seatkeeper.service": "seatkeeper", "seatkeeper-agent.service": "seatkeeper-agent"} {
@@ -152,7 +152,7 @@ func (m *machine) hasItsUsers(t *testing.T) {
 }
 
 // checkLinksCompletionAndManPages checks the lmutil symbolic link, the bash completion and the man pages.
-func (m *machine) hasWhatShellsAndReadersLookFor(t *testing.T) {
+func (m *machine) checkLinksCompletionAndManPages(t *testing.T) {
 	t.Helper()
 	if out := m.as("nobody", "/usr/lib/seatkeeper/bin/lmutil", "lmver"); !strings.HasPrefix(out, "lmver - ") {
 		t.Errorf("lmutil lmver says %q", out)
@@ -180,7 +180,7 @@ case $words in status*) ;; *) echo "sta is completed to $words"; exit 1 ;; esac`
 
 // assignFreePorts edits the configuration as an operator would, so that the node uses ports that are free on this host.
 // It returns the API address.
-func (m *machine) edit(t *testing.T) (api string) {
+func (m *machine) assignFreePorts(t *testing.T) (api string) {
 	t.Helper()
 	api = freeAddress(t)
 	text := strings.NewReplacer("127.0.0.1:7800", api, "127.0.0.1:7801", freeAddress(t), "127.0.0.1:7802", freeAddress(t)).Replace(m.read("etc/seatkeeper/seatkeeper.yaml"))
@@ -203,10 +203,10 @@ func (m *machine) identity(api string) string {
 }
 
 // checkConfigUnchanged checks that the operator's configuration still has its content, owner and mode.
-func (m *machine) kept(t *testing.T, config string) {
+func (m *machine) checkConfigUnchanged(t *testing.T, config string) {
 	t.Helper()
-	if m.has("/etc/seatkeeper") != "750 root:seatkeeper" || m.has("/etc/seatkeeper/seatkeeper.yaml") != "600 seatkeeper:seatkeeper" || m.read("etc/seatkeeper/seatkeeper.yaml") != config {
-		t.Errorf("the config is not as it was: %s, %s", m.has("/etc/seatkeeper"), m.has("/etc/seatkeeper/seatkeeper.yaml"))
+	if m.modeAndOwner("/etc/seatkeeper") != "750 root:seatkeeper" || m.modeAndOwner("/etc/seatkeeper/seatkeeper.yaml") != "600 seatkeeper:seatkeeper" || m.read("etc/seatkeeper/seatkeeper.yaml") != config {
+		t.Errorf("the config is not as it was: %s, %s", m.modeAndOwner("/etc/seatkeeper"), m.modeAndOwner("/etc/seatkeeper/seatkeeper.yaml"))
 	}
 }
 
@@ -229,7 +229,7 @@ func TestRPMPackageLifecyclePreservesConfigAndData(t *testing.T) {
 		t.Skip("rpm is missing: apt-get install rpm")
 	}
 	arch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
-	file, err := filepath.Abs(thePackage(t, "seatkeeper-*."+arch+".rpm"))
+	file, err := filepath.Abs(findPackage(t, "seatkeeper-*."+arch+".rpm"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,25 +239,25 @@ func TestRPMPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	if !nextSteps.MatchString(said) {
 		t.Fatalf("the package does not print the next steps:\n%s", said)
 	}
-	m.hasItsUsers(t)
-	m.hasWhatShellsAndReadersLookFor(t)
-	if got := m.has("/usr/share/zsh/site-functions/_seatkeeper"); got != "644 root:root" {
+	m.checkUsersAndUnits(t)
+	m.checkLinksCompletionAndManPages(t)
+	if got := m.modeAndOwner("/usr/share/zsh/site-functions/_seatkeeper"); got != "644 root:root" {
 		t.Errorf("zsh's completion: %q", got)
 	}
-	m.run("sh", "-c", byHand)
-	api := m.edit(t)
+	m.run("sh", "-c", manualConfigCommand)
+	api := m.assignFreePorts(t)
 	node := m.startService()
 	config, identity := m.read("etc/seatkeeper/seatkeeper.yaml"), m.identity(api)
 	m.rpm("--upgrade", "--force", "--force-debian", "--nodeps", file)
-	m.kept(t, config)
-	node.becomesReady()
+	m.checkConfigUnchanged(t, config)
+	node.waitReady()
 	node.stop()
 
 	m.rpm("--erase", "seatkeeper")
-	m.kept(t, config)
+	m.checkConfigUnchanged(t, config)
 	// Ignore rpm's own database, and directories that an RPM-based distribution would already have.
 	others := []string{"/root/.rpmdb", "/usr/lib/sysusers.d", "/usr/lib/systemd/user", "/usr/share/fish", "/usr/share/zsh"}
-	left := slices.DeleteFunc(m.left(before), func(name string) bool {
+	left := slices.DeleteFunc(m.leftoverFiles(before), func(name string) bool {
 		return slices.ContainsFunc(others, func(o string) bool { return strings.HasPrefix(name, o) })
 	})
 	if len(left) > 0 {
@@ -272,7 +272,7 @@ func TestRPMPackageLifecyclePreservesConfigAndData(t *testing.T) {
 }
 
 // leftoverFiles returns the files that are not listed in before, except for the operator's configuration and data.
-func (m *machine) left(before []string) (names []string) {
+func (m *machine) leftoverFiles(before []string) (names []string) {
 	m.t.Helper()
 	for _, name := range m.files() {
 		if !slices.Contains(before, name) && name != "/etc/seatkeeper" && name != "/etc/seatkeeper/seatkeeper.yaml" && !strings.HasPrefix(name, "/var/lib/seatkeeper") {

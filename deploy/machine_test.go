@@ -22,7 +22,7 @@ import (
 )
 
 // installTimeout limits each wait. It is generous because these tests run alongside others on small machines.
-const installPatience = 60 * time.Second
+const installTimeout = 60 * time.Second
 
 // machine is a minimal Debian root file system in which commands run under chroot.
 type machine struct {
@@ -89,7 +89,7 @@ func (m *machine) read(name string) string {
 }
 
 // modeAndOwner returns the mode and owner of a path, such as "750 root:seatkeeper", or "" if the path does not exist.
-func (m *machine) has(name string) string {
+func (m *machine) modeAndOwner(name string) string {
 	m.t.Helper()
 	if _, err := os.Lstat(m.path(name)); errors.Is(err, fs.ErrNotExist) {
 		return ""
@@ -132,7 +132,7 @@ func (m *machine) files() []string {
 }
 
 // findPackage returns the only package in bin/packages that matches the pattern.
-func thePackage(t *testing.T, pattern string) string {
+func findPackage(t *testing.T, pattern string) string {
 	t.Helper()
 	list, err := filepath.Glob("../bin/packages/" + pattern)
 	if err != nil || len(list) != 1 {
@@ -155,7 +155,7 @@ func (m *machine) install(deb string) string {
 }
 
 // withHigherVersion builds a copy of a package with a higher version, and returns its path.
-func later(t *testing.T, deb string) string {
+func withHigherVersion(t *testing.T, deb string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "files")
 	if out, err := exec.Command("dpkg-deb", "-R", deb, dir).CombinedOutput(); err != nil {
@@ -219,7 +219,7 @@ func (m *machine) startService() *service {
 	m.run("install", "-d", "-m", u["StateDirectoryMode"], "-o", u["User"], "-g", u["Group"], state)
 	s := &service{m: m, cmd: m.command(u["User"], strings.Fields(u["ExecStart"])...), exited: make(chan struct{})}
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
-	ready := s.listens(u["Type"])
+	ready := s.listenForReady(u["Type"])
 	started := make(chan error)
 	go func() { // Pdeathsig kills the child when the thread that started it exits
 		runtime.LockOSThread()
@@ -237,13 +237,13 @@ func (m *machine) startService() *service {
 	m.t.Cleanup(func() { _ = s.cmd.Process.Kill(); <-s.exited })
 	ready()
 	s.reload(u["ExecReload"])
-	s.becomesReady()
+	s.waitReady()
 	return s
 }
 
 // listenForReady listens for the readiness notification that a service of Type=notify sends to systemd, and returns a
 // function that waits for it. It uses an abstract socket, because that is reachable from inside the chroot.
-func (s *service) listens(kind string) (ready func()) {
+func (s *service) listenForReady(kind string) (ready func()) {
 	s.m.t.Helper()
 	if kind != "notify" {
 		s.m.t.Fatalf("the unit is of type %q: a reload could come before the node handles SIGHUP", kind)
@@ -257,7 +257,7 @@ func (s *service) listens(kind string) (ready func()) {
 	return func() {
 		defer l.Close()
 		told := make([]byte, 64)
-		_ = l.SetReadDeadline(time.Now().Add(installPatience))
+		_ = l.SetReadDeadline(time.Now().Add(installTimeout))
 		if n, err := l.Read(told); err != nil || string(told[:n]) != "READY=1" {
 			s.m.t.Fatalf("the node sent the notification %q (%v): %s", told[:n], err, s.log.String())
 		}
@@ -278,18 +278,18 @@ func (s *service) reload(command string) {
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(installPatience); !strings.Contains(s.log.String(), "config reloaded"); <-tick.C {
+	for deadline := time.Now().Add(installTimeout); !strings.Contains(s.log.String(), "config reloaded"); <-tick.C {
 		if time.Now().After(deadline) {
 			s.m.t.Fatalf("the node does not reload: %s", s.log.String())
 		}
 	}
 }
 
-func (s *service) becomesReady() {
+func (s *service) waitReady() {
 	s.m.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(installPatience); ; {
+	for deadline := time.Now().Add(installTimeout); ; {
 		out, err := s.m.command("seatkeeper", "seatkeeper", "health", "--config", "/etc/seatkeeper/seatkeeper.yaml").CombinedOutput()
 		if err == nil {
 			return
@@ -310,7 +310,7 @@ func (s *service) stop() {
 	_ = s.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-s.exited:
-	case <-time.After(installPatience):
+	case <-time.After(installTimeout):
 		s.m.t.Fatal("the node does not stop")
 	}
 	if code := s.cmd.ProcessState.ExitCode(); code != 0 {

@@ -80,7 +80,7 @@ func TestStagedManualHasNoBrokenLinks(t *testing.T) {
 }
 
 func TestPackagesHoldAManualWithoutBrokenLinks(t *testing.T) {
-	checkLinks(t, filepath.Join(unpacked(t), manualDir))
+	checkLinks(t, filepath.Join(unpackDeb(t), manualDir))
 }
 
 func TestStagingTurnsOnlyLinksToTheSourceTreeIntoText(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 )
 
 // unpackDeb extracts the amd64 Debian package into a temporary directory, and returns that directory.
-func unpacked(t *testing.T) string {
+func unpackDeb(t *testing.T) string {
 	t.Helper()
 	list, err := filepath.Glob("../bin/packages/seatkeeper_*_amd64.deb")
 	if err != nil || len(list) != 1 {
@@ -34,7 +34,7 @@ func unpacked(t *testing.T) string {
 }
 
 func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
-	root := unpacked(t)
+	root := unpackDeb(t)
 	for _, name := range []string{
 		"usr/bin/seatkeeper", "usr/lib/systemd/system/seatkeeper.service", "usr/lib/sysusers.d/seatkeeper.conf", "etc/seatkeeper",
 		"usr/share/bash-completion/completions/seatkeeper", "usr/share/zsh/vendor-completions/_seatkeeper", "usr/share/fish/vendor_completions.d/seatkeeper.fish",
@@ -74,7 +74,7 @@ func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
 }
 
 func TestPackagesHoldTheLicenseOfEveryModuleInTheProgram(t *testing.T) {
-	root := unpacked(t)
+	root := unpackDeb(t)
 	texts, err := os.ReadFile(filepath.Join(root, "usr/share/doc/seatkeeper/copyright"))
 	program, infoErr := buildinfo.ReadFile(filepath.Join(root, "usr/bin/seatkeeper"))
 	if err := errors.Join(err, infoErr); err != nil || len(program.Deps) == 0 {
@@ -88,7 +88,7 @@ func TestPackagesHoldTheLicenseOfEveryModuleInTheProgram(t *testing.T) {
 }
 
 // packagedFile describes one file in a package.
-type packaged struct {
+type packagedFile struct {
 	mode  string // 0755
 	owner string
 	link  string
@@ -96,13 +96,13 @@ type packaged struct {
 }
 
 // readDeb returns the files in a Debian package by path. The paths of directories end in a slash.
-func ofDeb(t *testing.T, file string) map[string]packaged {
+func readDeb(t *testing.T, file string) map[string]packagedFile {
 	t.Helper()
 	out, err := exec.Command("dpkg-deb", "--fsys-tarfile", file).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := map[string]packaged{}
+	files := map[string]packagedFile{}
 	for r := tar.NewReader(bytes.NewReader(out)); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -116,7 +116,7 @@ func ofDeb(t *testing.T, file string) map[string]packaged {
 		if h.Uid != 0 || h.Gid != 0 {
 			owner = fmt.Sprintf("%d:%d", h.Uid, h.Gid)
 		}
-		files[name] = packaged{fmt.Sprintf("%04o", h.Mode&0o7777), owner, h.Linkname, h.ModTime.Unix()}
+		files[name] = packagedFile{fmt.Sprintf("%04o", h.Mode&0o7777), owner, h.Linkname, h.ModTime.Unix()}
 		if h.Typeflag == tar.TypeDir {
 			files[name+"/"] = files[name]
 			delete(files, name)
@@ -125,13 +125,13 @@ func ofDeb(t *testing.T, file string) map[string]packaged {
 }
 
 // readRPM is like readDeb, but for an RPM package.
-func ofRPM(t *testing.T, file string) map[string]packaged {
+func readRPM(t *testing.T, file string) map[string]packagedFile {
 	t.Helper()
 	out, err := exec.Command("rpm", "-qp", "--queryformat", `[%{FILENAMES}\t%{FILEMODES:octal}\t%{FILEUSERNAME}:%{FILEGROUPNAME}\t%{FILELINKTOS}\t%{FILEMTIMES}\n]`, file).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := map[string]packaged{}
+	files := map[string]packagedFile{}
 	for line := range strings.Lines(string(out)) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		mode, err := strconv.ParseInt(f[1], 8, 32)
@@ -143,7 +143,7 @@ func ofRPM(t *testing.T, file string) map[string]packaged {
 		if mode&0o170000 == 0o040000 {
 			name += "/"
 		}
-		files[name] = packaged{fmt.Sprintf("%04o", mode&0o7777), f[2], f[3], date}
+		files[name] = packagedFile{fmt.Sprintf("%04o", mode&0o7777), f[2], f[3], date}
 	}
 	return files
 }
@@ -176,11 +176,11 @@ func TestPackagesHoldExactlyTheExpectedFiles(t *testing.T) {
 	if len(list) != 4 {
 		t.Errorf("packages are %v, want a deb and an rpm for each of two architectures", list)
 	}
-	pages := pagesOf(t, unpacked(t))
+	pages := manPageNames(t, unpackDeb(t))
 	for _, file := range list {
-		read, tool, zsh := ofDeb, "dpkg-deb", "usr/share/zsh/vendor-completions/_seatkeeper"
+		read, tool, zsh := readDeb, "dpkg-deb", "usr/share/zsh/vendor-completions/_seatkeeper"
 		if strings.HasSuffix(file, ".rpm") {
-			read, tool, zsh = ofRPM, "rpm", "usr/share/zsh/site-functions/_seatkeeper"
+			read, tool, zsh = readRPM, "rpm", "usr/share/zsh/site-functions/_seatkeeper"
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			if _, err := exec.LookPath(tool); err != nil {
@@ -203,14 +203,14 @@ func TestPackagesHoldExactlyTheExpectedFiles(t *testing.T) {
 					want["usr/share/seatkeeper/"+folder+"/"+filepath.Base(name)] = mode
 				}
 			}
-			holds(t, read(t, file), want)
+			checkPackageFiles(t, read(t, file), want)
 		})
 	}
 }
 
 // checkPackageFiles checks that a package contains exactly the wanted files, with the wanted modes. Other directories
 // are allowed if they have the mode 0755.
-func holds(t *testing.T, files map[string]packaged, want map[string]string) {
+func checkPackageFiles(t *testing.T, files map[string]packagedFile, want map[string]string) {
 	t.Helper()
 	date := files["usr/bin/seatkeeper"].date
 	for name, mode := range want {
@@ -243,7 +243,7 @@ func holds(t *testing.T, files map[string]packaged, want map[string]string) {
 }
 
 // manPageNames returns the names of the man pages that the packaged program generates.
-func pagesOf(t *testing.T, root string) (names []string) {
+func manPageNames(t *testing.T, root string) (names []string) {
 	t.Helper()
 	dir := t.TempDir()
 	if out, err := exec.Command(filepath.Join(root, "usr/bin/seatkeeper"), "man", dir).CombinedOutput(); err != nil {

@@ -57,10 +57,10 @@ func TestOnlySessionsThatPredateAuthenticationAreExemptFromIt(t *testing.T) {
 	expect("after a snapshot", replica, true)
 
 	fresh := newTokenLog(t, "c2")
-	fresh.goBackTo(backupOf(t, l.FSM))
+	fresh.restoreBackup(backupOf(t, l.FSM))
 	expect("after a restore that enables authentication", fresh, true)
 
-	l.goBackTo(openFile, openBackup)
+	l.restoreBackup(openFile, openBackup)
 	expect("after the restore of a backup from before authentication", l, true)
 
 	l.add(lease.CheckIn{Session: early, Close: true})

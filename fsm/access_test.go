@@ -61,7 +61,7 @@ func (l *tokenLog) accepts(text string) bool {
 	return token != nil
 }
 
-func (l *tokenLog) goBackTo(file []byte, b *fsm.Backup) {
+func (l *tokenLog) restoreBackup(file []byte, b *fsm.Backup) {
 	l.t.Helper()
 	l.add(fsm.RestorePart{Sum: b.Sum, Data: file})
 	l.add(fsm.Restore{Sum: b.Sum, Size: uint64(len(file)), ClusterID: b.Header.ClusterID, BackupIndex: b.Header.Index})
@@ -116,13 +116,13 @@ func TestBackupRestoreDoesNotReviveRevokedAccessTokens(t *testing.T) {
 	l.add(fsm.CreateToken{Token: admin, First: true}, fsm.CreateToken{Token: leaked})
 	file, b := backupOf(t, l.FSM)
 	l.add(fsm.RevokeToken{ID: leaked.ID})
-	l.goBackTo(file, b)
+	l.restoreBackup(file, b)
 	if l.accepts(leakedText) || !l.accepts(adminText) {
 		t.Errorf("revoked token accepted: %v, admin's accepted: %v", l.accepts(leakedText), l.accepts(adminText))
 	}
 	// A new cluster that replaces a lost one gets all tokens in the backup.
 	fresh := newTokenLog(t, "c2")
-	fresh.goBackTo(file, b)
+	fresh.restoreBackup(file, b)
 	if !fresh.accepts(leakedText) || !fresh.accepts(adminText) {
 		t.Error("the new cluster does not accept the tokens in the backup")
 	}
@@ -189,7 +189,7 @@ func TestEarlierBuildRejectsVendorScopedAccessToken(t *testing.T) {
 		t.Errorf("the backup has log version %d", backup.Header.LogVersion)
 	}
 	fresh := newTokenLog(t, "c2")
-	fresh.goBackTo(file, backup)
+	fresh.restoreBackup(file, backup)
 	table, _ = fresh.Access()
 	wantBound("a backup", table)
 

@@ -19,7 +19,7 @@ func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
 		told = fsm.Audit(l, e, o, b, events)
 	}})}
-	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
+	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate)
 	n.log(data, err)
 	l := license()
 	l.Entitlements = []lease.Entitlement{{Feature: "cad", Count: 1, Serial: "s1", Profile: lease.Profile{Lifespan: time.Minute, Grace: time.Minute}}}
@@ -32,10 +32,10 @@ func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	}
 
 	// In one entry, a session takes the only seat, and a second session waits for it and gets it when it is checked in.
-	waits := take(2, "cad")
+	waits := checkoutOf(2, "cad")
 	waits.Wait, waits.Principal = time.Minute, lease.Principal{User: "ann"}
 	st := n.f.Status()
-	data, err = fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, []lease.Command{take(1, "cad"), waits, lease.CheckIn{Session: session(1, 0)}, take(2, "cad")})
+	data, err = fsm.EncodeBatch(st.Epoch.Index, st.Now+1, startDate, []lease.Command{checkoutOf(1, "cad"), waits, lease.CheckIn{Session: session(1, 0)}, checkoutOf(2, "cad")})
 	o := n.log(data, err)
 	kinds := func(c int) (list []string) {
 		for _, e := range told.Commands[c].Events {

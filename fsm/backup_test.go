@@ -26,9 +26,9 @@ func backupOf(t testing.TB, f *fsm.FSM) ([]byte, *fsm.Backup) {
 }
 
 // logWithRestore returns a log that restores a backup of its own earlier state in small parts, and then continues.
-func restoring(t testing.TB, seed uint64) []*raft.Log {
+func logWithRestore(t testing.TB, seed uint64) []*raft.Log {
 	t.Helper()
-	logs := logOf(t, seed, 120)
+	logs := randomLog(t, seed, 120)
 	early, f := fsm.New(fsm.Options{}), fsm.New(fsm.Options{})
 	for i, l := range logs {
 		if f.Apply(l); i < 60 {
@@ -76,7 +76,7 @@ func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 		seeds = 2
 	}
 	for seed := range seeds {
-		sameWhereverRestored(t, restoring(t, seed))
+		checkSameStateFromAnySnapshot(t, logWithRestore(t, seed))
 	}
 }
 
@@ -96,7 +96,7 @@ func leasesOf(f *fsm.FSM) map[lease.Ref]bool {
 	return held
 }
 
-func sameWhereverRestored(t *testing.T, logs []*raft.Log) {
+func checkSameStateFromAnySnapshot(t *testing.T, logs []*raft.Log) {
 	t.Helper()
 	want := fsm.New(fsm.Options{})
 	for _, l := range logs {
@@ -106,11 +106,11 @@ func sameWhereverRestored(t *testing.T, logs []*raft.Log) {
 		f := fsm.New(fsm.Options{})
 		for i, l := range logs {
 			if i == at {
-				f = restore(t, bytesOf(t, f))
+				f = restore(t, snapshotBytes(t, f))
 			}
 			f.Apply(l)
 		}
-		if !bytes.Equal(bytesOf(t, f), bytesOf(t, want)) || f.Status() != want.Status() {
+		if !bytes.Equal(snapshotBytes(t, f), snapshotBytes(t, want)) || f.Status() != want.Status() {
 			t.Fatalf("a replica that loaded a snapshot before entry %d has a different state", at)
 		}
 	}
@@ -118,7 +118,7 @@ func sameWhereverRestored(t *testing.T, logs []*raft.Log) {
 
 func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
 	f := fsm.New(fsm.Options{})
-	for _, l := range logOf(t, 7, 40) {
+	for _, l := range randomLog(t, 7, 40) {
 		f.Apply(l)
 	}
 	file, b := backupOf(t, f)
@@ -153,7 +153,7 @@ func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
 // A backup must be rejected if any one of its bytes has changed, or if it is truncated.
 func TestCorruptOrTruncatedBackupIsRejected(t *testing.T) {
 	f := fsm.New(fsm.Options{})
-	for _, l := range logOf(t, 3, 30) {
+	for _, l := range randomLog(t, 3, 30) {
 		f.Apply(l)
 	}
 	file, b := backupOf(t, f)

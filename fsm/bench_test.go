@@ -17,7 +17,7 @@ import (
 )
 
 // nodeWithLeases returns a node with n live leases, each in its own session.
-func crowded(b *testing.B, n int) *node {
+func nodeWithLeases(b *testing.B, n int) *node {
 	e := license().Entitlements[1]
 	e.Count = lease.MaxCount
 	more := e // a single entitlement is limited to MaxCount seats
@@ -26,7 +26,7 @@ func crowded(b *testing.B, n int) *node {
 	for i := 0; i < n; i += fsm.MaxBatch {
 		var batch []lease.Command
 		for j := i; j < min(n, i+fsm.MaxBatch); j++ {
-			c := take(j, e.Feature)
+			c := checkoutOf(j, e.Feature)
 			c.Session = sessionOf(j)
 			c.Session.Seq = 1
 			c.Principal = lease.Principal{User: fmt.Sprint("user", j), Host: fmt.Sprint("ws", j)}
@@ -64,7 +64,7 @@ func cycle() (batch []lease.Command) {
 var live = flag.Int("live", 100_000, "live leases in the benchmarks")
 
 // cycleCommands returns only the checkouts or only the check-ins of the batch that cycle returns.
-func part[T lease.Command]() (batch []lease.Command) {
+func cycleCommands[T lease.Command]() (batch []lease.Command) {
 	for _, c := range cycle() {
 		if _, is := c.(T); is {
 			batch = append(batch, c)
@@ -82,14 +82,14 @@ func renewals() (batch []lease.Command) {
 }
 
 func BenchmarkApply(b *testing.B) {
-	n := crowded(b, *live)
+	n := nodeWithLeases(b, *live)
 	run := func(b *testing.B, data []byte) {
 		n.index++
 		if o := n.f.Apply(&raft.Log{Index: n.index, Term: 1, Data: data}).(fsm.Outcome); o.Stale || o.Replies[0].Refusal != nil {
 			b.Fatal(o.Replies[0].Refusal)
 		}
 	}
-	in, out := part[lease.Checkout](), part[lease.CheckIn]()
+	in, out := cycleCommands[lease.Checkout](), cycleCommands[lease.CheckIn]()
 	for _, x := range []struct {
 		name                  string
 		before, batch, behind []lease.Command
@@ -123,7 +123,7 @@ func BenchmarkApply(b *testing.B) {
 // BenchmarkGrowth measures how much slower a new session's checkout is with -live leases than with 1,000. It alternates
 // between the two nodes and reports the ratio of their median times.
 func BenchmarkGrowth(b *testing.B) {
-	nodes := []*node{crowded(b, 1_000), crowded(b, *live)}
+	nodes := []*node{nodeWithLeases(b, 1_000), nodeWithLeases(b, *live)}
 	took := make([][]time.Duration, len(nodes))
 	for i := 0; b.Loop(); i++ {
 		in := lease.Checkout{Session: sessionOf(*live + i), Principal: lease.Principal{User: fmt.Sprint("new", i), Host: "ws"},
@@ -151,7 +151,7 @@ func encoded(b *testing.B, batch []lease.Command) []byte {
 	if batch == nil {
 		return nil
 	}
-	data, err := fsm.EncodeBatch(1, 0, launch, batch)
+	data, err := fsm.EncodeBatch(1, 0, startDate, batch)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -166,9 +166,9 @@ func BenchmarkExpireTogether(b *testing.B) {
 	var entries, looks []time.Duration
 	for b.Loop() {
 		b.StopTimer()
-		n := crowded(b, *live)
+		n := nodeWithLeases(b, *live)
 		at := func(t time.Duration, batch ...lease.Command) fsm.Outcome {
-			return n.log(fsm.EncodeBatch(1, lease.Time(t), launch, batch))
+			return n.log(fsm.EncodeBatch(1, lease.Time(t), startDate, batch))
 		}
 		at(25*time.Second, lease.Tick{})
 		for i := together; i < *live; i += fsm.MaxBatch { // renew the other leases, so that they only appear to be due
@@ -204,7 +204,7 @@ func BenchmarkEncodeBatch(b *testing.B) {
 	batch := cycle()
 	b.ReportAllocs()
 	for b.Loop() {
-		data, err := fsm.EncodeBatch(1, 0, launch, batch)
+		data, err := fsm.EncodeBatch(1, 0, startDate, batch)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -225,7 +225,7 @@ func BenchmarkDecodeBatch(b *testing.B) {
 // BenchmarkSnapshotStall measures how long a snapshot delays Apply. It reports the time to take the copy-on-write view, and
 // the extra time that the next entry needs to copy the pages that it modifies.
 func BenchmarkSnapshotStall(b *testing.B) {
-	n := crowded(b, *live)
+	n := nodeWithLeases(b, *live)
 	data := encoded(b, renewals())
 	run := func() time.Duration {
 		n.index++
@@ -252,7 +252,7 @@ func BenchmarkSnapshotStall(b *testing.B) {
 }
 
 func BenchmarkSnapshotWrite(b *testing.B) {
-	n := crowded(b, *live)
+	n := nodeWithLeases(b, *live)
 	b.ReportAllocs()
 	for b.Loop() {
 		size, err := n.f.WriteTo(io.Discard)
@@ -264,7 +264,7 @@ func BenchmarkSnapshotWrite(b *testing.B) {
 }
 
 func BenchmarkSnapshotRestore(b *testing.B) {
-	snap := bytesOf(b, crowded(b, *live).f)
+	snap := snapshotBytes(b, nodeWithLeases(b, *live).f)
 	b.SetBytes(int64(len(snap)))
 	b.ReportAllocs()
 	for b.Loop() {

@@ -18,7 +18,7 @@ import (
 )
 
 // randomBorrowCommand returns a random borrowing command. Commands that need a borrowed lease use one from the current state.
-func borrowing(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
+func randomBorrowCommand(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 	var some lease.Lease
 	f.Read(func(b *lease.Ledger) {
 		if all, _ := b.Leases(lease.Filter{State: lease.Borrowed}, 0, 20); len(all) > 0 {
@@ -46,9 +46,9 @@ func TestRandomHistoriesProduceEveryBorrowingRecord(t *testing.T) {
 	found := map[string]int{}
 	for seed := range uint64(5) {
 		f := fsm.New(fsm.Options{})
-		for _, l := range logOf(t, seed, 200) {
+		for _, l := range randomLog(t, seed, 200) {
 			f.Apply(l)
-			recs, err := fsm.OpenSnapshot(bytesOf(t, f))
+			recs, err := fsm.OpenSnapshot(snapshotBytes(t, f))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -98,8 +98,8 @@ func TestAuditOutputOmitsPrivateKeys(t *testing.T) {
 		}
 		said = append(said, string(line))
 	}
-	apply(fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch))
-	apply(fsm.EncodeBatch(epoch, 5, launch, []lease.Command{cmd, clusterKey}))
+	apply(fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate))
+	apply(fsm.EncodeBatch(epoch, 5, startDate, []lease.Command{cmd, clusterKey}))
 	if !strings.Contains(said[1], `"rotate_borrow_key"`) || !strings.Contains(said[1], `"set_cluster_key"`) || !strings.Contains(said[1], `"k1"`) {
 		t.Fatal(said[1])
 	}

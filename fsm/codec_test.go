@@ -141,7 +141,7 @@ func TestEntriesAreLimitedInCommandCountAndSize(t *testing.T) {
 // FuzzDecode checks that arbitrary data never causes a panic, either when it is decoded or when it is applied with a valid
 // checksum.
 func FuzzDecode(f *testing.F) {
-	for _, l := range logOf(f, 1, 30) {
+	for _, l := range randomLog(f, 1, 30) {
 		f.Add(l.Data)
 		f.Add(l.Data[5:])
 	}

@@ -16,7 +16,7 @@ import (
 
 // A node that was restored from a snapshot must report the same state hash for each entry as a node that applied the whole log.
 func TestReplicasReportTheSameStateHashForEachEntry(t *testing.T) {
-	logs := logOf(t, 5, 300)
+	logs := randomLog(t, 5, 300)
 	all, want := fsm.New(fsm.Options{}), map[uint64]fsm.Digest{}
 	if d := all.Digest(1); d != (fsm.Digest{}) {
 		t.Errorf("an empty state machine has the digest %+v", d)
@@ -29,7 +29,7 @@ func TestReplicasReportTheSameStateHashForEachEntry(t *testing.T) {
 	for _, l := range logs[:at] {
 		restored.Apply(l)
 	}
-	if err := restored.Restore(io.NopCloser(bytes.NewReader(bytesOf(t, restored)))); err != nil {
+	if err := restored.Restore(io.NopCloser(bytes.NewReader(snapshotBytes(t, restored)))); err != nil {
 		t.Fatal(err)
 	}
 	if d := restored.Digest(at / 2); d.Index <= at/2 || d != want[d.Index] {
@@ -48,7 +48,7 @@ func TestReplicasReportTheSameStateHashForEachEntry(t *testing.T) {
 
 func TestStateHashesOfRecentEntriesAreKept(t *testing.T) {
 	f := fsm.New(fsm.Options{})
-	lead, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
+	lead, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,14 +86,14 @@ func TestTheStateHashCoversQueueGrantsAndBookings(t *testing.T) {
 		},
 	} {
 		r := newReplica(t, "c")
-		newer := entitled("3", "mesh", 1)
+		newer := entitlementOf("3", "mesh", 1)
 		newer.Version = "2"
-		r.must(installs("A", entitled("1", "cad", 1), entitled("2", "mesh", 1), newer),
+		r.must(installCommand("A", entitlementOf("1", "cad", 1), entitlementOf("2", "mesh", 1), newer),
 			lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "mesh", Count: 1}}, For: time.Hour},
 			lease.Checkout{Session: session(1, 0), Items: cad})
 		r.Apply(r.next(lease.Checkout{Session: session(2, 0), Items: cad, Wait: time.Hour}, lease.Checkout{Session: session(3, 0), Items: cad, Wait: time.Hour}))
 
-		records, err := fsm.OpenSnapshot(bytesOf(t, r.FSM))
+		records, err := fsm.OpenSnapshot(snapshotBytes(t, r.FSM))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -89,10 +89,10 @@ func TestBatchedHeartbeatIsProposedBySlotAndObservedBySessionID(t *testing.T) {
 			stepped = pb.GetRenewMany() != nil
 		},
 	})}
-	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
+	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate)
 	n.log(data, err)
 	n.apply(lease.InstallLicense{Licence: license()})
-	n.apply(take(1, "cad"))
+	n.apply(checkoutOf(1, "cad"))
 	mine := session(1, 0)
 	many := lease.RenewMany{Sessions: []lease.Heartbeat{{ID: mine.ID, Digest: mine.Digest, Incarnation: mine.Incarnation}}}
 	at, ok := n.f.Located(many).(lease.RenewAt)
@@ -108,7 +108,7 @@ func TestBatchedHeartbeatIsProposedBySlotAndObservedBySessionID(t *testing.T) {
 		t.Error("the Step callback did not receive a RenewMany")
 	}
 	st := n.f.Status()
-	data, err = fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, []lease.Command{lease.CheckIn{Session: mine, Close: true}, at})
+	data, err = fsm.EncodeBatch(st.Epoch.Index, st.Now+1, startDate, []lease.Command{lease.CheckIn{Session: mine, Close: true}, at})
 	n.log(data, err)
 	if c := told.Commands[1]; c.Renewals[0].Session != mine.ID.String() || c.Renewals[0].Reason != string(lease.SessionUnknown) {
 		t.Errorf("after the session was closed, the audit record is %+v", c)

@@ -21,7 +21,7 @@ type node struct {
 
 func newNode(t testing.TB, ents ...lease.Entitlement) *node {
 	n := &node{t: t, f: fsm.New(fsm.Options{})}
-	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch)
+	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate)
 	n.log(data, err)
 	l := license()
 	if len(ents) > 0 {
@@ -43,7 +43,7 @@ func (n *node) log(data []byte, err error) fsm.Outcome {
 func (n *node) apply(cmds ...lease.Command) fsm.Outcome {
 	n.t.Helper()
 	st := n.f.Status()
-	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, cmds)
+	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, startDate, cmds)
 	o := n.log(data, err)
 	for i, r := range o.Replies {
 		if r.Refusal != nil {
@@ -53,11 +53,11 @@ func (n *node) apply(cmds ...lease.Command) fsm.Outcome {
 	return o
 }
 
-func take(n int, feature string) lease.Checkout {
+func checkoutOf(n int, feature string) lease.Checkout {
 	return lease.Checkout{Session: session(n, 0), Items: []lease.Item{{Feature: feature, Count: 1}}}
 }
 
-func woken(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -67,16 +67,16 @@ func woken(c <-chan struct{}) bool {
 }
 
 // joinAndLeaveQueue applies one entry in which several sessions wait for a seat that is in use, and then leave the queue.
-func (n *node) queueUp(from, count int) {
+func (n *node) joinAndLeaveQueue(from, count int) {
 	n.t.Helper()
 	var batch []lease.Command
 	for at := from; at < from+count; at++ {
-		c := take(at, "cad")
+		c := checkoutOf(at, "cad")
 		c.Wait = time.Minute
 		batch = append(batch, c, lease.Leave{Session: session(at, 0)})
 	}
 	st := n.f.Status()
-	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, batch)
+	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, startDate, batch)
 	for i, r := range n.log(data, err).Replies {
 		if (r.Refusal == nil) != (i%2 == 1) {
 			n.t.Fatalf("%+v: %v", batch[i], r.Refusal)
@@ -89,22 +89,22 @@ func TestDequeuedSinceReturnsNewEventsAndReportsGaps(t *testing.T) {
 	e.Feature, e.Count = "cad", 1
 	n := newNode(t, e)
 	_, mark, whole, more := n.f.DequeuedSince(n.f.Mark())
-	n.apply(take(1, "cad"))
-	if !whole || woken(more) {
+	n.apply(checkoutOf(1, "cad"))
+	if !whole || isClosed(more) {
 		t.Fatal("the reader was woken or saw a gap, although no request left the queue")
 	}
-	n.queueUp(2, 2)
-	if !woken(more) {
+	n.joinAndLeaveQueue(2, 2)
+	if !isClosed(more) {
 		t.Fatal("two requests left the queue, but the reader was not woken")
 	}
 	events, mark, whole, more := n.f.DequeuedSince(mark)
-	if len(events) != 2 || events[1].Session != session(3, 0).ID || !whole || woken(more) {
+	if len(events) != 2 || events[1].Session != session(3, 0).ID || !whole || isClosed(more) {
 		t.Fatalf("%d events, whole %v", len(events), whole)
 	}
-	if err := n.f.Restore(io.NopCloser(bytes.NewReader(bytesOf(t, n.f)))); err != nil {
+	if err := n.f.Restore(io.NopCloser(bytes.NewReader(snapshotBytes(t, n.f)))); err != nil {
 		t.Fatal(err)
 	}
-	if !woken(more) {
+	if !isClosed(more) {
 		t.Fatal("a restore did not wake the reader")
 	}
 	if _, _, whole, _ = n.f.DequeuedSince(mark); whole {
@@ -113,7 +113,7 @@ func TestDequeuedSinceReturnsNewEventsAndReportsGaps(t *testing.T) {
 	mark = n.f.Mark()
 	const each = fsm.MaxBatch / 2
 	for i := range fsm.KeepEvents/each + 1 {
-		n.queueUp(10+i*each, each)
+		n.joinAndLeaveQueue(10+i*each, each)
 	}
 	if events, _, whole, _ = n.f.DequeuedSince(mark); whole || len(events) != fsm.KeepEvents {
 		t.Fatalf("%d events, whole %v", len(events), whole)

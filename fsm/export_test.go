@@ -22,13 +22,13 @@ const KeepEvents = keepEvents
 func FromCommand(pb *logv1.Command) lease.Command { return fromCommand(pb) }
 
 // RenewBuffers is the reusable memory into which CommandIn decodes batched heartbeats.
-type RoomForMany = renewBuffers
+type RenewBuffers = renewBuffers
 
 // Beats returns the number of heartbeats that fit into the buffers.
 func (r *renewBuffers) Beats() int { return cap(r.beats) }
 
 // CommandIn decodes one command of an entry, and stores the sessions of a batched heartbeat in the given buffers.
-func CommandIn(room *RoomForMany, pb *logv1.Command) lease.Command { return commandIn(room, pb) }
+func CommandIn(room *RenewBuffers, pb *logv1.Command) lease.Command { return commandIn(room, pb) }
 
 // DecodeInto decodes data into an existing message, which may have held another entry before.
 func DecodeInto(data []byte, into *logv1.Entry) error { return decode(data, into) }

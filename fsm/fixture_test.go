@@ -34,13 +34,13 @@ func TestWriteFixtures(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	logs := logOf(t, 2026, 120)
+	logs := randomLog(t, 2026, 120)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
 		f.Apply(l)
 	}
 	st := f.Status()
-	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, fsm.EveryCommand())
+	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, startDate, fsm.EveryCommand())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestWriteFixtures(t *testing.T) {
 	}
 	hash := f.Status().StateHash
 	for name, data := range map[string][]byte{
-		"log.hex": text.Bytes(), "snapshot.hex": []byte(hex.EncodeToString(bytesOf(t, f)) + "\n"), "state-hash": []byte(hex.EncodeToString(hash[:]) + "\n"),
+		"log.hex": text.Bytes(), "snapshot.hex": []byte(hex.EncodeToString(snapshotBytes(t, f)) + "\n"), "state-hash": []byte(hex.EncodeToString(hash[:]) + "\n"),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
 			t.Fatal(err)
@@ -89,10 +89,10 @@ func TestReleasedFormatsStillDecodeToTheSameState(t *testing.T) {
 					t.Errorf("the %s gives the state hash %x, but the released hash is %s", name, hash, want)
 				}
 			}
-			if !bytes.Equal(withoutMessages(t, bytesOf(t, applied)), withoutMessages(t, bytesOf(t, restored))) {
+			if !bytes.Equal(withoutMessages(t, snapshotBytes(t, applied)), withoutMessages(t, snapshotBytes(t, restored))) {
 				t.Error("log and snapshot give different states")
 			}
-			if filepath.Base(dir) == fixtureVersion && !bytes.Equal(bytesOf(t, applied), snap) {
+			if filepath.Base(dir) == fixtureVersion && !bytes.Equal(snapshotBytes(t, applied), snap) {
 				t.Error("the snapshot of this version differs from the released one")
 			}
 			if sessions, leases := counts(restored); sessions == 0 || leases == 0 {

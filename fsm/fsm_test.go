@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var launch = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+var startDate = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 
 func session(n int, seq uint64) lease.SessionRef {
 	d := sha256.Sum256([]byte{byte(n)})
@@ -30,7 +30,7 @@ func license() lease.License {
 	return lease.License{ID: "L-1", Vendor: "acme", Tenant: "default", Text: []byte("signed"), Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "2026.0", Count: 10, Serial: "1", Profile: lease.Profiles["ci"], Share: share},
 		{Feature: "solver", Version: "1", Count: 5, Serial: "2", Profile: lease.Profiles["lan"]},
-		{Feature: "mesh", Version: "1", Count: 2, Serial: "3", Profile: lease.DefaultProfile, Expiry: launch + 1000*60*60},
+		{Feature: "mesh", Version: "1", Count: 2, Serial: "3", Profile: lease.DefaultProfile, Expiry: startDate + 1000*60*60},
 	}}
 }
 
@@ -38,7 +38,7 @@ func license() lease.License {
 func richLicense() lease.License {
 	share := lease.ShareRule{By: lease.MaskUser, MaxSessions: 4}
 	return lease.License{ID: "L-2", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{
-		{Feature: "units", Version: "1", Count: 20, Serial: "4", Profile: lease.DefaultProfile, Expiry: launch + 1000*60, GraceDays: 2},
+		{Feature: "units", Version: "1", Count: 20, Serial: "4", Profile: lease.DefaultProfile, Expiry: startDate + 1000*60, GraceDays: 2},
 		{Feature: "cam", Version: "1", Serial: "5", Profile: lease.Profiles["lan"], Share: share,
 			Terms: lease.Terms{Uncounted: true, BorrowHours: 5, Draw: lease.Draw{Of: "units", Cost: 3, Per: 1}}},
 		{Feature: "studio", Version: "1", Count: 3, Serial: "6", Profile: lease.Profiles["ci"], Share: share, Supersedes: []string{"old"},
@@ -48,7 +48,7 @@ func richLicense() lease.License {
 
 // randomLog returns the entries of a random but plausible history. It has checkouts, renewals, check-ins, expirations,
 // leader changes and entries from deposed leaders. A long log also has an upgrade.
-func logOf(t testing.TB, seed uint64, n int) []*raft.Log {
+func randomLog(t testing.TB, seed uint64, n int) []*raft.Log {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	f := fsm.New(fsm.Options{})
 	var logs []*raft.Log
@@ -61,7 +61,7 @@ func logOf(t testing.TB, seed uint64, n int) []*raft.Log {
 		return f.Apply(l).(fsm.Outcome)
 	}
 	term := uint64(1)
-	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", APIAddress: "127.0.0.1:7800", ClusterID: "c1"}, launch)
+	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", APIAddress: "127.0.0.1:7800", ClusterID: "c1"}, startDate)
 	o := add(term, data, err)
 	epoch, now := o.Epoch.Index, o.Now
 	seqs := map[int]uint64{}
@@ -72,11 +72,11 @@ func logOf(t testing.TB, seed uint64, n int) []*raft.Log {
 		if rnd.IntN(10) == 0 {
 			stampEpoch-- // a deposed leader's entry
 		}
-		data, err := fsm.EncodeBatch(stampEpoch, now, launch+lease.Date(now/1e6), batch)
+		data, err := fsm.EncodeBatch(stampEpoch, now, startDate+lease.Date(now/1e6), batch)
 		add(stampTerm, data, err)
 		if rnd.IntN(20) == 0 {
 			term++
-			data, err := fsm.EncodeLead(fsm.Lead{Node: fmt.Sprint("n", term), APIAddress: "127.0.0.1:7810"}, launch)
+			data, err := fsm.EncodeLead(fsm.Lead{Node: fmt.Sprint("n", term), APIAddress: "127.0.0.1:7810"}, startDate)
 			o := add(term, data, err)
 			epoch, now = o.Epoch.Index, o.Now
 		}
@@ -106,14 +106,14 @@ func logOf(t testing.TB, seed uint64, n int) []*raft.Log {
 					seqs[s] = 0
 				}
 			case 6:
-				batch = append(batch, borrowing(f, rnd, s))
+				batch = append(batch, randomBorrowCommand(f, rnd, s))
 			}
 		}
 	}
 	return logs
 }
 
-func bytesOf(t testing.TB, f *fsm.FSM) []byte {
+func snapshotBytes(t testing.TB, f *fsm.FSM) []byte {
 	t.Helper()
 	var buf bytes.Buffer
 	if _, err := f.WriteTo(&buf); err != nil {
@@ -140,16 +140,16 @@ func TestSameLogGivesEqualSnapshotsAcrossRestores(t *testing.T) {
 		seeds = 2
 	}
 	for seed := range seeds {
-		logs := logOf(t, seed, 200)
+		logs := randomLog(t, seed, 200)
 		whole := fsm.New(fsm.Options{})
 		restored := fsm.New(fsm.Options{})
 		for i, l := range logs {
 			whole.Apply(l)
 			restored.Apply(l)
 			if i%7 == int(seed) {
-				restored = restore(t, bytesOf(t, restored))
+				restored = restore(t, snapshotBytes(t, restored))
 			}
-			if !bytes.Equal(bytesOf(t, whole), bytesOf(t, restored)) {
+			if !bytes.Equal(snapshotBytes(t, whole), snapshotBytes(t, restored)) {
 				t.Fatalf("seed %d: replicas differ after entry %d", seed, i+1)
 			}
 		}
@@ -171,12 +171,12 @@ func counts(f *fsm.FSM) (sessions, leases int) {
 
 // An entry from another epoch or Raft term is stale, and must leave the snapshot unchanged.
 func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
-	logs := logOf(t, 7, 50)
+	logs := randomLog(t, 7, 50)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
 		f.Apply(l)
 	}
-	before := bytesOf(t, f)
+	before := snapshotBytes(t, f)
 	st := f.Status()
 	cmd := []lease.Command{lease.Checkout{Session: session(99, 0), Items: []lease.Item{{Feature: "cad", Count: 1}}}}
 	for _, c := range []struct {
@@ -195,20 +195,20 @@ func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := f.Apply(&raft.Log{Index: 1000, Term: c.term, Data: data}).(fsm.Outcome)
-		if o.Stale != c.stale || bytes.Equal(before, bytesOf(t, f)) != c.stale {
-			t.Errorf("%s: stale %v, snapshot unchanged %v", c.name, o.Stale, bytes.Equal(before, bytesOf(t, f)))
+		if o.Stale != c.stale || bytes.Equal(before, snapshotBytes(t, f)) != c.stale {
+			t.Errorf("%s: stale %v, snapshot unchanged %v", c.name, o.Stale, bytes.Equal(before, snapshotBytes(t, f)))
 		}
 	}
 }
 
 func TestLeadEntryStartsAnEpochWithoutAdvancingClusterTime(t *testing.T) {
-	logs := logOf(t, 3, 30)
+	logs := randomLog(t, 3, 30)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
 		f.Apply(l)
 	}
 	before := f.Status()
-	data, _ := fsm.EncodeLead(fsm.Lead{Node: "n9", APIAddress: "127.0.0.1:9", ClusterID: "other"}, launch)
+	data, _ := fsm.EncodeLead(fsm.Lead{Node: "n9", APIAddress: "127.0.0.1:9", ClusterID: "other"}, startDate)
 	o := f.Apply(&raft.Log{Index: 500, Term: 90, Data: data}).(fsm.Outcome)
 	after := f.Status()
 	if o.Epoch != (fsm.Epoch{Index: 500, Term: 90, Node: "n9", APIAddress: "127.0.0.1:9"}) || o.Now != before.Now {
@@ -242,15 +242,15 @@ func TestFlippedBitInAnEntryIsFatal(t *testing.T) {
 
 func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 	f := fsm.New(fsm.Options{})
-	for _, l := range logOf(t, 11, 60) {
+	for _, l := range randomLog(t, 11, 60) {
 		f.Apply(l)
 	}
-	snap := bytesOf(t, f)
+	snap := snapshotBytes(t, f)
 	other := fsm.New(fsm.Options{})
-	for _, l := range logOf(t, 12, 40) {
+	for _, l := range randomLog(t, 12, 40) {
 		other.Apply(l)
 	}
-	want := bytesOf(t, other)
+	want := snapshotBytes(t, other)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 300 {
 		bad := bytes.Clone(snap)
@@ -264,7 +264,7 @@ func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 		} else if strings.Contains(err.Error(), "\n") {
 			t.Fatalf("error of more than one line: %v", err)
 		}
-		if !bytes.Equal(want, bytesOf(t, other)) {
+		if !bytes.Equal(want, snapshotBytes(t, other)) {
 			t.Fatalf("trial %d: the old state changed", i)
 		}
 	}
@@ -272,12 +272,12 @@ func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 
 // A snapshot captures the state at one instant, even if more entries are applied before it is written.
 func TestSnapshotIsUnaffectedByLaterEntries(t *testing.T) {
-	logs := logOf(t, 21, 300)
+	logs := randomLog(t, 21, 300)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs[:150] {
 		f.Apply(l)
 	}
-	want := bytesOf(t, f)
+	want := snapshotBytes(t, f)
 	snap, err := f.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -309,7 +309,7 @@ func TestEndedLeasesProduceValidUsageRecords(t *testing.T) {
 			}
 		}
 	}})
-	logs := logOf(t, 31, 300)
+	logs := randomLog(t, 31, 300)
 	grants, ends := 0, 0
 	for _, l := range logs {
 		o := f.Apply(l).(fsm.Outcome)

@@ -139,7 +139,7 @@ func TestWriteKinds(t *testing.T) {
 		m := &logv1.SnapshotRecord{}
 		setAll(m.ProtoReflect(), fields.Get(i), &n, 0)
 		if kind := kindOf("record", m); len(found[kind]) == 0 {
-			fmt.Fprintf(&text, "%s %x\n", kind, mustMarshalAlike(t, m))
+			fmt.Fprintf(&text, "%s %x\n", kind, mustMarshalDeterministic(t, m))
 		}
 	}
 	if text.Len() == 0 {
@@ -159,7 +159,7 @@ func TestWriteKinds(t *testing.T) {
 	}
 }
 
-func mustMarshalAlike(t *testing.T, m proto.Message) []byte {
+func mustMarshalDeterministic(t *testing.T, m proto.Message) []byte {
 	t.Helper()
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -235,7 +235,7 @@ func TestGeneratedMarshalerMatchesTheProtobufLibrary(t *testing.T) {
 			if err := proto.Unmarshal(data, library); err != nil || !proto.Equal(library, m) {
 				t.Errorf("%s is read as another message (%v)", kind, err)
 			}
-			if want := mustMarshalAlike(t, library); !bytes.Equal(got, want) {
+			if want := mustMarshalDeterministic(t, library); !bytes.Equal(got, want) {
 				t.Errorf("%s is written as\n%x, by the library as\n%x", kind, got, want)
 			}
 			tried++

@@ -49,13 +49,13 @@ func TestDelayedDuplicatesHaveNoEffectInAnyInterleaving(t *testing.T) {
 					copies, grants = append(copies, lease.Expire{Ref: l.Ref, Rev: l.Rev}), grants+1
 				}
 			})
-			visit(bytesOf(t, f), copies, rest)
+			visit(snapshotBytes(t, f), copies, rest)
 		}
 	}
 	oneSeat := license()
 	oneSeat.Entitlements[0].Count = 1
-	f, _ := applyAfterRestore(t, bytesOf(t, fsm.New(fsm.Options{})), fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: oneSeat})
-	visit(bytesOf(t, f), nil, [2][]lease.Command{script(1), script(2)})
+	f, _ := applyAfterRestore(t, snapshotBytes(t, fsm.New(fsm.Options{})), fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: oneSeat})
+	visit(snapshotBytes(t, f), nil, [2][]lease.Command{script(1), script(2)})
 	if grants == 0 {
 		t.Error("the seat was never granted")
 	}
@@ -75,7 +75,7 @@ func applyAfterRestore(t *testing.T, snap []byte, cmds ...lease.Command) (f *fsm
 		}
 		f.Apply(&raft.Log{Index: f.Status().AppliedIndex + 1, Term: st.AppliedTerm + 1, Data: data})
 	}
-	apply(fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: "c"}, launch))
-	apply(fsm.EncodeBatch(st.AppliedIndex+1, st.Now.Add(time.Second), launch, cmds))
+	apply(fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: "c"}, startDate))
+	apply(fsm.EncodeBatch(st.AppliedIndex+1, st.Now.Add(time.Second), startDate, cmds))
 	return f, events
 }

@@ -17,7 +17,7 @@ import (
 func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	index := uint64(1)
-	lead, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c"}, launch)
+	lead, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c"}, startDate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 	do := func(f *fsm.FSM, cmd lease.Command) lease.Reply {
 		t.Helper()
 		index++
-		data, err := fsm.EncodeBatch(1, lease.Time(index), launch, []lease.Command{cmd})
+		data, err := fsm.EncodeBatch(1, lease.Time(index), startDate, []lease.Command{cmd})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,12 +54,12 @@ func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 			t.Fatalf("%T: %v", cmd, r.Refusal)
 		}
 	}
-	saved := bytesOf(t, f)
+	saved := snapshotBytes(t, f)
 	g := fsm.New(fsm.Options{})
 	if err := g.Restore(io.NopCloser(bytes.NewReader(saved))); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(bytesOf(t, g), saved) {
+	if !bytes.Equal(snapshotBytes(t, g), saved) {
 		t.Error("the restored state machine writes a different snapshot")
 	}
 	at := index
@@ -76,7 +76,7 @@ func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 			t.Errorf("eve could not reuse her lingering seat: %v", r.Refusal)
 		}
 	}
-	if !bytes.Equal(bytesOf(t, f), bytesOf(t, g)) {
+	if !bytes.Equal(snapshotBytes(t, f), snapshotBytes(t, g)) {
 		t.Error("the original and the restored state machine have diverged")
 	}
 }

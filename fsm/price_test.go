@@ -16,7 +16,7 @@ import (
 )
 
 func TestPricesAndProductsAreInSnapshots(t *testing.T) {
-	f, _ := raised(t, fsm.LatestVersion)
+	f, _ := fsmRaisedToVersion2(t, fsm.LatestVersion)
 	apply := func(c lease.Command) {
 		st := f.Status()
 		data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now.Add(time.Second), st.Calendar, []lease.Command{c})
@@ -27,16 +27,16 @@ func TestPricesAndProductsAreInSnapshots(t *testing.T) {
 	}
 	cad := lease.PriceKey{Vendor: "acme", Feature: "cad", Version: "2.0"}
 	pro := lease.PriceKey{Vendor: "acme", Feature: "sim", Variant: "pro"}
-	raise(t, f, 5)
+	raiseVersion(t, f, 5)
 	apply(lease.SetPrices{Tenant: "lab", Changes: []lease.PriceChange{{PriceKey: cad, Cents: 100}}})
-	raise(t, f, fsm.LatestVersion)
+	raiseVersion(t, f, fsm.LatestVersion)
 	later := f.Status().Calendar + 1e9
 	apply(lease.SetPrices{Tenant: "lab", From: later, Changes: []lease.PriceChange{{PriceKey: cad, Cents: 200}, {PriceKey: pro, Cents: 300}}})
 	apply(lease.SetProducts{Tenant: "lab", From: later, Changes: []lease.ProductChange{
 		{Vendor: "acme", Server: "lic1", Name: "Design Suite", Features: []string{"cad"}, Renewal: 7, Seats: new(int64(0)), Cents: new(int64(5))}}})
 
 	restored := fsm.New(fsm.Options{})
-	if err := restored.Restore(io.NopCloser(bytes.NewReader(bytesOf(t, f)))); err != nil {
+	if err := restored.Restore(io.NopCloser(bytes.NewReader(snapshotBytes(t, f)))); err != nil {
 		t.Fatal(err)
 	}
 	from := func(value int64) lease.Dated { return lease.Dated{From: later, Value: value, Explicit: true} }

@@ -140,7 +140,7 @@ func writeRecording(t *testing.T, file string, inputs []string) {
 	for i, input := range inputs {
 		lines = append(append(lines, input), replica.apply(input)...)
 		// Some kinds of records exist only briefly, so a snapshot is also kept when it has a new kind.
-		snapshot, known := bytesOf(t, replica.FSM), len(kinds)
+		snapshot, known := snapshotBytes(t, replica.FSM), len(kinds)
 		if addRecordKinds(t, kinds, snapshot); len(kinds) > known || (len(inputs)-1-i)%entriesPerSnapshot == 0 {
 			lines = append(lines, fmt.Sprintf("snapshot %x", snapshot))
 		}

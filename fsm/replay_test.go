@@ -188,7 +188,7 @@ func replay(t *testing.T, lines []string) {
 				t.Fatal(err)
 			}
 			for _, r := range []*transcriber{whole, restarted} {
-				if !bytes.Equal(withoutMessages(t, bytesOf(t, r.FSM)), withoutMessages(t, recorded)) {
+				if !bytes.Equal(withoutMessages(t, snapshotBytes(t, r.FSM)), withoutMessages(t, recorded)) {
 					t.Fatalf("line %d: the state differs from the recorded snapshot", number)
 				}
 			}

@@ -24,7 +24,7 @@ type replica struct {
 func newReplica(t *testing.T, cluster string) *replica {
 	t.Helper()
 	r := &replica{t: t, FSM: fsm.New(fsm.Options{}), index: 1}
-	data, err := fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: cluster}, launch)
+	data, err := fsm.EncodeLead(fsm.Lead{Node: "n", ClusterID: cluster}, startDate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func newReplica(t *testing.T, cluster string) *replica {
 func (r *replica) next(cmds ...lease.Command) *raft.Log {
 	r.t.Helper()
 	st := r.Status()
-	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, launch, cmds)
+	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now+1, startDate, cmds)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -58,22 +58,22 @@ func (r *replica) must(cmds ...lease.Command) {
 func (r *replica) reloaded() *fsm.FSM {
 	r.t.Helper()
 	f := fsm.New(fsm.Options{})
-	if err := f.Restore(io.NopCloser(bytes.NewReader(bytesOf(r.t, r.FSM)))); err != nil {
+	if err := f.Restore(io.NopCloser(bytes.NewReader(snapshotBytes(r.t, r.FSM)))); err != nil {
 		r.t.Fatalf("failed to restore the replica's own snapshot: %v", err)
 	}
 	return f
 }
 
-func entitled(serial, name string, count int, parts ...lease.Component) lease.Entitlement {
+func entitlementOf(serial, name string, count int, parts ...lease.Component) lease.Entitlement {
 	return lease.Entitlement{Serial: serial, Feature: name, Version: "1", Count: count, Profile: lease.DefaultProfile,
 		Package: lease.Package{Suite: len(parts) > 0, Components: parts}}
 }
 
-func installs(id string, list ...lease.Entitlement) lease.Command {
+func installCommand(id string, list ...lease.Entitlement) lease.Command {
 	return lease.InstallLicense{Replace: true, Licence: lease.License{ID: id, Vendor: "v", Tenant: "default", Entitlements: list}}
 }
 
-func rules(list ...lease.Rule) lease.Command {
+func policyCommand(list ...lease.Rule) lease.Command {
 	return lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: list}}
 }
 
@@ -81,24 +81,24 @@ func rules(list ...lease.Rule) lease.Command {
 // replica that applied the whole log and one that was restored from a snapshot must decide the next request in the same
 // way.
 func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
-	reserved := rules(lease.Rule{Kind: lease.RuleReserve, Feature: "a", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1})
+	reserved := policyCommand(lease.Rule{Kind: lease.RuleReserve, Feature: "a", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1})
 	above := func(e lease.Entitlement) lease.Entitlement { e.Overdraft = 1; return e }
 	ask := func(feature string, n int) lease.Command {
 		return lease.Checkout{Session: session(1, 1), Principal: lease.Principal{User: "bob", Host: "h"}, Items: []lease.Item{{Feature: feature, Count: n}}}
 	}
 	for name, program := range map[string][]lease.Command{
 		"seats that are reserved for somebody else": {
-			installs("A", entitled("1", "x", 1)), installs("B", entitled("2", "a", 3, lease.Component{Feature: "b", Count: 1})),
-			lease.RemoveLicense{Tenant: "default", ID: "A"}, installs("C", entitled("3", "a", 2)), reserved, ask("a", 2),
+			installCommand("A", entitlementOf("1", "x", 1)), installCommand("B", entitlementOf("2", "a", 3, lease.Component{Feature: "b", Count: 1})),
+			lease.RemoveLicense{Tenant: "default", ID: "A"}, installCommand("C", entitlementOf("3", "a", 2)), reserved, ask("a", 2),
 		},
 		"seats above the licensed count": {
-			installs("A", entitled("1", "x", 1)), installs("B", above(entitled("2", "a", 1, lease.Component{Feature: "b", Count: 1}))),
-			lease.RemoveLicense{Tenant: "default", ID: "A"}, installs("C", above(entitled("3", "a", 1))),
-			rules(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: 1}), ask("a", 2),
+			installCommand("A", entitlementOf("1", "x", 1)), installCommand("B", above(entitlementOf("2", "a", 1, lease.Component{Feature: "b", Count: 1}))),
+			lease.RemoveLicense{Tenant: "default", ID: "A"}, installCommand("C", above(entitlementOf("3", "a", 1))),
+			policyCommand(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: 1}), ask("a", 2),
 		},
 		"components of a suite": {
-			installs("A", entitled("1", "x", 1)), installs("B", entitled("2", "a", 1)),
-			lease.RemoveLicense{Tenant: "default", ID: "A"}, installs("C", entitled("3", "a", 1, lease.Component{Feature: "b", Count: 2})), reserved, ask("b", 2),
+			installCommand("A", entitlementOf("1", "x", 1)), installCommand("B", entitlementOf("2", "a", 1)),
+			lease.RemoveLicense{Tenant: "default", ID: "A"}, installCommand("C", entitlementOf("3", "a", 1, lease.Component{Feature: "b", Count: 2})), reserved, ask("b", 2),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -154,11 +154,11 @@ func TestOverdraftSeatsAboveMaxSeatsCanBeReloaded(t *testing.T) {
 	r := newReplica(t, "c")
 	l := lease.License{ID: "L", Vendor: "v", Tenant: "default"}
 	for i := range lease.MaxSeats / lease.MaxCount {
-		e := entitled(fmt.Sprint(i), "a", lease.MaxCount)
+		e := entitlementOf(fmt.Sprint(i), "a", lease.MaxCount)
 		e.Overdraft = lease.MaxCount
 		l.Entitlements = append(l.Entitlements, e)
 	}
-	r.must(lease.InstallLicense{Licence: l}, rules(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: lease.MaxCount}))
+	r.must(lease.InstallLicense{Licence: l}, policyCommand(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: lease.MaxCount}))
 	for i := range lease.MaxSeats/lease.MaxCount + 1 {
 		r.must(lease.Checkout{Session: session(i+1, 0), Principal: lease.Principal{User: "u"}, Items: []lease.Item{{Feature: "a", Count: lease.MaxCount}}})
 	}
@@ -174,9 +174,9 @@ func TestASnapshotKeepsAPartlyServedQueue(t *testing.T) {
 	install := func(seats int) {
 		var list []lease.Entitlement
 		for _, name := range features {
-			list = append(list, entitled(name, name, seats))
+			list = append(list, entitlementOf(name, name, seats))
 		}
-		r.must(installs("A", list...))
+		r.must(installCommand("A", list...))
 	}
 	install(1)
 	requests := len(features) * lease.MaxQueue
@@ -192,7 +192,7 @@ func TestASnapshotKeepsAPartlyServedQueue(t *testing.T) {
 	tick := r.next(lease.Tick{})
 	r.Apply(tick)
 	restored.Apply(tick)
-	if _, leases := counts(restored); leases != requests || !bytes.Equal(bytesOf(t, restored), bytesOf(t, r.FSM)) {
+	if _, leases := counts(restored); leases != requests || !bytes.Equal(snapshotBytes(t, restored), snapshotBytes(t, r.FSM)) {
 		t.Errorf("the restored replica has %d of %d leases, or differs from the original", leases, requests)
 	}
 }

@@ -44,11 +44,11 @@ func TestRetiredNodesSurviveSnapshotsRestoresAndRecoveries(t *testing.T) {
 	expect("after a recovery", replica, first, second)
 
 	l.add(fsm.RetireNode{ID: second, Admit: true})
-	l.goBackTo(file, backup)
+	l.restoreBackup(file, backup)
 	expect("after the restore of an older backup", l, first)
 
 	fresh := newTokenLog(t, "c2")
-	fresh.goBackTo(file, backup)
+	fresh.restoreBackup(file, backup)
 	expect("in a new cluster that restored the backup", fresh)
 }
 

@@ -93,7 +93,7 @@ func TestDecodedCommandDoesNotShareMemoryWithItsEntry(t *testing.T) {
 
 // Consecutive RenewMany commands are decoded into the same buffer, which grows only if it is too small.
 func TestDecodingBatchedHeartbeatsReusesTheBuffer(t *testing.T) {
-	var room fsm.RoomForMany
+	var room fsm.RenewBuffers
 	for n, length := range []int{3, 1, 0, 2, 40, 2} {
 		var want lease.RenewMany
 		for i := range length {
@@ -128,7 +128,7 @@ func scribble(m protoreflect.Message) {
 			}
 		case fd.IsList(), fd.IsMap():
 		case fd.Message() != nil:
-			if again[fd.Message().Name()] {
+			if pooledMessages[fd.Message().Name()] {
 				scribble(v.Message())
 			}
 		case fd.Kind() == protoreflect.BytesKind:
@@ -141,4 +141,4 @@ func scribble(m protoreflect.Message) {
 }
 
 // pooledMessages lists the messages that are reused from memory pools, as configured in fsm/proto/buf.gen.yaml.
-var again = map[protoreflect.Name]bool{"Entry": true, "Command": true, "Checkout": true, "Renew": true, "CheckIn": true, "RenewMany": true, "RenewAt": true, "SessionRef": true, "Principal": true}
+var pooledMessages = map[protoreflect.Name]bool{"Entry": true, "Command": true, "Checkout": true, "Renew": true, "CheckIn": true, "RenewMany": true, "RenewAt": true, "SessionRef": true, "Principal": true}

@@ -19,9 +19,9 @@ import (
 )
 
 // busySnapshot returns a snapshot with shared seats, sessions that hold several leases, and lost leases.
-func busy(t testing.TB) []byte {
+func busySnapshot(t testing.TB) []byte {
 	f := fsm.New(fsm.Options{})
-	for _, l := range logOf(t, 4, 120) {
+	for _, l := range randomLog(t, 4, 120) {
 		f.Apply(l)
 	}
 	st := f.Status()
@@ -35,13 +35,13 @@ func busy(t testing.TB) []byte {
 		t.Fatal(err)
 	}
 	f.Apply(&raft.Log{Index: 1000, Term: st.Epoch.Term, Data: data})
-	return bytesOf(t, f)
+	return snapshotBytes(t, f)
 }
 
 // A snapshot with a valid checksum and contradictory records must either be rejected or load as a state that the rules
 // allow. It must never cause a panic, either during the restore or when the state is used.
 func TestInconsistentSnapshotNeverPanics(t *testing.T) {
-	snap := busy(t)
+	snap := busySnapshot(t)
 	good, err := fsm.OpenSnapshot(snap)
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 				refused++
 				return
 			}
-			use(t, f)
+			exerciseState(t, f)
 		}()
 	}
 	if refused < trials/2 {
@@ -81,7 +81,7 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 }
 
 // exerciseState sends requests for every session and lets all leases expire.
-func use(t *testing.T, f *fsm.FSM) {
+func exerciseState(t *testing.T, f *fsm.FSM) {
 	st := f.Status()
 	f.Read(func(b *lease.Ledger) {
 		b.Leases(lease.Filter{}, 0, 1000)
@@ -133,23 +133,23 @@ func scramble(rnd *rand.Rand, m protoreflect.Message) {
 		list := m.Mutable(fd).List()
 		switch {
 		case list.Len() == 0 || rnd.IntN(3) == 0:
-			list.Append(value(rnd, fd, list.NewElement()))
+			list.Append(randomValue(rnd, fd, list.NewElement()))
 		case rnd.IntN(2) == 0:
 			list.Truncate(list.Len() - 1)
 		case fd.Message() != nil:
 			scramble(rnd, list.Get(rnd.IntN(list.Len())).Message())
 		default:
 			n := rnd.IntN(list.Len())
-			list.Set(n, value(rnd, fd, list.Get(n)))
+			list.Set(n, randomValue(rnd, fd, list.Get(n)))
 		}
 	case fd.Message() != nil:
 		scramble(rnd, m.Mutable(fd).Message())
 	default:
-		m.Set(fd, value(rnd, fd, m.Get(fd)))
+		m.Set(fd, randomValue(rnd, fd, m.Get(fd)))
 	}
 }
 
-func value(rnd *rand.Rand, fd protoreflect.FieldDescriptor, old protoreflect.Value) protoreflect.Value {
+func randomValue(rnd *rand.Rand, fd protoreflect.FieldDescriptor, old protoreflect.Value) protoreflect.Value {
 	n := []int64{0, 1, 2, 3, 5, 9, 70, 1 << 31, -1, 1 << 62}[rnd.IntN(10)]
 	switch fd.Kind() {
 	case protoreflect.Uint32Kind:
@@ -172,7 +172,7 @@ func value(rnd *rand.Rand, fd protoreflect.FieldDescriptor, old protoreflect.Val
 }
 
 func TestRestoreRejectsMalformedSnapshots(t *testing.T) {
-	snap := busy(t)
+	snap := busySnapshot(t)
 	newer, _ := fsm.OpenSnapshot(snap)
 	newer[0].GetHeader().Version = fsm.LatestVersion + 1
 	for name, bad := range map[string][]byte{

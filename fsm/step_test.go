@@ -50,14 +50,14 @@ func TestStepCallbackSeesEachCommandSeparately(t *testing.T) {
 	plain := fsm.New(fsm.Options{Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Ledger, events []lease.Event) {
 		alone = append(alone, events...)
 	}})
-	for _, l := range logOf(t, 17, 300) {
+	for _, l := range randomLog(t, 17, 300) {
 		looked.Apply(l)
 		plain.Apply(l)
 	}
 	if several < 50 || len(all) < 100 {
 		t.Fatalf("%d entries of several commands, %d events: too little happened", several, len(all))
 	}
-	if !reflect.DeepEqual(all, alone) || !bytes.Equal(bytesOf(t, looked), bytesOf(t, plain)) {
+	if !reflect.DeepEqual(all, alone) || !bytes.Equal(snapshotBytes(t, looked), snapshotBytes(t, plain)) {
 		t.Error("the Step callback changed the events or the state")
 	}
 }

@@ -104,22 +104,22 @@ func TestUnknownOrMalformedCommandCanNeverBeProposed(t *testing.T) {
 
 // fsmRaisedToVersion2 returns a state machine that supports log versions up to the given one, and that has applied a log
 // which raises the version to 2. The second result receives any fatal error.
-func raised(t *testing.T, understands uint32) (f *fsm.FSM, fatal *error) {
+func fsmRaisedToVersion2(t *testing.T, understands uint32) (f *fsm.FSM, fatal *error) {
 	t.Helper()
 	fatal = new(error)
 	f = fsm.New(fsm.Options{Understands: understands, Fatal: func(err error) { *fatal = err }})
-	logs := logOf(t, 3, 60)
+	logs := randomLog(t, 3, 60)
 	for _, l := range logs {
 		f.Apply(l)
 	}
 	if got := f.Status().LogVersion; got != fsm.FirstVersion {
 		t.Fatalf("log version %d before anybody raised it", got)
 	}
-	raise(t, f, 2)
+	raiseVersion(t, f, 2)
 	return f, fatal
 }
 
-func raise(t *testing.T, f *fsm.FSM, to uint32) {
+func raiseVersion(t *testing.T, f *fsm.FSM, to uint32) {
 	t.Helper()
 	st := f.Status()
 	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now.Add(time.Second), st.Calendar,
@@ -131,10 +131,10 @@ func raise(t *testing.T, f *fsm.FSM, to uint32) {
 }
 
 func TestRaisedVersionStopsANodeThatDoesNotUnderstandIt(t *testing.T) {
-	if _, fatal := raised(t, 2); *fatal != nil {
+	if _, fatal := fsmRaisedToVersion2(t, 2); *fatal != nil {
 		t.Fatal(*fatal)
 	}
-	f, fatal := raised(t, 1)
+	f, fatal := fsmRaisedToVersion2(t, 1)
 	if newer := (*fsm.NewerError)(nil); !errors.As(*fatal, &newer) || newer.Needs != 2 || newer.Understands != 1 || strings.Contains((*fatal).Error(), "\n") {
 		t.Errorf("a node that understands 1 stops with %v", *fatal)
 	}
@@ -146,28 +146,28 @@ func TestRaisedVersionStopsANodeThatDoesNotUnderstandIt(t *testing.T) {
 // The log version never decreases, and every snapshot and backup records it. A node that does not support the version
 // therefore cannot join by loading a snapshot either.
 func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
-	f, _ := raised(t, 2)
-	raise(t, f, 1)
+	f, _ := fsmRaisedToVersion2(t, 2)
+	raiseVersion(t, f, 1)
 	if got := f.Status().LogVersion; got != 2 {
 		t.Fatalf("log version %d after a lower one was proposed", got)
 	}
-	snap := bytesOf(t, f)
+	snap := snapshotBytes(t, f)
 	same := fsm.New(fsm.Options{Understands: 2})
-	if err := same.Restore(io.NopCloser(bytes.NewReader(snap))); err != nil || same.Status().LogVersion != 2 || !bytes.Equal(bytesOf(t, same), snap) {
+	if err := same.Restore(io.NopCloser(bytes.NewReader(snap))); err != nil || same.Status().LogVersion != 2 || !bytes.Equal(snapshotBytes(t, same), snap) {
 		t.Errorf("restored: %v, log version %d", err, same.Status().LogVersion)
 	}
 
 	var fatal error
 	old := fsm.New(fsm.Options{Understands: 1, Fatal: func(err error) { fatal = err }})
-	for _, l := range logOf(t, 4, 30) {
+	for _, l := range randomLog(t, 4, 30) {
 		old.Apply(l)
 	}
-	before := bytesOf(t, old)
+	before := snapshotBytes(t, old)
 	err := old.Restore(io.NopCloser(bytes.NewReader(snap)))
 	if newer := (*fsm.NewerError)(nil); !errors.As(err, &newer) || fatal == nil {
 		t.Errorf("a snapshot of log version 2 on a node that understands 1: %v, stopped by %v", err, fatal)
 	}
-	if !bytes.Equal(bytesOf(t, old), before) {
+	if !bytes.Equal(snapshotBytes(t, old), before) {
 		t.Error("the rejected snapshot changed the old state")
 	}
 

@@ -19,10 +19,10 @@ func ruleForAnn(kind lease.RuleKind, feature string, seats int) lease.Rule {
 func TestOneRequestCannotAddItsReservationToItsCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.setRules(ruleForAnn(lease.RuleReserve, "cad", 2), ruleForAnn(lease.RuleMax, "cad", 3))
-	w.refused(lease.MaxReached, as(checkout(1, "cad", 5), "ann", "ws"))
-	w.must(as(checkout(2, "cad", 1), "ann", "ws"))
-	w.refused(lease.MaxReached, as(checkout(3, "cad", 3), "ann", "ws"))
-	w.must(as(checkout(4, "cad", 2), "ann", "ws"))
+	w.mustRefuse(lease.MaxReached, asUser(checkout(1, "cad", 5), "ann", "ws"))
+	w.must(asUser(checkout(2, "cad", 1), "ann", "ws"))
+	w.mustRefuse(lease.MaxReached, asUser(checkout(3, "cad", 3), "ann", "ws"))
+	w.must(asUser(checkout(4, "cad", 2), "ann", "ws"))
 }
 
 // tokenFeature returns an uncounted feature whose seats each cost license tokens from the pool "units".
@@ -35,9 +35,9 @@ func tokenFeature(name string, cost int) lease.Entitlement {
 func TestTokenCapIsReportedBeforeSeatShortage(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
 	w.setRules(ruleForAnn(lease.RuleMax, "units", 1))
-	w.must(as(checkout(1, "sim", 1), "ann", "ws"))
+	w.must(asUser(checkout(1, "sim", 1), "ann", "ws"))
 	w.must(checkout(2, "sim", 1))
-	w.refused(lease.MaxReached, as(checkout(3, "sim", 1), "ann", "ws"))
+	w.mustRefuse(lease.MaxReached, asUser(checkout(3, "sim", 1), "ann", "ws"))
 }
 
 func queued(c lease.Checkout) lease.Checkout {
@@ -48,7 +48,7 @@ func queued(c lease.Checkout) lease.Checkout {
 func TestWaitersDoNotKeepAJobFromItsBookedTokens(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 2}))
-	w.refused(lease.InQueue, queued(checkout(1, "sim", 2)))
+	w.mustRefuse(lease.InQueue, queued(checkout(1, "sim", 2)))
 	w.must(withBooking(checkout(2, "sim", 1), "job"))
 }
 
@@ -56,7 +56,7 @@ func TestJobStepWaitingForBookedTokensDoesNotBlockOthers(t *testing.T) {
 	w := newWorld(t, feature("units", 3), tokenFeature("sim", 1))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 2}))
 	w.must(withBooking(checkout(1, "sim", 2), "job"))
-	w.refused(lease.InQueue, queued(withBooking(checkout(2, "sim", 2), "job")))
+	w.mustRefuse(lease.InQueue, queued(withBooking(checkout(2, "sim", 2), "job")))
 	w.must(checkout(3, "sim", 1))
 }
 
@@ -65,7 +65,7 @@ func TestRequestLargerThanACapIsRefusedInsteadOfQueued(t *testing.T) {
 		w := newWorld(t, feature("units", 9), tokenFeature("sim", 1))
 		w.setRules(lease.Rule{Kind: lease.RuleMax, Feature: first, Per: lease.SubjectHost, Seats: 2}, ruleForAnn(lease.RuleMax, "units", 1))
 		w.must(checkout(1, "sim", 1))
-		w.refused(lease.MaxReached, queued(as(checkout(2, "sim", 2), "ann", "ws")))
+		w.mustRefuse(lease.MaxReached, queued(asUser(checkout(2, "sim", 2), "ann", "ws")))
 		w.must(checkout(3, "sim", 1))
 	}
 }
@@ -76,36 +76,36 @@ func TestOwnersOfAReservationAreServedInOrderAcrossVersions(t *testing.T) {
 	job := booking("job", lease.Item{Feature: "cad", Count: 1})
 	job.Only.User = "ann"
 	w.must(job)
-	first, second := queued(as(checkout(1, "cad", 1), "ann", "ws")), queued(as(checkout(2, "cad", 1), "ann", "ws"))
+	first, second := queued(asUser(checkout(1, "cad", 1), "ann", "ws")), queued(asUser(checkout(2, "cad", 1), "ann", "ws"))
 	first.Items[0].Version = "2027.0"
-	w.refused(lease.InQueue, first)
-	w.refused(lease.InQueue, second)
+	w.mustRefuse(lease.InQueue, first)
+	w.mustRefuse(lease.InQueue, second)
 	w.must(lease.CancelBooking{ID: "job"})
 	w.must(first)
-	w.refused(lease.InQueue, second)
+	w.mustRefuse(lease.InQueue, second)
 }
 
 func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
 	cad := feature("cad", 2)
 	cad.LingerMin = time.Hour
 	w := newWorld(t, cad)
-	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
+	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))
 	first, second := checkout(2, "cad", 1), queued(checkout(4, "cad", 1))
 	first.Wait = time.Minute
-	w.refused(lease.InQueue, first)
-	w.refused(lease.InQueue, queued(as(checkout(3, "cad", 1), "ann", "ws")))
-	w.refused(lease.InQueue, second)
+	w.mustRefuse(lease.InQueue, first)
+	w.mustRefuse(lease.InQueue, queued(asUser(checkout(3, "cad", 1), "ann", "ws")))
+	w.mustRefuse(lease.InQueue, second)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(first)
-	w.refused(lease.InQueue, second)
+	w.mustRefuse(lease.InQueue, second)
 }
 
 // The cap counts both the license tokens that pay for one item and those that another item requests directly, in either order.
 func TestCapCountsPaidAndDirectlyRequestedTokensTogether(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
-	w.refused(lease.MaxReached, as(and(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
-	w.refused(lease.MaxReached, as(and(checkout(1, "units", 2), "cad", 1), "ann", "ws"))
-	w.must(as(and(checkout(1, "cad", 1), "units", 1), "ann", "ws"))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
+	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
+	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "units", 2), "cad", 1), "ann", "ws"))
+	w.must(asUser(withItem(checkout(1, "cad", 1), "units", 1), "ann", "ws"))
 	w.equal("seats in use", w.pool("units").InUse, 3)
 }
 
@@ -132,11 +132,11 @@ func TestRuleCountsOnlyMatchingVersionsOfARequest(t *testing.T) {
 				lease.Checkout{Session: session(1), Principal: lease.Principal{User: "ann", Host: "ws"}, Items: both},
 				lease.MakeBooking{ID: "job", Items: both, For: time.Hour, Only: lease.Principal{User: "ann", Host: "ws"}},
 			} {
-				w := ruled(t, lease.Policy{Rules: c.rules}, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
+				w := newPolicyWorld(t, lease.Policy{Rules: c.rules}, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
 				if c.want == "" {
 					w.must(cmd)
 				} else {
-					w.refused(c.want, cmd)
+					w.mustRefuse(c.want, cmd)
 				}
 			}
 		})

@@ -12,36 +12,36 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func manySession(n int) lease.SessionRef {
+func nthSession(n int) lease.SessionRef {
 	ref := lease.SessionRef{Incarnation: 1}
 	binary.BigEndian.PutUint64(ref.ID[:], uint64(n+1))
 	ref.ID[15] = 1
 	return ref
 }
 
-func manyCheckout(n int) lease.Checkout {
+func nthCheckout(n int) lease.Checkout {
 	return lease.Checkout{
-		Tenant: "default", Session: manySession(n), Principal: lease.Principal{User: "u", Host: "h"},
+		Tenant: "default", Session: nthSession(n), Principal: lease.Principal{User: "u", Host: "h"},
 		Items: []lease.Item{{Feature: "cad", Count: 1}},
 	}
 }
 
 // sdkCheckout returns a checkout as an SDK sends it. It has a sequence number, and its own user and host.
-func numberedCheckout(n int) lease.Checkout {
-	c := manyCheckout(n)
+func sdkCheckout(n int) lease.Checkout {
+	c := nthCheckout(n)
 	c.Session.Seq = 1
 	c.Principal = lease.Principal{User: fmt.Sprintf("user%07d", n), Host: fmt.Sprintf("ws%07d", n)}
 	return c
 }
 
 // ledgerWithLeases returns a Ledger with n live leases, one per session, and free seats for more.
-func full(t testing.TB, n int) *lease.Ledger {
-	return fullOf(t, n, feature("cad", lease.MaxCount), manyCheckout)
+func ledgerWithLeases(t testing.TB, n int) *lease.Ledger {
+	return ledgerWithLeasesOf(t, n, feature("cad", lease.MaxCount), nthCheckout)
 }
 
-func fullOf(t testing.TB, n int, e lease.Entitlement, checkout func(n int) lease.Checkout) *lease.Ledger {
+func ledgerWithLeasesOf(t testing.TB, n int, e lease.Entitlement, checkout func(n int) lease.Checkout) *lease.Ledger {
 	b := lease.NewLedger()
-	b.Advance(0, launch)
+	b.Advance(0, startDate)
 	apply(t, b, lease.InstallLicense{Licence: license("L-1", e)})
 	e.Serial = "more"
 	apply(t, b, lease.InstallLicense{Licence: license("L-2", e)})
@@ -63,9 +63,9 @@ func apply(t testing.TB, b *lease.Ledger, c lease.Command) {
 
 func TestAllocationsDoNotGrowWithTheLiveLeases(t *testing.T) {
 	measure := func(live int) (renew, cycle float64) {
-		b := fullOf(t, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
-		renew = testing.AllocsPerRun(200, func() { apply(t, b, lease.Renew{Session: manySession(live / 2)}) })
-		in, out := visit(live)
+		b := ledgerWithLeasesOf(t, live, shared("cad", lease.MaxCount, 4), sdkCheckout)
+		renew = testing.AllocsPerRun(200, func() { apply(t, b, lease.Renew{Session: nthSession(live / 2)}) })
+		in, out := checkoutAndClose(live)
 		cycle = testing.AllocsPerRun(200, func() {
 			apply(t, b, in)
 			apply(t, b, out)
@@ -74,7 +74,7 @@ func TestAllocationsDoNotGrowWithTheLiveLeases(t *testing.T) {
 		return renew, cycle
 	}
 	renew1, cycle1 := measure(1_000)
-	many := inFull(100_000, 20_000)
+	many := fullOrShort(100_000, 20_000)
 	renew2, cycle2 := measure(many)
 	if renew1 != renew2 || cycle1 != cycle2 {
 		t.Fatalf("renew %v allocations at 1,000 leases, %v at %d; checkout and check-in %v and %v", renew1, renew2, many, cycle1, cycle2)
@@ -82,8 +82,8 @@ func TestAllocationsDoNotGrowWithTheLiveLeases(t *testing.T) {
 }
 
 // checkoutAndClose returns the checkout that opens a short-lived session, and the check-in that closes it.
-func visit(n int) (lease.Command, lease.Command) {
-	in := numberedCheckout(n)
+func checkoutAndClose(n int) (lease.Command, lease.Command) {
+	in := sdkCheckout(n)
 	in.Ephemeral = true
 	out := lease.CheckIn{Session: in.Session, Close: true}
 	out.Session.Seq = 2
@@ -93,8 +93,8 @@ func visit(n int) (lease.Command, lease.Command) {
 func BenchmarkCheckoutAndCheckIn(b *testing.B) {
 	for _, live := range []int{1_000, 1_000_000} {
 		b.Run(fmt.Sprint(live), func(b *testing.B) {
-			ledger := fullOf(b, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
-			in, out := visit(live)
+			ledger := ledgerWithLeasesOf(b, live, shared("cad", lease.MaxCount, 4), sdkCheckout)
+			in, out := checkoutAndClose(live)
 			b.ReportAllocs()
 			for b.Loop() {
 				apply(b, ledger, in)
@@ -112,11 +112,11 @@ func BenchmarkGrowth(b *testing.B) {
 	const few, many = 1_000, 1_000_000
 	ledgers := map[int]*lease.Ledger{}
 	for _, live := range []int{few, many} {
-		ledgers[live] = fullOf(b, live, shared("cad", lease.MaxCount, 4), numberedCheckout)
+		ledgers[live] = ledgerWithLeasesOf(b, live, shared("cad", lease.MaxCount, 4), sdkCheckout)
 	}
 	took := map[int][]time.Duration{}
 	for i := 0; b.Loop(); i++ {
-		in, out := visit(many + i)
+		in, out := checkoutAndClose(many + i)
 		for _, live := range []int{few, many} {
 			start := time.Now()
 			apply(b, ledgers[live], in)
@@ -138,10 +138,10 @@ func BenchmarkGrowth(b *testing.B) {
 func BenchmarkRenew(b *testing.B) {
 	for _, live := range []int{1_000, 1_000_000} {
 		b.Run(fmt.Sprint(live), func(b *testing.B) {
-			ledger := full(b, live)
+			ledger := ledgerWithLeases(b, live)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				apply(b, ledger, lease.Renew{Session: manySession(i * 7919 % live)})
+				apply(b, ledger, lease.Renew{Session: nthSession(i * 7919 % live)})
 			}
 		})
 	}
@@ -149,21 +149,21 @@ func BenchmarkRenew(b *testing.B) {
 
 // BenchmarkRenewAfterFreeze runs one batch of renewals after each Freeze, to measure how much a snapshot slows them down.
 func BenchmarkRenewAfterFreeze(b *testing.B) {
-	ledger := full(b, 1_000_000)
+	ledger := ledgerWithLeases(b, 1_000_000)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); {
 		ledger.Freeze()
 		for range 512 {
 			i++
-			apply(b, ledger, lease.Renew{Session: manySession(i * 7919 % 1_000_000)})
+			apply(b, ledger, lease.Renew{Session: nthSession(i * 7919 % 1_000_000)})
 		}
 	}
 }
 
 func BenchmarkDue(b *testing.B) {
 	const live = 100_000
-	ledger := full(b, live)
-	ledger.Advance(lease.Time(time.Hour), launch)
+	ledger := ledgerWithLeases(b, live)
+	ledger.Advance(lease.Time(time.Hour), startDate)
 	b.ReportAllocs()
 	for b.Loop() {
 		if n := len(ledger.Due(live)); n != live {
@@ -176,15 +176,15 @@ func BenchmarkDue(b *testing.B) {
 // be corrected once.
 func BenchmarkDueAfterRenewal(b *testing.B) {
 	const live = 100_000
-	ledger := full(b, live)
+	ledger := ledgerWithLeases(b, live)
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
-		ledger.Advance(ledger.Now().Add(239*time.Second), launch)
+		ledger.Advance(ledger.Now().Add(239*time.Second), startDate)
 		for i := range live {
-			apply(b, ledger, lease.Renew{Session: manySession(i)})
+			apply(b, ledger, lease.Renew{Session: nthSession(i)})
 		}
-		ledger.Advance(ledger.Now().Add(time.Second), launch)
+		ledger.Advance(ledger.Now().Add(time.Second), startDate)
 		b.StartTimer()
 		if n := len(ledger.Due(live)); n != 0 {
 			b.Fatalf("%d due", n)
@@ -198,13 +198,13 @@ func BenchmarkDenialAmongDue(b *testing.B) {
 	const live = 100_000
 	cam := feature("cam", 1)
 	cam.Profile = lease.Profiles["wan"]
-	ledger := full(b, live)
+	ledger := ledgerWithLeases(b, live)
 	apply(b, ledger, lease.InstallLicense{Licence: license("L-3", cam)})
-	want := manyCheckout(live)
+	want := nthCheckout(live)
 	want.Items = []lease.Item{{Feature: "cam", Count: 1}}
 	apply(b, ledger, want)
-	ledger.Advance(lease.Time(250*time.Second), launch)
-	want.Session = manySession(live + 1)
+	ledger.Advance(lease.Time(250*time.Second), startDate)
+	want.Session = nthSession(live + 1)
 	b.ReportAllocs()
 	for b.Loop() {
 		if r := ledger.Apply(2, want); r.Refusal == nil || r.Refusal.Reason != lease.NoSeats {
@@ -223,9 +223,9 @@ func BenchmarkReclaimByOneCommand(b *testing.B) {
 	const live = 8192
 	for b.Loop() {
 		b.StopTimer()
-		ledger := fullOf(b, live, feature("cad", live/2), manyCheckout)
-		ledger.Advance(lease.Time(250*time.Second), launch)
-		want := manyCheckout(live)
+		ledger := ledgerWithLeasesOf(b, live, feature("cad", live/2), nthCheckout)
+		ledger.Advance(lease.Time(250*time.Second), startDate)
+		want := nthCheckout(live)
 		want.Items[0].Count = live
 		b.StartTimer()
 		if r := ledger.Apply(2, want); r.Refusal == nil || r.Refusal.Reason != lease.Overloaded {
@@ -235,7 +235,7 @@ func BenchmarkReclaimByOneCommand(b *testing.B) {
 }
 
 func BenchmarkFreeze(b *testing.B) {
-	ledger := full(b, 1_000_000)
+	ledger := ledgerWithLeases(b, 1_000_000)
 	b.ReportAllocs()
 	for b.Loop() {
 		ledger.Freeze()
@@ -252,15 +252,15 @@ func BenchmarkMemoryPerLease(b *testing.B) {
 		feature  lease.Entitlement
 		checkout func(n int) lease.Checkout
 	}{
-		{"numbered", shared("cad", lease.MaxCount, 4), numberedCheckout},
-		{"plain", feature("cad", lease.MaxCount), manyCheckout},
+		{"numbered", shared("cad", lease.MaxCount, 4), sdkCheckout},
+		{"plain", feature("cad", lease.MaxCount), nthCheckout},
 	} {
 		b.Run(kind.name, func(b *testing.B) {
 			var before, after runtime.MemStats
 			for b.Loop() {
 				runtime.GC()
 				runtime.ReadMemStats(&before)
-				ledger := fullOf(b, live, kind.feature, kind.checkout)
+				ledger := ledgerWithLeasesOf(b, live, kind.feature, kind.checkout)
 				runtime.GC()
 				runtime.ReadMemStats(&after)
 				runtime.KeepAlive(ledger)
@@ -274,8 +274,8 @@ func BenchmarkMemoryPerLease(b *testing.B) {
 // leases. A single log entry must match all of them against the policy.
 func BenchmarkApplyPolicy(b *testing.B) {
 	const live = 50_000
-	ledger := fullOf(b, live, feature("cad", lease.MaxCount), func(n int) lease.Checkout {
-		c := numberedCheckout(n)
+	ledger := ledgerWithLeasesOf(b, live, feature("cad", lease.MaxCount), func(n int) lease.Checkout {
+		c := sdkCheckout(n)
 		c.Principal.IP = fmt.Sprintf("10.%d.%d.%d", n>>16, n>>8&255, n&255)
 		return c
 	})
@@ -316,13 +316,13 @@ func manyFeatures(b *testing.B, n, count int) *lease.Ledger {
 		ents = append(ents, feature(fmt.Sprint("f", i), count))
 	}
 	ledger := lease.NewLedger()
-	ledger.Advance(0, launch)
+	ledger.Advance(0, startDate)
 	apply(b, ledger, lease.InstallLicense{Licence: license("L-1", ents...)})
 	return ledger
 }
 
 func mustWait(b *testing.B, ledger *lease.Ledger, n int, items []lease.Item) {
-	c := manyCheckout(n)
+	c := nthCheckout(n)
 	c.Items, c.Wait = items, time.Hour
 	if r := ledger.Apply(1, c); r.Refusal.Reason != lease.InQueue {
 		b.Fatal(r.Refusal)
@@ -336,7 +336,7 @@ func BenchmarkHandOnAmongWaiting(b *testing.B) {
 	for _, items := range []int{1, 64} {
 		b.Run(fmt.Sprint(items), func(b *testing.B) {
 			ledger := manyFeatures(b, items, 2)
-			first := manyCheckout(0)
+			first := nthCheckout(0)
 			first.Items = manyItems(items, 0)
 			apply(b, ledger, first)
 			apply(b, ledger, lease.MakeBooking{ID: "job", Items: first.Items, For: time.Hour})
@@ -344,7 +344,7 @@ func BenchmarkHandOnAmongWaiting(b *testing.B) {
 				mustWait(b, ledger, n, manyItems(items, n))
 			}
 			for i := 0; b.Loop(); i++ {
-				apply(b, ledger, lease.CheckIn{Session: manySession(i % places)})
+				apply(b, ledger, lease.CheckIn{Session: nthSession(i % places)})
 				mustWait(b, ledger, i%places, manyItems(items, i%places))
 				ledger.TakeEvents()
 			}
@@ -357,7 +357,7 @@ func BenchmarkHandOnAmongWaiting(b *testing.B) {
 func BenchmarkApplyPolicyWhileWaiting(b *testing.B) {
 	ledger := manyFeatures(b, lease.MaxItems, 1)
 	for n := range 900 {
-		c := manyCheckout(n)
+		c := nthCheckout(n)
 		c.Items, c.Wait = manyItems(lease.MaxItems, n), time.Hour
 		ledger.Apply(1, c)
 	}
@@ -374,7 +374,7 @@ func BenchmarkApplyPolicyWhileWaiting(b *testing.B) {
 func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 	const wanted, others = 64, 256
 	ledger := manyFeatures(b, wanted+others, 1)
-	holder := manyCheckout(1)
+	holder := nthCheckout(1)
 	holder.Items = manyItems(wanted, 0)
 	apply(b, ledger, holder)
 	for n := range lease.MaxQueueEntriesPerSession {
@@ -383,7 +383,7 @@ func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 	for b.Loop() {
 		var refs []lease.Ref
 		for n := 0; n < others; n += lease.MaxItems {
-			c := manyCheckout(0)
+			c := nthCheckout(0)
 			c.Items = manyItems(wanted+others, wanted+n)[:lease.MaxItems]
 			for _, l := range ledger.Apply(1, c).Leases {
 				refs = append(refs, l.Ref)
@@ -392,7 +392,7 @@ func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 		if len(refs) != others {
 			b.Fatal(len(refs))
 		}
-		apply(b, ledger, lease.CheckIn{Session: manySession(0), Refs: refs})
+		apply(b, ledger, lease.CheckIn{Session: nthSession(0), Refs: refs})
 		ledger.TakeEvents()
 	}
 }
@@ -408,7 +408,7 @@ func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 	apply(b, ledger, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{g}, Rules: []lease.Rule{rule(lease.RuleExclude, "", group("g"), 0)}}})
 	var asks [2]lease.Checkout // used alternately, so that each request has a different user than the previous one
 	for i := range asks {
-		asks[i] = manyCheckout(i)
+		asks[i] = nthCheckout(i)
 		asks[i].Principal.User, asks[i].Items = "ab"+strings.Repeat("a", 126-i), manyItems(items, 0)
 	}
 	for i := 0; b.Loop(); i++ {
@@ -422,11 +422,11 @@ func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 // the same with a million leases.
 func TestALeaseTakesLessThan300BytesOfHeap(t *testing.T) {
 	const most = 300
-	live := inFull[uint64](200_000, 50_000)
+	live := fullOrShort[uint64](200_000, 50_000)
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	ledger := fullOf(t, int(live), shared("cad", lease.MaxCount, 4), numberedCheckout)
+	ledger := ledgerWithLeasesOf(t, int(live), shared("cad", lease.MaxCount, 4), sdkCheckout)
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	runtime.KeepAlive(ledger)

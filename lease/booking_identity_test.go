@@ -12,7 +12,7 @@ import (
 
 // jobStep is a checkout of session n that names the booking "job".
 func jobStep(n byte, name, host, feature string, count int) lease.Checkout {
-	return withBooking(as(checkout(n, feature, count), name, host), "job")
+	return withBooking(asUser(checkout(n, feature, count), name, host), "job")
 }
 
 // leaseList lists the leases as an operator sees them.
@@ -31,8 +31,8 @@ func TestBookingRestrictionIsCheckedAgainstTheClientsIdentity(t *testing.T) {
 	job := jobBooking("job", annsJob, 2)
 	job.Only = lease.Principal{User: "ann"}
 	w.must(job)
-	w.refused(lease.Forbidden, jobStep(1, "bob", "node-1", "cad", 1))
-	w.must(and(jobStep(2, "ann", "node-2", "cad", 1), "mesh", 1))
+	w.mustRefuse(lease.Forbidden, jobStep(1, "bob", "node-1", "cad", 1))
+	w.must(withItem(jobStep(2, "ann", "node-2", "cad", 1), "mesh", 1))
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 ann@node-2/wing mesh:2026.0=1 ann@node-2/wing]")
 
 	w.must(lease.CancelBooking{ID: "job"})
@@ -40,7 +40,7 @@ func TestBookingRestrictionIsCheckedAgainstTheClientsIdentity(t *testing.T) {
 	job.Only = lease.Principal{Project: "wing"}
 	w.must(job)
 	program := jobStep(3, "bob", "node-1", "cad", 1)
-	w.refused(lease.Forbidden, program)
+	w.mustRefuse(lease.Forbidden, program)
 	program.Principal.Project = "wing"
 	w.must(program)
 }
@@ -49,12 +49,12 @@ func TestAnOpenBookingGivesTheRightsOfItsJobOnlyForItsSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 5), feature("secret", 1), feature("mesh", 1))
 	w.policy(rule(lease.RuleExclude, "cad", user("bob"), 0), rule(lease.RuleInclude, "secret", user("ann"), 0))
 	w.must(jobBooking("job", annsJob, 1))
-	w.refused(lease.NotIncluded, and(jobStep(1, "bob", "desk", "cad", 1), "secret", 1))
-	w.refused(lease.Excluded, jobStep(1, "bob", "desk", "cad", 2))
-	granted := w.must(and(jobStep(1, "bob", "desk", "cad", 1), "mesh", 1)).Leases
+	w.mustRefuse(lease.NotIncluded, withItem(jobStep(1, "bob", "desk", "cad", 1), "secret", 1))
+	w.mustRefuse(lease.Excluded, jobStep(1, "bob", "desk", "cad", 2))
+	granted := w.must(withItem(jobStep(1, "bob", "desk", "cad", 1), "mesh", 1)).Leases
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 ann@desk/wing mesh:2026.0=1 bob@desk/]")
 	w.equal("reported user", granted[0].ReportedUser(), "bob")
-	w.refused(lease.ReservedForOthers, jobStep(2, "bob", "desk", "cad", 1))
+	w.mustRefuse(lease.ReservedForOthers, jobStep(2, "bob", "desk", "cad", 1))
 
 	w.must(lease.CancelBooking{ID: "job"})
 	w.TakeEvents()
@@ -69,10 +69,10 @@ func TestBookedLicenseTokensGiveTheRightsOfTheJob(t *testing.T) {
 	job := jobBooking("job", annsJob, 4)
 	job.Items[0].Feature = "units"
 	w.must(job)
-	w.refused(lease.NotIncluded, jobStep(1, "app", "pod", "render", 3))
+	w.mustRefuse(lease.NotIncluded, jobStep(1, "app", "pod", "render", 3))
 	w.must(jobStep(1, "app", "pod", "render", 2))
 	w.equal("holders", w.leaseList(), "[render:2026.0=2 ann@pod/wing]")
-	w.refused(lease.MaxReached, by(2, "ann", "render", 1))
+	w.mustRefuse(lease.MaxReached, checkoutBy(2, "ann", "render", 1))
 }
 
 func TestTheCapAndTheSettingsOfAJobApplyToItsLeases(t *testing.T) {
@@ -80,17 +80,17 @@ func TestTheCapAndTheSettingsOfAJobApplyToItsLeases(t *testing.T) {
 	perUser := lease.Rule{Kind: lease.RuleMax, Feature: "cad", Per: lease.SubjectUser, Seats: 1}
 	w.policy(perUser, lease.Rule{Kind: lease.RuleLinger, Who: user("ann"), Time: time.Hour})
 	w.must(jobBooking("job", annsJob, 1))
-	w.must(and(jobStep(1, "app", "pod", "cad", 1), "mesh", 1))
+	w.must(withItem(jobStep(1, "app", "pod", "cad", 1), "mesh", 1))
 	w.must(jobStep(2, "app", "pod", "cad", 1))
 	w.equal("seats that two processes use", w.used("cad"), 1)
 	w.must(lease.CancelBooking{ID: "job"})
-	w.refused(lease.MaxReached, by(3, "ann", "cad", 1))
-	w.must(by(4, "app", "cad", 1))
+	w.mustRefuse(lease.MaxReached, checkoutBy(3, "ann", "cad", 1))
+	w.must(checkoutBy(4, "app", "cad", 1))
 
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CheckIn{Session: session(2)})
 	w.equal("seats of cad and mesh", [2]int{w.used("cad"), w.used("mesh")}, [2]int{2, 0})
-	w.refused(lease.MaxReached, as(checkout(5, "cad", 1), "app", "pod")) // the lingering seat counts toward the cap of ann
+	w.mustRefuse(lease.MaxReached, asUser(checkout(5, "cad", 1), "app", "pod")) // the lingering seat counts toward the cap of ann
 }
 
 func TestVerifiedUserIsNotReplacedByTheJobsUserAfterWaiting(t *testing.T) {
@@ -100,7 +100,7 @@ func TestVerifiedUserIsNotReplacedByTheJobsUserAfterWaiting(t *testing.T) {
 	step := jobStep(2, "bob", "desk", "cad", 1)
 	step.UserVerified = true
 	step.Wait = time.Minute
-	w.refused(lease.InQueue, step)
+	w.mustRefuse(lease.InQueue, step)
 	w.Ledger = w.saveBackup()
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 bob@desk/wing]")
@@ -113,14 +113,14 @@ func TestAProgramWaitsForBookedSeatsThatOnlyItsJobMayUse(t *testing.T) {
 	w.must(jobStep(1, "app", "pod-1", "cad", 1))
 	step := jobStep(2, "app", "pod-2", "cad", 1)
 	step.Wait = time.Minute
-	w.refused(lease.InQueue, step)
+	w.mustRefuse(lease.InQueue, step)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 ann@pod-2/wing]")
 }
 
 func TestABorrowedSeatKeepsItsJobInARestore(t *testing.T) {
-	w := newWorld(t, lendable("cad", 2, 168))
-	w.must(key("a"))
+	w := newWorld(t, borrowable("cad", 2, 168))
+	w.must(newBorrowKey("a"))
 	w.policy(rule(lease.RuleInclude, "cad", user("ann"), 0))
 	backup := w.saveBackup()
 	w.must(jobBooking("job", annsJob, 1))
@@ -219,11 +219,11 @@ func TestExternalCheckoutByAJobsUserIsCountedInItsOwnPool(t *testing.T) {
 			other := request("default", 2, "bob", lease.Item{Feature: "cad", Version: "2.0", Count: 1})
 			s.report(s.listed(version("2.0"), "ann", "h", "2.0"))
 			if requested != "" { // without a requested version, the external checkout could be the job's own
-				s.refused(lease.NoSeats, other)
+				s.mustRefuse(lease.NoSeats, other)
 			}
 			s.report(s.listed(version("1.0"), "ann", "h", "1.0"))
 			s.equal("holders", s.leaseList(), "[cad:1.0=1 ann@h/ cad:2.0=1 ann@h/mirror:old]")
-			s.refused(lease.NoSeats, other)
+			s.mustRefuse(lease.NoSeats, other)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestABookingOfTwoEditionsCanWaitAndBeExtended(t *testing.T) {
 	w := twoEditions(t, 2)
 	w.must(booking("earlier", editionSeats("pro", 2)))
 	job := lease.HoldBooking{MakeBooking: booking("job", editionSeats("basic", 1), editionSeats("pro", 2)), Wait: time.Minute}
-	w.refused(lease.InQueue, job)
+	w.mustRefuse(lease.InQueue, job)
 	w.must(lease.CancelBooking{ID: "earlier"})
 	w.equal("booked seats", w.bookedCounts(), "[1 2]")
 	w.must(job)
@@ -51,8 +51,8 @@ func TestABookingShrinksInTheEditionThatIsNamed(t *testing.T) {
 	}
 	w.must(shrink(editionSeats("pro", 3)))
 	w.equal("booked seats", w.bookedCounts(), "[4 3]")
-	w.refused(lease.Invalid, shrink(seatOf("cad")))
-	w.refused(lease.Invalid, shrink(editionSeats("pro", 2), editionSeats("pro", 1)))
+	w.mustRefuse(lease.Invalid, shrink(seatOf("cad")))
+	w.mustRefuse(lease.Invalid, shrink(editionSeats("pro", 2), editionSeats("pro", 1)))
 	w.must(shrink(editionSeats("pro", 2), editionSeats("basic", 1)))
 	w.equal("booked seats", w.bookedCounts(), "[1 2]")
 }
@@ -69,9 +69,9 @@ func TestAllCommandsRefuseAFeatureThatIsListedTwice(t *testing.T) {
 			}
 			waiter := request("default", 2, "ann", items...)
 			waiter.Wait = time.Minute
-			w.refused(lease.Invalid, waiter)
-			w.refused(lease.Invalid, booking("job", items...))
-			w.refused(lease.Invalid, lease.HoldBooking{MakeBooking: booking("job", items...), Wait: time.Minute})
+			w.mustRefuse(lease.Invalid, waiter)
+			w.mustRefuse(lease.Invalid, booking("job", items...))
+			w.mustRefuse(lease.Invalid, lease.HoldBooking{MakeBooking: booking("job", items...), Wait: time.Minute})
 		}
 	}
 }

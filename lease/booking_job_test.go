@@ -24,7 +24,7 @@ func TestThePolicyTreatsAJobLikeACheckoutWithItsIdentity(t *testing.T) {
 		for kind, seats := range map[lease.RuleKind]int{lease.RuleReserve: 4, lease.RuleMax: 2, lease.RuleInclude: 0, lease.RuleExclude: 0} {
 			for _, job := range []lease.Principal{annsJob, stranger} {
 				policy := lease.Policy{Rules: []lease.Rule{rule(kind, "cad", who, seats)}}
-				direct, booked := ruled(t, policy, feature("cad", 5)), ruled(t, policy, feature("cad", 5))
+				direct, booked := newPolicyWorld(t, policy, feature("cad", 5)), newPolicyWorld(t, policy, feature("cad", 5))
 				free, refusal := booked.FreeFor("", seatOf("cad"), []lease.Principal{job})
 				granted := 0
 				for n := range byte(6) {
@@ -47,7 +47,7 @@ func TestThePolicyTreatsAJobLikeACheckoutWithItsIdentity(t *testing.T) {
 }
 
 func TestFreeForReturnsTheBestResultAmongJobs(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 4), rule(lease.RuleExclude, "cad", user("eve"), 0)}}, feature("cad", 5))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 4), rule(lease.RuleExclude, "cad", user("eve"), 0)}}, feature("cad", 5))
 	free, _ := w.FreeFor("", seatOf("cad"), []lease.Principal{{User: "eve"}, {User: "bob"}, annsJob, {User: "joe"}})
 	w.equal("free", free, 5)
 	if _, r := w.FreeFor("", seatOf("cam"), []lease.Principal{annsJob}); r == nil || r.Reason != lease.NoFeature {
@@ -56,21 +56,21 @@ func TestFreeForReturnsTheBestResultAmongJobs(t *testing.T) {
 }
 
 func TestAJobKeepsItsFirstIdentityWhileItWaitsAndRuns(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 2)}}, feature("cad", 5))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 2)}}, feature("cad", 5))
 	w.must(jobBooking("first", annsJob, 2))
 	second := lease.HoldBooking{MakeBooking: jobBooking("second", annsJob, 2), Wait: time.Minute}
-	w.refused(lease.InQueue, second)
+	w.mustRefuse(lease.InQueue, second)
 	second.Job = lease.Job{Identity: lease.Principal{User: "bob"}}
 	w.equal("label", w.do(second).Place.Label, "job second")
 	w.must(lease.CancelBooking{ID: "first"})
 	w.equal("job", w.must(second).Booking.Job, lease.Job{Identity: annsJob, Label: "job second"})
 
-	rank := as(checkout(1, "cad", 2), "ann", "node-2")
+	rank := asUser(checkout(1, "cad", 2), "ann", "node-2")
 	rank.Booking = "second"
 	w.must(rank)
 	conflicting := jobBooking("third", annsJob, 1)
 	conflicting.Only.User = "bob"
-	w.refused(lease.Invalid, conflicting)
+	w.mustRefuse(lease.Invalid, conflicting)
 }
 
 func TestAnAlarmNamesBookingsThatStayUnused(t *testing.T) {
@@ -100,7 +100,7 @@ func TestAnAlarmNamesBookingsThatStayUnused(t *testing.T) {
 }
 
 func TestAShrunkBookingFreesOnlyItsUnusedSeats(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 5)}}, feature("cad", 6))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 5)}}, feature("cad", 6))
 	w.must(jobBooking("job", annsJob, 5))
 	use := checkout(1, "cad", 2)
 	use.Principal, use.Booking = annsJob, "job"

@@ -30,7 +30,7 @@ func TestExpiredBookingDoesNotBlockNewBookings(t *testing.T) {
 func TestBookingIsRefusedIfThePolicyWouldRefuseItsJob(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{
 		rule(lease.RuleExclude, "cad", user("eve"), 0),
 		rule(lease.RuleMax, "cad", user("ann"), 2),
 		rule(lease.RuleInclude, "mesh", user("ann"), 0),
@@ -56,14 +56,14 @@ func TestBookingIsRefusedIfThePolicyWouldRefuseItsJob(t *testing.T) {
 		{book("ann", "", seats("units", 1), seats("draft", 1)), ""},
 	} {
 		if c.want != "" {
-			w.refused(c.want, c.book)
+			w.mustRefuse(c.want, c.book)
 			continue
 		}
 		w.must(c.book)
 		w.must(lease.CancelBooking{ID: "job"})
 	}
-	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
-	w.refused(lease.MaxReached, book("ann", "", seats("cad", 1)))
+	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))
+	w.mustRefuse(lease.MaxReached, book("ann", "", seats("cad", 1)))
 	w.wait(time.Hour) // Ann's lease expires, so it no longer counts toward her cap
 	w.must(book("ann", "", seats("cad", 1)))
 }
@@ -74,62 +74,62 @@ func TestBookingsFillTheirOwnersReservationOnce(t *testing.T) {
 	for i := range 5 {
 		w.must(bookingFor("ann", fmt.Sprint("job", i), "cad", 1))
 	}
-	w.refused(lease.ReservedForOthers, bookingFor("ann", "sixth", "cad", 1))
-	w.must(by(1, "bob", "cad", 5))
+	w.mustRefuse(lease.ReservedForOthers, bookingFor("ann", "sixth", "cad", 1))
+	w.must(checkoutBy(1, "bob", "cad", 5))
 
 	w = newWorld(t, feature("cad", 4))
 	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 2))
 	w.must(bookingFor("ann", "job", "cad", 2))
-	w.must(by(1, "bob", "cad", 2))
-	w.must(withBooking(by(2, "ann", "cad", 2), "job"))
+	w.must(checkoutBy(1, "bob", "cad", 2))
+	w.must(withBooking(checkoutBy(2, "ann", "cad", 2), "job"))
 }
 
 func TestBookedSeatsCountTowardACap(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 2))
 	w.must(bookingFor("ann", "job", "cad", 2))
-	w.refused(lease.MaxReached, by(1, "ann", "cad", 1))
-	w.refused(lease.MaxReached, bookingFor("ann", "other", "cad", 1))
-	w.must(withBooking(by(1, "ann", "cad", 2), "job"))
+	w.mustRefuse(lease.MaxReached, checkoutBy(1, "ann", "cad", 1))
+	w.mustRefuse(lease.MaxReached, bookingFor("ann", "other", "cad", 1))
+	w.must(withBooking(checkoutBy(1, "ann", "cad", 2), "job"))
 }
 
 func TestABookingFollowsALicenseUpgradeWhileItsJobRuns(t *testing.T) {
 	for _, running := range []int{1, 2} {
 		w := newWorld(t, feature("cad", 2))
 		w.must(bookingFor("ann", "job", "cad", 2))
-		w.must(withBooking(by(1, "ann", "cad", running), "job"))
+		w.must(withBooking(checkoutBy(1, "ann", "cad", running), "job"))
 		newer := feature("cad", 2)
 		newer.Version = "2027.0"
 		w.replaceLicense(newer)
 		w.must(lease.CheckIn{Session: session(1)})
-		w.refused(lease.NoSeats, by(2, "bob", "cad", 1))
-		w.must(withBooking(by(3, "ann", "cad", 2), "job"))
+		w.mustRefuse(lease.NoSeats, checkoutBy(2, "bob", "cad", 1))
+		w.must(withBooking(checkoutBy(3, "ann", "cad", 2), "job"))
 	}
 }
 
 func TestTheProcessesOfAJobShareItsBookedSeat(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
 	w.must(bookingFor("ann", "job", "cad", 1))
-	w.must(withBooking(by(1, "ann", "cad", 1), "job"))
-	w.must(withBooking(by(2, "ann", "cad", 1), "job"))
-	w.refused(lease.NoSeats, by(3, "ann", "cad", 1)) // not part of the job
+	w.must(withBooking(checkoutBy(1, "ann", "cad", 1), "job"))
+	w.must(withBooking(checkoutBy(2, "ann", "cad", 1), "job"))
+	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1)) // not part of the job
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("booked seats in use", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.refused(lease.NoSeats, by(4, "bob", "cad", 1))
-	w.must(withBooking(by(5, "ann", "cad", 1), "job"))
+	w.mustRefuse(lease.NoSeats, checkoutBy(4, "bob", "cad", 1))
+	w.must(withBooking(checkoutBy(5, "ann", "cad", 1), "job"))
 }
 
 func TestBookingsDoNotBypassTheLicensesSessionLimit(t *testing.T) {
 	cad := shared("cad", 5, 1)
 	cad.Share.Total = 2
 	w := newWorld(t, cad)
-	w.must(by(1, "ann", "cad", 1))
+	w.must(checkoutBy(1, "ann", "cad", 1))
 	w.must(bookingFor("ann", "a", "cad", 1))
 	w.must(bookingFor("ann", "b", "cad", 1))
-	w.must(withBooking(by(2, "ann", "cad", 1), "a"))
-	w.refused(lease.SessionsExceeded, withBooking(by(3, "ann", "cad", 1), "b"))
-	w.refused(lease.SessionsExceeded, by(3, "ann", "cad", 1))
+	w.must(withBooking(checkoutBy(2, "ann", "cad", 1), "a"))
+	w.mustRefuse(lease.SessionsExceeded, withBooking(checkoutBy(3, "ann", "cad", 1), "b"))
+	w.mustRefuse(lease.SessionsExceeded, checkoutBy(3, "ann", "cad", 1))
 }
 
 func TestABookingKeepsSeatsForItsJob(t *testing.T) {
@@ -139,36 +139,36 @@ func TestABookingKeepsSeatsForItsJob(t *testing.T) {
 	w.must(book)
 	w.equal("again", w.must(book).Replayed, true)
 	book.Items = []lease.Item{{Feature: "cad", Count: 1}}
-	w.refused(lease.Invalid, book)
+	w.mustRefuse(lease.Invalid, book)
 	w.equal("reserved", w.Pools("")[0].Reserved, 2)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	job := checkout(3, "cad", 1)
 	job.Booking = "job-7"
 	w.must(job)
 	w.equal("reserved", w.Pools("")[0].Reserved, 1)
 	w.equal("used", w.ListBookings("", 10)[0].Lines[0].Used, 1)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(lease.CheckIn{Session: session(3)}) // one job step has finished, and its seat returns to the booking
 	w.equal("reserved", w.Pools("")[0].Reserved, 2)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(job)
 	w.wait(time.Hour)
 	w.expireDue() // also expires the leases of session 1 and of the job
 	w.equal("bookings", w.BookingCounts(), 0)
-	w.refused(lease.BookingUnknown, job)
+	w.mustRefuse(lease.BookingUnknown, job)
 	w.must(checkout(2, "cad", 3))
 }
 
 func TestRestrictedBookingCanBeUsedOnlyByItsUser(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour, Only: lease.Principal{User: "ann"}})
-	job := as(checkout(1, "cad", 1), "bob", "ws")
+	job := asUser(checkout(1, "cad", 1), "bob", "ws")
 	job.Booking = "j"
-	w.refused(lease.Forbidden, job)
-	w.must(as(job, "ann", "ws"))
+	w.mustRefuse(lease.Forbidden, job)
+	w.must(asUser(job, "ann", "ws"))
 	w.must(lease.CancelBooking{ID: "j"})
-	w.refused(lease.BookingUnknown, lease.CancelBooking{ID: "j"})
-	w.hold("cad", 1) // the existing lease is kept
+	w.mustRefuse(lease.BookingUnknown, lease.CancelBooking{ID: "j"})
+	w.wantHolders("cad", 1) // the existing lease is kept
 }
 
 func TestInvalidBookingsAreRefused(t *testing.T) {
@@ -199,11 +199,11 @@ func TestInvalidBookingsAreRefused(t *testing.T) {
 
 // A job reuses its principal's lingering seats. The seat that it booked still counts as used.
 func TestJobReusesItsPrincipalsLingeringSeats(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
-	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
+	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
-	job := as(checkout(2, "cad", 2), "ann", "ws")
+	job := asUser(checkout(2, "cad", 2), "ann", "ws")
 	job.Booking = "job"
 	l := w.must(job).Leases[0]
 	w.equal("seats", len(l.Seats), 2)

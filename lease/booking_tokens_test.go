@@ -30,15 +30,15 @@ func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4), priced("post", 9, 1))
 	w.must(booking("job", lease.Item{Feature: "sim", Count: 2}))
 	w.equal("units in use", w.used("units"), 0)
-	w.refused(lease.NoSeats, checkout(1, "sim", 1)) // 8 of 10 units are booked
-	w.refused(lease.NoSeats, checkout(2, "units", 3))
+	w.mustRefuse(lease.NoSeats, checkout(1, "sim", 1)) // 8 of 10 units are booked
+	w.mustRefuse(lease.NoSeats, checkout(2, "units", 3))
 	w.must(checkout(3, "post", 2)) // costs the two that are left
 	w.must(withBooking(checkout(4, "sim", 1), "job"))
 	w.equal("units in use", w.used("units"), 6)
-	w.refused(lease.NoSeats, checkout(5, "post", 1))
+	w.mustRefuse(lease.NoSeats, checkout(5, "post", 1))
 	w.must(lease.CheckIn{Session: session(4)})
 	w.equal("units in use after the job's check-in", w.used("units"), 2)
-	w.refused(lease.NoSeats, checkout(5, "post", 1))
+	w.mustRefuse(lease.NoSeats, checkout(5, "post", 1))
 	w.must(withBooking(checkout(6, "sim", 2), "job"))
 	w.must(lease.CancelBooking{ID: "job"})
 	w.equal("units in use after the cancellation", w.used("units"), 10)
@@ -49,17 +49,17 @@ func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
 func TestBookedTokensPayOnlyForTheirJob(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 8}))
-	w.refused(lease.NoSeats, checkout(1, "sim", 1))
+	w.mustRefuse(lease.NoSeats, checkout(1, "sim", 1))
 	w.must(withBooking(checkout(1, "sim", 2), "job"))
 	w.equal("booked units in use", w.ListBookings("", 1)[0].Lines[0].Used, 8)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(withBooking(checkout(1, "units", 8), "job"))
-	w.refused(lease.NoSeats, booking("more", lease.Item{Feature: "sim", Count: 1}))
+	w.mustRefuse(lease.NoSeats, booking("more", lease.Item{Feature: "sim", Count: 1}))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CancelBooking{ID: "job"})
 	w.must(booking("both", lease.Item{Feature: "sim", Count: 2}, lease.Item{Feature: "units", Count: 2}))
-	w.refused(lease.NoSeats, booking("more", lease.Item{Feature: "units", Count: 1}))
-	w.must(withBooking(and(checkout(1, "sim", 2), "units", 2), "both"))
+	w.mustRefuse(lease.NoSeats, booking("more", lease.Item{Feature: "units", Count: 1}))
+	w.must(withBooking(withItem(checkout(1, "sim", 2), "units", 2), "both"))
 	w.equal("units in use", w.used("units"), 10)
 }
 
@@ -83,8 +83,8 @@ func TestBookingUsesOnlySeatsLicensedOutsideASuite(t *testing.T) {
 		w := newWorld(t, alone, suite)
 		job := booking("job", lease.Item{Feature: "cad", Count: 1})
 		w.must(job)
-		w.refused(lease.NoSeats, booking("other", job.Items...))
-		w.refused(lease.TooManyRequested, booking("other", lease.Item{Feature: "cad", Count: 2}))
+		w.mustRefuse(lease.NoSeats, booking("other", job.Items...))
+		w.mustRefuse(lease.TooManyRequested, booking("other", lease.Item{Feature: "cad", Count: 2}))
 		l := w.must(withBooking(checkout(1, "cad", 1), "job")).Leases[0]
 		w.equal("version", l.Version, version)
 	}

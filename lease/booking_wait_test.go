@@ -8,7 +8,7 @@ import (
 )
 
 // waitingJob books one seat of each feature for an hour, and waits up to a minute for the seats.
-func job(id string, features ...string) lease.HoldBooking {
+func waitingJob(id string, features ...string) lease.HoldBooking {
 	c := lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: id, For: time.Hour}, Wait: time.Minute}
 	for _, f := range features {
 		c.Items = append(c.Items, lease.Item{Feature: f, Count: 1})
@@ -22,7 +22,7 @@ func inJob(id string, c lease.Checkout) lease.Checkout {
 }
 
 // wantBookings checks the concatenated IDs of all bookings.
-func (w *world) bookingsAre(want string) {
+func (w *world) wantBookings(want string) {
 	w.t.Helper()
 	got := ""
 	for _, b := range w.ListBookings("", 100) {
@@ -33,17 +33,17 @@ func (w *world) bookingsAre(want string) {
 
 func TestBookingsAndCheckoutsWaitInOneQueue(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	w.must(job("a", "cad"))
-	w.refused(lease.InQueue, job("b", "cad"))
-	w.queued(2, waiting(checkout(1, "cad", 1)))
-	w.equal("position", w.do(job("c", "cad")).Place.Position, 3)
-	w.equal("position when asked again", w.do(job("b", "cad")).Place.Position, 1)
+	w.must(waitingJob("a", "cad"))
+	w.mustRefuse(lease.InQueue, waitingJob("b", "cad"))
+	w.wantQueuedAt(2, waiting(checkout(1, "cad", 1)))
+	w.equal("position", w.do(waitingJob("c", "cad")).Place.Position, 3)
+	w.equal("position when asked again", w.do(waitingJob("b", "cad")).Place.Position, 1)
 	w.must(lease.CancelBooking{ID: "a"})
-	w.bookingsAre("b")
+	w.wantBookings("b")
 	w.must(lease.CancelBooking{ID: "b"})
-	w.hold("cad", 1)
+	w.wantHolders("cad", 1)
 	w.must(lease.CheckIn{Session: session(1), Close: true})
-	w.bookingsAre("c")
+	w.wantBookings("c")
 	sessions, _ := w.Counts()
 	w.equal("sessions left", sessions, 0)
 }
@@ -52,79 +52,79 @@ func TestJobsThatWantTheSameFeaturesInOppositeOrderDoNotDeadlock(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "mesh", 1))
-	w.refused(lease.InQueue, job("a", "cad", "mesh"))
-	w.refused(lease.InQueue, job("b", "mesh", "cad"))
+	w.mustRefuse(lease.InQueue, waitingJob("a", "cad", "mesh"))
+	w.mustRefuse(lease.InQueue, waitingJob("b", "mesh", "cad"))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.bookingsAre("")
+	w.wantBookings("")
 	w.equal("free seats of cad, which is claimed", w.Pools("")[0].Free, 0)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.bookingsAre("a")
+	w.wantBookings("a")
 	w.must(lease.CancelBooking{ID: "a"})
-	w.bookingsAre("b")
+	w.wantBookings("b")
 }
 
 func TestUncollectedBookingExpiresAtItsQueueDeadline(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	w.must(job("a", "cad"))
-	w.refused(lease.InQueue, job("killed", "cad"))
+	w.must(waitingJob("a", "cad"))
+	w.mustRefuse(lease.InQueue, waitingJob("killed", "cad"))
 	w.wait(30 * time.Second)
-	w.refused(lease.InQueue, job("c", "cad"))
+	w.mustRefuse(lease.InQueue, waitingJob("c", "cad"))
 	w.must(lease.CancelBooking{ID: "a"})
-	w.bookingsAre("killed")
+	w.wantBookings("killed")
 	w.wait(30 * time.Second)
 	w.expireDue()
-	w.bookingsAre("c")
-	w.equal("remaining once it is collected", w.must(job("c", "cad")).Booking.Remaining, time.Hour)
+	w.wantBookings("c")
+	w.equal("remaining once it is collected", w.must(waitingJob("c", "cad")).Booking.Remaining, time.Hour)
 }
 
 func TestHoldBookingExtendsABookingButDoesNotReviveIt(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
-	w.must(job("a", "cad"))
+	w.must(waitingJob("a", "cad"))
 	for range 3 {
 		w.wait(50 * time.Minute)
 		w.expireDue()
-		w.equal("remaining", w.must(job("a")).Booking.Remaining, time.Hour)
+		w.equal("remaining", w.must(waitingJob("a")).Booking.Remaining, time.Hour)
 	}
-	w.refused(lease.InQueue, job("b", "cad"))
+	w.mustRefuse(lease.InQueue, waitingJob("b", "cad"))
 	for _, id := range []string{"b", "a"} { // one waits, one is booked
-		w.refused(lease.Invalid, job(id, "mesh"))
-		w.refused(lease.Invalid, job(id, "mesh").MakeBooking)
+		w.mustRefuse(lease.Invalid, waitingJob(id, "mesh"))
+		w.mustRefuse(lease.Invalid, waitingJob(id, "mesh").MakeBooking)
 		w.must(lease.CancelBooking{ID: id})
-		w.refused(lease.BookingUnknown, job(id))
+		w.mustRefuse(lease.BookingUnknown, waitingJob(id))
 	}
 	w.equal("free", w.Pools("")[0].Free, 1)
 }
 
 func TestBookingWaitsAtACapButNotAfterAFinalRefusal(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{
 		rule(lease.RuleExclude, "mesh", user("eve"), 0), rule(lease.RuleMax, "cad", user("ann"), 1),
 	}}, feature("cad", 2), feature("mesh", 1))
-	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
-	capped := job("capped", "cad")
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
+	capped := waitingJob("capped", "cad")
 	capped.Only.User = "ann"
 	w.equal("may be overtaken", w.do(capped).Place.Aside, true)
-	w.must(job("a", "cad"))
-	excluded := job("b", "cad", "mesh")
+	w.must(waitingJob("a", "cad"))
+	excluded := waitingJob("b", "cad", "mesh")
 	excluded.Only.User = "eve"
-	w.refused(lease.Excluded, excluded)
-	w.refused(lease.NoFeature, job("b", "cad", "nothing"))
-	w.refused(lease.Invalid, job("b", "cad", "cad"))
+	w.mustRefuse(lease.Excluded, excluded)
+	w.mustRefuse(lease.NoFeature, waitingJob("b", "cad", "nothing"))
+	w.mustRefuse(lease.Invalid, waitingJob("b", "cad", "cad"))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.bookingsAre("acapped")
+	w.wantBookings("acapped")
 }
 
 func TestJobsUnderACapAreBookedOneAfterAnother(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 3))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 3))
 	of := func(user, id string) lease.HoldBooking {
-		c := job(id, "cad")
+		c := waitingJob(id, "cad")
 		c.Only.User = user
 		return c
 	}
 	w.must(of("bob", "a"))
 	w.must(of("ann", "b"))
-	w.refused(lease.InQueue, of("ann", "c"))
+	w.mustRefuse(lease.InQueue, of("ann", "c"))
 	w.must(lease.CancelBooking{ID: "b"})
-	w.bookingsAre("ac")
+	w.wantBookings("ac")
 }
 
 func TestSeatsStayBookedBetweenTheStepsOfAJob(t *testing.T) {
@@ -132,16 +132,16 @@ func TestSeatsStayBookedBetweenTheStepsOfAJob(t *testing.T) {
 		cad := feature("cad", 1)
 		cad.LingerMin = linger
 		w := newWorld(t, cad, feature("mesh", 1))
-		w.must(job("a", "cad"))
-		w.refused(lease.InQueue, job("b", "cad"))
+		w.must(waitingJob("a", "cad"))
+		w.mustRefuse(lease.InQueue, waitingJob("b", "cad"))
 		for n := byte(1); n <= 3; n++ {
-			w.must(inJob("a", and(as(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1))) // mesh is not booked
+			w.must(inJob("a", withItem(asUser(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1))) // mesh is not booked
 			w.equal("used", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 			w.equal("leases to revoke", len(w.LeasesToTakeBack("", "a")), 1)
 			w.must(lease.CheckIn{Session: session(n), Close: true})
 			w.equal("leases to revoke", len(w.LeasesToTakeBack("", "a")), 0)
-			w.refused(lease.NoSeats, as(checkout(9, "cad", 1), "ann", "ws"))
-			w.bookingsAre("a")
+			w.mustRefuse(lease.NoSeats, asUser(checkout(9, "cad", 1), "ann", "ws"))
+			w.wantBookings("a")
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestFreeSeatCountIsLimitedByFreeLicenseTokens(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 3, Per: 1}
 	w := newWorld(t, draft, feature("units", 10))
-	w.must(job("a", "draft"))
+	w.must(waitingJob("a", "draft"))
 	w.equal("draft", w.Pools("")[0].Free, 2)
 	w.equal("units", w.Pools("")[1].Free, 7)
 }
@@ -158,24 +158,24 @@ func TestFreeSeatCountIsLimitedByFreeLicenseTokens(t *testing.T) {
 func TestRestartedJobStepWaitsForItsOwnBookedSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 8))
 	w.must(bookingFor("ann", "job", "cad", 5))
-	w.must(withBooking(by(1, "ann", "cad", 5), "job")) // this step is killed
-	restarted := withBooking(by(2, "ann", "cad", 5), "job")
+	w.must(withBooking(checkoutBy(1, "ann", "cad", 5), "job")) // this step is killed
+	restarted := withBooking(checkoutBy(2, "ann", "cad", 5), "job")
 	restarted.Wait = time.Hour
-	w.queued(1, restarted)
-	w.must(by(3, "bob", "cad", 3))
+	w.wantQueuedAt(1, restarted)
+	w.must(checkoutBy(3, "bob", "cad", 3))
 	w.wait(3 * time.Minute)
-	w.queued(1, restarted)
+	w.wantQueuedAt(1, restarted)
 	w.must(lease.Renew{Session: session(3)})
 	w.wait(time.Minute)
 	w.expireDue()
-	w.hold("cad", 2, 3)
+	w.wantHolders("cad", 2, 3)
 }
 
 func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.refused(lease.InQueue, waitingBooking("ann", "job", 1))
-	w.refused(lease.InQueue, lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: "job", For: time.Hour}})
+	w.mustRefuse(lease.InQueue, waitingBooking("ann", "job", 1))
+	w.mustRefuse(lease.InQueue, lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: "job", For: time.Hour}})
 	w.equal("waiting", w.QueueCounts(), 1)
 }
 
@@ -183,19 +183,19 @@ func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
 func TestBookingsDoNotOvertakeWaitersOrLoseSeatsToThem(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	one := lease.MakeBooking{ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour}
-	w.refused(lease.NoSeats, one)
+	w.mustRefuse(lease.NoSeats, one)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 	w.must(one)
-	w.queued(1, waiting(checkout(3, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(3, "cad", 1)))
 	job := checkout(4, "cad", 1)
 	job.Booking = "j"
 	w.must(job) // the waiter does not block the job
 	w.must(lease.CheckIn{Session: session(4)})
-	w.hold("cad", 2)
-	w.waits(3)
+	w.wantHolders("cad", 2)
+	w.wantQueue(3)
 	w.must(lease.CancelBooking{ID: "j"})
-	w.hold("cad", 2, 3)
+	w.wantHolders("cad", 2, 3)
 }

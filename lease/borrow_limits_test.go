@@ -7,62 +7,62 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func rented(e lease.Entitlement, in time.Duration) lease.Entitlement {
-	e.Expiry, e.Serial = launch+lease.Date(in.Milliseconds()), "rented-"+e.Feature
+func expiringIn(e lease.Entitlement, in time.Duration) lease.Entitlement {
+	e.Expiry, e.Serial = startDate+lease.Date(in.Milliseconds()), "rented-"+e.Feature
 	return e
 }
 
 func TestACheckInByIDAloneKeepsABorrowedSeat(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 1, 720))
+	w := newBorrowWorld(t, borrowable("cad", 1, 720))
 	lent := w.must(borrow(1, "cad", 72*time.Hour)).Leases[0]
-	w.refused(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{{ID: lent.ID}}})
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{{ID: lent.ID}}})
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }
 
 func TestBorrowedSeatsFitTheLicenseAtEveryDate(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 1, 720), rented(lendable("cad", 9, 720), 12*time.Hour))
+	w := newBorrowWorld(t, borrowable("cad", 1, 720), expiringIn(borrowable("cad", 9, 720), 12*time.Hour))
 	w.must(borrow(1, "cad", 25*day))
-	w.refused(lease.BorrowTooLong, borrow(2, "cad", 25*day))
+	w.mustRefuse(lease.BorrowTooLong, borrow(2, "cad", 25*day))
 	short := w.must(borrow(2, "cad", 12*time.Hour)).Leases[0]
-	w.refused(lease.BorrowTooLong, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
-	w.replaceLicense(lendable("cad", 1, 720))
-	w.refused(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
+	w.mustRefuse(lease.BorrowTooLong, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
+	w.replaceLicense(borrowable("cad", 1, 720))
+	w.mustRefuse(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
 }
 
 func TestBorrowCannotOutlastAnEntryThatWillBeSuperseded(t *testing.T) {
-	next := lendable("cad", 1, 720)
-	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", launch+lease.Date(day.Milliseconds()), launch, []string{"cad"}
-	w := lendingWorld(t, lendable("cad", 5, 720), next)
-	w.refused(lease.BorrowTooLong, borrow(1, "cad", 2*day))
+	next := borrowable("cad", 1, 720)
+	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", startDate+lease.Date(day.Milliseconds()), startDate, []string{"cad"}
+	w := newBorrowWorld(t, borrowable("cad", 5, 720), next)
+	w.mustRefuse(lease.BorrowTooLong, borrow(1, "cad", 2*day))
 	w.must(borrow(1, "cad", day))
 }
 
 func TestSeatsBorrowedUnderAnOldVersionCountAgainstTheNewOne(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 1, 720))
+	w := newBorrowWorld(t, borrowable("cad", 1, 720))
 	w.must(borrow(1, "cad", 20*day))
-	newer := lendable("cad", 1, 720)
+	newer := borrowable("cad", 1, 720)
 	newer.Version = "2027.0"
-	w.replaceLicense(newer, rented(newer, 10*day))
-	w.refused(lease.BorrowTooLong, borrow(2, "cad", 20*day))
+	w.replaceLicense(newer, expiringIn(newer, 10*day))
+	w.mustRefuse(lease.BorrowTooLong, borrow(2, "cad", 20*day))
 	w.must(borrow(2, "cad", 10*day))
 }
 
 func TestBorrowCannotOutlastTheLicenseTokensThatPayForIt(t *testing.T) {
-	w := lendingWorld(t, rented(feature("units", 10), day), tokenPriced("render", 5))
-	w.refused(lease.BorrowTooLong, borrow(1, "render", 2*day))
+	w := newBorrowWorld(t, expiringIn(feature("units", 10), day), tokenPriced("render", 5))
+	w.mustRefuse(lease.BorrowTooLong, borrow(1, "render", 2*day))
 	lent := w.must(borrow(1, "render", time.Hour)).Leases[0]
-	w.refused(lease.BorrowTooLong, lease.RenewBorrow{Ref: lent.Ref, For: 2 * day})
+	w.mustRefuse(lease.BorrowTooLong, lease.RenewBorrow{Ref: lent.Ref, For: 2 * day})
 	w.replaceLicense(tokenPriced("render", 5))
-	w.refused(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 2 * time.Hour})
+	w.mustRefuse(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 2 * time.Hour})
 }
 
 func TestTheLowWaterMarkAppliesToSuitesAndTokens(t *testing.T) {
-	w := lendingWorld(t, studio(3), feature("units", 10), tokenPriced("render", 5))
+	w := newBorrowWorld(t, studioSuite(3), feature("units", 10), tokenPriced("render", 5))
 	w.policy(rule(lease.RuleBorrowLow, "studio", lease.Subject{}, 2), rule(lease.RuleBorrowLow, "units", lease.Subject{}, 5))
 	w.must(borrow(1, "paint", day))
-	w.refused(lease.BorrowNoneLeft, borrow(2, "post", day))
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "post", day))
 	w.must(borrow(3, "render", day))
-	w.refused(lease.BorrowNoneLeft, borrow(4, "render", day))
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(4, "render", day))
 }
 
 func TestKillHonorsTheSignedLingerAndMinimumCheckout(t *testing.T) {
@@ -70,23 +70,23 @@ func TestKillHonorsTheSignedLingerAndMinimumCheckout(t *testing.T) {
 		cad := feature("cad", 1)
 		cad.Terms = terms
 		w := newWorld(t, cad)
-		l := w.must(by(1, "ann", "cad", 1)).Leases[0]
+		l := w.must(checkoutBy(1, "ann", "cad", 1)).Leases[0]
 		for range 2 {
 			w.must(lease.Kill{Refs: []lease.Ref{l.Ref}})
-			w.refused(lease.NoSeats, by(2, "ann", "cad", 1))
+			w.mustRefuse(lease.NoSeats, checkoutBy(2, "ann", "cad", 1))
 		}
 		w.equal("leases that the holder has lost", len(w.must(lease.Renew{Session: session(1)}).Lost), 1)
 		w.wait(time.Hour)
-		w.must(by(2, "ann", "cad", 1))
+		w.must(checkoutBy(2, "ann", "cad", 1))
 	}
 }
 
 func TestAnEarlyReturnHonorsTheSignedLinger(t *testing.T) {
-	cad := lendable("cad", 1, 720)
+	cad := borrowable("cad", 1, 720)
 	cad.LingerMin = time.Hour
-	w := lendingWorld(t, cad)
+	w := newBorrowWorld(t, cad)
 	w.must(lease.ReturnEarly{Ref: w.must(borrow(1, "cad", day)).Leases[0].Ref})
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }
 
 func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
@@ -95,7 +95,7 @@ func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 		"the holder's lease expires": func(w *world) { w.wait(4 * time.Minute) },
 	} {
 		w := newWorld(t, feature("cad", 1))
-		w.policy(span(lease.RuleLinger, "cad", lease.Subject{}, time.Hour)) // a policy's linger does not apply to kill
+		w.policy(timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Hour)) // a policy's linger does not apply to kill
 		w.must(lease.Kill{Refs: []lease.Ref{w.must(checkout(1, "cad", 1)).Leases[0].Ref}})
 		w.equal("alarm while the seat is free", w.hasAlarm("reclaimed"), false)
 		w.must(checkout(2, "cad", 1))
@@ -107,17 +107,17 @@ func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 
 // Two leases of one session can share a suite seat, but their component must still fit its own count.
 func TestBorrowedComponentsFitTheCountOfTheirSuite(t *testing.T) {
-	w := lendingWorld(t, studio(2))
+	w := newBorrowWorld(t, studioSuite(2))
 	w.must(lease.RevokeBorrow{ID: w.must(borrow(1, "post", 2*day)).Leases[0].ID})
 	lent := w.must(borrow(1, "post", day)).Leases[0]
-	w.replaceLicense(studio(1))
-	w.refused(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: lent.Ref, For: 3 * day})
+	w.replaceLicense(studioSuite(1))
+	w.mustRefuse(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: lent.Ref, For: 3 * day})
 }
 
 func TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense(t *testing.T) {
-	cad := lendable("cad", 3, 168)
+	cad := borrowable("cad", 3, 168)
 	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}
-	w := lendingWorld(t, cad)
+	w := newBorrowWorld(t, cad)
 	ann := func(session byte, count int) lease.Borrow {
 		c := borrow(session, "cad", day)
 		c.Principal.User, c.Item.Count = "ann", count
@@ -127,7 +127,7 @@ func TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense(t *testing.T) {
 	w.must(ann(2, 1))
 	cad.Count = 2
 	w.replaceLicense(cad)
-	w.refused(lease.BorrowNoneLeft, ann(3, 1))
+	w.mustRefuse(lease.BorrowNoneLeft, ann(3, 1))
 }
 
 // Both the policy and the license limit borrowing, and the stricter limit applies.
@@ -161,10 +161,10 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 		{"capped", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 0)}, time.Hour, lease.MaxReached},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := ruled(t, lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: c.rules}, lendable("cad", 3, 48), lendable("mesh", 1, 48))
-			w.must(key("first"))
+			w := newPolicyWorld(t, lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: c.rules}, borrowable("cad", 3, 48), borrowable("mesh", 1, 48))
+			w.must(newBorrowKey("first"))
 			if c.want != "" {
-				w.refused(c.want, ann(1, c.term))
+				w.mustRefuse(c.want, ann(1, c.term))
 				return
 			}
 			w.equal("term", w.must(ann(1, c.term)).Leases[0].Remaining, c.term)
@@ -174,12 +174,12 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 
 // The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use them.
 func TestSeatsBelowTheLowWaterMarkCannotBeBorrowed(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, lendable("cad", 3, 48))
-	w.must(key("first"))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, borrowable("cad", 3, 48))
+	w.must(newBorrowKey("first"))
 	first := w.must(borrow(1, "cad", time.Hour)).Leases[0]
-	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 	w.must(checkout(2, "cad", 1))
-	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour)) // the limit also applies to a seat that the session already holds
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour)) // the limit also applies to a seat that the session already holds
 	w.must(checkout(3, "cad", 1))
 	w.must(lease.ReturnEarly{Ref: first.Ref})
 	w.equal("held and borrowed", w.must(borrow(2, "cad", time.Hour)).Leases[0].State, lease.Borrowed)
@@ -187,11 +187,11 @@ func TestSeatsBelowTheLowWaterMarkCannotBeBorrowed(t *testing.T) {
 
 // The low-water mark counts the seats of all versions that its rule applies to, including versions that cannot be borrowed.
 func TestLowWaterMarkCountsSeatsOfAllVersions(t *testing.T) {
-	old, fresh := feature("cad", 2), lendable("cad", 3, 48)
+	old, fresh := feature("cad", 2), borrowable("cad", 3, 48)
 	old.Version, fresh.Version = "1.0", "2.0"
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 3)}}, old, fresh)
-	w.must(key("first"))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 3)}}, old, fresh)
+	w.must(newBorrowKey("first"))
 	w.must(borrow(1, "cad", time.Hour))
 	w.must(borrow(2, "cad", time.Hour))
-	w.refused(lease.BorrowNoneLeft, borrow(3, "cad", time.Hour))
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(3, "cad", time.Hour))
 }

@@ -10,24 +10,24 @@ import (
 )
 
 // borrowable returns a feature whose seats may be borrowed for up to the given number of hours.
-func lendable(name string, count, hours int) lease.Entitlement {
+func borrowable(name string, count, hours int) lease.Entitlement {
 	e := feature(name, count)
 	e.BorrowHours = hours
 	return e
 }
 
-func key(kid string) lease.RotateBorrowKey {
+func newBorrowKey(kid string) lease.RotateBorrowKey {
 	return lease.RotateBorrowKey{Kid: kid, Public: [32]byte{kid[0], 1}, Seed: [32]byte{kid[0], 2}}
 }
 
 // newBorrowWorld returns a world with a borrow signing key. By default, it has two seats of cad that may be borrowed for a week.
-func lendingWorld(t *testing.T, ents ...lease.Entitlement) *world {
+func newBorrowWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	t.Helper()
 	if len(ents) == 0 {
-		ents = []lease.Entitlement{lendable("cad", 2, 168)}
+		ents = []lease.Entitlement{borrowable("cad", 2, 168)}
 	}
 	w := newWorld(t, ents...)
-	w.must(key("first"))
+	w.must(newBorrowKey("first"))
 	return w
 }
 
@@ -43,8 +43,8 @@ func TestBorrowIsGrantedOnlyIfValidAndWithinTheLicense(t *testing.T) {
 		change(&b)
 		return b
 	}
-	ending := lendable("ending", 1, 168)
-	ending.Expiry = launch + lease.Date((10 * time.Hour).Milliseconds())
+	ending := borrowable("ending", 1, 168)
+	ending.Expiry = startDate + lease.Date((10 * time.Hour).Milliseconds())
 	for _, c := range []struct {
 		name string
 		cmd  lease.Borrow
@@ -63,18 +63,18 @@ func TestBorrowIsGrantedOnlyIfValidAndWithinTheLicense(t *testing.T) {
 		{"more seats than licensed", with(func(b *lease.Borrow) { b.Item.Count = 3 }), lease.TooManyRequested},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := lendingWorld(t, lendable("cad", 2, 168), feature("bound", 1), ending)
+			w := newBorrowWorld(t, borrowable("cad", 2, 168), feature("bound", 1), ending)
 			if c.want != "" {
-				w.refused(c.want, c.cmd)
+				w.mustRefuse(c.want, c.cmd)
 				w.equal("seats in use", w.used(c.cmd.Item.Feature), 0)
 				return
 			}
 			r := w.must(c.cmd)
 			l := r.Leases[0]
-			if l.State != lease.Borrowed || l.Remaining != c.cmd.For || l.Until != launch+lease.Date(c.cmd.For.Milliseconds()) {
+			if l.State != lease.Borrowed || l.Remaining != c.cmd.For || l.Until != startDate+lease.Date(c.cmd.For.Milliseconds()) {
 				t.Errorf("%+v", l)
 			}
-			if r.Lent == nil || r.Lent.Kid != "first" || r.Lent.Vendor != "acme" || r.Lent.Licence != "L-1" || r.Lent.Issued != launch {
+			if r.Lent == nil || r.Lent.Kid != "first" || r.Lent.Vendor != "acme" || r.Lent.Licence != "L-1" || r.Lent.Issued != startDate {
 				t.Errorf("data for the borrow token: %+v", r.Lent)
 			}
 		})
@@ -82,20 +82,20 @@ func TestBorrowIsGrantedOnlyIfValidAndWithinTheLicense(t *testing.T) {
 }
 
 func TestBorrowIsRefusedWithoutASigningKey(t *testing.T) {
-	newWorld(t, lendable("cad", 2, 168)).refused(lease.Invalid, borrow(1, "cad", time.Hour))
+	newWorld(t, borrowable("cad", 2, 168)).mustRefuse(lease.Invalid, borrow(1, "cad", time.Hour))
 }
 
 func TestBorrowSkipsPoolsThatForbidBorrowing(t *testing.T) {
-	low, high := feature("cad", 5), lendable("cad", 1, 8)
+	low, high := feature("cad", 5), borrowable("cad", 1, 8)
 	low.Version, high.Version = "1.0", "2.0"
-	w := lendingWorld(t, low, high)
+	w := newBorrowWorld(t, low, high)
 	w.equal("version", w.must(borrow(1, "cad", time.Hour)).Leases[0].Version, "2.0")
-	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 	w.equal("a plain checkout", w.must(checkout(3, "cad", 1)).Leases[0].Version, "1.0")
 }
 
 func TestBorrowedSeatStaysInUseUntilTheBorrowPeriodEnds(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	w.must(borrow(1, "cad", 24*time.Hour))
 	w.must(lease.CheckIn{Session: session(1), Close: true})
 	w.equal("in use after the session's end", w.used("cad"), 1)
@@ -110,11 +110,11 @@ func TestBorrowedSeatStaysInUseUntilTheBorrowPeriodEnds(t *testing.T) {
 // A process that checks in a seat may not know that another process of the same user has borrowed it. The seat can
 // therefore be returned only with its borrow token.
 func TestCheckInDoesNotReturnABorrowedSeat(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 2, 168), feature("mesh", 1))
+	w := newBorrowWorld(t, borrowable("cad", 2, 168), feature("mesh", 1))
 	lent := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	w.must(borrow(1, "cad", time.Hour))
 	held := w.must(checkout(1, "mesh", 1)).Leases[0].Ref
-	w.refused(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{lent}})
+	w.mustRefuse(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{lent}})
 	r := w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{lent, held}})
 	w.equal("released", len(r.Released), 1)
 	w.equal("lease reported as lost", r.Lost[0].Ref, lent)
@@ -127,7 +127,7 @@ func TestCheckInDoesNotReturnABorrowedSeat(t *testing.T) {
 // Borrowing a seat that the session already holds keeps the same lease. It never shortens the time that the holder was
 // already promised.
 func TestBorrowingAHeldSeatKeepsItsLeaseAndNeverShortensIt(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	held := w.must(checkout(1, "cad", 1)).Leases[0]
 	l := w.must(borrow(1, "cad", 10*time.Second)).Leases[0]
 	w.equal("lease", l.Ref, held.Ref)
@@ -140,7 +140,7 @@ func TestBorrowingAHeldSeatKeepsItsLeaseAndNeverShortensIt(t *testing.T) {
 }
 
 func TestDuplicateBorrowRequestIsReplayed(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	c := borrow(1, "cad", time.Hour)
 	c.Session.Seq = 1
 	first := w.must(c)
@@ -155,54 +155,54 @@ func TestDuplicateBorrowRequestIsReplayed(t *testing.T) {
 	w.must(plain)
 	c = borrow(2, "cad", time.Hour)
 	c.Session.Seq = 1
-	w.refused(lease.StaleRequest, c)
+	w.mustRefuse(lease.StaleRequest, c)
 }
 
 // A user who is excluded after borrowing keeps the seat until the borrow period ends, but cannot renew it.
 func TestRenewBorrowExtendsThePeriodButNeverShortensIt(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 	w.wait(12 * time.Hour)
 	w.equal("renewed", w.must(lease.RenewBorrow{Ref: l.Ref, For: 24 * time.Hour}).Leases[0].Remaining, 24*time.Hour)
 	w.equal("for less", w.must(lease.RenewBorrow{Ref: l.Ref, For: time.Hour}).Leases[0].Remaining, 24*time.Hour)
-	w.refused(lease.BorrowTooLong, lease.RenewBorrow{Ref: l.Ref, For: 169 * time.Hour})
-	w.refused(lease.Fenced, lease.RenewBorrow{Ref: lease.Ref{ID: l.ID, Token: l.Token + 1}, For: time.Hour})
+	w.mustRefuse(lease.BorrowTooLong, lease.RenewBorrow{Ref: l.Ref, For: 169 * time.Hour})
+	w.mustRefuse(lease.Fenced, lease.RenewBorrow{Ref: lease.Ref{ID: l.ID, Token: l.Token + 1}, For: time.Hour})
 	exclude := rule(lease.RuleExclude, "cad", user(borrow(1, "cad", 0).Principal.User), 0)
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{exclude}}, Expected: lease.AnyVersion})
-	w.refused(lease.Excluded, lease.RenewBorrow{Ref: l.Ref, For: 24 * time.Hour})
+	w.mustRefuse(lease.Excluded, lease.RenewBorrow{Ref: l.Ref, For: 24 * time.Hour})
 	w.must(lease.ApplyPolicy{Expected: lease.AnyVersion})
 	w.must(lease.RevokeBorrow{ID: l.ID})
-	w.refused(lease.BorrowOff, lease.RenewBorrow{Ref: l.Ref, For: time.Hour})
+	w.mustRefuse(lease.BorrowOff, lease.RenewBorrow{Ref: l.Ref, For: time.Hour})
 	w.wait(24 * time.Hour)
 	w.expireDue()
-	w.refused(lease.Fenced, lease.RenewBorrow{Ref: l.Ref, For: time.Hour})
+	w.mustRefuse(lease.Fenced, lease.RenewBorrow{Ref: l.Ref, For: time.Hour})
 }
 
 // If the borrowed feature is a component of a package, the borrow token names the license that contains the package.
 func TestBorrowTokenNamesTheLicenseOfAPackageComponent(t *testing.T) {
-	studio := bundle("studio", 2, false, part("cad", 1))
+	studio := bundle("studio", 2, false, component("cad", 1))
 	studio.BorrowHours = 100
-	w := lendingWorld(t, studio)
+	w := newBorrowWorld(t, studio)
 	w.equal("license", w.must(borrow(1, "cad", time.Hour)).Lent.Licence, "L-1")
 }
 
 // The borrow limit applies to a seat that the queue has offered and that its client has not yet collected, as it does to a
 // held seat.
 func TestBorrowLimitAppliesToASeatOfferedByTheQueue(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 2, 100))
+	w := newBorrowWorld(t, borrowable("cad", 2, 100))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, Expected: lease.AnyVersion})
 	w.must(checkout(1, "cad", 2))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
-	w.refused(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
+	w.wantHolders("cad", 2)
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 }
 
 // Several programs on one laptop share a seat. It counts as borrowed once, until the last of them returns it.
 func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	cad := shared("cad", 3, 4)
 	cad.BorrowHours = 100
-	w := lendingWorld(t, cad)
+	w := newBorrowWorld(t, cad)
 	ann := func(n byte, count int) lease.Borrow {
 		c := borrow(n, "cad", time.Hour)
 		c.Principal, c.Item.Count = lease.Principal{User: "ann", Host: "laptop"}, count
@@ -214,48 +214,48 @@ func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	}
 	w.must(lease.ReturnEarly{Ref: first.Ref})
 	w.must(borrow(5, "cad", time.Hour))
-	w.refused(lease.BorrowNoneLeft, ann(6, 3))
+	w.mustRefuse(lease.BorrowNoneLeft, ann(6, 3))
 	w.must(ann(6, 2))
-	w.refused(lease.BorrowNoneLeft, borrow(7, "cad", time.Hour))
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(7, "cad", time.Hour))
 }
 
 // After a license is removed, its seats can be neither borrowed nor renewed, even if they are already held or borrowed. No
 // heartbeat could stop their offline use.
 func TestBorrowAndRenewalAreRefusedAfterTheLicenseIsRemoved(t *testing.T) {
-	uncounted := lendable("mesh", 0, 100)
+	uncounted := borrowable("mesh", 0, 100)
 	uncounted.Uncounted = true
-	w := lendingWorld(t, lendable("cad", 2, 100), uncounted)
+	w := newBorrowWorld(t, borrowable("cad", 2, 100), uncounted)
 	lent := w.must(borrow(1, "cad", time.Hour)).Leases[0]
 	w.must(checkout(2, "mesh", 1))
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
-	w.refused(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 99 * time.Hour})
-	w.refused(lease.BorrowOff, borrow(2, "mesh", time.Hour))
+	w.mustRefuse(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 99 * time.Hour})
+	w.mustRefuse(lease.BorrowOff, borrow(2, "mesh", time.Hour))
 	w.wait(time.Hour)
 	w.expireDue()
 	w.equal("borrowed", w.used("cad"), 0)
 }
 
 func TestReturnEarlyFreesTheSeat(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
-	w.refused(lease.Fenced, lease.ReturnEarly{Ref: lease.Ref{ID: l.ID}})
-	w.refused(lease.Fenced, lease.ReturnEarly{Ref: w.must(checkout(2, "cad", 1)).Leases[0].Ref})
+	w.mustRefuse(lease.Fenced, lease.ReturnEarly{Ref: lease.Ref{ID: l.ID}})
+	w.mustRefuse(lease.Fenced, lease.ReturnEarly{Ref: w.must(checkout(2, "cad", 1)).Leases[0].Ref})
 	r := w.must(lease.ReturnEarly{Ref: l.Ref})
 	w.equal("reason", r.Released[0].Reason, lease.ReleasedNormal)
 	w.equal("in use", w.used("cad"), 1)
-	w.refused(lease.Fenced, lease.ReturnEarly{Ref: l.Ref})
+	w.mustRefuse(lease.Fenced, lease.ReturnEarly{Ref: l.Ref})
 }
 
 func TestRevokedBorrowStaysInUseUntilItsPeriodEnds(t *testing.T) {
 	for _, how := range []string{"revoke", "kill"} {
 		t.Run(how, func(t *testing.T) {
-			w := lendingWorld(t, lendable("cad", 1, 168))
+			w := newBorrowWorld(t, borrowable("cad", 1, 168))
 			l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 			var r lease.Reply
 			if how == "kill" {
 				r = w.must(lease.Kill{Refs: []lease.Ref{{ID: l.ID}}})
 			} else {
-				w.refused(lease.Invalid, lease.RevokeBorrow{Tenant: "other", ID: l.ID})
+				w.mustRefuse(lease.Invalid, lease.RevokeBorrow{Tenant: "other", ID: l.ID})
 				r = w.must(lease.RevokeBorrow{Tenant: "default", ID: l.ID})
 			}
 			w.equal("state", r.Leases[0].State, lease.Quarantined)
@@ -264,9 +264,9 @@ func TestRevokedBorrowStaysInUseUntilItsPeriodEnds(t *testing.T) {
 			if len(told.Lost) != 1 || told.Lost[0].Reason != lease.ReleasedByAdmin {
 				t.Errorf("its session is told %+v", told.Lost)
 			}
-			w.refused(lease.NoSeats, checkout(2, "cad", 1))
+			w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 			w.wait(24*time.Hour - 1)
-			w.refused(lease.NoSeats, checkout(2, "cad", 1))
+			w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 			w.wait(1)
 			w.must(checkout(2, "cad", 1))
 		})
@@ -275,7 +275,7 @@ func TestRevokedBorrowStaysInUseUntilItsPeriodEnds(t *testing.T) {
 
 // A revoked seat is quarantined until its borrow period ends, but the holder of the borrow token may still return it earlier.
 func TestEarlyReturnFreesARevokedBorrowedSeat(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 	w.must(lease.RevokeBorrow{ID: l.ID})
 	w.must(lease.ReturnEarly{Ref: l.Ref})
@@ -283,7 +283,7 @@ func TestEarlyReturnFreesARevokedBorrowedSeat(t *testing.T) {
 }
 
 func TestImmediateBorrowRevocationIsRecordedAsOverdraft(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 1, 168))
+	w := newBorrowWorld(t, borrowable("cad", 1, 168))
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
 	w.must(lease.RevokeBorrow{ID: l.ID, AtOnce: true, By: "root"})
 	w.must(checkout(2, "cad", 1))
@@ -297,11 +297,11 @@ func TestImmediateBorrowRevocationIsRecordedAsOverdraft(t *testing.T) {
 	w.equal("overdrafts of another tenant", len(w.Overdrawn("other")), 0)
 	w.wait(24 * time.Hour)
 	w.equal("overdrafts and alarms after the borrow period", len(w.Overdrawn(""))+len(w.Alarms("")), 0)
-	w.refused(lease.Invalid, lease.RevokeBorrow{ID: l.ID, AtOnce: true})
+	w.mustRefuse(lease.Invalid, lease.RevokeBorrow{ID: l.ID, AtOnce: true})
 }
 
 func TestRotatedBorrowKeyIsKeptUntilItsTokensExpire(t *testing.T) {
-	w := lendingWorld(t)
+	w := newBorrowWorld(t)
 	kids := func() (out string) {
 		for _, k := range w.BorrowKeys() {
 			if k.Seed != [32]byte{} {
@@ -312,17 +312,17 @@ func TestRotatedBorrowKeyIsKeptUntilItsTokensExpire(t *testing.T) {
 		return out
 	}
 	w.must(borrow(1, "cad", 24*time.Hour))
-	ifNone := key("other")
+	ifNone := newBorrowKey("other")
 	ifNone.IfNone = true
 	w.must(ifNone)
 	w.equal("keys after a rotation with IfNone", kids(), "first ")
-	w.refused(lease.Invalid, key("first"))
-	w.must(key("second"))
+	w.mustRefuse(lease.Invalid, newBorrowKey("first"))
+	w.must(newBorrowKey("second"))
 	w.equal("current signing key", w.must(borrow(2, "cad", time.Hour)).Lent.Kid, "second")
 	if _, ok := w.BorrowSeed("first"); ok {
 		t.Error("the first key still signs")
 	}
-	if seed, ok := w.BorrowSeed("second"); !ok || seed != key("second").Seed {
+	if seed, ok := w.BorrowSeed("second"); !ok || seed != newBorrowKey("second").Seed {
 		t.Error("the second key does not sign")
 	}
 	w.wait(24*time.Hour - time.Millisecond)
@@ -330,22 +330,22 @@ func TestRotatedBorrowKeyIsKeptUntilItsTokensExpire(t *testing.T) {
 	w.wait(time.Millisecond)
 	w.equal("keys after that token has expired", kids(), "second ")
 	for i := range 2 * lease.MaxBorrowKeys {
-		w.must(key(fmt.Sprint("k", i))) // a key that has signed nothing is discarded at the next rotation
+		w.must(newBorrowKey(fmt.Sprint("k", i))) // a key that has signed nothing is discarded at the next rotation
 	}
 	for i := range lease.MaxBorrowKeys - 2 {
 		l := w.must(borrow(3, "cad", time.Hour)).Leases[0]
-		w.must(key(fmt.Sprint("m", i)))
+		w.must(newBorrowKey(fmt.Sprint("m", i)))
 		w.must(lease.ReturnEarly{Ref: l.Ref})
 	}
 	w.must(borrow(3, "cad", time.Hour))
-	w.must(key("last"))
+	w.must(newBorrowKey("last"))
 	w.must(borrow(3, "cad", time.Hour))
-	w.refused(lease.Overloaded, key("too many"))
+	w.mustRefuse(lease.Overloaded, newBorrowKey("too many"))
 }
 
 // Formatting a key or a RotateBorrowKey command must not reveal the private key.
 func TestPrivateBorrowKeyIsNeverPrinted(t *testing.T) {
-	cmd := key("first")
+	cmd := newBorrowKey("first")
 	cmd.Seed = [32]byte{0xab, 0xcd, 0xef, 0x98}
 	k := lease.BorrowKey{Kid: "first", Seed: cmd.Seed}
 	for _, s := range []string{fmt.Sprint(cmd), fmt.Sprintf("%+v", cmd), fmt.Sprintf("%#v", cmd), fmt.Sprint(k), fmt.Sprintf("%+v", &k), fmt.Sprintf("%#v", k)} {
@@ -356,11 +356,11 @@ func TestPrivateBorrowKeyIsNeverPrinted(t *testing.T) {
 }
 
 func TestALicenseForbidsReclaimingABorrowedSeat(t *testing.T) {
-	cad := lendable("cad", 1, 168)
+	cad := borrowable("cad", 1, 168)
 	cad.NoBorrowReclaim = true
-	w := lendingWorld(t, cad)
+	w := newBorrowWorld(t, cad)
 	lent := w.must(borrow(1, "cad", day)).Leases[0]
-	w.refused(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
+	w.mustRefuse(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
 	w.must(lease.RevokeBorrow{ID: lent.ID})
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }

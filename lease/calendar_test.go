@@ -8,12 +8,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-const years = 3 * 365 * day
+const threeYears = 3 * 365 * day
 
 // expiringWorld has a running program, and a license that expires after 100 days.
 func expiringWorld(t *testing.T) *world {
 	cad := feature("cad", 5)
-	cad.Expiry = launch + ms(100*day)
+	cad.Expiry = startDate + ms(100*day)
 	w := newWorld(t, cad)
 	w.must(checkout(1, "cad", 1))
 	return w
@@ -27,66 +27,66 @@ func (w *world) restartOn(date lease.Date) {
 
 func TestDisputedClockJumpIsIgnoredUntilTheClocksAreCorrected(t *testing.T) {
 	w := expiringWorld(t)
-	wrong := launch + ms(years)
+	wrong := startDate + ms(threeYears)
 	w.Advance(w.Now(), wrong)
 	w.must(lease.DisputeDate{Date: wrong})
 	w.Advance(w.Now().Add(day), wrong+ms(day))
 	w.must(lease.Tick{Agreed: wrong + ms(day)})
-	w.equal("date", w.Calendar(), launch+ms(day))
+	w.equal("date", w.Calendar(), startDate+ms(day))
 	w.equal("alarm", w.hasAlarm(lease.AlarmCalendar), true)
 	w.must(checkout(2, "cad", 1))
 
-	w.restartOn(launch + ms(30*day))
-	w.equal("date after a month without power", w.Calendar(), launch+ms(30*day))
+	w.restartOn(startDate + ms(30*day))
+	w.equal("date after a month without power", w.Calendar(), startDate+ms(30*day))
 	w.equal("alarm", w.hasAlarm(lease.AlarmCalendar), false)
 }
 
 func TestConfirmDateUndoesAnAcceptedClockJump(t *testing.T) {
 	w := expiringWorld(t)
-	w.restartOn(launch + ms(years) - ms(time.Minute))
+	w.restartOn(startDate + ms(threeYears) - ms(time.Minute))
 	refusal := w.do(checkout(2, "cad", 1)).Refusal
 	if refusal.Reason != lease.LicenseExpired || !strings.Contains(refusal.Message, "2029-02-28") {
 		t.Errorf("the refusal does not state the date: %v", refusal)
 	}
-	w.equal("the date for deleting records", w.SettledDate(), launch)
+	w.equal("the date for deleting records", w.SettledDate(), startDate)
 
-	w.Advance(w.Now().Add(time.Minute), launch+ms(time.Minute))
-	w.must(lease.ConfirmDate{Date: launch + ms(time.Minute)})
-	w.equal("date", w.Calendar(), launch+ms(time.Minute))
+	w.Advance(w.Now().Add(time.Minute), startDate+ms(time.Minute))
+	w.must(lease.ConfirmDate{Date: startDate + ms(time.Minute)})
+	w.equal("date", w.Calendar(), startDate+ms(time.Minute))
 	w.must(checkout(3, "cad", 1))
 }
 
 func TestUndoingAClockJumpDoesNotReviveAnExpiredLicense(t *testing.T) {
 	w := expiringWorld(t)
-	w.restartOn(launch + ms(2*day))
+	w.restartOn(startDate + ms(2*day))
 	w.wait(101 * day)
-	w.must(lease.ConfirmDate{Date: launch})
-	w.equal("date", w.Calendar(), launch+ms(101*day))
-	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
-	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch})
+	w.must(lease.ConfirmDate{Date: startDate})
+	w.equal("date", w.Calendar(), startDate+ms(101*day))
+	w.mustRefuse(lease.LicenseExpired, checkout(2, "cad", 1))
+	w.mustRefuse(lease.Invalid, lease.ConfirmDate{Date: startDate})
 }
 
 func TestConfirmDateCannotRewindWithoutAClockJump(t *testing.T) {
 	w := expiringWorld(t)
 	w.wait(101 * day)
-	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch})
+	w.mustRefuse(lease.Invalid, lease.ConfirmDate{Date: startDate})
 }
 
 func TestTheFirstDateCanBeCorrectedUntilASeatIsGranted(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	w.must(lease.ConfirmDate{Date: launch - ms(30*day)})
-	w.equal("date", w.Calendar(), launch-ms(30*day))
+	w.must(lease.ConfirmDate{Date: startDate - ms(30*day)})
+	w.equal("date", w.Calendar(), startDate-ms(30*day))
 	w.must(checkout(1, "cad", 1))
-	w.refused(lease.Invalid, lease.ConfirmDate{Date: launch - ms(60*day)})
+	w.mustRefuse(lease.Invalid, lease.ConfirmDate{Date: startDate - ms(60*day)})
 }
 
 func TestConfirmDateUndoesOnlyClockJumpsAfterTheGivenDate(t *testing.T) {
 	w := expiringWorld(t)
-	afterOutage := launch + ms(10*day)
+	afterOutage := startDate + ms(10*day)
 	w.restartOn(afterOutage)
 	since := w.must(checkout(2, "cad", 1)).Leases[0].Since
-	w.restartOn(launch + ms(years))
-	w.restartOn(launch + ms(2*years))
+	w.restartOn(startDate + ms(threeYears))
+	w.restartOn(startDate + ms(2*threeYears))
 	w.must(lease.ConfirmDate{Date: afterOutage})
 	w.equal("date", w.Calendar(), afterOutage)
 	w.equal("latest date that was not undone", w.Rewind.Kept, since)
@@ -96,7 +96,7 @@ func TestConfirmDateCorrectsAWrongDateFromABackup(t *testing.T) {
 	for name, known := range map[string]bool{"the same cluster": true, "a new cluster": false} {
 		t.Run(name, func(t *testing.T) {
 			w := expiringWorld(t)
-			w.restartOn(launch + ms(years))
+			w.restartOn(startDate + ms(threeYears))
 			backup, err := reloaded(w.Ledger)
 			if err != nil {
 				t.Fatal(err)
@@ -104,13 +104,13 @@ func TestConfirmDateCorrectsAWrongDateFromABackup(t *testing.T) {
 			if !known {
 				w = newWorld(t)
 			}
-			w.must(lease.ConfirmDate{Date: launch})
+			w.must(lease.ConfirmDate{Date: startDate})
 			backup.Resume(w.Ledger, known)
 			w.Ledger = backup
 			if !known {
-				w.must(lease.ConfirmDate{Date: launch})
+				w.must(lease.ConfirmDate{Date: startDate})
 			}
-			w.equal("date", w.Calendar(), launch)
+			w.equal("date", w.Calendar(), startDate)
 			w.equal("seats", w.pool("cad").Total, 5)
 		})
 	}

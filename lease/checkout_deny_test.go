@@ -18,15 +18,15 @@ func TestDeniedEventDescribesTheRequestAndItsRefusal(t *testing.T) {
 			lease.Event{Feature: "cad", Count: 1, Reason: lease.NoSeats, Vendor: "acme"}},
 		{"version too high", lease.Checkout{Session: session(2), Items: []lease.Item{{Feature: "cad", Version: "9999", Count: 1}}},
 			lease.Event{Feature: "cad", Version: "9999", Count: 1, Reason: lease.BadVersion, Final: true, Vendor: "acme"}},
-		{"the second item has no license", and(checkout(2, "mesh", 1), "gone", 2),
+		{"the second item has no license", withItem(checkout(2, "mesh", 1), "gone", 2),
 			lease.Event{Feature: "gone", Count: 2, Reason: lease.NoFeature, Final: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 			w.must(checkout(1, "cad", 1))
 			w.TakeEvents()
-			c.ask = as(c.ask, "eve", "ws-9")
-			w.refused(c.want.Reason, c.ask)
+			c.ask = asUser(c.ask, "eve", "ws-9")
+			w.mustRefuse(c.want.Reason, c.ask)
 			events := w.TakeEvents()
 			if len(events) != 1 {
 				t.Fatalf("%d events, want one denial", len(events))
@@ -44,7 +44,7 @@ func TestDeniedEventDescribesTheRequestAndItsRefusal(t *testing.T) {
 func TestLeasesThatShareASeatReportTheSameCharge(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 4))
 	take := func(n byte, user string) lease.Lease {
-		return w.must(as(checkout(n, "cad", 1), user, "h")).Leases[0]
+		return w.must(asUser(checkout(n, "cad", 1), user, "h")).Leases[0]
 	}
 	a, b, c := take(1, "ann"), take(2, "ann"), take(3, "bob")
 	if a.Charge != b.Charge || a.Charge == c.Charge || a.Charge == 0 {
@@ -66,7 +66,7 @@ func TestPartialCheckoutRecordsADenialForEachRefusedItem(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.TakeEvents()
-	c := and(checkout(2, "cad", 1), "mesh", 1)
+	c := withItem(checkout(2, "cad", 1), "mesh", 1)
 	c.Partial = true
 	r := w.must(c)
 	denied := 0

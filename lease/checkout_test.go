@@ -15,7 +15,7 @@ func TestCheckoutGrantsNumberedSeatsAndCheckInFreesThem(t *testing.T) {
 	if len(a.Seats) != 2 || a.Seats[0] != 1 || a.Seats[1] != 2 || a.Token != lease.Token(w.index) || a.State != lease.Active {
 		t.Fatalf("first lease: %+v", a)
 	}
-	w.refused(lease.NoSeats, checkout(2, "cad", 2))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 2))
 	b := w.must(checkout(2, "cad", 1)).Leases[0]
 	if b.Seats[0] != 3 || w.used("cad") != 3 {
 		t.Fatalf("second lease: %+v, used %d", b, w.used("cad"))
@@ -35,7 +35,7 @@ func TestCheckoutOfSeveralFeaturesIsAllOrNothing(t *testing.T) {
 	w.must(checkout(1, "mesh", 1))
 	both := checkout(2, "cad", 1)
 	both.Items = append(both.Items, lease.Item{Feature: "mesh", Count: 1})
-	w.refused(lease.NoSeats, both)
+	w.mustRefuse(lease.NoSeats, both)
 	if w.used("cad") != 0 {
 		t.Fatal("a refused checkout took a seat of the other feature")
 	}
@@ -47,9 +47,9 @@ func TestCheckoutOfSeveralFeaturesIsAllOrNothing(t *testing.T) {
 
 func TestCheckoutRefusalHasTheRightReasonAndFinalFlag(t *testing.T) {
 	old := feature("old", 1)
-	old.Expiry = launch
+	old.Expiry = startDate
 	soon := feature("soon", 1)
-	soon.Start = launch + 1
+	soon.Start = startDate + 1
 	open := feature("open", 5)
 	long := strings.Repeat("x", lease.MaxNameLen+1)
 	item := func(feature, version string, count int) lease.Checkout {
@@ -96,7 +96,7 @@ func TestCheckoutRefusalHasTheRightReasonAndFinalFlag(t *testing.T) {
 		{"too many items", many, lease.Invalid, true},
 		{"no items", nothing, lease.Invalid, true},
 		{"no session", nobody, lease.Invalid, true},
-		{"one feature twice", and(checkout(9, "open", 1), "open", 1), lease.Invalid, true},
+		{"one feature twice", withItem(checkout(9, "open", 1), "open", 1), lease.Invalid, true},
 		{"unknown session with a sequence number above 1", numbered(checkout(9, "open", 1), 2), lease.SessionUnknown, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -117,14 +117,14 @@ func TestRepeatedCheckoutOfAHeldFeatureReturnsTheSameLease(t *testing.T) {
 	w := newWorld(t, feature("cad", 3), feature("mesh", 1))
 	a := w.must(checkout(1, "cad", 2)).Leases[0]
 	w.wait(time.Minute)
-	again := w.must(and(checkout(1, "cad", 2), "mesh", 1)).Leases
+	again := w.must(withItem(checkout(1, "cad", 2), "mesh", 1)).Leases
 	if again[0].Ref != a.Ref || again[0].Remaining != lease.DefaultProfile.Lifespan || len(again) != 2 {
 		t.Fatalf("again: %+v, was %+v", again, a)
 	}
-	w.refused(lease.Invalid, checkout(1, "cad", 1)) // another count
+	w.mustRefuse(lease.Invalid, checkout(1, "cad", 1)) // another count
 	w.equal("seats in use", w.used("cad"), 2)
 	// A session keeps the principal of its first request, so it cannot share another user's seat by sending a second request.
-	b := w.must(as(checkout(1, "cad", 2), "somebody", "else")).Leases[0]
+	b := w.must(asUser(checkout(1, "cad", 2), "somebody", "else")).Leases[0]
 	w.equal("user", b.Principal.User, a.Principal.User)
 }
 
@@ -134,7 +134,7 @@ func TestLowestVersionThatFitsIsUsedFirst(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), older)
 	w.equal("first", w.must(checkout(1, "cad", 1)).Leases[0].Version, "2025")
 	w.equal("then", w.must(checkout(2, "cad", 1)).Leases[0].Version, "2026.0")
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 }
 
 // Versions are compared as decimal numbers, so 10.40 equals 10.4 and is lower than 10.5.
@@ -175,7 +175,7 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 		n := min(lease.MaxItems, len(ents)-1)
 		c := checkout(1, ents[0].Feature, 1)
 		for _, e := range ents[1:n] {
-			c = and(c, e.Feature, 1)
+			c = withItem(c, e.Feature, 1)
 		}
 		w.index++
 		if r := w.Apply(w.index, c); r.Refusal != nil {
@@ -183,7 +183,7 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 		}
 		ents = ents[n:]
 	}
-	w.refused(lease.Overloaded, checkout(1, ents[0].Feature, 1))
+	w.mustRefuse(lease.Overloaded, checkout(1, ents[0].Feature, 1))
 	items, ok := w.Preview(checkout(1, ents[0].Feature, 1))
 	if ok || items[0].Refusal == nil || items[0].Refusal.Reason != lease.Overloaded {
 		t.Fatalf("preview: %+v %v", items, ok)
@@ -193,10 +193,10 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 
 func TestNoSessionJoinsExcessSharedSeatsAfterADowngrade(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
-	w.must(as(checkout(1, "cad", 2), "ann", "ws1"))
+	w.must(asUser(checkout(1, "cad", 2), "ann", "ws1"))
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})
-	w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "ann", "ws1")) // her seats are excess seats
-	w.refused(lease.NoSeats, as(checkout(3, "cad", 1), "bob", "ws1"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "ann", "ws1")) // her seats are excess seats
+	w.mustRefuse(lease.NoSeats, asUser(checkout(3, "cad", 1), "bob", "ws1"))
 }
 
 func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
@@ -213,8 +213,8 @@ func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
 func TestPartialCheckoutGrantsTheAvailableItems(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
-	c := and(and(checkout(2, "cad", 1), "mesh", 1), "none", 1)
-	w.refused(lease.NoSeats, c)
+	c := withItem(withItem(checkout(2, "cad", 1), "mesh", 1), "none", 1)
+	w.mustRefuse(lease.NoSeats, c)
 	c.Partial = true
 	r := w.must(numbered(c, 1))
 	w.equal("leases", len(r.Leases), 1)
@@ -223,25 +223,25 @@ func TestPartialCheckoutGrantsTheAvailableItems(t *testing.T) {
 	w.equal("none", r.Refused[1].Refusal.Reason, lease.NoFeature)
 	again := w.must(numbered(c, 1))
 	w.equal("replayed", again.Replayed && len(again.Refused) == 2 && again.Leases[0].Ref == r.Leases[0].Ref, true)
-	d := and(checkout(3, "cad", 1), "mesh", 1)
+	d := withItem(checkout(3, "cad", 1), "mesh", 1)
 	d.Partial = true
-	w.refused(lease.NoSeats, d)
+	w.mustRefuse(lease.NoSeats, d)
 	d.Wait = time.Minute
-	w.refused(lease.Invalid, d)
+	w.mustRefuse(lease.Invalid, d)
 }
 
 // A refused item of a partial checkout uses no seats or license tokens. It does not pay for other items, and its seats
 // remain available to them.
 func TestARefusedItemOfAPartialCheckoutTakesNothing(t *testing.T) {
-	w := newWorld(t, bundle("studio", 1, true, part("paint", 1), part("post", 1)), feature("units", 3), tokens("cad", 3, "units"), tokens("cam", 2, "units"))
+	w := newWorld(t, bundle("studio", 1, true, component("paint", 1), component("post", 1)), feature("units", 3), tokens("cad", 3, "units"), tokens("cam", 2, "units"))
 	w.must(checkout(1, "paint", 1))
-	some := and(checkout(2, "paint", 1), "post", 1)
+	some := withItem(checkout(2, "paint", 1), "post", 1)
 	some.Partial = true
-	w.refused(lease.NoSeats, some)
+	w.mustRefuse(lease.NoSeats, some)
 	w.equal("seats in use", w.pool("studio").InUse, 1)
 
 	w.must(checkout(3, "units", 1))
-	some = and(checkout(4, "cad", 1), "cam", 1)
+	some = withItem(checkout(4, "cad", 1), "cam", 1)
 	some.Partial = true
 	got := w.must(some)
 	w.equal("got", len(got.Leases), 1)

@@ -22,7 +22,7 @@ func bundle(name string, count int, suite bool, parts ...lease.Component) lease.
 	return e
 }
 
-func part(name string, n int) lease.Component { return lease.Component{Feature: name, Count: n} }
+func component(name string, n int) lease.Component { return lease.Component{Feature: name, Count: n} }
 
 func (w *world) pool(feature string) lease.PoolStatus {
 	w.t.Helper()
@@ -42,10 +42,10 @@ func TestAFeaturePaidInTokensChargesTheSharedPool(t *testing.T) {
 	w.equal("units", w.used("units"), 10)
 	w.must(checkout(2, "mesh", 3))
 	w.equal("units", w.used("units"), 19)
-	w.refused(lease.NoSeats, checkout(3, "mesh", 1))
-	w.refused(lease.TooManyRequested, checkout(3, "cad", 5))
+	w.mustRefuse(lease.NoSeats, checkout(3, "mesh", 1))
+	w.mustRefuse(lease.TooManyRequested, checkout(3, "cad", 5))
 	w.must(checkout(3, "units", 1))
-	w.refused(lease.NoSeats, checkout(4, "units", 1))
+	w.mustRefuse(lease.NoSeats, checkout(4, "units", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("units", w.used("units"), 10)
 	w.equal("cad", w.used("cad"), 0)
@@ -56,7 +56,7 @@ func TestIndividualSeatIsUsedBeforeTokensOrASuiteSeat(t *testing.T) {
 	alone := shared("cad", 1, 2) // it is preferred even though its other terms differ
 	alone.Serial = "alone"
 	for other, costs := range map[string][]lease.Entitlement{
-		"paint": {bundle("studio", 1, true, part("cad", 1), part("paint", 1))},
+		"paint": {bundle("studio", 1, true, component("cad", 1), component("paint", 1))},
 		"units": {feature("units", 5), tokens("cad", 5, "units")},
 	} {
 		w := newWorld(t, append(costs, alone)...)
@@ -66,24 +66,24 @@ func TestIndividualSeatIsUsedBeforeTokensOrASuiteSeat(t *testing.T) {
 }
 
 func TestHeldSuiteSeatIsUsedBeforeAnIndividualSeat(t *testing.T) {
-	w := newWorld(t, bundle("studio", 1, true, part("cad", 1), part("paint", 1)), feature("cad", 1))
+	w := newWorld(t, bundle("studio", 1, true, component("cad", 1), component("paint", 1)), feature("cad", 1))
 	w.must(checkout(1, "paint", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CheckIn{Session: session(2)})
-	w.must(and(checkout(3, "paint", 1), "cad", 1))
+	w.must(withItem(checkout(3, "paint", 1), "cad", 1))
 	w.must(checkout(4, "cad", 1))
 }
 
 func TestARequestNeverPaysTwiceWithTheSameTokens(t *testing.T) {
 	w := newWorld(t, feature("units", 9), tokens("cad", 5, "units"), tokens("mesh", 4, "units"))
-	w.refused(lease.NoSeats, and(checkout(1, "cad", 1), "units", 5))
-	w.refused(lease.NoSeats, and(checkout(1, "units", 5), "cad", 1))
-	w.refused(lease.NoSeats, and(and(checkout(1, "cad", 1), "mesh", 1), "units", 1))
-	_, ok := w.Preview(and(checkout(1, "units", 5), "cad", 1))
+	w.mustRefuse(lease.NoSeats, withItem(checkout(1, "cad", 1), "units", 5))
+	w.mustRefuse(lease.NoSeats, withItem(checkout(1, "units", 5), "cad", 1))
+	w.mustRefuse(lease.NoSeats, withItem(withItem(checkout(1, "cad", 1), "mesh", 1), "units", 1))
+	_, ok := w.Preview(withItem(checkout(1, "units", 5), "cad", 1))
 	w.equal("preview", ok, false)
-	w.must(and(checkout(1, "cad", 1), "mesh", 1))
+	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	w.equal("units", w.used("units"), 9)
 }
 
@@ -91,7 +91,7 @@ func TestAShareGroupPaysItsTokensOnce(t *testing.T) {
 	cad := tokens("cad", 2, "units")
 	cad.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 3}
 	w := newWorld(t, feature("units", 7), cad)
-	ann := func(n byte, count int) lease.Checkout { return as(checkout(n, "cad", count), "ann", "ws") }
+	ann := func(n byte, count int) lease.Checkout { return asUser(checkout(n, "cad", count), "ann", "ws") }
 	w.must(ann(1, 1))
 	w.must(ann(2, 1))
 	w.equal("units", w.used("units"), 2)
@@ -124,15 +124,15 @@ func TestTokenPricedFeatureIsRefusedWithoutATokenPool(t *testing.T) {
 }
 
 func TestASuiteSeatCoversAllComponentsOfOneHolder(t *testing.T) {
-	w := newWorld(t, bundle("studio", 2, true, part("cad", 1), part("mesh", 1), part("solver", 4)))
+	w := newWorld(t, bundle("studio", 2, true, component("cad", 1), component("mesh", 1), component("solver", 4)))
 	w.equal("solver at most", w.pool("solver").Total, 8)
-	w.must(and(checkout(1, "cad", 1), "mesh", 1))
+	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	w.equal("studio", w.used("studio"), 1)
 	w.must(checkout(1, "solver", 4))
 	w.equal("studio", w.used("studio"), 1)
 	w.must(checkout(2, "solver", 3))
 	w.equal("studio", w.used("studio"), 2)
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(checkout(2, "cad", 1))
 	for _, l := range w.must(lease.Renew{Session: session(1)}).Leases[:2] {
 		w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{l.Ref}})
@@ -141,26 +141,26 @@ func TestASuiteSeatCoversAllComponentsOfOneHolder(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("studio", w.used("studio"), 1)
 	w.must(checkout(3, "cad", 1))
-	w.refused(lease.NoFeature, checkout(4, "studio", 1))
+	w.mustRefuse(lease.NoFeature, checkout(4, "studio", 1))
 }
 
 func TestAShareGroupHoldsOneSuiteSeat(t *testing.T) {
-	e := bundle("studio", 1, true, part("cad", 1), part("mesh", 1))
+	e := bundle("studio", 1, true, component("cad", 1), component("mesh", 1))
 	e.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, e)
-	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
-	w.must(as(checkout(2, "mesh", 1), "ann", "ws"))
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
+	w.must(asUser(checkout(2, "mesh", 1), "ann", "ws"))
 	w.equal("studio", w.used("studio"), 1)
-	w.refused(lease.NoSeats, as(checkout(3, "mesh", 1), "ann", "ws"))
-	w.refused(lease.NoSeats, as(checkout(4, "mesh", 1), "bob", "ws"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(3, "mesh", 1), "ann", "ws"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(4, "mesh", 1), "bob", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("studio", w.used("studio"), 1)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.must(as(checkout(4, "mesh", 1), "bob", "ws"))
+	w.must(asUser(checkout(4, "mesh", 1), "bob", "ws"))
 }
 
 func TestPackageAddsSeatsToEachOfItsComponents(t *testing.T) {
-	w := newWorld(t, feature("cad", 1), bundle("office", 3, false, part("cad", 1), part("mesh", 2), lease.Component{Feature: "old", Version: "1.5", Count: 1}))
+	w := newWorld(t, feature("cad", 1), bundle("office", 3, false, component("cad", 1), component("mesh", 2), lease.Component{Feature: "old", Version: "1.5", Count: 1}))
 	w.equal("cad", w.pool("cad").Total, 4)
 	w.equal("mesh", w.pool("mesh").Total, 6)
 	w.equal("old", w.pool("old").Version, "1.5")
@@ -177,7 +177,7 @@ func TestTokensOfAnotherVendorCannotPayForAFeature(t *testing.T) {
 	l := license("L-2", feature("units", 50))
 	l.Vendor = "other"
 	w.must(lease.InstallLicense{Licence: l})
-	w.refused(lease.NoFeature, checkout(1, "cad", 1))
+	w.mustRefuse(lease.NoFeature, checkout(1, "cad", 1))
 }
 
 func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
@@ -186,7 +186,7 @@ func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("units", 8), tokens("cad", 4, "units"))})
 	w.equal("renewed", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
 	w.equal("units", w.pool("units").OverUse, 7)
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("units", w.pool("units").OverUse, 0)
 	second := w.must(checkout(2, "cad", 2)).Leases[0]
@@ -209,21 +209,21 @@ func TestLoaderRejectsCorruptDrawRecords(t *testing.T) {
 	} {
 		f := w.Freeze()
 		load := lease.NewLoader(f.Header())
-		restate(f, load, damage)
+		loadRecords(f, load, damage)
 		if _, err := load.Finish(); err == nil {
 			t.Errorf("%s: it was loaded", name)
 		}
 	}
 	f := w.Freeze()
 	load := lease.NewLoader(f.Header())
-	restate(f, load, func(*lease.DrawRecord) {})
+	loadRecords(f, load, func(*lease.DrawRecord) {})
 	if _, err := load.Finish(); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestTokenFeaturesUseTheOverdraftOfTheirPayer(t *testing.T) {
-	units, suite := feature("units", 10), studio(2)
+	units, suite := feature("units", 10), studioSuite(2)
 	units.Overdraft, suite.Overdraft = 10, 1
 	w := newWorld(t, units, tokenPriced("render", 5), tokenPriced("mesh", 5), suite)
 	w.policy(rule(lease.RuleMaxOverdraft, "units", lease.Subject{}, 10), rule(lease.RuleMaxOverdraft, "studio", lease.Subject{}, 1))
@@ -233,19 +233,19 @@ func TestTokenFeaturesUseTheOverdraftOfTheirPayer(t *testing.T) {
 	}{{"render", false}, {"render", false}, {"render", true}, {"mesh", true}, {"paint", false}, {"paint", false}, {"paint", true}} {
 		w.equal(fmt.Sprint("overdraft of checkout ", i), w.must(checkout(byte(1+i), step.feature, 1)).Leases[0].Overdraft, step.overdraft)
 	}
-	w.refused(lease.NoSeats, checkout(20, "render", 1))
-	w.refused(lease.NoSeats, checkout(20, "post", 1))
+	w.mustRefuse(lease.NoSeats, checkout(20, "render", 1))
+	w.mustRefuse(lease.NoSeats, checkout(20, "post", 1))
 }
 
 func TestLingeringTokensAndSuiteSeatsAreReused(t *testing.T) {
 	for _, features := range [][]string{{"render", "render", "render"}, {"paint", "paint", "post", "paint"}} {
-		w := newWorld(t, feature("units", 5), tokenPriced("render", 5), studio(1))
-		w.policy(span(lease.RuleLinger, "", lease.Subject{}, 10*time.Minute))
+		w := newWorld(t, feature("units", 5), tokenPriced("render", 5), studioSuite(1))
+		w.policy(timeRule(lease.RuleLinger, "", lease.Subject{}, 10*time.Minute))
 		for i, name := range features {
 			n := byte(1 + i)
-			w.must(by(n, "ann", name, 1))
+			w.must(checkoutBy(n, "ann", name, 1))
 			w.must(lease.CheckIn{Session: session(n), Close: true})
-			w.refused(lease.NoSeats, by(20, "bob", name, 1))
+			w.mustRefuse(lease.NoSeats, checkoutBy(20, "bob", name, 1))
 		}
 	}
 }
@@ -253,14 +253,14 @@ func TestLingeringTokensAndSuiteSeatsAreReused(t *testing.T) {
 func TestTermsOfLicenseTokensApplyToTheFeaturesTheyPayFor(t *testing.T) {
 	units := withLeaseTime(feature("units", 5), 30*time.Second)
 	units.LingerMin, units.MaxLeaseTime, units.NoBorrowReclaim = 5*time.Minute, time.Minute, true
-	w := lendingWorld(t, units, tokenPriced("render", 5))
+	w := newBorrowWorld(t, units, tokenPriced("render", 5))
 	w.policy(lease.Rule{Kind: lease.RuleProfile, Feature: "render", Time: day, Grace: day})
-	l := w.must(by(1, "ann", "render", 1)).Leases[0]
+	l := w.must(checkoutBy(1, "ann", "render", 1)).Leases[0]
 	w.equal("TTL plus grace period", l.Remaining+l.Grace, time.Minute)
 
 	w.must(lease.Kill{Refs: []lease.Ref{l.Ref}})
-	w.refused(lease.NoSeats, by(2, "bob", "render", 1))
+	w.mustRefuse(lease.NoSeats, checkoutBy(2, "bob", "render", 1))
 	w.wait(5 * time.Minute)
 	lent := w.must(borrow(3, "render", day)).Leases[0]
-	w.refused(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
+	w.mustRefuse(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
 }

@@ -34,7 +34,7 @@ func TestUsageRecordsAddUpToSeatTime(t *testing.T) {
 			n := byte(1 + rng.IntN(12))
 			switch rng.IntN(5) {
 			case 0, 1:
-				w.do(as(checkout(n, "cad", 1+rng.IntN(2)), users[int(n)%3], "h"))
+				w.do(asUser(checkout(n, "cad", 1+rng.IntN(2)), users[int(n)%3], "h"))
 			case 2:
 				w.do(lease.CheckIn{Session: session(n)})
 			case 3:

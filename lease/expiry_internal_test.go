@@ -9,14 +9,14 @@ import (
 )
 
 // ledgerWithSessions returns a ledger with n sessions that hold one lease each.
-func crowd(t *testing.T, n int) *Ledger {
+func ledgerWithSessions(t *testing.T, n int) *Ledger {
 	ld := NewLedger()
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: n, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 1, Serial: "2", Profile: Profiles["wan"]},
 	}}})
 	for i := range n {
-		if r := ld.Apply(2, Checkout{Session: one(i), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
+		if r := ld.Apply(2, Checkout{Session: testSession(i), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
 			t.Fatal(r.Refusal)
 		}
 	}
@@ -24,16 +24,16 @@ func crowd(t *testing.T, n int) *Ledger {
 	return ld
 }
 
-func one(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 8), 1}} }
+func testSession(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 8), 1}} }
 
 // A node that never searches for expired leases still corrects the outdated keys in its expiry index. Each log entry
 // corrects a bounded number of them.
 func TestEachLogEntryCorrectsABoundedNumberOfExpiryKeys(t *testing.T) {
 	const n = 3 * correctStep
-	ld := crowd(t, n)
+	ld := ledgerWithSessions(t, n)
 	ld.Advance(Time(100*time.Second), 0)
 	for i := range n {
-		ld.Apply(3, Renew{Session: one(i)})
+		ld.Apply(3, Renew{Session: testSession(i)})
 	}
 	stale := func() (stale int) {
 		ld.leaseIndex.due.Walk(1<<62, func(slot leaseSlot) bool {
@@ -58,10 +58,10 @@ func TestEachLogEntryCorrectsABoundedNumberOfExpiryKeys(t *testing.T) {
 // DueStep does a bounded amount of work per call, and repeated calls still find the expired lease.
 func TestDueStepFindsExpiredLeasesInBoundedSteps(t *testing.T) {
 	const n = 4 * dueStep
-	ld := crowd(t, n)
+	ld := ledgerWithSessions(t, n)
 	ld.Advance(Time(100*time.Second), 0)
 	for i := 1; i < n; i++ {
-		ld.Apply(3, Renew{Session: one(i)})
+		ld.Apply(3, Renew{Session: testSession(i)})
 	}
 	ld.Header.Now = Time(250 * time.Second) // advances the time without correcting any keys, as if no log entry had been applied
 	steps := 0
@@ -82,19 +82,19 @@ func TestDueStepFindsExpiredLeasesInBoundedSteps(t *testing.T) {
 // Before it denies a request, the ledger reclaims expired leases in the requested pools. It starts with the lease that
 // expired first, whoever holds it, and stops when the request fits. Expired leases in other pools are left alone.
 func TestCheckoutReclaimsOldestExpiredLeasesOnlyInRequestedPools(t *testing.T) {
-	ld := crowd(t, 50)
+	ld := ledgerWithSessions(t, 50)
 	ld.Advance(Time(10*time.Second), 0)
 	for i := range 50 {
 		if i != 30 {
-			ld.Apply(3, Renew{Session: one(i)})
+			ld.Apply(3, Renew{Session: testSession(i)})
 		}
 	}
-	ld.Apply(3, Checkout{Session: one(100), Items: []Item{{Feature: "cam", Count: 1}}})
+	ld.Apply(3, Checkout{Session: testSession(100), Items: []Item{{Feature: "cam", Count: 1}}})
 	ld.Advance(Time(700*time.Second), 0)
 	for i := 40; i < 50; i++ {
-		ld.Apply(4, Renew{Session: one(i)})
+		ld.Apply(4, Renew{Session: testSession(i)})
 	}
-	r := ld.Apply(5, Checkout{Session: one(101), Items: []Item{{Feature: "cam", Count: 1}}})
+	r := ld.Apply(5, Checkout{Session: testSession(101), Items: []Item{{Feature: "cam", Count: 1}}})
 	if r.Refusal != nil || len(r.Leases) != 1 {
 		t.Fatalf("%+v", r)
 	}
@@ -102,7 +102,7 @@ func TestCheckoutReclaimsOldestExpiredLeasesOnlyInRequestedPools(t *testing.T) {
 		t.Errorf("%d leases are left; want only the lease of cam to be replaced", leases)
 	}
 	ld.TakeEvents()
-	if r := ld.Apply(6, Checkout{Session: one(102), Items: []Item{{Feature: "cad", Count: 3}}}); r.Refusal != nil {
+	if r := ld.Apply(6, Checkout{Session: testSession(102), Items: []Item{{Feature: "cad", Count: 3}}}); r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
 	var ended []SessionID
@@ -111,7 +111,7 @@ func TestCheckoutReclaimsOldestExpiredLeasesOnlyInRequestedPools(t *testing.T) {
 			ended = append(ended, e.Session)
 		}
 	}
-	want := []SessionID{one(30).ID, one(0).ID, one(1).ID}
+	want := []SessionID{testSession(30).ID, testSession(0).ID, testSession(1).ID}
 	if !slices.Equal(ended, want) {
 		t.Errorf("reclaimed %v; want only those that expired first, %v", ended, want)
 	}
@@ -124,9 +124,9 @@ func TestCheckoutReclaimsOldestExpiredLeasesOnlyInRequestedPools(t *testing.T) {
 // recorded. A retry with the same sequence number continues the work.
 func TestOneCommandReclaimsABoundedNumberOfLeases(t *testing.T) {
 	const n = 2*maxReclaim + 1
-	ld := crowd(t, n)
+	ld := ledgerWithSessions(t, n)
 	ld.Advance(Time(700*time.Second), 0)
-	ask := Checkout{Session: one(n), Items: []Item{{Feature: "cad", Count: n}}}
+	ask := Checkout{Session: testSession(n), Items: []Item{{Feature: "cad", Count: n}}}
 	ask.Session.Seq = 1
 	for _, left := range []int{n - maxReclaim, n - 2*maxReclaim} {
 		r := ld.Apply(3, ask)
@@ -160,7 +160,7 @@ func TestFreezeDoesNotAffectACheckoutThatReclaimsItsOwnLease(t *testing.T) {
 			{Feature: "cad", Version: "2", Count: 1, Serial: "2", Profile: Profiles["lan"]},
 			{Feature: "solver", Version: "1", Count: 5, Serial: "3", Profile: Profiles["wan"]},
 		}}})
-		take := func(i int, items ...Item) Reply { return ld.Apply(2, Checkout{Session: one(i), Items: items}) }
+		take := func(i int, items ...Item) Reply { return ld.Apply(2, Checkout{Session: testSession(i), Items: items}) }
 		solver := Item{Feature: "solver", Count: 1}
 		take(1, Item{Feature: "cad", Version: "1", Count: 1}, solver)
 		ld.Advance(Time(time.Second), 0)
@@ -212,7 +212,7 @@ func TestCheckoutIsNeverDeniedWhileARelevantLeaseHasExpired(t *testing.T) {
 			if rnd.IntN(4) == 0 {
 				ld.Freeze()
 			}
-			c := Checkout{Tenant: []string{"default", "other"}[rnd.IntN(2)], Session: one(rnd.IntN(12)), Principal: Principal{User: "u", Host: "h"}}
+			c := Checkout{Tenant: []string{"default", "other"}[rnd.IntN(2)], Session: testSession(rnd.IntN(12)), Principal: Principal{User: "u", Host: "h"}}
 			c.Session.ID[3] = c.Tenant[0]
 			for _, k := range rnd.Perm(len(features))[:1+rnd.IntN(2)] {
 				c.Items = append(c.Items, Item{Feature: features[k], Count: 1 + rnd.IntN(2)})
@@ -225,7 +225,7 @@ func TestCheckoutIsNeverDeniedWhileARelevantLeaseHasExpired(t *testing.T) {
 				continue
 			}
 			refused++
-			if l := ld.dueAmong(&c); l != 0 {
+			if l := ld.findReclaimable(&c); l != 0 {
 				t.Fatalf("seed %d, step %d: %v of %v, and lease %d of %s is due", seed, i, r.Refusal, c.Items, l, ld.pools.At(ld.poolAt(l)).Feature)
 			}
 		}
@@ -236,7 +236,7 @@ func TestCheckoutIsNeverDeniedWhileARelevantLeaseHasExpired(t *testing.T) {
 }
 
 // findReclaimable scans all leases for an expired one whose seats might help the checkout.
-func (ld *Ledger) dueAmong(c *Checkout) (found leaseSlot) {
+func (ld *Ledger) findReclaimable(c *Checkout) (found leaseSlot) {
 	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
 		x := ld.pools.At(ld.poolAt(slot))
 		for _, it := range c.Items {

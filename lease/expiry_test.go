@@ -34,7 +34,7 @@ func TestLeaseExpiresAfterItsTTLAndGracePeriod(t *testing.T) {
 	if n := w.expireDue(); n != 1 {
 		t.Fatal("the session without leases was not forgotten")
 	}
-	w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
+	w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 }
 
 func TestExpiredLeasesAreReclaimedBeforeACheckoutIsDenied(t *testing.T) {
@@ -56,17 +56,17 @@ func TestExpireIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	}
 	w, e := setup()
 	w.must(lease.Renew{Session: session(1)})
-	w.refused(lease.Fenced, e) // the heartbeat came first
+	w.mustRefuse(lease.Fenced, e) // the heartbeat came first
 	w, e = setup()
 	e.Token++
-	w.refused(lease.Fenced, e)
+	w.mustRefuse(lease.Fenced, e)
 	w, e = setup()
 	e.Rev--
-	w.refused(lease.Fenced, e)
+	w.mustRefuse(lease.Fenced, e)
 	w, e = setup()
 	w.must(e)
 	w.must(checkout(2, "cad", 1))
-	w.refused(lease.Fenced, e) // the command refers to the seat's previous lease
+	w.mustRefuse(lease.Fenced, e) // the command refers to the seat's previous lease
 }
 
 func TestFullShareGroupReclaimsAnExpiredLeaseBeforeDenying(t *testing.T) {
@@ -76,13 +76,13 @@ func TestFullShareGroupReclaimsAnExpiredLeaseBeforeDenying(t *testing.T) {
 	}
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 5, 2))})
 	for n := byte(1); n <= 2; n++ {
-		w.must(as(checkout(n, "cad", 1), "ann", "ws1"))
+		w.must(asUser(checkout(n, "cad", 1), "ann", "ws1"))
 	}
 	w.wait(lease.DefaultProfile.Lifespan)
 	w.must(lease.Renew{Session: session(2)})
-	w.refused(lease.SessionsExceeded, as(checkout(3, "cad", 1), "ann", "ws1"))
+	w.mustRefuse(lease.SessionsExceeded, asUser(checkout(3, "cad", 1), "ann", "ws1"))
 	w.wait(lease.DefaultProfile.Grace)
-	w.must(as(checkout(3, "cad", 1), "ann", "ws1"))
+	w.must(asUser(checkout(3, "cad", 1), "ann", "ws1"))
 	w.equal("seats", w.used("cad"), 1)
 }
 
@@ -160,12 +160,12 @@ func TestHeartbeatDoesNotPreventExpiryOfAPinnedLease(t *testing.T) {
 		w.must(lease.Renew{Session: session(2)})
 		w.must(due[0])
 	}
-	w := lendingWorld(t, lendable("cad", 1, 24))
+	w := newBorrowWorld(t, borrowable("cad", 1, 24))
 	w.must(borrow(2, "cad", 10*time.Second))
 	w.wait(10 * time.Second)
 	expire(w)
 
-	w = ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, 10*time.Second)}}, feature("cad", 1))
+	w = newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, 10*time.Second)}}, feature("cad", 1))
 	w.must(checkout(2, "cad", 1))
 	w.must(lease.CheckIn{Session: session(2)})
 	w.wait(10 * time.Second)
@@ -174,13 +174,13 @@ func TestHeartbeatDoesNotPreventExpiryOfAPinnedLease(t *testing.T) {
 	// In contrast, a heartbeat collects an offer from the queue, so the offer's Expire command is refused.
 	w = newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.wait(30 * time.Second)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wait(lease.DefaultProfile.Lifespan)
 	due := w.Due(10)
 	w.equal("due", len(due), 1)
 	w.must(lease.Renew{Session: session(2)})
-	w.refused(lease.Fenced, due[0])
-	w.hold("cad", 2)
+	w.mustRefuse(lease.Fenced, due[0])
+	w.wantHolders("cad", 2)
 }

@@ -23,7 +23,7 @@ func (w *world) restore(backup *lease.Ledger, sameCluster bool) {
 	w.must(lease.Tick{})
 }
 
-func (w *world) fencedFor(want time.Duration, feature string) {
+func (w *world) wantFence(want time.Duration, feature string) {
 	w.t.Helper()
 	r := w.do(checkout(99, feature, 1)).Refusal
 	if r == nil || r.Reason != lease.Overloaded || r.RetryAfter != want {
@@ -42,7 +42,7 @@ func TestAnotherTenantsRuleDoesNotLengthenAFence(t *testing.T) {
 		backup := w.backup()
 		w.must(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "lab", Rules: []lease.Rule{{Kind: lease.RuleProfile, Time: day, Grace: day}}}})
 		w.restore(backup, sameCluster)
-		w.fencedFor(4*time.Minute, "cad")
+		w.wantFence(4*time.Minute, "cad")
 		w.wait(4 * time.Minute)
 		w.must(checkout(1, "cad", 1))
 	}
@@ -54,12 +54,12 @@ func TestEachFeatureIsFencedForItsOwnLeaseTime(t *testing.T) {
 	backup := w.backup()
 	w.policy(lease.Rule{Kind: lease.RuleProfile, Feature: "ruled", Who: user("ann"), Time: 2 * time.Hour})
 	w.restore(backup, true)
-	w.fencedFor(30*time.Second, "cad")
+	w.wantFence(30*time.Second, "cad")
 	w.wait(5 * time.Minute)
 	w.must(checkout(1, "cad", 1))
-	w.fencedFor(55*time.Minute, "slow")
-	w.fencedFor(115*time.Minute, "ruled")
-	w.fencedFor(15*time.Minute, "mesh") // leases of render that the restore lost may be using the same license tokens
+	w.wantFence(55*time.Minute, "slow")
+	w.wantFence(115*time.Minute, "ruled")
+	w.wantFence(15*time.Minute, "mesh") // leases of render that the restore lost may be using the same license tokens
 }
 
 func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
@@ -68,14 +68,14 @@ func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
 	w.restore(w.backup(), false)
 	w.wait(time.Minute)
 	w.must(lease.InstallLicense{Licence: license("L-2", withLeaseTime(feature("quick", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour))})
-	w.fencedFor(3*time.Minute, "quick")
-	w.fencedFor(59*time.Minute, "slow")
+	w.wantFence(3*time.Minute, "quick")
+	w.wantFence(59*time.Minute, "slow")
 	w.wait(3 * time.Minute)
 	w.must(checkout(1, "cad", 1))
 }
 
 func TestARestoreKeepsCurrentBookingsAndBorrowTokens(t *testing.T) {
-	w := lendingWorld(t, lendable("cad", 6, 168))
+	w := newBorrowWorld(t, borrowable("cad", 6, 168))
 	w.must(bookingFor("ann", "finished", "cad", 2))
 	backup := w.backup()
 	w.must(lease.CancelBooking{ID: "finished"})
@@ -90,18 +90,18 @@ func TestARestoreKeepsCurrentBookingsAndBorrowTokens(t *testing.T) {
 	w.must(lease.ReturnEarly{Ref: lent.Ref})
 	w.wait(4 * time.Minute)
 	w.must(checkout(2, "cad", 4))
-	w.must(withBooking(by(3, "ann", "cad", 2), "running"))
+	w.must(withBooking(checkoutBy(3, "ann", "cad", 2), "running"))
 }
 
 func TestLiftingAFenceRaisesAnAlarm(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("units", 5), withLeaseTime(tokenPriced("render", 5), time.Hour))
-	w.refused(lease.Invalid, lease.LiftFence{})
+	w.mustRefuse(lease.Invalid, lease.LiftFence{})
 	w.restore(w.backup(), false)
-	w.refused(lease.Invalid, lease.LiftFence{Tenant: "lab"})
+	w.mustRefuse(lease.Invalid, lease.LiftFence{Tenant: "lab"})
 
 	w.must(lease.LiftFence{Feature: "render", By: "root"})
 	w.must(checkout(1, "render", 1))
-	w.fencedFor(4*time.Minute, "cad")
+	w.wantFence(4*time.Minute, "cad")
 	w.must(lease.LiftFence{By: "root"})
 	w.must(checkout(2, "cad", 1))
 	w.equal("alarm of the fence", w.hasAlarm(lease.AlarmRestored), false)
@@ -116,7 +116,7 @@ func TestLiftingAFenceRaisesAnAlarm(t *testing.T) {
 func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
 	w := newWorld(t, withLeaseTime(feature("units", 10), time.Hour), withLeaseTime(tokenPriced("render", 5), 30*time.Second))
 	w.restore(w.backup(), true)
-	w.fencedFor(time.Hour, "render")
+	w.wantFence(time.Hour, "render")
 	w.wait(time.Minute)
 	for _, p := range w.Pools("") {
 		w.equal("free seats of "+p.Feature, p.Free, 0)
@@ -162,7 +162,7 @@ func TestRestartedProgramCannotResumeALeaseWhoseCheckInMayBeLost(t *testing.T) {
 			backup.Resume(w.Ledger, known)
 			w.Ledger = backup
 			if !known {
-				w.refused(lease.SessionUnknown, lease.Renew{Session: restarted})
+				w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: restarted})
 				for w.FenceLeft("") > 0 { // the running program keeps its seat
 					w.wait(time.Minute)
 					w.must(lease.Renew{Session: session(1)})

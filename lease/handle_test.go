@@ -6,14 +6,14 @@ import (
 )
 
 // handleLedger wraps a Ledger for tests of the handles of leases and queue entries.
-type named struct {
+type handleLedger struct {
 	*Ledger
 	t     *testing.T
 	index uint64
 }
 
-func newNamed(t *testing.T, version uint32, seats int) *named {
-	n := &named{Ledger: NewLedger(), t: t}
+func newHandleLedger(t *testing.T, version uint32, seats int) *handleLedger {
+	n := &handleLedger{Ledger: NewLedger(), t: t}
 	if err := n.SetLogVersion(version); err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func newNamed(t *testing.T, version uint32, seats int) *named {
 	return n
 }
 
-func (n *named) do(c Command) Reply {
+func (n *handleLedger) do(c Command) Reply {
 	n.t.Helper()
 	n.index++
 	r := n.Apply(n.index, c)
@@ -34,13 +34,13 @@ func (n *named) do(c Command) Reply {
 }
 
 // requestSeat checks out a seat, or joins the queue if none is free.
-func (n *named) ask(session int) Reply {
+func (n *handleLedger) requestSeat(session int) Reply {
 	n.t.Helper()
-	return n.do(Checkout{Session: one(session), Items: []Item{{Feature: "cad", Count: 1}}, Wait: time.Hour})
+	return n.do(Checkout{Session: testSession(session), Items: []Item{{Feature: "cad", Count: 1}}, Wait: time.Hour})
 }
 
 // handles returns the handles of all leases and queue entries. It checks that each is unique and can be looked up.
-func (n *named) handles() map[Handle]bool {
+func (n *handleLedger) handles() map[Handle]bool {
 	n.t.Helper()
 	seen := map[Handle]bool{}
 	add := func(h Handle) {
@@ -66,9 +66,9 @@ func (n *named) handles() map[Handle]bool {
 }
 
 func TestLeasesAndQueueEntriesShareOneHandleSequence(t *testing.T) {
-	n := newNamed(t, LatestLogVersion, 5)
+	n := newHandleLedger(t, LatestLogVersion, 5)
 	for i := range 12 {
-		n.ask(i)
+		n.requestSeat(i)
 	}
 	if got := n.handles(); len(got) != 12 {
 		t.Errorf("%d handles for 5 leases and 7 queue entries", len(got))
@@ -77,24 +77,24 @@ func TestLeasesAndQueueEntriesShareOneHandleSequence(t *testing.T) {
 
 // An operator may still be looking at a listing that shows the old handle.
 func TestFreedHandleIsNotReusedSoon(t *testing.T) {
-	n := newNamed(t, LatestLogVersion, 1)
+	n := newHandleLedger(t, LatestLogVersion, 1)
 	given := map[Handle]bool{}
 	for range 3000 {
-		h := n.ask(1).Leases[0].Handle
+		h := n.requestSeat(1).Leases[0].Handle
 		if given[h] {
 			t.Fatalf("handle %d is given again after %d others", h, len(given))
 		}
 		given[h] = true
-		n.do(CheckIn{Session: one(1)})
+		n.do(CheckIn{Session: testSession(1)})
 	}
 }
 
 // A handle from a listing before the upgrade must not refer to another lease afterward.
 func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
-	n := newNamed(t, 1, 5)
+	n := newHandleLedger(t, 1, 5)
 	shown := map[Handle]bool{}
 	for i := range 150 {
-		r := n.ask(i)
+		r := n.requestSeat(i)
 		if r.Place != nil {
 			shown[Handle(r.Place.Ticket)] = true
 		}
@@ -121,13 +121,13 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 
 // When the handle sequence wraps around, existing leases keep their handles and the sequence skips them.
 func TestHandleSequenceSkipsHandlesInUseAfterWrapping(t *testing.T) {
-	n := newNamed(t, LatestLogVersion, 1000)
+	n := newHandleLedger(t, LatestLogVersion, 1000)
 	for i := range 500 {
-		n.ask(i)
+		n.requestSeat(i)
 	}
 	n.Handles = lastHandle - firstHandle - 2 // three are left
 	for i := range 300 {
-		n.ask(500 + i)
+		n.requestSeat(500 + i)
 	}
 	if got := n.handles(); len(got) != 800 || !got[lastHandle] {
 		t.Errorf("%d handles, want 800 with %d among them", len(got), lastHandle)
@@ -138,7 +138,7 @@ func TestHandleSequenceSkipsHandlesInUseAfterWrapping(t *testing.T) {
 }
 
 func TestHandleSequenceWrapsLaterWithManyLeases(t *testing.T) {
-	n := newNamed(t, LatestLogVersion, 1)
+	n := newHandleLedger(t, LatestLogVersion, 1)
 	n.Handles, n.leaseIndex.live = lastHandle, MaxLeases
 	if h := n.nextHandle(); h <= lastHandle {
 		t.Errorf("with %d leases handle %d follows %d", MaxLeases, h, lastHandle)

@@ -33,11 +33,11 @@ func TestLeasesOfAReplacedLicenseCountAgainstItsNewPools(t *testing.T) {
 		"a share rule":                    changed(func(e *lease.Entitlement) { e.Share = lease.DefaultShareRule }),
 		"a vendor string":                 changed(func(e *lease.Entitlement) { e.Variant = "VENDOR_STRING=eu" }),
 		"may be borrowed":                 changed(func(e *lease.Entitlement) { e.BorrowHours = 24 }),
-		"as a package component":          {inVersion(bundle("office", 3, false, part("cad", 1)), "2027.0")},
-		"as a suite component":            {bundle("office", 3, true, part("cad", 1))},
+		"as a package component":          {inVersion(bundle("office", 3, false, component("cad", 1)), "2027.0")},
+		"as a suite component":            {bundle("office", 3, true, component("cad", 1))},
 		"paid in tokens":                  {feature("units", 6), tokens("cad", 2, "units")},
 		"split into two versions":         {inVersion(feature("cad", 1), "2025.0"), inVersion(feature("cad", 2), "2027.0")},
-		"another version and other dates": changed(func(e *lease.Entitlement) { e.Version, e.Start, e.Expiry = "2027.0", launch-1, launch+1<<40 }),
+		"another version and other dates": changed(func(e *lease.Entitlement) { e.Version, e.Start, e.Expiry = "2027.0", startDate-1, startDate+1<<40 }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 3))
@@ -65,7 +65,7 @@ func TestLeasesOfAReplacedLicenseCountAgainstItsNewPools(t *testing.T) {
 			for n := byte(1); n <= 3; n++ {
 				w.must(lease.CheckIn{Session: session(n)})
 				w.must(checkout(10+n, "cad", 1))
-				w.refused(lease.NoSeats, checkout(9, "cad", 1))
+				w.mustRefuse(lease.NoSeats, checkout(9, "cad", 1))
 			}
 			w.equal("alarms", len(w.Alarms("")), 0)
 			w.equal("in use", w.used("cad"), 3)
@@ -78,10 +78,10 @@ func TestLargerReplacementLicenseFreesOnlyTheAdditionalSeats(t *testing.T) {
 	w.must(checkout(1, "cad", 3))
 	w.must(replace(inVersion(feature("cad", 5), "2027.0")))
 	w.must(checkout(2, "cad", 2))
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))}) // an additional purchase
 	w.must(checkout(3, "cad", 1))
-	w.refused(lease.NoSeats, checkout(4, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(checkout(4, "cad", 3))
 }
@@ -89,10 +89,10 @@ func TestLargerReplacementLicenseFreesOnlyTheAdditionalSeats(t *testing.T) {
 // Seats in use count against the successor whether the old license expired, was superseded or was removed.
 func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 	ending, next := feature("cad", 2), inVersion(feature("cad", 2), "2027.0")
-	ending.Expiry = launch + lease.Date(day/time.Millisecond)
+	ending.Expiry = startDate + lease.Date(day/time.Millisecond)
 	next.Start = ending.Expiry
 	superseding := inVersion(feature("cad", 2), "2027.0")
-	superseding.Supersedes, superseding.Issued = []string{"cad"}, launch+1
+	superseding.Supersedes, superseding.Issued = []string{"cad"}, startDate+1
 	for name, c := range map[string]struct {
 		first lease.Entitlement
 		then  func(w *world)
@@ -114,7 +114,7 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 			w.must(checkout(1, "cad", 2))
 			c.then(w)
 			w.equal("in use", w.used("cad"), 2)
-			w.refused(lease.NoSeats, checkout(2, "cad", 1))
+			w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 			w.must(lease.CheckIn{Session: session(1)})
 			w.must(checkout(2, "cad", 2))
 		})
@@ -150,7 +150,7 @@ func TestOveruseHoldsBackSameThenHigherThenLowerVersions(t *testing.T) {
 	w.must(replace(inVersion(feature("cad", 1), "1"), inVersion(feature("cad", 1), "2"), variant, inVersion(feature("cad", 2), "4"), inVersion(feature("cad", 1), "5")))
 	is(1, 1, 1, 2, 1)
 	w.must(checkout(2, "cad", 4)) // the other vendor's
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	is(0, 0, 1, 0, 0)
 	w.must(lease.CheckIn{Session: session(7)})
@@ -162,13 +162,13 @@ func TestWaiterIsServedWhenASeatOfAReplacedLicenseIsReleased(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 2))
 	w.must(replace(inVersion(feature("cad", 3), "2027.0")))
-	w.queued(1, waiting(checkout(3, "cad", 2)))
-	w.queued(2, waiting(checkout(4, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(3, "cad", 2)))
+	w.wantQueuedAt(2, waiting(checkout(4, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 3, 4)
-	w.waits()
+	w.wantHolders("cad", 3, 4)
+	w.wantQueue()
 }
 
 // Expired leases of the old license are reclaimed before a request for a seat of the new license is denied.
@@ -176,7 +176,7 @@ func TestCheckoutReclaimsExpiredLeasesOfAReplacedLicense(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
-	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.wait(5 * time.Minute)
 	w.must(checkout(2, "cad", 1))
 }
@@ -193,14 +193,14 @@ func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 			t.Errorf("%s %s: %d seats are booked, want %d", p.Feature, p.Version, p.Reserved, want)
 		}
 	}
-	w.refused(lease.NoSeats, checkout(2, "cad", 1)) // one is held back, two are booked
-	w.must(withBooking(and(checkout(3, "cad", 2), "sim", 2), "job"))
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1)) // one is held back, two are booked
+	w.must(withBooking(withItem(checkout(3, "cad", 2), "sim", 2), "job"))
 	w.equal("units", w.used("units"), 4)
 	// If the new pool has no room, the booking stays in the old one and its job is treated like any other request. Seats that
 	// are already checked out do not move.
 	w.must(booking("late", lease.Item{Feature: "sim", Count: 1}))
 	w.must(replace(cad("2028.0", 3), inVersion(feature("units", 4), "3"), priced("sim", 3, 2)))
-	w.refused(lease.NoSeats, withBooking(checkout(4, "sim", 1), "late"))
+	w.mustRefuse(lease.NoSeats, withBooking(checkout(4, "sim", 1), "late"))
 	w.must(lease.CheckIn{Session: session(3)})
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CancelBooking{ID: "job"})
@@ -210,24 +210,24 @@ func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 }
 
 func TestReservationsKeepOnlyWhatIsNotHeldBack(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("zoe"), 2)}}, feature("cad", 4))
-	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
-	w.must(as(checkout(2, "cad", 1), "bob", "ws"))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("zoe"), 2)}}, feature("cad", 4))
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
+	w.must(asUser(checkout(2, "cad", 1), "bob", "ws"))
 	w.must(replace(inVersion(feature("cad", 3), "2027.0")))
-	w.reserved("cad", 1)
-	w.refused(lease.ReservedForOthers, as(checkout(3, "cad", 1), "eve", "ws"))
-	w.must(as(checkout(4, "cad", 1), "zoe", "ws"))
-	w.refused(lease.NoSeats, as(checkout(5, "cad", 1), "zoe", "ws2"))
+	w.wantReserved("cad", 1)
+	w.mustRefuse(lease.ReservedForOthers, asUser(checkout(3, "cad", 1), "eve", "ws"))
+	w.must(asUser(checkout(4, "cad", 1), "zoe", "ws"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(5, "cad", 1), "zoe", "ws2"))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.reserved("cad", 1)
-	w.must(as(checkout(5, "cad", 1), "zoe", "ws2"))
+	w.wantReserved("cad", 1)
+	w.must(asUser(checkout(5, "cad", 1), "zoe", "ws2"))
 	w.equal("in use", w.used("cad"), 3)
 }
 
 // endingSoon returns a license entry that expires ten seconds after startDate. Its leases end when it expires.
 func endingSoon(name string, count int) lease.Entitlement {
 	e := feature(name, count)
-	e.EndAtExpiry, e.Expiry, e.LingerMin = true, launch+10_000, time.Hour
+	e.EndAtExpiry, e.Expiry, e.LingerMin = true, startDate+10_000, time.Hour
 	return e
 }
 
@@ -266,19 +266,19 @@ func TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor(t *testing.T) 
 
 func TestABorrowedSeatOfAReplacedVariantDisplacesNoProgram(t *testing.T) {
 	pro := variant("pro", endingSoon("cad", 1))
-	w := lendingWorld(t, pro)
+	w := newBorrowWorld(t, pro)
 	w.must(checkout(1, "cad", 1))
-	w.replaceLicense(variant("basic", lendable("cad", 2, 168)))
+	w.replaceLicense(variant("basic", borrowable("cad", 2, 168)))
 	w.must(borrow(2, "cad", day))
 	w.replaceLicense(pro)
 	w.equal("leases of pro", w.survivors(1), 1)
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 }
 
 func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
 	renewal := func(count int, version, edition string) lease.Entitlement {
 		e := variant(edition, endingSoon("cad", count))
-		e.Version, e.Expiry = version, launch+1000_000
+		e.Version, e.Expiry = version, startDate+1000_000
 		return e
 	}
 	for name, c := range map[string]struct {
@@ -321,6 +321,6 @@ func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
 	s := session(1)
 	batch := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: s.ID, Digest: s.Digest, Incarnation: 1}}}).Renewed[0]
 	w.equal("a batch asks for a full heartbeat", batch.News, true)
-	w.refused(lease.LicenseExpired, checkout(2, "units", 1))
+	w.mustRefuse(lease.LicenseExpired, checkout(2, "units", 1))
 	w.equal("remaining leases, which lack EndAtExpiry", w.survivors(1, 2, 3), 1)
 }

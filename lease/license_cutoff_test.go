@@ -22,7 +22,7 @@ func TestLikelyMistakesInFinalFilesAreReported(t *testing.T) {
 	revocation := issuedOn(2, license("Old"))
 	revocation.Revoked, revocation.Final = true, true
 	w.equal("warnings about an unknown ID", len(w.Freeze().InstallWarnings(&revocation)), 1)
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: issuedOn(500, revocation)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: issuedOn(500, revocation)})
 }
 
 func TestAFinalFileCannotBeUndone(t *testing.T) {
@@ -39,12 +39,12 @@ func TestAFinalFileCannotBeUndone(t *testing.T) {
 
 	w.replace(order(3, 3, true))
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "order"})
-	w.refused(lease.Forbidden, lease.InstallLicense{Licence: order(1, 10, false)})
-	w.refused(lease.Forbidden, lease.InstallLicense{Licence: order(3, 10, false)})
+	w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order(1, 10, false)})
+	w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order(3, 10, false)})
 	w.replace(ofZeta(issuedOn(1, license("order", feature("mesh", 1)))))
 	w.replace(order(3, 3, true))
 	w.replace(order(4, 20, false))
-	w.refused(lease.Forbidden, lease.InstallLicense{Licence: order(2, 5, false), Replace: true})
+	w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order(2, 5, false), Replace: true})
 	w.equal("seats", w.pool("cad").Total, 20)
 }
 
@@ -53,7 +53,7 @@ func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
 		w := newWorld(t)
 		w.replace(issuedOn(1, license("old", feature("cad", 10), feature("mesh", 1))))
 		less := feature("cad", 3)
-		less.Supersedes, less.Start = []string{"cad"}, launch+1000
+		less.Supersedes, less.Start = []string{"cad"}, startDate+1000
 		downgrade := issuedOn(2, license("new", less))
 		downgrade.Final = final
 		w.replace(downgrade)
@@ -62,9 +62,9 @@ func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
 			w.must(removal)
 			w.equal("seats before the start", w.pool("cad").Total, 10)
 			w.wait(time.Minute)
-			w.refused(lease.NoFeature, checkout(1, "cad", 1))
+			w.mustRefuse(lease.NoFeature, checkout(1, "cad", 1))
 			w.must(checkout(1, "mesh", 1))
-			w.refused(lease.Forbidden, lease.InstallLicense{Licence: issuedOn(1, license("older", feature("cad", 10)))})
+			w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: issuedOn(1, license("older", feature("cad", 10)))})
 			continue
 		}
 		w.wait(time.Minute)
@@ -81,14 +81,14 @@ func TestARevocationRemovesItsLicense(t *testing.T) {
 		revocation.Revoked, revocation.Final = true, final
 		w.replace(order)
 		w.must(checkout(1, "cad", 1))
-		w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(revocation, 1)})
+		w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(revocation, 1)})
 		w.replace(signedBy(revocation, 1))
 		w.must(lease.InstallLicense{Licence: signedBy(revocation, 1)})
-		w.refused(lease.NoFeature, checkout(2, "cad", 1))
+		w.mustRefuse(lease.NoFeature, checkout(2, "cad", 1))
 		w.equal("running leases", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
 		w.equal("the revocation is final", w.Freeze().Revocations("")[0].Final, final)
 		if final {
-			w.refused(lease.Forbidden, lease.InstallLicense{Licence: order})
+			w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order})
 			order = signedBy(issuedOn(3, order), 1)
 		}
 		w.equal("warnings", len(w.Freeze().InstallWarnings(&order)) > 0, !final)
@@ -99,16 +99,16 @@ func TestARevocationRemovesItsLicense(t *testing.T) {
 
 func TestBorrowingEndsBeforeTheSupersessionOfARemovedFinalFile(t *testing.T) {
 	w := newWorld(t)
-	w.must(key("k1"))
-	w.replace(issuedOn(1, license("old", lendable("cad", 10, 24))))
+	w.must(newBorrowKey("k1"))
+	w.replace(issuedOn(1, license("old", borrowable("cad", 10, 24))))
 	successor := feature("mesh", 1)
 	successor.Supersedes = []string{"cad"}
-	successor.Start = launch + lease.Date(time.Hour.Milliseconds())
+	successor.Start = startDate + lease.Date(time.Hour.Milliseconds())
 	final := issuedOn(2, license("new", successor))
 	final.Final = true
 	w.replace(final)
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "new"})
 
-	w.refused(lease.BorrowTooLong, borrow(1, "cad", 2*time.Hour))
+	w.mustRefuse(lease.BorrowTooLong, borrow(1, "cad", 2*time.Hour))
 	w.must(borrow(2, "cad", 30*time.Minute))
 }

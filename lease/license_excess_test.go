@@ -9,24 +9,24 @@ import (
 )
 
 // endAtExpiry sets EndAtExpiry on a license entry, so its leases end when the license no longer covers them.
-func strict(e lease.Entitlement) lease.Entitlement {
+func endAtExpiry(e lease.Entitlement) lease.Entitlement {
 	e.EndAtExpiry = true
 	return e
 }
 
 func (w *world) lingerFor(d time.Duration) {
 	w.t.Helper()
-	w.policy(span(lease.RuleLinger, "cad", lease.Subject{}, d))
+	w.policy(timeRule(lease.RuleLinger, "cad", lease.Subject{}, d))
 }
 
 func TestRemovingOneSharedSeatEndsOnlyTheProgramsOnThatSeat(t *testing.T) {
 	for _, version := range []string{"2026.0", "2027.0"} {
 		t.Run(version, func(t *testing.T) {
-			w := newWorld(t, strict(shared("cad", 10, 4)))
+			w := newWorld(t, endAtExpiry(shared("cad", 10, 4)))
 			for _, s := range sessionsUpTo(30) {
-				w.must(by(s, fmt.Sprint("user", s%10), "cad", 1))
+				w.must(checkoutBy(s, fmt.Sprint("user", s%10), "cad", 1))
 			}
-			w.must(replace(inVersion(strict(shared("cad", 9, 4)), version)))
+			w.must(replace(inVersion(endAtExpiry(shared("cad", 9, 4)), version)))
 			w.equal("programs that keep running", w.survivors(sessionsUpTo(30)...), 27)
 			w.equal("seats in use", w.used("cad"), 9)
 		})
@@ -34,33 +34,33 @@ func TestRemovingOneSharedSeatEndsOnlyTheProgramsOnThatSeat(t *testing.T) {
 }
 
 func TestTheSeatWithTheFewestProgramsIsTheExcessSeat(t *testing.T) {
-	w := newWorld(t, strict(shared("cad", 2, 4)))
-	w.must(by(1, "ann", "cad", 1))
-	w.must(by(2, "bob", "cad", 1))
-	w.must(by(3, "bob", "cad", 1))
-	w.must(replace(strict(shared("cad", 1, 4))))
+	w := newWorld(t, endAtExpiry(shared("cad", 2, 4)))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
+	w.must(checkoutBy(3, "bob", "cad", 1))
+	w.must(replace(endAtExpiry(shared("cad", 1, 4))))
 	w.equal("Bob's programs", w.survivors(2, 3), 2)
 	w.equal("Ann's programs", w.survivors(1), 0)
 }
 
 func TestOneLargeProgramEndsInsteadOfTwoSmallOnes(t *testing.T) {
-	w := newWorld(t, strict(feature("cad", 4)))
+	w := newWorld(t, endAtExpiry(feature("cad", 4)))
 	w.must(checkout(1, "cad", 2))
 	w.must(checkout(2, "cad", 1))
 	w.must(checkout(3, "cad", 1))
-	w.must(replace(strict(feature("cad", 2))))
+	w.must(replace(endAtExpiry(feature("cad", 2))))
 	w.equal("the small programs", w.survivors(2, 3), 2)
 	w.equal("the large program", w.survivors(1), 0)
 }
 
 func TestLingeringSeatsAreFreedBeforeAProgramEnds(t *testing.T) {
-	w := newWorld(t, strict(feature("cad", 4)))
+	w := newWorld(t, endAtExpiry(feature("cad", 4)))
 	w.lingerFor(day)
 	for _, s := range sessionsUpTo(4) {
 		w.must(checkout(s, "cad", 1))
 	}
 	w.exit(1, 2)
-	w.must(replace(strict(feature("cad", 2))))
+	w.must(replace(endAtExpiry(feature("cad", 2))))
 	w.equal("programs that keep running", w.survivors(3, 4), 2)
 	w.equal("seats in use", w.used("cad"), 2)
 }
@@ -68,7 +68,7 @@ func TestLingeringSeatsAreFreedBeforeAProgramEnds(t *testing.T) {
 func TestBorrowedSeatsAreKeptWhateverTheirNumbers(t *testing.T) {
 	for name, borrowFirst := range map[string]bool{"lowest numbers": true, "highest numbers": false} {
 		t.Run(name, func(t *testing.T) {
-			w := lendingWorld(t, strict(lendable("cad", 3, 168)))
+			w := newBorrowWorld(t, endAtExpiry(borrowable("cad", 3, 168)))
 			commands := []lease.Command{checkout(1, "cad", 1), checkout(2, "cad", 1), borrow(3, "cad", day)}
 			if borrowFirst {
 				commands[0], commands[2] = commands[2], commands[0]
@@ -76,7 +76,7 @@ func TestBorrowedSeatsAreKeptWhateverTheirNumbers(t *testing.T) {
 			for _, c := range commands {
 				w.must(c)
 			}
-			w.must(replace(strict(lendable("cad", 1, 168))))
+			w.must(replace(endAtExpiry(borrowable("cad", 1, 168))))
 			w.equal("programs that keep running", w.survivors(1, 2), 0)
 			w.equal("seats in use", w.used("cad"), 1)
 		})
@@ -85,20 +85,20 @@ func TestBorrowedSeatsAreKeptWhateverTheirNumbers(t *testing.T) {
 
 func TestAnExcessSeatIsKeptIfAnotherProgramExitsFirst(t *testing.T) {
 	for _, first := range []byte{1, 2} {
-		w := newWorld(t, strict(feature("cad", 2)))
+		w := newWorld(t, endAtExpiry(feature("cad", 2)))
 		w.must(checkout(1, "cad", 1))
 		w.must(checkout(2, "cad", 1))
-		w.must(replace(strict(feature("cad", 1))))
+		w.must(replace(endAtExpiry(feature("cad", 1))))
 		w.exit(first)
 		w.equal("programs that keep running", w.survivors(3-first), 1)
 	}
 }
 
 func TestAProgramThatNeedsFewerSeatsThanItsSharerKeepsRunning(t *testing.T) {
-	w := newWorld(t, strict(shared("cad", 4, 4)))
-	w.must(by(1, "ann", "cad", 4))
-	w.must(by(2, "ann", "cad", 1))
-	w.must(replace(strict(shared("cad", 2, 4))))
+	w := newWorld(t, endAtExpiry(shared("cad", 4, 4)))
+	w.must(checkoutBy(1, "ann", "cad", 4))
+	w.must(checkoutBy(2, "ann", "cad", 1))
+	w.must(replace(endAtExpiry(shared("cad", 2, 4))))
 	w.equal("the program with one seat", w.survivors(2), 1)
 	w.equal("the program with four seats", w.survivors(1), 0)
 }
@@ -108,13 +108,13 @@ func TestTwoExcessLeasesCannotBothKeepTheLastLicensedSeat(t *testing.T) {
 		e := shared("cad", 4, 4)
 		e.EndAtExpiry = endsLeases
 		w := newWorld(t, e)
-		w.must(by(1, "ann", "cad", 2))
-		w.must(by(2, "cy", "cad", 2))
-		w.must(by(3, "ann", "cad", 1))
-		w.must(by(4, "cy", "cad", 1))
+		w.must(checkoutBy(1, "ann", "cad", 2))
+		w.must(checkoutBy(2, "cy", "cad", 2))
+		w.must(checkoutBy(3, "ann", "cad", 1))
+		w.must(checkoutBy(4, "cy", "cad", 1))
 		e.Count = 1
 		w.must(replace(e))
-		w.refused(lease.NoSeats, by(5, "cy", "cad", 1))
+		w.mustRefuse(lease.NoSeats, checkoutBy(5, "cy", "cad", 1))
 		if endsLeases {
 			w.equal("programs with two seats", w.survivors(1, 2), 0)
 			w.equal("programs with one seat", w.survivors(3, 4), 1)
@@ -150,23 +150,23 @@ func TestSeatLingeringByLicenseIsNotReusedInAnOverusedPool(t *testing.T) {
 		return e
 	}
 	w := newWorld(t, lingering(2))
-	w.must(by(1, "ann", "cad", 1))
-	w.must(by(2, "bob", "cad", 1))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
 	w.exit(1)
 	w.must(replace(lingering(1)))
 	w.equal("seats in use", w.used("cad"), 2)
-	w.refused(lease.NoSeats, by(3, "ann", "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1))
 }
 
 func TestOverlappingProgramsDoNotDefeatADowngrade(t *testing.T) {
 	w := newWorld(t, shared("cad", 6, 4))
 	for _, s := range sessionsUpTo(6) {
-		w.must(by(s, fmt.Sprint("user", s), "cad", 1))
+		w.must(checkoutBy(s, fmt.Sprint("user", s), "cad", 1))
 	}
 	w.must(replace(shared("cad", 2, 4)))
 	granted := 0
 	for _, s := range sessionsUpTo(6) {
-		granted += len(w.do(by(100+s, fmt.Sprint("user", s), "cad", 1)).Leases)
+		granted += len(w.do(checkoutBy(100+s, fmt.Sprint("user", s), "cad", 1)).Leases)
 	}
 	w.exit(sessionsUpTo(6)...)
 	w.equal("second programs", granted, 2)
@@ -187,16 +187,16 @@ func TestALingeringSeatOfAMirroredPoolIsNotGrantedTwice(t *testing.T) {
 			w.lingerFor(time.Hour)
 			claim := w.must(claimBy("a")).Claim
 			w.must(reportOf(claim, 0, cadPool(1)))
-			w.must(by(1, "ann", "cad", 1))
+			w.must(checkoutBy(1, "ann", "cad", 1))
 			w.exit(1)
 			meanwhile(w, claim)
-			w.refused(lease.NoSeats, by(2, "ann", "cad", 1))
+			w.mustRefuse(lease.NoSeats, checkoutBy(2, "ann", "cad", 1))
 		})
 	}
 }
 
 func TestAMirrorDoesNotKeepTheLeasesOfARemovedLicense(t *testing.T) {
-	w := newWorld(t, strict(feature("cad", 2)))
+	w := newWorld(t, endAtExpiry(feature("cad", 2)))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(2)))
 	held := w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: "acme"})).Leases[0]
 	w.equal("license", held.Origin.Licence, "L-1")
@@ -209,10 +209,10 @@ func TestAnOverbookedLedgerOfLogVersion5Drains(t *testing.T) {
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)
 	}
-	w.must(replace(editions(strict(feature("cad", 2)), "2026.0")...))
+	w.must(replace(editions(endAtExpiry(feature("cad", 2)), "2026.0")...))
 	w.must(edition(1, "pro"))
 	w.must(edition(2, "pro"))
-	w.must(replace(editions(strict(feature("cad", 2)), "2027.0")...))
+	w.must(replace(editions(endAtExpiry(feature("cad", 2)), "2027.0")...))
 	w.must(edition(3, "pro"))
 	w.must(edition(4, "pro"))
 	if err := w.SetLogVersion(6); err != nil {
@@ -220,5 +220,5 @@ func TestAnOverbookedLedgerOfLogVersion5Drains(t *testing.T) {
 	}
 	w.equal("programs that keep running", w.survivors(1, 2, 3, 4), 2)
 	w.must(edition(5, "basic"))
-	w.refused(lease.NoSeats, edition(6, "pro"))
+	w.mustRefuse(lease.NoSeats, edition(6, "pro"))
 }

@@ -47,7 +47,7 @@ func accepting(c lease.Checkout, a lease.Accept) lease.Checkout {
 }
 
 func issuedOn(day int, x lease.License) lease.License {
-	x.Issued = launch - lease.Date(100-day)*24*3600*1000
+	x.Issued = startDate - lease.Date(100-day)*24*3600*1000
 	return x
 }
 
@@ -64,15 +64,15 @@ func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
 	w.equal("vendor of a borrowed seat", w.must(lease.Borrow{Session: session(1), Principal: lease.Principal{User: "ann", Host: "ws"}, Item: item, For: time.Hour}).Leases[0].Vendor, "zeta")
 	w.must(lease.MakeBooking{ID: "job", For: time.Hour, Items: []lease.Item{item}})
 	w.TakeEvents()
-	w.refused(lease.NoSeats, accepting(checkout(2, "render", 1), zeta))
+	w.mustRefuse(lease.NoSeats, accepting(checkout(2, "render", 1), zeta))
 	w.equal("vendor of the denial", w.TakeEvents()[0].Vendor, "zeta")
 	preview, granted := w.Preview(accepting(checkout(2, "render", 1), zeta))
 	w.equal("preview", fmt.Sprint(granted, preview[0].Free), "false 0")
 
-	w.queued(1, waiting(accepting(checkout(2, "render", 1), zeta)))
+	w.wantQueuedAt(1, waiting(accepting(checkout(2, "render", 1), zeta)))
 	w.equal("a waiter does not block the other vendor's seats", w.must(checkout(3, "render", 2)).Leases[0].Vendor, "acme")
 	w.must(lease.CheckIn{Session: session(3), Close: true})
-	w.waits(2)
+	w.wantQueue(2)
 	w.must(lease.CancelBooking{ID: "job"})
 	w.equal("vendor of the seat from the queue", w.must(lease.Renew{Session: session(2)}).Leases[0].Vendor, "zeta")
 }
@@ -81,7 +81,7 @@ func TestRefusalReasonSaysWhichAcceptConditionFailed(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("a", variant("basic", feature("cad", 2))), 1))
 	ended := feature("cad", 2)
-	ended.Expiry = launch - 1
+	ended.Expiry = startDate - 1
 	w.replace(ofZeta(license("z", ended)))
 	for accept, want := range map[lease.Accept]lease.Reason{
 		{Keys: newKey}:                  lease.NotGenuine,
@@ -92,7 +92,7 @@ func TestRefusalReasonSaysWhichAcceptConditionFailed(t *testing.T) {
 		{Keys: "acme+1"}:                lease.Invalid,
 		{Keys: strings.Repeat("v ", 9)}: lease.Invalid,
 	} {
-		w.refused(want, waiting(accepting(checkout(1, "cad", 1), accept)))
+		w.mustRefuse(want, waiting(accepting(checkout(1, "cad", 1), accept)))
 	}
 	w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: "other acme", Variant: "basic"}))
 }
@@ -114,7 +114,7 @@ func TestPaidSeatsAreUsedBeforeALeftoverTrial(t *testing.T) {
 	strict := lease.Accept{Keys: oldKey, Bound: true}
 	w.equal("a released program's license", w.must(checkout(1, "draw", 1)).Leases[0].Origin.Licence, "paid")
 	w.equal("seat", w.must(accepting(checkout(2, "draw", 1), strict)).Leases[0].Seats[0], 2)
-	w.refused(lease.NoSeats, accepting(checkout(3, "draw", 1), strict))
+	w.mustRefuse(lease.NoSeats, accepting(checkout(3, "draw", 1), strict))
 	w.equal("the remaining license", w.must(checkout(3, "draw", 1)).Leases[0].Origin.Licence, "trial")
 }
 
@@ -125,10 +125,10 @@ func TestLicenseTokensMustBeAcceptedToo(t *testing.T) {
 	w.replace(signedBy(license("trial", feature("units", 10)), 1))
 	w.replace(boundAndSigned(license("solver", solve)))
 	strict := lease.Accept{Keys: oldKey, Bound: true}
-	w.refused(lease.NotGenuine, accepting(checkout(1, "solve", 1), strict))
+	w.mustRefuse(lease.NotGenuine, accepting(checkout(1, "solve", 1), strict))
 	w.replace(boundAndSigned(license("paid", feature("units", 2))))
 	w.must(accepting(checkout(1, "solve", 1), strict))
-	w.queued(1, waiting(accepting(checkout(2, "solve", 1), strict)))
+	w.wantQueuedAt(1, waiting(accepting(checkout(2, "solve", 1), strict)))
 	w.must(checkout(3, "units", 10))
 }
 
@@ -146,13 +146,13 @@ func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
 	w.replace(signedBy(order, 1))
 	w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey}))
 	w.must(lease.InstallLicense{Licence: signedBy(order, 2)})
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 1)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 1)})
 	w.replace(signedBy(order, 2))
 	w.equal("keys", w.Licenses("")[0].Provenance().Keys, oldKey+" "+newKey)
 	w.equal("pools", len(w.Pools("")), 1)
 	w.must(accepting(checkout(2, "cad", 1), lease.Accept{Keys: newKey}))
-	w.refused(lease.NoSeats, accepting(checkout(3, "cad", 1), lease.Accept{Keys: oldKey}))
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 4, 5, 6), Replace: true})
+	w.mustRefuse(lease.NoSeats, accepting(checkout(3, "cad", 1), lease.Accept{Keys: oldKey}))
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 4, 5, 6), Replace: true})
 }
 
 func TestAddingASignatureDoesNotMoveSeatsInUse(t *testing.T) {
@@ -210,7 +210,7 @@ func TestADenialNamesTheVendorWhoseLicenseCoversIt(t *testing.T) {
 	request := checkout(1, "cad", 2)
 	request.Items[0].Version = "2.0"
 	w.TakeEvents()
-	w.refused(lease.TooManyRequested, request)
+	w.mustRefuse(lease.TooManyRequested, request)
 	denial := w.TakeEvents()[0]
 	w.equal("vendor", denial.Vendor, "zeta")
 	w.equal("token pool", denial.Payment.Feature, "")

@@ -23,10 +23,10 @@ func TestAnUnrelatedLicenseDoesNotSplitAPool(t *testing.T) {
 
 func TestTrialLicenseDoesNotSeparateASuiteFromItsComponents(t *testing.T) {
 	w := newWorld(t)
-	w.replace(signedBy(license("trial", studio(1)), 1))
-	w.replace(boundAndSigned(license("order", studio(2))))
+	w.replace(signedBy(license("trial", studioSuite(1)), 1))
+	w.replace(boundAndSigned(license("order", studioSuite(2))))
 	bound := lease.Accept{Keys: oldKey, Bound: true}
 	w.must(accepting(checkout(1, "paint", 1), bound))
 	w.must(accepting(checkout(2, "post", 1), bound))
-	w.refused(lease.NoSeats, accepting(checkout(3, "paint", 1), bound))
+	w.mustRefuse(lease.NoSeats, accepting(checkout(3, "paint", 1), bound))
 }

@@ -41,7 +41,7 @@ func TestInstallRefusesInvalidLicenses(t *testing.T) {
 		"no seats":                     set(func(e *lease.Entitlement) { e.Count = 0 }),
 		"absurd count":                 set(func(e *lease.Entitlement) { e.Count = lease.MaxCount + 1 }),
 		"bad version":                  set(func(e *lease.Entitlement) { e.Version = "1.2.3" }),
-		"expiry not after the start":   set(func(e *lease.Entitlement) { e.Start, e.Expiry = launch, launch }),
+		"expiry not after the start":   set(func(e *lease.Entitlement) { e.Start, e.Expiry = startDate, startDate }),
 		"TTL too short":                set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MinTTL - 1 }),
 		"TTL too long":                 set(func(e *lease.Entitlement) { e.Profile.Lifespan = lease.MaxTTL + 1 }),
 		"negative grace":               set(func(e *lease.Entitlement) { e.Profile.Grace = -1 }),
@@ -51,7 +51,7 @@ func TestInstallRefusesInvalidLicenses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 1))
-			w.refused(lease.Invalid, lease.InstallLicense{Licence: l})
+			w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: l})
 			if len(w.Pools("")) != 1 || len(w.Licenses("")) != 1 {
 				t.Fatalf("a refused license left pools %+v", w.Pools(""))
 			}
@@ -78,9 +78,9 @@ func TestLeasesSurviveAReducedOrRemovedLicenseUntilCheckIn(t *testing.T) {
 			if name == "removed" {
 				want = lease.NoFeature
 			}
-			w.refused(want, checkout(3, "cad", 1))
+			w.mustRefuse(want, checkout(3, "cad", 1))
 			w.must(lease.CheckIn{Session: session(1)})
-			w.refused(want, checkout(3, "cad", 1))
+			w.mustRefuse(want, checkout(3, "cad", 1))
 			w.must(lease.CheckIn{Session: session(2)})
 			w.equal("alarms", len(w.Alarms("")), 0)
 			if name == "replaced" {
@@ -98,8 +98,8 @@ func TestRemovedLicenseIsRefusedAsNoFeatureForAnyVersion(t *testing.T) {
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	c := checkout(2, "cad", 1)
 	c.Items[0].Version = "2027"
-	w.refused(lease.NoFeature, c)
-	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
+	w.mustRefuse(lease.NoFeature, c)
+	w.mustRefuse(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 }
 
 // Each tenant has its own licenses, seats, queues and bookings, even if the names are the same.
@@ -107,28 +107,28 @@ func TestTenantsHaveSeparateLicensesQueuesAndBookings(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	theirs := license("L-1", feature("cad", 2), feature("mesh", 1))
 	theirs.Tenant = "other"
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: theirs}) // a serial may be installed only once across all tenants
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: theirs}) // a serial may be installed only once across all tenants
 	for i := range theirs.Entitlements {
 		theirs.Entitlements[i].Serial += "-other"
 	}
 	w.must(lease.InstallLicense{Licence: theirs})
 	in := func(c lease.Checkout, tenant string) lease.Checkout { c.Tenant = tenant; return c }
 	w.must(checkout(1, "cad", 1))
-	w.refused(lease.NoFeature, checkout(2, "mesh", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.mustRefuse(lease.NoFeature, checkout(2, "mesh", 1))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.must(in(checkout(3, "cad", 1), "other")) // the other tenant's full pool and its waiter do not block this request
 	w.must(lease.MakeBooking{Tenant: "other", ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
-	w.queued(1, in(waiting(checkout(4, "cad", 1)), "other"))
+	w.wantQueuedAt(1, in(waiting(checkout(4, "cad", 1)), "other"))
 	job := checkout(5, "cad", 1)
 	job.Booking = "j"
-	w.refused(lease.BookingUnknown, job)
-	w.refused(lease.Forbidden, in(checkout(1, "cad", 1), "other")) // a session belongs to one tenant
+	w.mustRefuse(lease.BookingUnknown, job)
+	w.mustRefuse(lease.Forbidden, in(checkout(1, "cad", 1), "other")) // a session belongs to one tenant
 	w.must(lease.CheckIn{Session: session(3)})
-	w.waits(2)
+	w.wantQueue(2)
 	w.must(lease.RemoveLicense{Tenant: "other", ID: "L-1"})
 	w.equal("remaining licenses", len(w.Licenses("default")), 1)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.waits()
+	w.wantQueue()
 }
 
 func TestLicensesOfOnePoolAddUp(t *testing.T) {
@@ -158,9 +158,9 @@ func TestAPoolHasABoundedNumberOfSeats(t *testing.T) {
 
 func TestSeatsAreAvailableOnlyBetweenStartAndExpiry(t *testing.T) {
 	soon, later := feature("cad", 2), feature("cad", 3)
-	soon.Expiry = launch + lease.Date(day/time.Millisecond)
+	soon.Expiry = startDate + lease.Date(day/time.Millisecond)
 	soon.Serial = "soon"
-	later.Start = launch + lease.Date(2*day/time.Millisecond)
+	later.Start = startDate + lease.Date(2*day/time.Millisecond)
 	w := newWorld(t, soon, later)
 	for _, c := range []struct {
 		after time.Duration
@@ -200,11 +200,11 @@ func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	}
 	w.must(lease.InstallLicense{Licence: theirs(2)})
 	seats("both are installed", 1, 2)
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: theirs(3)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: theirs(3)})
 	w.must(lease.InstallLicense{Licence: theirs(3), Replace: true})
 	seats("one is replaced", 1, 3)
-	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
-	w.refused(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "initech"})
+	w.mustRefuse(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
+	w.mustRefuse(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "initech"})
 	seats("no vendor given", 1, 3)
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "acme"})
 	seats("one is removed", 0, 3)
@@ -217,14 +217,14 @@ func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
 	e.Uncounted = true
 	w := newWorld(t, e)
 	for n := range byte(40) {
-		w.must(as(checkout(n+1, "viewer", 30), "ann", "ws"))
+		w.must(asUser(checkout(n+1, "viewer", 30), "ann", "ws"))
 	}
 	p := w.pool("viewer")
 	w.equal("uncounted", p.Uncounted, true)
 	w.equal("in use", p.InUse, 1200)
 	all, _ := w.Leases(lease.Filter{Feature: "viewer", User: "ann"}, 0, 100)
 	w.equal("listed", len(all), 40)
-	w.refused(lease.TooManyRequested, as(checkout(60, "viewer", lease.MaxUncounted+1), "ann", "ws"))
+	w.mustRefuse(lease.TooManyRequested, asUser(checkout(60, "viewer", lease.MaxUncounted+1), "ann", "ws"))
 	w.wait(10 * time.Minute)
 	w.expireDue()
 	w.equal("in use", w.used("viewer"), 0)
@@ -232,7 +232,7 @@ func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
 
 func TestLicenseInItsGraceDaysIsUsableAndRaisesAnAlarm(t *testing.T) {
 	e := feature("cad", 2)
-	e.Expiry, e.GraceDays = launch+lease.Date(day/time.Millisecond), 3
+	e.Expiry, e.GraceDays = startDate+lease.Date(day/time.Millisecond), 3
 	w := newWorld(t, e)
 	w.equal("grace", w.pool("cad").InGrace, 0)
 	w.wait(day + time.Hour)
@@ -243,18 +243,18 @@ func TestLicenseInItsGraceDaysIsUsableAndRaisesAnAlarm(t *testing.T) {
 		t.Fatalf("alarms %q", a)
 	}
 	w.wait(3 * day)
-	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
+	w.mustRefuse(lease.LicenseExpired, checkout(2, "cad", 1))
 	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Expired)
 }
 
 func TestSupersedingEntryReplacesEarlierEntriesOfItsVendor(t *testing.T) {
 	hour := lease.Date(time.Hour / time.Millisecond)
 	older, newer, same := license("L-1", feature("cad", 10), feature("mesh", 4)), license("L-2", feature("cad", 3)), license("L-3", feature("cad", 1))
-	older.Issued, newer.Issued, same.Issued = launch-2*hour, launch-hour, launch-hour
+	older.Issued, newer.Issued, same.Issued = startDate-2*hour, startDate-hour, startDate-hour
 	newer.Entitlements[0].Supersedes = []string{"cad"}
-	newer.Entitlements[0].Start = launch + hour
+	newer.Entitlements[0].Start = startDate + hour
 	elsewhere := license("L-4", feature("cad", 7))
-	elsewhere.Vendor, elsewhere.Issued = "other", launch-2*hour
+	elsewhere.Vendor, elsewhere.Issued = "other", startDate-2*hour
 	w := newWorld(t)
 	for _, l := range []lease.License{older, newer, same, elsewhere} {
 		w.must(lease.InstallLicense{Licence: l})
@@ -278,9 +278,9 @@ func TestEntriesWithDifferentTermsGetSeparatePools(t *testing.T) {
 		pools  int
 	}{
 		"nothing":          {func(*lease.License, *lease.Entitlement) {}, 1},
-		"expiry":           {func(_ *lease.License, e *lease.Entitlement) { e.Expiry = launch + 1<<40 }, 1},
+		"expiry":           {func(_ *lease.License, e *lease.Entitlement) { e.Expiry = startDate + 1<<40 }, 1},
 		"overdraft":        {func(_ *lease.License, e *lease.Entitlement) { e.Overdraft = 3 }, 1},
-		"days of grace":    {func(_ *lease.License, e *lease.Entitlement) { e.Expiry, e.GraceDays = launch+1<<40, 3 }, 1},
+		"days of grace":    {func(_ *lease.License, e *lease.Entitlement) { e.Expiry, e.GraceDays = startDate+1<<40, 3 }, 1},
 		"vendor":           {func(l *lease.License, _ *lease.Entitlement) { l.Vendor = "other" }, 2},
 		"version":          {func(_ *lease.License, e *lease.Entitlement) { e.Version = "2027.0" }, 2},
 		"profile":          {func(_ *lease.License, e *lease.Entitlement) { e.Profile = lease.Profiles["wan"] }, 2},
@@ -319,14 +319,14 @@ func TestInstallRefusesInvalidLicenseTerms(t *testing.T) {
 		"feature is its own token pool":     tokens("cad", 1, "cad"),
 		"token cost of zero":                tokens("cad", 0, "units"),
 		"empty suite":                       set(cad, func(e *lease.Entitlement) { e.Package.Suite = true }),
-		"package in itself":                 bundle("cad", 1, false, part("cad", 1)),
-		"component twice":                   bundle("studio", 1, false, part("cad", 1), part("cad", 2)),
-		"component count of zero":           bundle("studio", 1, false, part("cad", 0)),
+		"package in itself":                 bundle("cad", 1, false, component("cad", 1)),
+		"component twice":                   bundle("studio", 1, false, component("cad", 1), component("cad", 2)),
+		"component count of zero":           bundle("studio", 1, false, component("cad", 0)),
 		"Suite flag set directly":           set(cad, func(e *lease.Entitlement) { e.Suite = true }),
 		"invalid UTC offset":                set(cad, func(e *lease.Entitlement) { e.Zone = 15 * 60 }),
 	} {
 		t.Run(name, func(t *testing.T) {
-			newWorld(t).refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", e)})
+			newWorld(t).mustRefuse(lease.Invalid, lease.InstallLicense{Licence: license("L-1", e)})
 		})
 	}
 }

@@ -19,7 +19,7 @@ func TestInstallingALicenseWarnsOfAVendorsMistakes(t *testing.T) {
 		return e
 	}
 	nextYear, thisYear := cores("64"), cores("2")
-	thisYear.Expiry = launch + 1000
+	thisYear.Expiry = startDate + 1000
 	nextYear.Start = thisYear.Expiry
 	first := func(ents ...lease.Entitlement) lease.License { return issuedOn(1, license("first", ents...)) }
 	renewal := func(ents ...lease.Entitlement) lease.License { return issuedOn(2, license("first", ents...)) }

@@ -23,7 +23,7 @@ func threadCPU() time.Duration {
 // Both ledgers have the same entries, and are measured in CPU time, so the result does not depend on the machine.
 func TestSupersedingEntriesDoNotMakeALicenseChangeQuadratic(t *testing.T) {
 	cost := func(supersedes ...string) time.Duration {
-		ledger := ledgerAtLaunch()
+		ledger := ledgerAtStartDate()
 		for i := range 8 {
 			lines := make([]lease.Entitlement, 1000)
 			for k := range lines {
@@ -73,9 +73,9 @@ func (m *lockTimer) reapply(c lease.ApplyPolicy, round int) {
 }
 
 // checkoutAndClose checks out a seat of cad and checks it in.
-func (m *lockTimer) visit(round int, user string) {
+func (m *lockTimer) checkoutAndClose(round int, user string) {
 	m.apply(request("default", 900_000+round, user, seatOf("cad")))
-	m.apply(lease.CheckIn{Session: manySession(900_000 + round), Close: true})
+	m.apply(lease.CheckIn{Session: nthSession(900_000 + round), Close: true})
 }
 
 func (m *lockTimer) largePackage() lease.ApplyPolicy {
@@ -137,7 +137,7 @@ func (m *lockTimer) waiters(items int, rules ...lease.Rule) (release lease.Comma
 		c.Wait = time.Hour
 		mustQueue(m.B, m.ledger, c)
 	}
-	return lease.CheckIn{Session: manySession(0), Close: true}
+	return lease.CheckIn{Session: nthSession(0), Close: true}
 }
 
 // serve releases the seats once, and then measures the later log entries that continue to serve the queue.
@@ -201,10 +201,10 @@ func editionCases(name string, pools, seats int, rules ...lease.Rule) []limitCas
 		with("unrelated-license", func(m *lockTimer, round int) { m.apply(install("default", "U", feature("paint", 1+round))) }),
 		with("license", func(m *lockTimer, round int) { m.apply(install("default", "U", feature("cad", 1+round))) }),
 		with("policy", func(m *lockTimer, round int) { m.reapply(policyFor("default", rules...), round) }),
-		with("check-in", func(m *lockTimer, round int) { m.apply(lease.CheckIn{Session: manySession(round)}) }),
+		with("check-in", func(m *lockTimer, round int) { m.apply(lease.CheckIn{Session: nthSession(round)}) }),
 		with("new-waiter", func(m *lockTimer, _ int) {
 			m.locked(func() { mustQueue(m.B, m.ledger, waiterForEditions(lease.MaxQueue)) })
-			m.apply(lease.Leave{Session: manySession(lease.MaxQueue)})
+			m.apply(lease.Leave{Session: nthSession(lease.MaxQueue)})
 		}),
 		with("status", func(m *lockTimer, _ int) { m.locked(func() { m.ledger.Pools("default") }) }),
 		with("load", func(m *lockTimer, _ int) {
@@ -341,11 +341,11 @@ var otherLimitCases = []limitCase{
 	}},
 	{"capped-bookings-outsider", func(m *lockTimer) func(int) {
 		m.cappedBookings()
-		return func(round int) { m.visit(round, "ann") }
+		return func(round int) { m.checkoutAndClose(round, "ann") }
 	}},
 	{"reservations-checkout", func(m *lockTimer) func(int) {
 		m.overlappingReservations()
-		return func(round int) { m.visit(round, fmt.Sprint("u", round)) }
+		return func(round int) { m.checkoutAndClose(round, fmt.Sprint("u", round)) }
 	}},
 	{"reservations-kill", func(m *lockTimer) func(int) {
 		refs := m.overlappingReservations()
@@ -369,7 +369,7 @@ var otherLimitCases = []limitCase{
 				mustQueue(m.B, m.ledger, c)
 			}
 		}
-		return func(round int) { m.apply(lease.CheckIn{Session: manySession(round)}) }
+		return func(round int) { m.apply(lease.CheckIn{Session: nthSession(round)}) }
 	}},
 	{"serve-4-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(4)) }},
 	{"serve-64-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(lease.MaxItems)) }},
@@ -382,7 +382,7 @@ func BenchmarkLimits(b *testing.B) {
 	for _, c := range limitCases {
 		for _, place := range []string{"alone", "beside"} {
 			b.Run(c.name+"/"+place, func(b *testing.B) {
-				m := &lockTimer{B: b, ledger: ledgerAtLaunch()}
+				m := &lockTimer{B: b, ledger: ledgerAtStartDate()}
 				for i := 1; i <= 5 && place == "beside"; i++ {
 					addBusyTenant(b, m.ledger, fmt.Sprint("busy", i), i*1_000_000, 20_000)
 				}

@@ -15,11 +15,11 @@ func TestLoaderRejectsDuplicateSessionsAndShareKeys(t *testing.T) {
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule}}}})
 	for i, user := range []string{"ann", "bob"} {
-		if r := ld.Apply(uint64(i+2), Checkout{Session: one(i + 1), Principal: Principal{User: user, Host: "ws1"}, Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
+		if r := ld.Apply(uint64(i+2), Checkout{Session: testSession(i + 1), Principal: Principal{User: user, Host: "ws1"}, Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {
 			t.Fatal(r.Refusal)
 		}
 	}
-	check(t, ld)
+	mustBeConsistent(t, ld)
 	for _, c := range []struct {
 		name   string
 		damage func(first, second *SessionRecord)

@@ -23,12 +23,12 @@ func reportOf(claim, revision uint64, pools ...lease.ExternalChange) lease.Updat
 func TestOnlyTheActiveMirrorProcessCanReport(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	first := w.must(claimBy("a")).Claim
-	w.refused(lease.Fenced, claimBy("b"))
+	w.mustRefuse(lease.Fenced, claimBy("b"))
 	w.must(reportOf(first, 0, cadPool(5)))
-	w.refused(lease.StaleRequest, reportOf(first, 0, cadPool(9)))
+	w.mustRefuse(lease.StaleRequest, reportOf(first, 0, cadPool(9)))
 	w.wait(lease.MirrorTakeover)
 	second := w.must(claimBy("b")).Claim
-	w.refused(lease.Fenced, reportOf(first, 0, cadPool(9)))
+	w.mustRefuse(lease.Fenced, reportOf(first, 0, cadPool(9)))
 	w.equal("seats", w.pool("cad").Total, 5)
 	w.must(reportOf(second, 0, cadPool(2)))
 	w.equal("seats", w.pool("cad").Total, 2)
@@ -54,7 +54,7 @@ func TestMirrorReportIsStaleAfterAnOutageThatPausedClusterTime(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(5)))
 	w.Advance(w.Now(), w.Calendar()+lease.Date((4*time.Minute).Milliseconds()))
-	w.refused(lease.NoSeats, request("default", 1, "ann", seatOf("cad")))
+	w.mustRefuse(lease.NoSeats, request("default", 1, "ann", seatOf("cad")))
 }
 
 func TestCapacityHistoryIsUpdatedWhenAMirrorReportGoesStale(t *testing.T) {
@@ -113,14 +113,14 @@ func TestUpgradeTurnsHiddenMirrorRulesIntoExternalPools(t *testing.T) {
 	w.equal("report age", w.Mirrors("")[0].ReportAge, 5*time.Second)
 
 	w.must(lease.ReserveForMirror{Tenant: "default", Name: "old", Seats: []lease.ReservedSeats{{Feature: "cad", Count: 9}}})
-	w.refused(lease.ReservedForOthers, request("default", 3, "bob", seatOf("cad")))
+	w.mustRefuse(lease.ReservedForOthers, request("default", 3, "bob", seatOf("cad")))
 	impostor := legacyCheckout(4, 1)
 	impostor.InstanceID = ""
-	w.refused(lease.Forbidden, impostor)
+	w.mustRefuse(lease.Forbidden, impostor)
 	w.must(legacyCheckout(5, 6))
 
 	w.wait(3 * time.Minute) // the process has stopped
-	w.refused(lease.NoSeats, request("default", 6, "bob", seatOf("fem")))
+	w.mustRefuse(lease.NoSeats, request("default", 6, "bob", seatOf("fem")))
 	w.must(legacyStatus)
 	w.must(request("default", 7, "bob", seatOf("fem")))
 }
@@ -130,12 +130,12 @@ func TestNewMirrorProcessTakesOverFromAnEarlierRelease(t *testing.T) {
 	w.equal("error from setting the latest log version", w.SetLogVersion(lease.LatestLogVersion), error(nil))
 	w.equal("policy version", w.Policy("").Version, uint64(0))
 	w.must(lease.MakeBooking{ID: "job", For: time.Hour, Items: []lease.Item{seatOf("cad")}, Only: lease.Principal{User: "bob"}})
-	w.refused(lease.Fenced, claimBy("new"))
+	w.mustRefuse(lease.Fenced, claimBy("new"))
 	w.wait(lease.MirrorTakeover)
 	claim := w.must(claimBy("new")).Claim
 	w.equal("licenses", len(w.Licenses("")), 1)
-	w.refused(lease.NoSeats, request("default", 3, "dan", seatOf("cad")))
-	w.refused(lease.Fenced, lease.ReserveForMirror{Tenant: "default", Name: "old"})
+	w.mustRefuse(lease.NoSeats, request("default", 3, "dan", seatOf("cad")))
+	w.mustRefuse(lease.Fenced, lease.ReserveForMirror{Tenant: "default", Name: "old"})
 
 	cad := cadPool(10)
 	cad.Was = lease.ExternalKey{Vendor: lease.UnknownVendor, Feature: "cad"}
@@ -167,8 +167,8 @@ func TestRequestThatNeedsMirrorHeadroomIsRefusedPermanently(t *testing.T) {
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cad))
 	all := request("default", 1, "ann", lease.Item{Feature: "cad", Count: 4})
 	all.Wait = time.Hour
-	w.refused(lease.TooManyRequested, all)
-	w.refused(lease.TooManyRequested, lease.MakeBooking{ID: "job", For: time.Hour, Items: all.Items})
+	w.mustRefuse(lease.TooManyRequested, all)
+	w.mustRefuse(lease.TooManyRequested, lease.MakeBooking{ID: "job", For: time.Hour, Items: all.Items})
 	w.must(request("default", 2, "ann", lease.Item{Feature: "cad", Count: 3}))
 }
 

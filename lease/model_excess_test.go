@@ -16,7 +16,9 @@ func (m *model) family(of *modelPool) (pools []*modelPool) {
 			pools = append(pools, p)
 		}
 	}
-	slices.SortFunc(pools, func(p, q *modelPool) int { return cmp.Compare(number(p.ent.Version), number(q.ent.Version)) })
+	slices.SortFunc(pools, func(p, q *modelPool) int {
+		return cmp.Compare(versionNumber(p.ent.Version), versionNumber(q.ent.Version))
+	})
 	return pools
 }
 
@@ -33,7 +35,7 @@ func (m *model) unused(p *modelPool) int {
 
 // idle reports whether a charge has only replaced leases. Those can never be renewed, so they displace no program.
 func (m *model) idle(p *modelPool, charge string) bool {
-	return !slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.pool == p && l.charge == charge && l.over == 0 })
+	return !slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.pool == p && l.charge == charge && l.replacedUntil == 0 })
 }
 
 // mayJoin reports whether a new session may use the seats of a charge. Idle seats must fit the license, as new seats must.
@@ -54,7 +56,7 @@ func (m *model) room(of *modelPool) int {
 	left := 0
 	for _, p := range slices.Backward(m.family(of)) {
 		left = max(left, 0) + m.unused(p)
-		if number(p.ent.Version) <= number(of.ent.Version) {
+		if versionNumber(p.ent.Version) <= versionNumber(of.ent.Version) {
 			room = min(room, left)
 		}
 	}
@@ -86,7 +88,7 @@ func (m *model) markAllAsExcess(p *modelPool) {
 		}
 		running := 0
 		for _, l := range m.leases {
-			if l.pool == p && l.charge == charge && l.over == 0 && m.deadline(l) > m.now {
+			if l.pool == p && l.charge == charge && l.replacedUntil == 0 && m.deadline(l) > m.now {
 				running++
 			}
 		}

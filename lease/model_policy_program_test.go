@@ -69,7 +69,7 @@ func randomPolicy(r *proptest.Run, features []string) lease.Policy {
 		case 3:
 			p.Rules = append(p.Rules, rule(lease.RuleMaxOverdraft, name, lease.Subject{}, r.IntN(3)))
 		case 4:
-			p.Rules = append(p.Rules, span(lease.RuleLinger, name, lease.Subject{}, r.Seconds(0, 29)))
+			p.Rules = append(p.Rules, timeRule(lease.RuleLinger, name, lease.Subject{}, r.Seconds(0, 29)))
 		default:
 			p.Rules = append(p.Rules, rule(lease.RuleReserve, name, who, r.Between(1, 3)))
 		}
@@ -90,18 +90,18 @@ func (p *policyProgram) do(cmd lease.Command) lease.Reply {
 	return reply
 }
 
-func (p *policyProgram) standing(feature string) standing {
+func (p *policyProgram) stateOf(feature string) featureState {
 	leases, _ := p.ledger.Leases(lease.Filter{Feature: feature}, 0, 1000)
-	return standingIn(p.ledger.Pools(""), leases, p.policy, feature)
+	return featureStateOf(p.ledger.Pools(""), leases, p.policy, feature)
 }
 
 // compareCounts compares the seats that are listed as in use and as reserved with the model's.
 func (p *policyProgram) compareCounts() {
 	for _, name := range policyFeatures {
-		s := p.standing(name)
+		s := p.stateOf(name)
 		inUse := s.heldBy(lease.Subject{})
 		proptest.Require(s.status.InUse == inUse, "%d seats of %s are in use, but its leases have %d", s.status.InUse, name, inUse)
-		reserved := min(s.unfilled(lease.Principal{}, 0), max(0, s.most-inUse))
+		reserved := min(s.unfilled(lease.Principal{}, 0), max(0, s.capacity-inUse))
 		proptest.Require(s.status.Reserved == reserved, "%d seats of %s are reserved, but the model expects %d", s.status.Reserved, name, reserved)
 		listed := 0
 		for _, reservation := range s.status.ReservedFor {
@@ -115,8 +115,8 @@ func (p *policyProgram) compareCounts() {
 func (p *policyProgram) checkout(n byte) {
 	name := proptest.Pick(p, policyFeatures...)
 	count := p.Between(1, 3)
-	cmd := as(checkout(n, name, count), fmt.Sprint("u", p.IntN(5)), fmt.Sprint("h", p.IntN(3)))
-	before := p.standing(name)
+	cmd := asUser(checkout(n, name, count), fmt.Sprint("u", p.IntN(5)), fmt.Sprint("h", p.IntN(3)))
+	before := p.stateOf(name)
 	predictable := name == "cad" && !slices.ContainsFunc(before.leases, func(l lease.Lease) bool {
 		return l.Session == cmd.Session.ID && l.State != lease.Lingering
 	})
@@ -129,7 +129,7 @@ func (p *policyProgram) checkout(n byte) {
 	}
 	got := reasonOfReply(p.do(cmd))
 	if predictable {
-		want := before.verdict(who, count)
+		want := before.expectedReason(who, count)
 		proptest.Require(got == want, "%s@%s gets %s, but the model expects %s", who.User, who.Host, reasonOrOK(got), reasonOrOK(want))
 		p.Note(fmt.Sprint("predicted ", reasonOrOK(want)), true)
 	}

@@ -12,7 +12,7 @@ import (
 // from the list of leases, and fills reservations one seat at a time.
 
 // matchesSubject reports whether a principal matches the subject of a rule.
-func is(who lease.Principal, s lease.Subject) bool {
+func matchesSubject(who lease.Principal, s lease.Subject) bool {
 	switch s.Type {
 	case lease.SubjectUser:
 		return who.User == s.Name
@@ -26,11 +26,11 @@ func is(who lease.Principal, s lease.Subject) bool {
 }
 
 // featureState is the model's view of one feature.
-type standing struct {
-	policy lease.Policy
-	status lease.PoolStatus
-	leases []lease.Lease // oldest first, which is the order in which lingering seats are reused
-	most   int           // seats that may be used, overdraft included
+type featureState struct {
+	policy   lease.Policy
+	status   lease.PoolStatus
+	leases   []lease.Lease // oldest first, which is the order in which lingering seats are reused
+	capacity int           // seats that may be used, overdraft included
 	// charges are the seats and the first holder of each charge.
 	charges map[uint32]charge
 }
@@ -40,8 +40,8 @@ type charge struct {
 	seats int
 }
 
-func standingIn(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy, name string) standing {
-	s := standing{policy: policy, charges: map[uint32]charge{}}
+func featureStateOf(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy, name string) featureState {
+	s := featureState{policy: policy, charges: map[uint32]charge{}}
 	for _, p := range pools {
 		if p.Feature == name {
 			s.status = p
@@ -54,7 +54,7 @@ func standingIn(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy
 			break
 		}
 	}
-	s.most = s.status.Total + allowed
+	s.capacity = s.status.Total + allowed
 	for _, l := range all {
 		if l.Feature == name {
 			s.leases = append(s.leases, l)
@@ -71,7 +71,7 @@ func standingIn(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy
 }
 
 // unfilled returns how many reserved seats of the feature would be unfilled if the principal held n more seats.
-func (s *standing) unfilled(who lease.Principal, n int) (left int) {
+func (s *featureState) unfilled(who lease.Principal, n int) (left int) {
 	var slots []lease.Subject // one for each reserved seat
 	room := s.status.Total
 	for _, x := range s.policy.Rules {
@@ -95,7 +95,7 @@ func (s *standing) unfilled(who lease.Principal, n int) (left int) {
 	var place func(seat int, seen []bool) bool
 	place = func(seat int, seen []bool) bool {
 		for i, slot := range slots {
-			if seen[i] || !is(seats[seat], slot) {
+			if seen[i] || !matchesSubject(seats[seat], slot) {
 				continue
 			}
 			seen[i] = true
@@ -117,8 +117,8 @@ func (s *standing) unfilled(who lease.Principal, n int) (left int) {
 
 // expectedReason returns the reason for which a checkout of n seats by the principal must be refused, or "" if it must be
 // granted.
-func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
-	if n > s.most {
+func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
+	if n > s.capacity {
 		return lease.TooManyRequested
 	}
 	charged := 0
@@ -127,7 +127,7 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 	}
 	asked, without := n, *s
 	for _, l := range s.leases { // the user's lingering seats are reused, unless the pool is overused
-		if l.State == lease.Lingering && l.Principal == who && charged <= s.most {
+		if l.State == lease.Lingering && l.Principal == who && charged <= s.capacity {
 			n = max(0, n-s.charges[l.Charge].seats)
 			without.charges = maps.Clone(s.charges)
 			without.charges[l.Charge] = charge{who, s.charges[l.Charge].seats - (asked - n)}
@@ -138,7 +138,7 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 		return lease.Excluded
 	}
 	before, after := s.unfilled(who, 0), s.unfilled(who, n)
-	if own := without.unfilled(who, 0) - after; own < asked && s.leftOut(who) {
+	if own := without.unfilled(who, 0) - after; own < asked && s.notIncluded(who) {
 		nobody := *s
 		nobody.charges = nil
 		if nobody.unfilled(who, 0)-nobody.unfilled(who, asked) == asked {
@@ -154,9 +154,9 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 		}
 	}
 	switch {
-	case charged+n > s.most:
+	case charged+n > s.capacity:
 		return lease.NoSeats
-	case n > 0 && charged+n+after > max(s.most, charged+before):
+	case n > 0 && charged+n+after > max(s.capacity, charged+before):
 		return lease.ReservedForOthers
 	}
 	return ""
@@ -177,9 +177,9 @@ func cost(feature string, count int, pool string) int {
 }
 
 // rulesFor lists the rules of a kind that apply to the feature and the principal.
-func (s *standing) rulesFor(kind lease.RuleKind, who lease.Principal) (list []lease.Rule) {
+func (s *featureState) rulesFor(kind lease.RuleKind, who lease.Principal) (list []lease.Rule) {
 	for _, x := range s.policy.Rules {
-		if x.Kind == kind && (x.Feature == "" || x.Feature == s.status.Feature) && is(who, x.Who) {
+		if x.Kind == kind && (x.Feature == "" || x.Feature == s.status.Feature) && matchesSubject(who, x.Who) {
 			list = append(list, x)
 		}
 	}
@@ -187,14 +187,14 @@ func (s *standing) rulesFor(kind lease.RuleKind, who lease.Principal) (list []le
 }
 
 // notIncluded reports whether the feature has an allow list without the principal.
-func (s *standing) leftOut(who lease.Principal) bool {
+func (s *featureState) notIncluded(who lease.Principal) bool {
 	return len(s.rulesFor(lease.RuleInclude, who)) == 0 &&
 		slices.ContainsFunc(s.policy.Rules, func(x lease.Rule) bool { return x.Kind == lease.RuleInclude && x.Feature == s.status.Feature })
 }
 
-func (s *standing) heldBy(subject lease.Subject) (n int) {
+func (s *featureState) heldBy(subject lease.Subject) (n int) {
 	for _, c := range s.charges {
-		if is(c.who, subject) {
+		if matchesSubject(c.who, subject) {
 			n += c.seats
 		}
 	}

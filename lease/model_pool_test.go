@@ -12,7 +12,7 @@ import (
 
 // The part of the model that counts seats and licenses.
 
-func number(version string) float64 {
+func versionNumber(version string) float64 {
 	f, _ := strconv.ParseFloat(version, 64)
 	return f
 }
@@ -22,7 +22,7 @@ func (m *model) total(p *modelPool) (n int, early, expired bool) {
 	for _, x := range m.licenses {
 		for _, e := range x.Entitlements {
 			switch {
-			case !p.is(x, e):
+			case !p.includes(x, e):
 			case e.Expiry != 0 && m.calendar >= e.Expiry:
 				expired = true
 			case m.calendar < e.Start:
@@ -48,11 +48,11 @@ func (m *model) heldBack(of *modelPool) (n int) {
 		total, _, _ := m.total(p)
 		spare[p] = total - p.inUse()
 		for range -spare[p] {
-			over = append(over, number(p.ent.Version))
+			over = append(over, versionNumber(p.ent.Version))
 		}
 	}
 	far := func(p *modelPool, v float64) float64 {
-		if d := number(p.ent.Version) - v; d >= 0 {
+		if d := versionNumber(p.ent.Version) - v; d >= 0 {
 			return d
 		} else {
 			return 1e9 - d
@@ -75,7 +75,7 @@ func (m *model) heldBack(of *modelPool) (n int) {
 	return n
 }
 
-func (p *modelPool) is(x lease.License, e lease.Entitlement) bool {
+func (p *modelPool) includes(x lease.License, e lease.Entitlement) bool {
 	return p.tenant == x.Tenant && p.vendor == x.Vendor && p.ent.Feature == e.Feature && p.ent.Version == e.Version &&
 		p.ent.Profile == e.Profile && p.ent.Share == e.Share
 }
@@ -108,7 +108,7 @@ func (p *modelPool) shareKey(who lease.Principal) string {
 // chooseCharge returns the name of the charge that a new session of the principal joins. The charge may not exist yet. If
 // replaces is not nil, the session takes the place of that lease. over is true if the principal has reached the license's
 // session limit.
-func (m *model) seat(p *modelPool, who lease.Principal) (charge string, replaces *modelLease, over bool) {
+func (m *model) chooseCharge(p *modelPool, who lease.Principal) (charge string, replaces *modelLease, over bool) {
 	key := p.shareKey(who)
 	if key == "" {
 		return "", nil, false
@@ -116,7 +116,7 @@ func (m *model) seat(p *modelPool, who lease.Principal) (charge string, replaces
 	sharers, all := map[string]int{}, 0
 	for _, l := range m.leases {
 		own := l.pool.shareKey(who)
-		if slices.Contains(m.family(p), l.pool) && own != "" && strings.HasPrefix(l.charge, own) && l.over == 0 {
+		if slices.Contains(m.family(p), l.pool) && own != "" && strings.HasPrefix(l.charge, own) && l.replacedUntil == 0 {
 			all++
 			if l.pool == p {
 				sharers[l.charge]++
@@ -145,7 +145,7 @@ func (m *model) seat(p *modelPool, who lease.Principal) (charge string, replaces
 		}
 	}
 	for _, l := range m.leases { // find the session that has been silent the longest
-		if l.pool != p || !strings.HasPrefix(l.charge, key) || l.over != 0 || m.deadline(l) > m.now || !bound && preference(l.charge) == 0 {
+		if l.pool != p || !strings.HasPrefix(l.charge, key) || l.replacedUntil != 0 || m.deadline(l) > m.now || !bound && preference(l.charge) == 0 {
 			continue
 		}
 		if replaces == nil || m.deadline(l) < m.deadline(replaces) || m.deadline(l) == m.deadline(replaces) && p.charges[l.charge][0] < p.charges[replaces.charge][0] {
@@ -171,12 +171,12 @@ func (p *modelPool) newCharge(key string) string {
 func (m *model) replace(l *modelLease) {
 	end := m.due(l)
 	for _, x := range m.leases {
-		if x.pool != l.pool || x.charge != l.charge || x.over == 0 {
+		if x.pool != l.pool || x.charge != l.charge || x.replacedUntil == 0 {
 			continue
 		}
-		end = max(end, x.over)
+		end = max(end, x.replacedUntil)
 		if x.count >= l.count {
-			x.over = end
+			x.replacedUntil = end
 			m.release(l, lease.ReleasedMissedHeartbeat)
 			return
 		}
@@ -184,7 +184,7 @@ func (m *model) replace(l *modelLease) {
 		break
 	}
 	l.session.lose(lease.Lost{Ref: l.Ref, Feature: l.pool.ent.Feature, Reason: lease.ReleasedMissedHeartbeat})
-	l.over = end
+	l.replacedUntil = end
 }
 
 // lose records a lost lease, which a later heartbeat reports to the session.
@@ -215,7 +215,7 @@ func (m *model) grant(index uint64, s *modelSession, w modelPlan, count int) *mo
 	}
 	m.high = max(m.high, l.Token)
 	m.leases = append(m.leases, l)
-	s.life, s.grace = max(s.life, p.ent.Profile.Lifespan), max(s.grace, p.ent.Profile.Grace)
+	s.ttl, s.grace = max(s.ttl, p.ent.Profile.Lifespan), max(s.grace, p.ent.Profile.Grace)
 	if w.replaces != nil {
 		m.replace(w.replaces)
 	}
@@ -254,7 +254,7 @@ func (m *model) release(l *modelLease, why lease.Release) lease.Lost {
 	m.keepWhatFits(l.pool)
 	l.pool.seatNanos += uint64(l.count) * uint64(m.now-l.since)
 	end := lease.Lost{Ref: l.Ref, Feature: l.pool.ent.Feature, Reason: why}
-	if why != lease.ReleasedNormal && why != lease.ReleasedClientExit && l.over == 0 {
+	if why != lease.ReleasedNormal && why != lease.ReleasedClientExit && l.replacedUntil == 0 {
 		l.session.lose(end)
 	}
 	return end
@@ -285,7 +285,7 @@ func (m *model) install(c lease.InstallLicense) *expected {
 	x := c.Licence
 	key := x.Tenant + "/" + x.ID
 	if _, there := m.licenses[key]; there && !c.Replace {
-		return no(lease.Invalid)
+		return expectRefusal(lease.Invalid)
 	}
 	serials := map[string]bool{}
 	for k, o := range m.licenses {
@@ -295,13 +295,13 @@ func (m *model) install(c lease.InstallLicense) *expected {
 	}
 	for _, e := range x.Entitlements {
 		if serials[x.Vendor+"/"+e.Serial] {
-			return no(lease.Invalid)
+			return expectRefusal(lease.Invalid)
 		}
 		serials[x.Vendor+"/"+e.Serial] = true
 	}
 	m.licenses[key] = x
 	for _, e := range x.Entitlements {
-		if !slices.ContainsFunc(m.pools, func(p *modelPool) bool { return p.is(x, e) }) {
+		if !slices.ContainsFunc(m.pools, func(p *modelPool) bool { return p.includes(x, e) }) {
 			m.pools = append(m.pools, &modelPool{tenant: x.Tenant, vendor: x.Vendor, ent: e, charges: map[string][]int{}, last: map[int]lease.Token{}, excess: map[string]int{}})
 		}
 	}
@@ -312,7 +312,7 @@ func (m *model) install(c lease.InstallLicense) *expected {
 
 func (m *model) remove(c lease.RemoveLicense) *expected {
 	if _, there := m.licenses[c.Tenant+"/"+c.ID]; !there {
-		return no(lease.Invalid)
+		return expectRefusal(lease.Invalid)
 	}
 	delete(m.licenses, c.Tenant+"/"+c.ID)
 	m.chooseExcess()
@@ -327,7 +327,7 @@ func (m *model) dropPools() {
 	m.pools = slices.DeleteFunc(m.pools, func(p *modelPool) bool {
 		for _, x := range m.licenses {
 			for _, e := range x.Entitlements {
-				if p.is(x, e) {
+				if p.includes(x, e) {
 					return false
 				}
 			}

@@ -40,7 +40,7 @@ type modelClient struct {
 
 func runSessionProgram(r *proptest.Run) {
 	p := &sessionProgram{modelRun: newModelRun(r), model: newModel()}
-	p.model.calendar = launch
+	p.model.calendar = startDate
 	for n := range 14 {
 		who := lease.Principal{User: fmt.Sprint("u", n%3), Host: fmt.Sprint("h", n%10/9)}
 		switch n % 7 {
@@ -77,7 +77,7 @@ func (p *sessionProgram) passTime(d time.Duration) {
 	millis := func(t lease.Time) lease.Date { return lease.Date(t / 1e6) }
 	before := p.model.now
 	p.model.now = before.Add(d)
-	wall := launch + millis(p.model.now)
+	wall := startDate + millis(p.model.now)
 	p.clockWasWrong = !p.clockWasWrong && d > 0 && p.OneIn(6)
 	switch {
 	case !p.clockWasWrong:
@@ -117,7 +117,7 @@ func (p *sessionProgram) expireAll() {
 		proptest.Require(p.model.due(l) > p.model.now, "no expiry was proposed for lease %d", l.ID)
 	}
 	for id, s := range p.model.sessions {
-		proptest.Require(p.model.charged(s) || s.renewed.Add(s.life+s.grace) > p.model.now, "no expiry was proposed for session %d", id[0])
+		proptest.Require(p.model.hasLeases(s) || s.renewed.Add(s.ttl+s.grace) > p.model.now, "no expiry was proposed for session %d", id[0])
 	}
 }
 
@@ -278,8 +278,8 @@ func (p *sessionProgram) install(id string, replace bool) lease.InstallLicense {
 	}
 	cad2 := lease.Entitlement{Feature: "cad", Version: "2.0", Count: 2}
 	mesh := lease.Entitlement{Feature: "mesh", Version: "1", Count: p.Between(1, 5), Profile: lease.Profiles["ci"], Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 1, Total: 2}}
-	solver := lease.Entitlement{Feature: "solver", Version: "1", Count: 3, Profile: lease.Profiles["lan"], Expiry: launch + lease.Date(p.Between(1, 4e7))}
-	late := lease.Entitlement{Feature: "late", Version: "1", Count: 2, Profile: lease.Profile{Lifespan: time.Second}, Start: launch + lease.Date(p.IntN(4e7))}
+	solver := lease.Entitlement{Feature: "solver", Version: "1", Count: 3, Profile: lease.Profiles["lan"], Expiry: startDate + lease.Date(p.Between(1, 4e7))}
+	late := lease.Entitlement{Feature: "late", Version: "1", Count: 2, Profile: lease.Profile{Lifespan: time.Second}, Start: startDate + lease.Date(p.IntN(4e7))}
 	l := license(id, map[string][]lease.Entitlement{"L-1": {cad, mesh, late}, "L-2": {cad2, solver}, "L-3": {cad, mesh}}[id]...)
 	if p.OneIn(8) {
 		l.Entitlements[0].Serial = "the-same-for-all"
@@ -388,7 +388,7 @@ func (p *sessionProgram) comparePools() {
 		total, early, expired := p.model.total(pool)
 		n := counts{total: total, inUse: pool.inUse()}
 		for _, l := range p.model.leases {
-			if l.pool == pool && p.model.deadline(l) <= p.model.now && l.over == 0 {
+			if l.pool == pool && p.model.deadline(l) <= p.model.now && l.replacedUntil == 0 {
 				n.expiring++
 			}
 		}

@@ -49,7 +49,7 @@ func runQueueProgram(r *proptest.Run) {
 			before := viewOf(p.ledger)
 			p.reload()
 			after := viewOf(p.ledger)
-			proptest.Require(reflect.DeepEqual(before.places, after.places), "a snapshot changed the queue from %+v to %+v", before.places, after.places)
+			proptest.Require(reflect.DeepEqual(before.entries, after.entries), "a snapshot changed the queue from %+v to %+v", before.entries, after.entries)
 			proptest.Require(reflect.DeepEqual(before.bookings, after.bookings), "a snapshot changed the bookings from %+v to %+v", before.bookings, after.bookings)
 		}
 	}
@@ -81,9 +81,9 @@ func (p *queueProgram) feature() string {
 func (p *queueProgram) booking() string { return fmt.Sprint("job-", p.IntN(3)) }
 
 func (p *queueProgram) checkout(n byte) lease.Checkout {
-	cmd := as(checkout(n, p.feature(), p.Between(1, 3)), fmt.Sprint("u", n%5), fmt.Sprint("h", n%3))
+	cmd := asUser(checkout(n, p.feature(), p.Between(1, 3)), fmt.Sprint("u", n%5), fmt.Sprint("h", n%3))
 	if p.OneIn(3) {
-		cmd = and(cmd, p.feature(), p.Between(1, 2))
+		cmd = withItem(cmd, p.feature(), p.Between(1, 2))
 	}
 	if !p.OneIn(4) {
 		cmd.Wait = p.Seconds(1, 60)

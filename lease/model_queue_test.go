@@ -15,18 +15,18 @@ import (
 type view struct {
 	now      lease.Time
 	policy   lease.Policy
-	places   []lease.QueueEntry
+	entries  []lease.QueueEntry
 	leases   []lease.Lease
 	bookings []lease.Booking
-	pools    map[string]*standing // one for each of queueFeatures
+	pools    map[string]*featureState // one for each of queueFeatures
 }
 
 func viewOf(b *lease.Ledger) view {
-	v := view{now: b.Now(), policy: b.Policy(""), places: b.Queue("", "", 1000), bookings: b.ListBookings("", 1000), pools: map[string]*standing{}}
+	v := view{now: b.Now(), policy: b.Policy(""), entries: b.Queue("", "", 1000), bookings: b.ListBookings("", 1000), pools: map[string]*featureState{}}
 	v.leases, _ = b.Leases(lease.Filter{}, 0, 1000)
 	pools := b.Pools("")
 	for _, f := range queueFeatures {
-		s := standingIn(pools, v.leases, v.policy, f)
+		s := featureStateOf(pools, v.leases, v.policy, f)
 		v.pools[f] = &s
 	}
 	return v
@@ -34,7 +34,7 @@ func viewOf(b *lease.Ledger) view {
 
 // free returns how many seats of a pool are neither in use nor booked. It can be negative after a license was reduced.
 func (v *view) free(pool string) int {
-	n := v.pools[pool].most - v.pools[pool].heldBy(lease.Subject{})
+	n := v.pools[pool].capacity - v.pools[pool].heldBy(lease.Subject{})
 	for _, x := range v.bookings {
 		for _, l := range x.Lines {
 			n -= cost(l.Feature, l.Count-l.Used, pool)
@@ -44,7 +44,7 @@ func (v *view) free(pool string) int {
 }
 
 // unreserved returns how many free seats of a pool are not reserved.
-func (v *view) open(pool string) int {
+func (v *view) unreserved(pool string) int {
 	return v.free(pool) - v.pools[pool].unfilled(lease.Principal{}, 0)
 }
 
@@ -68,9 +68,9 @@ func (v *view) wants(x lease.QueueEntry, pool string) (n int) {
 	return n
 }
 
-func (v *view) place(ticket uint64) (lease.QueueEntry, bool) {
-	if i := slices.IndexFunc(v.places, func(x lease.QueueEntry) bool { return x.Ticket == ticket }); i >= 0 {
-		return v.places[i], true
+func (v *view) entry(ticket uint64) (lease.QueueEntry, bool) {
+	if i := slices.IndexFunc(v.entries, func(x lease.QueueEntry) bool { return x.Ticket == ticket }); i >= 0 {
+		return v.entries[i], true
 	}
 	return lease.QueueEntry{}, false
 }
@@ -99,16 +99,16 @@ type queueStep struct {
 
 // check returns the invariants that the command violates.
 func (s *queueStep) check() []error {
-	errs := []error{s.orderHolds(), s.nobodyStarves(), s.conserved(), s.refusedRightly()}
+	errs := []error{s.checkOrder(), s.checkNoStarvation(), s.checkConservation(), s.checkRefusal()}
 	for i, e := range s.events {
 		if e.Kind != lease.Granted {
 			continue
 		}
-		own := s.placeServedBy(i)
+		own := s.entryServedBy(i)
 		s.ofJobs[e.Lease.ID] = own.Booking != ""
 		for _, pool := range queueFeatures {
 			if cost(e.Feature, 1, pool) > 0 {
-				errs = append(errs, s.overtakesNobody(e, own, pool), s.policyAllows(i, pool))
+				errs = append(errs, s.checkNoOvertaking(e, own, pool), s.checkPolicy(i, pool))
 			}
 		}
 	}
@@ -116,14 +116,14 @@ func (s *queueStep) check() []error {
 }
 
 // checkOrder checks that the queue is sorted by priority and arrival. An entry keeps the priority with which it joined.
-func (s *queueStep) orderHolds() error {
-	for i, x := range s.after.places {
+func (s *queueStep) checkOrder() error {
+	for i, x := range s.after.entries {
 		want := s.after.priority(x.Principal)
-		if old, ok := s.before.place(x.Ticket); ok {
+		if old, ok := s.before.entry(x.Ticket); ok {
 			want = old.Priority
 		}
-		if x.Priority != want || i > 0 && !servedBefore(s.after.places[i-1], x) {
-			return fmt.Errorf("order: entry %d should have priority %d in %+v", x.Ticket, want, s.after.places)
+		if x.Priority != want || i > 0 && !servedBefore(s.after.entries[i-1], x) {
+			return fmt.Errorf("order: entry %d should have priority %d in %+v", x.Ticket, want, s.after.entries)
 		}
 	}
 	return nil
@@ -131,7 +131,7 @@ func (s *queueStep) orderHolds() error {
 
 // entryServedBy returns the queue entry that the grant at events[i] serves. For a request that did not wait, it returns
 // the entry that the request would have had. An entry's Dequeued event comes right after its grants.
-func (s *queueStep) placeServedBy(i int) lease.QueueEntry {
+func (s *queueStep) entryServedBy(i int) lease.QueueEntry {
 	g := s.events[i]
 	c, _ := s.cmd.(lease.Checkout)
 	if b, ok := s.cmd.(lease.Borrow); ok {
@@ -142,7 +142,7 @@ func (s *queueStep) placeServedBy(i int) lease.QueueEntry {
 		if e.Kind != lease.Dequeued || e.Session != g.Session || e.Reason != "" {
 			continue
 		}
-		if x, ok := s.before.place(e.Ticket); ok && (!direct || slices.Equal(x.Items, c.Items) && x.Booking == c.Booking) {
+		if x, ok := s.before.entry(e.Ticket); ok && (!direct || slices.Equal(x.Items, c.Items) && x.Booking == c.Booking) {
 			return x
 		}
 		break
@@ -151,7 +151,7 @@ func (s *queueStep) placeServedBy(i int) lease.QueueEntry {
 }
 
 // checkNoOvertaking checks that a grant leaves enough seats for all queue entries that were ahead of it.
-func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool string) error {
+func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool string) error {
 	lingered := slices.ContainsFunc(s.events, func(e lease.Event) bool {
 		return e.Release == lease.ReleasedLingerOver && e.Feature == g.Feature && e.Principal == g.Principal
 	})
@@ -160,18 +160,18 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 	}
 	for _, e := range s.events {
 		// A grant can make the session's own earlier request invalid. That request was still waiting at the time of the grant.
-		x, waited := s.before.place(e.Ticket)
+		x, waited := s.before.entry(e.Ticket)
 		invalidated := waited && e.Kind == lease.Dequeued && e.Reason == lease.Invalid && e.Session == g.Session
 		if invalidated && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
 			own = x
 		}
 	}
 	claimed := 0
-	for _, x := range s.after.places {
+	for _, x := range s.after.entries {
 		if !servedBefore(x, own) {
 			continue
 		}
-		old, waited := s.before.place(x.Ticket)
+		old, waited := s.before.entry(x.Ticket)
 		claimedBefore := waited && !old.Aside
 		claims := !x.Aside && s.inReach(x, pool)
 		// The grant itself may have made the entry unservable before its deadline, and the command may have added the entry.
@@ -183,7 +183,7 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 		}
 	}
 	if free := s.after.free(pool) + s.grantedBehind(g, own, pool); claimed > 0 && free < claimed {
-		return fmt.Errorf("overtaken: session %d got %s; those ahead want %d of %s, %d are free; queue %+v", g.Session[0], g.Feature, claimed, pool, free, s.before.places)
+		return fmt.Errorf("overtaken: session %d got %s; those ahead want %d of %s, %d are free; queue %+v", g.Session[0], g.Feature, claimed, pool, free, s.before.entries)
 	}
 	return nil
 }
@@ -193,7 +193,7 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.QueueEntry, pool st
 func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool string) (seats int) {
 	after := false
 	for i, e := range s.events {
-		if after && e.Kind == lease.Granted && servedBefore(own, s.placeServedBy(i)) {
+		if after && e.Kind == lease.Granted && servedBefore(own, s.entryServedBy(i)) {
 			seats += cost(e.Feature, e.Count, pool)
 		}
 		after = after || e.Kind == lease.Granted && e.Lease == g.Lease
@@ -203,7 +203,7 @@ func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool stri
 
 // inReach reports whether enough seats of a pool can be free before the deadline of a queue entry.
 func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
-	left := s.after.pools[pool].most
+	left := s.after.pools[pool].capacity
 	for _, l := range slices.Concat(s.before.leases, s.after.leases) {
 		if (l.State == lease.Borrowed || l.State == lease.Lingering) && l.Deadline > s.after.now.Add(x.Remaining) {
 			left -= cost(l.Feature, l.Count, pool)
@@ -222,23 +222,23 @@ func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 }
 
 // checkNoStarvation checks that no entry waits although there are enough seats for it and for all entries ahead of it.
-func (s *queueStep) nobodyStarves() error {
+func (s *queueStep) checkNoStarvation() error {
 	v, left := &s.after, map[string]int{}
 	for _, pool := range queueFeatures {
-		left[pool] = v.open(pool)
+		left[pool] = v.unreserved(pool)
 	}
-	for _, x := range v.places {
+	for _, x := range v.entries {
 		if x.Aside {
 			continue
 		}
-		fits := x.Booking == "" && v.asksPlainly(x)
+		fits := x.Booking == "" && v.blockedOnlyBySeats(x)
 		for _, pool := range queueFeatures {
 			n := v.wants(x, pool)
 			fits = fits && n <= max(0, left[pool])
 			left[pool] -= n
 		}
 		if fits {
-			return fmt.Errorf("starved: entry %d could have %v, and %v would be left; queue %+v; policy %+v", x.Ticket, x.Items, left, v.places, v.policy.Rules)
+			return fmt.Errorf("starved: entry %d could have %v, and %v would be left; queue %+v; policy %+v", x.Ticket, x.Items, left, v.entries, v.policy.Rules)
 		}
 	}
 	return nil
@@ -246,7 +246,7 @@ func (s *queueStep) nobodyStarves() error {
 
 // blockedOnlyBySeats reports whether only a lack of seats can block a queue entry. If an entry lists a feature twice, or
 // its session holds the feature with another count, it is refused when its client repeats the request.
-func (v *view) asksPlainly(x lease.QueueEntry) bool {
+func (v *view) blockedOnlyBySeats(x lease.QueueEntry) bool {
 	for i, it := range x.Items {
 		held := v.held(x.Session, it.Feature)
 		if held > 0 && held != it.Count || slices.ContainsFunc(x.Items[:i], func(y lease.Item) bool { return y.Feature == it.Feature }) {
@@ -257,16 +257,16 @@ func (v *view) asksPlainly(x lease.QueueEntry) bool {
 }
 
 // checkPolicy validates the grant at events[i], which may come from the queue, against the current policy.
-func (s *queueStep) policyAllows(i int, pool string) error {
+func (s *queueStep) checkPolicy(i int, pool string) error {
 	who, now := s.events[i].Principal, s.after.pools[pool]
 	reserved := len(now.rulesFor(lease.RuleReserve, who)) > 0
-	if len(now.rulesFor(lease.RuleExclude, who)) > 0 || now.leftOut(who) && !reserved {
+	if len(now.rulesFor(lease.RuleExclude, who)) > 0 || now.notIncluded(who) && !reserved {
 		return fmt.Errorf("policy: %v got %s and may not use it: %+v", who, pool, now.policy.Rules)
 	}
 	for _, limit := range now.rulesFor(lease.RuleMax, who) {
 		held := now.heldBy(limit.Who)
 		for _, later := range s.events[i+1:] { // later grants may exceed the cap because of a reservation
-			if later.Kind == lease.Granted && is(later.Principal, limit.Who) {
+			if later.Kind == lease.Granted && matchesSubject(later.Principal, limit.Who) {
 				held -= cost(later.Feature, later.Count, pool)
 			}
 		}
@@ -279,7 +279,7 @@ func (s *queueStep) policyAllows(i int, pool string) error {
 
 // checkConservation checks that used, booked and reserved seats together fit the pool. Only a license or policy change may
 // increase an excess.
-func (s *queueStep) conserved() error {
+func (s *queueStep) checkConservation() error {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.ApplyPolicy:
 		return nil
@@ -287,8 +287,8 @@ func (s *queueStep) conserved() error {
 	// A job's seats return to its booking, even if they filled a reservation.
 	rebooked := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended && s.ofJobs[e.Lease.ID] })
 	for _, pool := range queueFeatures {
-		if s.after.free(pool) < min(0, s.before.free(pool)) || !rebooked && s.after.open(pool) < min(0, s.before.open(pool)) {
-			return fmt.Errorf("conservation: of %s %d seats are free and %d unreserved, before %d and %d", pool, s.after.free(pool), s.after.open(pool), s.before.free(pool), s.before.open(pool))
+		if s.after.free(pool) < min(0, s.before.free(pool)) || !rebooked && s.after.unreserved(pool) < min(0, s.before.unreserved(pool)) {
+			return fmt.Errorf("conservation: of %s %d seats are free and %d unreserved, before %d and %d", pool, s.after.free(pool), s.after.unreserved(pool), s.before.free(pool), s.before.unreserved(pool))
 		}
 	}
 	return nil
@@ -296,16 +296,16 @@ func (s *queueStep) conserved() error {
 
 // checkRefusal checks that a job is not refused its booked seats, and that a cap or allow list refuses a request only if
 // the model does too.
-func (s *queueStep) refusedRightly() error {
+func (s *queueStep) checkRefusal() error {
 	c, ok := s.cmd.(lease.Checkout)
 	if !ok || s.reply.Refusal == nil || len(c.Items) != 1 || s.before.pools[c.Items[0].Feature] == nil {
 		return nil
 	}
 	it, reason := c.Items[0], s.reply.Refusal.Reason
 	pool := s.before.pools[it.Feature]
-	claimed := slices.ContainsFunc(s.before.places, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
+	claimed := slices.ContainsFunc(s.before.entries, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
 	// These bookings name no user, so a cap applies to the job only when it starts, and the job may have to wait for it.
-	atCap := pool.verdict(c.Principal, it.Count) == lease.MaxReached || claimed && len(pool.rulesFor(lease.RuleMax, c.Principal)) > 0
+	atCap := pool.expectedReason(c.Principal, it.Count) == lease.MaxReached || claimed && len(pool.rulesFor(lease.RuleMax, c.Principal)) > 0
 	if reason == lease.InQueue && atCap {
 		return nil
 	}
@@ -314,14 +314,14 @@ func (s *queueStep) refusedRightly() error {
 		for _, x := range s.before.bookings {
 			l := x.Lines[0]
 			kept := x.ID == c.Booking && s.before.now.Add(x.Remaining) > s.after.now && l.Feature == it.Feature && l.Count-l.Used >= it.Count
-			if kept && !pool.leftOut(c.Principal) && s.before.free(it.Feature) >= 0 {
+			if kept && !pool.notIncluded(c.Principal) && s.before.free(it.Feature) >= 0 {
 				return fmt.Errorf("booking: the job of %+v was refused: %v", x, s.reply.Refusal)
 			}
 		}
 	case lease.MaxReached, lease.NotIncluded:
 		reclaimed := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended })
 		capClaimed := reason == lease.MaxReached && claimed
-		if want := pool.verdict(c.Principal, it.Count); want != reason && !reclaimed && !capClaimed {
+		if want := pool.expectedReason(c.Principal, it.Count); want != reason && !reclaimed && !capClaimed {
 			return fmt.Errorf("policy: %v, and the model says %q", s.reply.Refusal, want)
 		}
 	}

@@ -38,7 +38,7 @@ type modelRunItem struct {
 
 func newModelRun(r *proptest.Run) *modelRun {
 	m := &modelRun{Run: r, ledger: lease.NewLedger()}
-	m.ledger.Advance(0, launch)
+	m.ledger.Advance(0, startDate)
 	r.DescribeWith(m.describeHistory)
 	return m
 }
@@ -74,7 +74,7 @@ func reasonOrOK(reason lease.Reason) lease.Reason {
 }
 
 // wait advances cluster time. The date stays the same.
-func (m *modelRun) wait(d time.Duration) { m.ledger.Advance(m.ledger.Now().Add(d), launch) }
+func (m *modelRun) wait(d time.Duration) { m.ledger.Advance(m.ledger.Now().Add(d), startDate) }
 
 // reload continues with a ledger that was loaded from the records of the current one.
 func (m *modelRun) reload() {

@@ -35,14 +35,14 @@ type modelSession struct {
 	ref              lease.SessionRef // Seq is the last one used
 	tenant           string
 	who              lease.Principal
-	done             *expected // result of the request numbered Seq, or nil if there is none yet
-	doneKind         string
+	lastResult       *expected // result of the request numbered Seq, or nil if there is none yet
+	lastKind         string
 	renewed          lease.Time
 	rev              uint64
-	life, grace      time.Duration
+	ttl, grace       time.Duration
 	ephemeral, ended bool
 	lost             []lease.Lost
-	told             map[lease.ID]bool
+	reported         map[lease.ID]bool
 }
 
 type modelLease struct {
@@ -55,7 +55,7 @@ type modelLease struct {
 	count   int
 	since   lease.Time
 	// replacedUntil is when the lease ends if another session has replaced it on its seats, and 0 otherwise.
-	over lease.Time
+	replacedUntil lease.Time
 }
 
 // expected is the response that the model predicts.
@@ -73,7 +73,7 @@ func newModel() *model {
 	return &model{licenses: map[string]lease.License{}, sessions: map[lease.SessionID]*modelSession{}}
 }
 
-func no(r lease.Reason) *expected { return &expected{reason: r} }
+func expectRefusal(r lease.Reason) *expected { return &expected{reason: r} }
 
 func (m *model) apply(index uint64, cmd lease.Command) *expected {
 	switch c := cmd.(type) {
@@ -108,39 +108,39 @@ func (m *model) apply(index uint64, cmd lease.Command) *expected {
 }
 
 // authenticate returns the session if the request may act for it, and a refusal otherwise.
-func (m *model) enter(ref lease.SessionRef) (*modelSession, *expected) {
+func (m *model) authenticate(ref lease.SessionRef) (*modelSession, *expected) {
 	s := m.sessions[ref.ID]
 	switch {
 	case s == nil:
-		return nil, no(lease.SessionUnknown)
+		return nil, expectRefusal(lease.SessionUnknown)
 	case s.ref.Digest != ref.Digest:
-		return nil, no(lease.Forbidden)
+		return nil, expectRefusal(lease.Forbidden)
 	case s.ended:
-		return nil, no(lease.SessionUnknown)
+		return nil, expectRefusal(lease.SessionUnknown)
 	case ref.Incarnation > 0 && ref.Incarnation < s.ref.Incarnation:
-		return nil, no(lease.Fenced)
+		return nil, expectRefusal(lease.Fenced)
 	case ref.Incarnation > s.ref.Incarnation:
-		s.ref.Incarnation, s.ref.Seq, s.done = ref.Incarnation, 0, nil
+		s.ref.Incarnation, s.ref.Seq, s.lastResult = ref.Incarnation, 0, nil
 	}
 	return s, nil
 }
 
 // replay returns the response to a duplicate or stale request, or nil if the request is new.
-func (m *model) old(s *modelSession, seq uint64, kind string) *expected {
+func (m *model) replay(s *modelSession, seq uint64, kind string) *expected {
 	switch {
 	case seq == 0 || seq > s.ref.Seq:
 		return nil
-	case seq < s.ref.Seq || s.doneKind != kind:
-		return no(lease.StaleRequest)
+	case seq < s.ref.Seq || s.lastKind != kind:
+		return expectRefusal(lease.StaleRequest)
 	}
-	again := &expected{reason: s.done.reason, replayed: true, released: s.done.released}
+	again := &expected{reason: s.lastResult.reason, replayed: true, released: s.lastResult.released}
 	if kind == "check-in" {
-		again.lost = s.done.lost
+		again.lost = s.lastResult.lost
 	}
 	if again.reason != "" {
 		return again
 	}
-	for _, l := range s.done.granted {
+	for _, l := range s.lastResult.granted {
 		if m.holds(s, l.Ref) {
 			again.granted = append(again.granted, l)
 			continue
@@ -158,24 +158,24 @@ func (m *model) old(s *modelSession, seq uint64, kind string) *expected {
 
 // matchesLastGrant reports whether the leases of a session's last checkout can be the response to a request for the items.
 // The ledger knows only the feature of a lease that was lost, and nothing about one that was checked in.
-func (m *model) answers(s *modelSession, items []lease.Item) bool {
-	for _, l := range s.done.granted {
+func (m *model) matchesLastGrant(s *modelSession, items []lease.Item) bool {
+	for _, l := range s.lastResult.granted {
 		live := m.live(l.Ref) != nil
 		lost := slices.ContainsFunc(s.lost, func(x lease.Lost) bool { return x.ID == l.ID })
 		requested := slices.ContainsFunc(items, func(it lease.Item) bool {
-			fits := it.Count == l.count && number(it.Version) <= number(l.pool.ent.Version)
+			fits := it.Count == l.count && versionNumber(it.Version) <= versionNumber(l.pool.ent.Version)
 			return it.Feature == l.pool.ent.Feature && (fits || !live)
 		})
 		if (live || lost) && !requested {
 			return false
 		}
 	}
-	return len(items) == len(s.done.granted)
+	return len(items) == len(s.lastResult.granted)
 }
 
-func (s *modelSession) note(seq uint64, kind string, e *expected) {
+func (s *modelSession) storeResult(seq uint64, kind string, e *expected) {
 	if seq != 0 {
-		s.ref.Seq, s.doneKind, s.done = seq, kind, e
+		s.ref.Seq, s.lastKind, s.lastResult = seq, kind, e
 	}
 }
 
@@ -189,9 +189,9 @@ func (m *model) live(r lease.Ref) *modelLease {
 }
 
 // leasesOf lists the leases that a session holds, in the order in which they were granted.
-func (m *model) of(s *modelSession) (out []*modelLease) {
+func (m *model) leasesOf(s *modelSession) (out []*modelLease) {
 	for _, l := range m.leases {
-		if l.session == s && l.over == 0 {
+		if l.session == s && l.replacedUntil == 0 {
 			out = append(out, l)
 		}
 	}
@@ -199,14 +199,14 @@ func (m *model) of(s *modelSession) (out []*modelLease) {
 }
 
 // hasLeases reports whether a session has any lease, including one that was replaced.
-func (m *model) charged(s *modelSession) bool {
+func (m *model) hasLeases(s *modelSession) bool {
 	return slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.session == s })
 }
 
 // holds reports whether r refers to a lease that the session holds.
 func (m *model) holds(s *modelSession, r lease.Ref) bool {
 	l := m.live(r)
-	return l != nil && l.session == s && l.over == 0
+	return l != nil && l.session == s && l.replacedUntil == 0
 }
 
 func (m *model) deadline(l *modelLease) lease.Time {
@@ -214,32 +214,32 @@ func (m *model) deadline(l *modelLease) lease.Time {
 }
 
 func (m *model) due(l *modelLease) lease.Time {
-	if l.over != 0 {
-		return l.over
+	if l.replacedUntil != 0 {
+		return l.replacedUntil
 	}
 	return m.deadline(l).Add(l.pool.ent.Profile.Grace)
 }
 
 func (m *model) checkout(index uint64, c lease.Checkout) *expected {
 	c.Tenant = cmp.Or(c.Tenant, "default")
-	if r := wrong(c); r != "" {
-		return no(r)
+	if r := validateCheckout(c); r != "" {
+		return expectRefusal(r)
 	}
 	s := m.sessions[c.Session.ID]
 	if s == nil && c.Session.Seq > 1 {
-		return no(lease.SessionUnknown)
+		return expectRefusal(lease.SessionUnknown)
 	}
 	if s != nil {
 		var refused *expected
-		if s, refused = m.enter(c.Session); refused != nil {
+		if s, refused = m.authenticate(c.Session); refused != nil {
 			return refused
 		}
 		if s.tenant != c.Tenant {
-			return no(lease.Forbidden)
+			return expectRefusal(lease.Forbidden)
 		}
-		if again := m.old(s, c.Session.Seq, "checkout"); again != nil {
-			if again.reason == "" && !m.answers(s, c.Items) {
-				return no(lease.StaleRequest)
+		if again := m.replay(s, c.Session.Seq, "checkout"); again != nil {
+			if again.reason == "" && !m.matchesLastGrant(s, c.Items) {
+				return expectRefusal(lease.StaleRequest)
 			}
 			return again
 		}
@@ -249,13 +249,13 @@ func (m *model) checkout(index uint64, c lease.Checkout) *expected {
 		wanted, reason = m.plan(s, c)
 	}
 	if reason != "" {
-		e := no(reason)
+		e := expectRefusal(reason)
 		waits := reason == lease.NoSeats || reason == lease.SessionsExceeded || reason == lease.Overloaded || reason == lease.NotStarted
 		if c.Session.Seq != 0 && !(c.Tentative && waits) {
 			if s == nil {
 				s = m.open(c)
 			}
-			s.note(c.Session.Seq, "checkout", e)
+			s.storeResult(c.Session.Seq, "checkout", e)
 		}
 		return e
 	}
@@ -272,12 +272,12 @@ func (m *model) checkout(index uint64, c lease.Checkout) *expected {
 		}
 		e.granted = append(e.granted, w.held)
 	}
-	s.note(c.Session.Seq, "checkout", e)
+	s.storeResult(c.Session.Seq, "checkout", e)
 	return e
 }
 
 // validateCheckout returns the reason why a checkout can never be granted, or "" if it is valid.
-func wrong(c lease.Checkout) lease.Reason {
+func validateCheckout(c lease.Checkout) lease.Reason {
 	p := c.Principal
 	for _, s := range []string{c.Tenant, p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project, c.InstanceID} {
 		if len(s) > 128 {
@@ -302,7 +302,7 @@ func wrong(c lease.Checkout) lease.Reason {
 func (m *model) open(c lease.Checkout) *modelSession {
 	s := &modelSession{
 		ref: c.Session, tenant: c.Tenant, who: c.Principal, renewed: m.now, rev: 1, ephemeral: c.Ephemeral,
-		life: lease.DefaultProfile.Lifespan, grace: lease.DefaultProfile.Grace, told: map[lease.ID]bool{},
+		ttl: lease.DefaultProfile.Lifespan, grace: lease.DefaultProfile.Grace, reported: map[lease.ID]bool{},
 	}
 	s.ref.Incarnation, s.ref.Seq = max(1, c.Session.Incarnation), 0
 	m.sessions[s.ref.ID] = s
@@ -341,8 +341,8 @@ func (m *model) plan(s *modelSession, c lease.Checkout) (plans []modelPlan, reas
 
 func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it lease.Item) (modelPlan, lease.Reason) {
 	if s != nil {
-		for _, l := range m.of(s) {
-			if l.pool.ent.Feature == it.Feature && number(l.pool.ent.Version) >= number(it.Version) {
+		for _, l := range m.leasesOf(s) {
+			if l.pool.ent.Feature == it.Feature && versionNumber(l.pool.ent.Version) >= versionNumber(it.Version) {
 				if l.count != it.Count {
 					return modelPlan{}, lease.Invalid
 				}
@@ -360,7 +360,7 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 		total, e, x := m.total(p)
 		switch {
 		case total == 0 && !e && !x: // no license any more
-		case number(p.ent.Version) < number(it.Version):
+		case versionNumber(p.ent.Version) < versionNumber(it.Version):
 			older = true
 		default:
 			early, expired = early || e, expired || x
@@ -383,10 +383,10 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 		return modelPlan{}, lease.NoFeature
 	}
 	slices.SortStableFunc(fit, func(p, q *modelPool) int {
-		return cmp.Compare(number(p.ent.Version), number(q.ent.Version))
+		return cmp.Compare(versionNumber(p.ent.Version), versionNumber(q.ent.Version))
 	})
 	shared := func(p *modelPool) int {
-		charge, _, _ := m.seat(p, who)
+		charge, _, _ := m.chooseCharge(p, who)
 		return min(it.Count, len(p.charges[charge]))
 	}
 	slices.SortStableFunc(fit, func(p, q *modelPool) int { return shared(q) - shared(p) })
@@ -402,9 +402,9 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 	}
 	for _, old := range m.family(fit[0]) { // the user may still have a seat under a license that was renewed
 		renews := func(p *modelPool) bool {
-			return number(p.ent.Version) >= number(old.ent.Version) && p.ent.Share == old.ent.Share
+			return versionNumber(p.ent.Version) >= versionNumber(old.ent.Version) && p.ent.Share == old.ent.Share
 		}
-		if number(old.ent.Version) >= number(it.Version) && slices.ContainsFunc(fit, renews) {
+		if versionNumber(old.ent.Version) >= versionNumber(it.Version) && slices.ContainsFunc(fit, renews) {
 			if w, r := m.planIn(old, who, it.Count); r == "" {
 				return w, ""
 			}
@@ -414,7 +414,7 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 }
 
 func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan, lease.Reason) {
-	charge, replaces, over := m.seat(p, who)
+	charge, replaces, over := m.chooseCharge(p, who)
 	if over {
 		return modelPlan{}, lease.SessionsExceeded
 	}
@@ -435,7 +435,7 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 }
 
 // heartbeat records a heartbeat. The revision stays at 1 until the session has had a lease.
-func (s *modelSession) beat(now lease.Time) {
+func (s *modelSession) heartbeat(now lease.Time) {
 	s.renewed = now
 	if s.rev > 1 {
 		s.rev++
@@ -445,31 +445,31 @@ func (s *modelSession) beat(now lease.Time) {
 func (m *model) renewMany(c lease.RenewMany) *expected {
 	e := &expected{}
 	for _, x := range c.Sessions {
-		s, refused := m.enter(lease.SessionRef{ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation})
+		s, refused := m.authenticate(lease.SessionRef{ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation})
 		if refused != nil {
 			e.renewed = append(e.renewed, lease.Renewed{Reason: refused.reason})
 			continue
 		}
-		s.beat(m.now)
-		news := m.now < m.fenceUntil || slices.ContainsFunc(s.lost, func(x lease.Lost) bool { return !s.told[x.ID] })
-		e.renewed = append(e.renewed, lease.Renewed{News: news, Leases: len(m.of(s))})
+		s.heartbeat(m.now)
+		news := m.now < m.fenceUntil || slices.ContainsFunc(s.lost, func(x lease.Lost) bool { return !s.reported[x.ID] })
+		e.renewed = append(e.renewed, lease.Renewed{News: news, Leases: len(m.leasesOf(s))})
 	}
 	return e
 }
 
 func (m *model) renew(c lease.Renew) *expected {
-	s, refused := m.enter(c.Session)
+	s, refused := m.authenticate(c.Session)
 	if refused != nil {
 		return refused
 	}
-	s.beat(m.now)
-	e := &expected{granted: m.of(s)}
+	s.heartbeat(m.now)
+	e := &expected{granted: m.leasesOf(s)}
 	believed := func(id lease.ID) bool {
 		return slices.ContainsFunc(c.Held, func(r lease.Ref) bool { return r.ID == id })
 	}
-	s.lost = slices.DeleteFunc(s.lost, func(x lease.Lost) bool { return s.told[x.ID] && !believed(x.ID) })
+	s.lost = slices.DeleteFunc(s.lost, func(x lease.Lost) bool { return s.reported[x.ID] && !believed(x.ID) })
 	for _, x := range s.lost {
-		s.told[x.ID] = true
+		s.reported[x.ID] = true
 	}
 	e.lost = slices.Clone(s.lost)
 	for _, h := range c.Held {
@@ -482,11 +482,11 @@ func (m *model) renew(c lease.Renew) *expected {
 }
 
 func (m *model) checkIn(c lease.CheckIn) *expected {
-	s, refused := m.enter(c.Session)
+	s, refused := m.authenticate(c.Session)
 	if refused != nil {
 		return refused
 	}
-	if again := m.old(s, c.Session.Seq, "check-in"); again != nil {
+	if again := m.replay(s, c.Session.Seq, "check-in"); again != nil {
 		return again
 	}
 	e := &expected{}
@@ -499,11 +499,11 @@ func (m *model) checkIn(c lease.CheckIn) *expected {
 		}
 	}
 	if len(c.Refs) == 0 || c.Close {
-		back = m.of(s)
+		back = m.leasesOf(s)
 	}
 	if len(e.lost) > 0 && len(back) == 0 && !c.Close {
-		e = no(lease.Fenced)
-		s.note(c.Session.Seq, "check-in", e)
+		e = expectRefusal(lease.Fenced)
+		s.storeResult(c.Session.Seq, "check-in", e)
 		return e
 	}
 	why := lease.ReleasedNormal
@@ -513,8 +513,8 @@ func (m *model) checkIn(c lease.CheckIn) *expected {
 	for _, l := range back {
 		e.released = append(e.released, m.release(l, why))
 	}
-	s.note(c.Session.Seq, "check-in", e)
-	if c.Close && s.ephemeral && !m.charged(s) {
+	s.storeResult(c.Session.Seq, "check-in", e)
+	if c.Close && s.ephemeral && !m.hasLeases(s) {
 		delete(m.sessions, s.ref.ID)
 	}
 	s.ended = c.Close
@@ -523,8 +523,8 @@ func (m *model) checkIn(c lease.CheckIn) *expected {
 
 func (m *model) expire(c lease.Expire) *expected {
 	l := m.live(lease.Ref{ID: c.ID})
-	if l == nil || l.Token != c.Token || l.session.rev != c.Rev && l.over == 0 || m.now < m.due(l) {
-		return no(lease.Fenced)
+	if l == nil || l.Token != c.Token || l.session.rev != c.Rev && l.replacedUntil == 0 || m.now < m.due(l) {
+		return expectRefusal(lease.Fenced)
 	}
 	return &expected{released: []lease.Lost{m.release(l, lease.ReleasedMissedHeartbeat)}}
 }
@@ -532,10 +532,10 @@ func (m *model) expire(c lease.Expire) *expected {
 func (m *model) expireSession(c lease.ExpireSession) *expected {
 	s := m.sessions[c.ID]
 	if s == nil {
-		return no(lease.SessionUnknown)
+		return expectRefusal(lease.SessionUnknown)
 	}
-	if s.rev != c.Rev || m.charged(s) || m.now < s.renewed.Add(s.life).Add(s.grace) {
-		return no(lease.Fenced)
+	if s.rev != c.Rev || m.hasLeases(s) || m.now < s.renewed.Add(s.ttl).Add(s.grace) {
+		return expectRefusal(lease.Fenced)
 	}
 	delete(m.sessions, c.ID)
 	return &expected{}

@@ -49,13 +49,13 @@ func TestNoteIsKeptUntilItIsReplacedRemovedOrExpired(t *testing.T) {
 
 func TestNotesAreBounded(t *testing.T) {
 	w := newWorld(t)
-	w.refused(lease.Invalid, setNote("lab", "", "", day))
-	w.refused(lease.Invalid, setNote("lab", "a", strings.Repeat("x", lease.MaxNoteText+1), day))
-	w.refused(lease.Invalid, setNote("lab", "a", "", lease.MaxNoteTime+1))
+	w.mustRefuse(lease.Invalid, setNote("lab", "", "", day))
+	w.mustRefuse(lease.Invalid, setNote("lab", "a", strings.Repeat("x", lease.MaxNoteText+1), day))
+	w.mustRefuse(lease.Invalid, setNote("lab", "a", "", lease.MaxNoteTime+1))
 	for i := range lease.MaxNotes {
 		w.must(setNote("lab", fmt.Sprint(i), "", day))
 	}
-	w.refused(lease.Invalid, setNote("lab", "one more", "", day))
+	w.mustRefuse(lease.Invalid, setNote("lab", "one more", "", day))
 	w.must(setNote("lab", "0", "replaced", day))
 	w.must(setNote("other", "one more", "", day))
 	w.wait(day)

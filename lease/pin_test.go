@@ -7,21 +7,21 @@ import (
 
 // ledgerWithPin returns a ledger in which session 1 holds two leases. The lease in slot 1 has one of the two seats of cad
 // and is pinned with p. The lease of cam is an ordinary one.
-func pinned(t *testing.T, p Pin) *Ledger {
+func ledgerWithPin(t *testing.T, p Pin) *Ledger {
 	t.Helper()
 	ld := NewLedger()
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 2, Serial: "2", Profile: DefaultProfile},
 	}}})
-	if r := ld.Apply(2, Checkout{Session: one(1), Items: []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}}); r.Refusal != nil {
+	if r := ld.Apply(2, Checkout{Session: testSession(1), Items: []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}}); r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
 	ld.pin(1, p)
-	return check(t, ld)
+	return mustBeConsistent(t, ld)
 }
 
-func check(t *testing.T, ld *Ledger) *Ledger {
+func mustBeConsistent(t *testing.T, ld *Ledger) *Ledger {
 	t.Helper()
 	if err := ld.Check(); err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func check(t *testing.T, ld *Ledger) *Ledger {
 	return ld
 }
 
-func (ld *Ledger) pass(d time.Duration) (ended []Event) {
+func (ld *Ledger) advanceAndExpire(d time.Duration) (ended []Event) {
 	ld.TakeEvents()
 	ld.Advance(ld.Now().Add(d), 0)
 	for _, c := range ld.Due(100) {
@@ -57,32 +57,32 @@ func TestPinnedLeaseExpiresExactlyAtItsFixedEnd(t *testing.T) {
 		{"quarantined", Pin{Kind: PinBorrowed, Revoked: true, End: Time(5 * term)}, Quarantined, ReleasedByAdmin},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ld := pinned(t, c.pin)
+			ld := ledgerWithPin(t, c.pin)
 			shown, _ := ld.Leases(Filter{State: c.state}, 0, 10)
 			if len(shown) != 1 || shown[0].State != c.state || shown[0].Remaining != time.Duration(c.pin.End) || shown[0].Grace != 0 {
 				t.Errorf("shown as %+v", shown)
 			}
-			ld.pass(time.Duration(c.pin.End) - 1)
+			ld.advanceAndExpire(time.Duration(c.pin.End) - 1)
 			if ld.Pools("")[0].InUse != 1 || ld.findLease(ld.leases.At(1).id(1)) == 0 {
 				t.Fatal("the lease expired early")
 			}
-			ended := ld.pass(1)
+			ended := ld.advanceAndExpire(1)
 			if len(ended) != 1 || ended[0].Feature != "cad" || ended[0].Release != c.why {
 				t.Errorf("%+v ended, want the pinned lease by %v", ended, c.why)
 			}
-			check(t, ld)
+			mustBeConsistent(t, ld)
 		})
 	}
 }
 
 func TestHeartbeatDoesNotExtendAPinnedLease(t *testing.T) {
-	ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(100 * time.Second)})
-	ld.pass(90 * time.Second)
-	r := ld.Apply(3, Renew{Session: one(1)})
+	ld := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(100 * time.Second)})
+	ld.advanceAndExpire(90 * time.Second)
+	r := ld.Apply(3, Renew{Session: testSession(1)})
 	if len(r.Leases) != 2 || r.Leases[0].Remaining != 10*time.Second || r.Leases[1].Remaining != DefaultProfile.Lifespan {
 		t.Errorf("%+v", r.Leases)
 	}
-	if ended := ld.pass(10 * time.Second); len(ended) != 1 || ended[0].Feature != "cad" {
+	if ended := ld.advanceAndExpire(10 * time.Second); len(ended) != 1 || ended[0].Feature != "cad" {
 		t.Errorf("%+v ended", ended)
 	}
 }
@@ -90,22 +90,22 @@ func TestHeartbeatDoesNotExtendAPinnedLease(t *testing.T) {
 func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 	for _, how := range []string{"closed", "silent"} {
 		t.Run(how, func(t *testing.T) {
-			ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
+			ld := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
 			if how == "closed" {
-				if r := ld.Apply(3, CheckIn{Session: one(1), Close: true}); r.Refusal != nil || len(r.Released) != 1 || r.Released[0].Feature != "cam" {
+				if r := ld.Apply(3, CheckIn{Session: testSession(1), Close: true}); r.Refusal != nil || len(r.Released) != 1 || r.Released[0].Feature != "cam" {
 					t.Fatalf("%+v", r)
 				}
-				if r := ld.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cam", Count: 1}}}); r.Refusal == nil {
+				if r := ld.Apply(4, Checkout{Session: testSession(1), Items: []Item{{Feature: "cam", Count: 1}}}); r.Refusal == nil {
 					t.Error("a closed session was reopened")
 				}
 			}
-			ld.pass(time.Hour - 1)
-			if sessions, leases := check(t, ld).Counts(); leases != 1 || how == "closed" && sessions != 0 {
+			ld.advanceAndExpire(time.Hour - 1)
+			if sessions, leases := mustBeConsistent(t, ld).Counts(); leases != 1 || how == "closed" && sessions != 0 {
 				t.Fatalf("%d sessions, %d leases", sessions, leases)
 			}
-			ld.pass(1)
-			ld.pass(time.Hour)
-			if sessions, leases := check(t, ld).Counts(); sessions+leases != 0 || ld.sessionIndex.byID.Len() != 0 {
+			ld.advanceAndExpire(1)
+			ld.advanceAndExpire(time.Hour)
+			if sessions, leases := mustBeConsistent(t, ld).Counts(); sessions+leases != 0 || ld.sessionIndex.byID.Len() != 0 {
 				t.Errorf("%d sessions and %d leases are left, %d remembered", sessions, leases, ld.sessionIndex.byID.Len())
 			}
 		})
@@ -115,29 +115,29 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 // A lingering or quarantined lease no longer belongs to its session.
 func TestSessionDoesNotHoldALingeringOrQuarantinedLease(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
-		ld := pinned(t, p)
+		ld := ledgerWithPin(t, p)
 		l := ld.showLease(1)
 		if _, ok := ld.Verify(l.Ref); ok {
 			t.Errorf("%v is verified", l.State)
 		}
-		if r := ld.Apply(3, Renew{Session: one(1), Held: []Ref{l.Ref}}); len(r.Leases) != 1 || len(r.Lost) != 1 || r.Lost[0].ID != l.ID {
+		if r := ld.Apply(3, Renew{Session: testSession(1), Held: []Ref{l.Ref}}); len(r.Leases) != 1 || len(r.Lost) != 1 || r.Lost[0].ID != l.ID {
 			t.Errorf("%v: heartbeat says %+v, lost %+v", l.State, r.Leases, r.Lost)
 		}
-		if r := ld.Apply(3, CheckIn{Session: one(1), Refs: []Ref{l.Ref}}); r.Refusal == nil || r.Refusal.Reason != Fenced {
+		if r := ld.Apply(3, CheckIn{Session: testSession(1), Refs: []Ref{l.Ref}}); r.Refusal == nil || r.Refusal.Reason != Fenced {
 			t.Errorf("%v: checked in: %+v", l.State, r)
 		}
-		if r := ld.Apply(4, Checkout{Session: one(1), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil || r.Leases[0].ID == l.ID {
+		if r := ld.Apply(4, Checkout{Session: testSession(1), Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil || r.Leases[0].ID == l.ID {
 			t.Errorf("%v: asked again: %+v", l.State, r)
 		}
-		check(t, ld)
+		mustBeConsistent(t, ld)
 	}
 }
 
 func TestUnpinnedLeaseExpiresByItsTTLAgain(t *testing.T) {
-	ld := pinned(t, Pin{Kind: PinLingering, End: Time(time.Hour)})
+	ld := ledgerWithPin(t, Pin{Kind: PinLingering, End: Time(time.Hour)})
 	ld.unpin(1)
-	check(t, ld)
-	if ended := ld.pass(DefaultProfile.Lifespan + DefaultProfile.Grace); len(ended) != 2 {
+	mustBeConsistent(t, ld)
+	if ended := ld.advanceAndExpire(DefaultProfile.Lifespan + DefaultProfile.Grace); len(ended) != 2 {
 		t.Errorf("%d leases ended, want both", len(ended))
 	}
 	if ld.pinAt(1) != nil {
@@ -158,7 +158,7 @@ func TestLoaderRejectsCorruptPinRecords(t *testing.T) {
 		{"lingering and revoked", []PinRecord{{1, Pin{Kind: PinLingering, End: 5, Revoked: true}}}, false},
 		{"negative end time", []PinRecord{{1, Pin{Kind: PinBorrowed, End: -1}}}, false},
 	} {
-		f := pinned(t, Pin{Kind: PinBorrowed, End: 1}).Freeze()
+		f := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: 1}).Freeze()
 		load := NewLoader(f.Header())
 		for _, x := range f.Licenses() {
 			load.License(x)

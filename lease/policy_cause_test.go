@@ -25,8 +25,8 @@ func TestADenialNamesTheRuleThatCausedIt(t *testing.T) {
 		rule(lease.RuleMax, "cad", user("ann"), 0),
 		rule(lease.RuleReserve, "cad", user("zoe"), 3),
 	} {
-		w := ruled(t, lease.Policy{Rules: append(unrelated, cause)}, feature("cad", 3))
-		refusal := w.do(by(1, "ann", "cad", 1)).Refusal
+		w := newPolicyWorld(t, lease.Policy{Rules: append(unrelated, cause)}, feature("cad", 3))
+		refusal := w.do(checkoutBy(1, "ann", "cad", 1)).Refusal
 		w.equal("the rule of the refusal", *refusal.Rule, cause)
 		w.equal("the rule of the event", *w.lastDenial().Rule, cause)
 	}
@@ -35,25 +35,25 @@ func TestADenialNamesTheRuleThatCausedIt(t *testing.T) {
 func TestADeniedWaiterNamesTheRuleThatCausedIt(t *testing.T) {
 	limit := rule(lease.RuleMax, "cad", user("ann"), 1)
 	exclusion := rule(lease.RuleExclude, "cad", user("ann"), 0)
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{limit}}, feature("cad", 3))
-	w.must(by(1, "ann", "cad", 1))
-	waiter := by(2, "ann", "cad", 1)
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{limit}}, feature("cad", 3))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	waiter := checkoutBy(2, "ann", "cad", 1)
 	waiter.Wait = time.Second
 
-	w.refused(lease.InQueue, waiter)
+	w.mustRefuse(lease.InQueue, waiter)
 	w.wait(2 * time.Second)
 	w.expireDue()
 	w.equal("after the wait has expired", *w.lastDenial().Rule, limit)
 
-	w.refused(lease.InQueue, waiter)
+	w.mustRefuse(lease.InQueue, waiter)
 	w.policy(exclusion)
 	w.equal("after the policy has changed", *w.lastDenial().Rule, exclusion)
 }
 
 func TestRefusalsOfEarlierLogVersionsHaveNoRule(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}}, feature("cad", 3))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}}, feature("cad", 3))
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)
 	}
-	w.equal("the rule", w.do(by(1, "ann", "cad", 1)).Refusal.Rule, (*lease.Rule)(nil))
+	w.equal("the rule", w.do(checkoutBy(1, "ann", "cad", 1)).Refusal.Rule, (*lease.Rule)(nil))
 }

@@ -74,15 +74,15 @@ func TestCheckDetectsCorruptPolicyCounters(t *testing.T) {
 					{Kind: RuleMax, Feature: "cad", Who: ann, Seats: 3}, {Kind: RuleReserve, Feature: "cad", Who: ann, Seats: 2},
 					{Kind: RuleLinger, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "bob"}, Time: time.Hour},
 				}}, Expected: AnyVersion},
-				Checkout{Session: one(1), Principal: Principal{User: "ann"}, Items: []Item{{Feature: "cad", Count: 1}}},
-				Checkout{Session: one(2), Principal: Principal{User: "bob"}, Items: []Item{{Feature: "cad", Count: 1}}},
-				CheckIn{Session: one(2)},
+				Checkout{Session: testSession(1), Principal: Principal{User: "ann"}, Items: []Item{{Feature: "cad", Count: 1}}},
+				Checkout{Session: testSession(2), Principal: Principal{User: "bob"}, Items: []Item{{Feature: "cad", Count: 1}}},
+				CheckIn{Session: testSession(2)},
 			} {
 				if r := ld.Apply(uint64(i+1), cmd); r.Refusal != nil {
 					t.Fatal(r.Refusal)
 				}
 			}
-			check(t, ld)
+			mustBeConsistent(t, ld)
 			c.wrong(ld)
 			if err := ld.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)

@@ -67,7 +67,7 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 			if _, ok := c.(Checkout); ok && lost() > was {
 				t.Fatalf("seed %d, command %d: %+v\ngot %+v: %d reserved seats are unavailable, want at most %d", seed, index, c, r.Leases, lost(), was)
 			}
-			check(t, ld)
+			mustBeConsistent(t, ld)
 		}
 		x := License{ID: "L", Vendor: "v", Tenant: DefaultTenant}
 		for v := range 3 {
@@ -85,10 +85,10 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 				}
 				do(ApplyPolicy{Policy: p, Expected: AnyVersion})
 			case 1, 2, 3, 4, 5, 6, 7:
-				do(CheckIn{Session: one(n)})
+				do(CheckIn{Session: testSession(n)})
 			default:
 				do(Checkout{
-					Session: one(n), Principal: Principal{User: fmt.Sprint("u", n%6)}, Wait: time.Duration(rnd.IntN(2)) * time.Hour,
+					Session: testSession(n), Principal: Principal{User: fmt.Sprint("u", n%6)}, Wait: time.Duration(rnd.IntN(2)) * time.Hour,
 					Items: []Item{{Feature: "cad", Version: fmt.Sprint(1 + rnd.IntN(3)), Count: 1 + rnd.IntN(2)}},
 				})
 			}

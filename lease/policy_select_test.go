@@ -48,8 +48,8 @@ func TestAReservationPrefersABoundLicenseToATrial(t *testing.T) {
 	w.replace(boundAndSigned(license("order", feature("cad", 1))))
 	w.policy(rule(lease.RuleReserve, "cad", user("boss"), 1))
 	bound := lease.Accept{Keys: oldKey, Bound: true}
-	w.refused(lease.ReservedForOthers, accepting(by(1, "ann", "cad", 1), bound))
-	w.must(accepting(by(2, "boss", "cad", 1), bound))
+	w.mustRefuse(lease.ReservedForOthers, accepting(checkoutBy(1, "ann", "cad", 1), bound))
+	w.must(accepting(checkoutBy(2, "boss", "cad", 1), bound))
 }
 
 func TestPolicyCheckWarnsIfAReservationMayBeUnusableByItsOwner(t *testing.T) {

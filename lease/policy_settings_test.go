@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func span(k lease.RuleKind, feature string, who lease.Subject, d time.Duration) lease.Rule {
+func timeRule(k lease.RuleKind, feature string, who lease.Subject, d time.Duration) lease.Rule {
 	return lease.Rule{Kind: k, Feature: feature, Who: who, Time: d}
 }
 
@@ -19,7 +19,7 @@ func TestPolicySetsTheTTLAndGracePeriodOfNewLeases(t *testing.T) {
 		{Kind: lease.RuleProfile, Feature: "cad", Who: user("bob"), Time: 40 * time.Second, Grace: 0},
 		{Kind: lease.RuleProfile, Feature: "cad", Time: 20 * time.Second, Grace: 20 * time.Second},
 	}}
-	w := ruled(t, p, feature("cad", 9), feature("mesh", 9))
+	w := newPolicyWorld(t, p, feature("cad", 9), feature("mesh", 9))
 	for n, c := range []struct {
 		who, feature string
 		life, grace  time.Duration
@@ -30,7 +30,7 @@ func TestPolicySetsTheTTLAndGracePeriodOfNewLeases(t *testing.T) {
 		{"ann", "cad", 20 * time.Second, 20 * time.Second}, // a rule for the feature overrides a rule for the group
 		{"bob", "cad", 40 * time.Second, 0},
 	} {
-		l := w.must(as(checkout(byte(n+1), c.feature, 1), c.who, "ws")).Leases[0]
+		l := w.must(asUser(checkout(byte(n+1), c.feature, 1), c.who, "ws")).Leases[0]
 		w.equal(c.who+" TTL", l.Remaining, c.life)
 		w.equal(c.who+" grace", l.Grace, c.grace)
 	}
@@ -42,7 +42,7 @@ func TestPolicySetsTheTTLAndGracePeriodOfNewLeases(t *testing.T) {
 	w.equal("due", w.expireDue(), 3)
 	w.equal("cad", w.used("cad"), 0)
 	// A new lease that reuses the table slot of an expired one does not inherit its TTL.
-	l := w.must(as(checkout(9, "cad", 1), "ann", "ws")).Leases[0]
+	l := w.must(asUser(checkout(9, "cad", 1), "ann", "ws")).Leases[0]
 	w.equal("TTL without a policy", l.Remaining, lease.DefaultProfile.Lifespan)
 }
 
@@ -52,20 +52,20 @@ func TestASeatLingersForItsPrincipal(t *testing.T) {
 		ent  lease.Entitlement
 	}{{"shared", shared("cad", 1, 1)}, {"not shared", feature("cad", 1)}} {
 		t.Run(c.name, func(t *testing.T) {
-			w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, c.ent)
-			w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+			w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, c.ent)
+			w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
 			w.must(lease.CheckIn{Session: session(1), Close: true})
 			w.equal("seats in use", w.used("cad"), 1)
-			w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "bob", "ws"))
-			w.must(as(checkout(3, "cad", 1), "ann", "ws")) // reuses the lingering seat
+			w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "bob", "ws"))
+			w.must(asUser(checkout(3, "cad", 1), "ann", "ws")) // reuses the lingering seat
 			w.equal("seats in use", w.used("cad"), 1)
 			w.must(lease.CheckIn{Session: session(3)})
-			w.must(as(checkout(3, "cad", 1), "ann", "ws")) // the same session can reuse it too
+			w.must(asUser(checkout(3, "cad", 1), "ann", "ws")) // the same session can reuse it too
 			w.must(lease.CheckIn{Session: session(3)})
 			w.wait(59 * time.Second)
-			w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "bob", "ws"))
+			w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "bob", "ws"))
 			w.wait(time.Second)
-			w.must(as(checkout(2, "cad", 1), "bob", "ws")) // the linger time is over, so the seat is reclaimed instead of denying the request
+			w.must(asUser(checkout(2, "cad", 1), "bob", "ws")) // the linger time is over, so the seat is reclaimed instead of denying the request
 			reasons := map[lease.Release]int{}
 			for _, e := range w.TakeEvents() {
 				if e.Kind == lease.Ended {
@@ -78,7 +78,7 @@ func TestASeatLingersForItsPrincipal(t *testing.T) {
 }
 
 func TestSeatStaysInUseForTheMinimumCheckoutTime(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 1))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wait(40 * time.Second)
 	w.must(lease.CheckIn{Session: session(1)})
@@ -94,8 +94,8 @@ func TestSeatStaysInUseForTheMinimumCheckoutTime(t *testing.T) {
 func TestIdleSeatIsReclaimedButNotBeforeTheVendorsMinimum(t *testing.T) {
 	strict := feature("mesh", 2)
 	strict.IdleFloor = time.Hour
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute)}}, feature("cad", 2), strict)
-	w.must(and(checkout(1, "cad", 1), "mesh", 1))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute)}}, feature("cad", 2), strict)
+	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	idle := func(d time.Duration) lease.Reply { return w.must(lease.Renew{Session: session(1), Idle: d}) }
 	w.equal("held", len(idle(lease.MinIdleTimeout-1).Leases), 2)
 	r := idle(lease.MinIdleTimeout)
@@ -107,10 +107,10 @@ func TestIdleSeatIsReclaimedButNotBeforeTheVendorsMinimum(t *testing.T) {
 }
 
 func TestKillIsRefusedBeforeTheMinimumKillTime(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleMinKill, "cad", lease.Subject{}, 2*time.Minute)}}, feature("cad", 2), feature("mesh", 1))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleMinKill, "cad", lease.Subject{}, 2*time.Minute)}}, feature("cad", 2), feature("mesh", 1))
 	a := w.must(checkout(1, "mesh", 1)).Leases[0].Ref
 	b := w.must(checkout(2, "cad", 1)).Leases[0].Ref
-	w.refused(lease.TooSoon, lease.Kill{Refs: []lease.Ref{a, b}})
+	w.mustRefuse(lease.TooSoon, lease.Kill{Refs: []lease.Ref{a, b}})
 	w.equal("seats of mesh after the refused kill", w.used("mesh"), 1)
 	w.must(lease.Kill{Refs: []lease.Ref{a}})
 	w.wait(time.Minute)
@@ -124,14 +124,14 @@ func TestOverdraftMustBeAllowedByBothLicenseAndPolicy(t *testing.T) {
 	ent.Overdraft = 2
 	w := newWorld(t, ent)
 	w.must(checkout(1, "cad", 2))
-	w.refused(lease.NoSeats, checkout(2, "cad", 1)) // no policy allows it
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1)) // no policy allows it
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 1)}}})
 	l := w.must(checkout(2, "cad", 1)).Leases[0]
 	w.equal("flagged", l.Overdraft, true)
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 9)}}, Expected: 1})
 	w.must(checkout(3, "cad", 1))
-	w.refused(lease.NoSeats, checkout(4, "cad", 1)) // never more than the license says
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1)) // never more than the license says
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("flagged", w.must(checkout(4, "cad", 1)).Leases[0].Overdraft, false)
 }
@@ -141,18 +141,18 @@ func TestOverdraftMustBeAllowedByBothLicenseAndPolicy(t *testing.T) {
 func TestOverdraftIsAllowedOnceForAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	old.Overdraft, fresh.Overdraft = 2, 2
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 3)}}, old, fresh)
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 3)}}, old, fresh)
 	for n := range byte(5) {
 		w.must(checkout(n+1, "cad", 1))
 	}
-	w.refused(lease.NoSeats, checkout(6, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(6, "cad", 1))
 	for _, p := range w.Pools("") {
 		w.equal(p.Version, p.OverdraftAllowed, map[string]int{"2026.0": 1, "2027.0": 2}[p.Version])
 	}
 }
 
 func TestSoftLimitRaisesAnAlarmButRefusesNothing(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 1)}}, feature("cad", 3))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 1)}}, feature("cad", 3))
 	w.must(checkout(1, "cad", 1))
 	w.equal("alarms", len(w.Alarms("")), 0)
 	w.must(checkout(2, "cad", 1))
@@ -164,7 +164,7 @@ func TestExplainPolicyDescribesEachRulesCurrentEffect(t *testing.T) {
 	ent := feature("cad", 4)
 	ent.Overdraft, ent.LingerMin, ent.MinCheckout, ent.MaxLeaseTime = 1, time.Hour, 2*time.Hour, 3*time.Hour
 	w := newWorld(t, ent)
-	w.must(as(checkout(1, "cad", 3), "zoe", "ws"))
+	w.must(asUser(checkout(1, "cad", 3), "zoe", "ws"))
 	for _, c := range []struct {
 		rule     lease.Rule
 		severity lease.Severity
@@ -183,10 +183,10 @@ func TestExplainPolicyDescribesEachRulesCurrentEffect(t *testing.T) {
 		{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2), "warning", "the license allows an overdraft of only 1 seat, which applies instead"},
 		{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 2), "warning", "the alarm would be raised immediately, because 3 seats are in use"},
 		{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 4), "warning", "no seat could be borrowed, because the license has only 4 seats"},
-		{span(lease.RuleIdleTimeout, "cad", lease.Subject{}, time.Minute), "warning", "the minimum idle timeout for this license is 15m0s, which applies instead"},
-		{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a linger time of 1h0m0s, which applies instead"},
-		{span(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a minimum checkout time of 2h0m0s, which applies instead"},
-		{span(lease.RuleProfile, "cad", lease.Subject{}, 4*time.Hour), "warning", "the license limits the TTL plus grace period to 3h0m0s, so leases are shortened to that"},
+		{timeRule(lease.RuleIdleTimeout, "cad", lease.Subject{}, time.Minute), "warning", "the minimum idle timeout for this license is 15m0s, which applies instead"},
+		{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a linger time of 1h0m0s, which applies instead"},
+		{timeRule(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a minimum checkout time of 2h0m0s, which applies instead"},
+		{timeRule(lease.RuleProfile, "cad", lease.Subject{}, 4*time.Hour), "warning", "the license limits the TTL plus grace period to 3h0m0s, so leases are shortened to that"},
 		{rule(lease.RuleMax, "cad", group("nobody"), 1), "error", `max: unknown group "nobody"; define it under groups`},
 	} {
 		list := w.ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{c.rule}})
@@ -217,7 +217,7 @@ func TestALicenseBoundsTheLeaseTimeOfAPolicy(t *testing.T) {
 	cad := withLeaseTime(feature("cad", 1), 30*time.Second)
 	cad.MaxLeaseTime = 20 * time.Second
 	w := newWorld(t)
-	w.refused(lease.Invalid, lease.InstallLicense{Licence: license("L-1", cad)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: license("L-1", cad)})
 	cad.MaxLeaseTime = time.Minute
 	w.replaceLicense(cad)
 	w.policy(lease.Rule{Kind: lease.RuleProfile, Time: 40 * time.Second, Grace: day})

@@ -9,7 +9,7 @@ import (
 )
 
 // newPolicyWorld returns a world with the given license entries and policy.
-func ruled(t *testing.T, p lease.Policy, ents ...lease.Entitlement) *world {
+func newPolicyWorld(t *testing.T, p lease.Policy, ents ...lease.Entitlement) *world {
 	t.Helper()
 	w := newWorld(t, ents...)
 	w.must(lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
@@ -35,18 +35,18 @@ func TestAPolicyIsAppliedAsAWholeOrNotAtAll(t *testing.T) {
 	w.equal("the same again: same", again.PolicySame, true)
 	bad := good
 	bad.Rules = append([]lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}, rule(lease.RuleMax, "cad", group("desingers"), 1))
-	w.refused(lease.StaleRequest, lease.ApplyPolicy{Policy: bad, Expected: 0})
-	w.refused(lease.Invalid, lease.ApplyPolicy{Policy: bad, Expected: 1})
-	w.must(as(checkout(1, "cad", 1), "ann", "ws")) // the EXCLUDE rule of the refused policy has no effect
-	w.refused(lease.MaxReached, as(checkout(2, "cad", 1), "bob", "ws"))
+	w.mustRefuse(lease.StaleRequest, lease.ApplyPolicy{Policy: bad, Expected: 0})
+	w.mustRefuse(lease.Invalid, lease.ApplyPolicy{Policy: bad, Expected: 1})
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws")) // the EXCLUDE rule of the refused policy has no effect
+	w.mustRefuse(lease.MaxReached, asUser(checkout(2, "cad", 1), "bob", "ws"))
 	good.Rules = []lease.Rule{rule(lease.RuleMax, "cad", group("designers"), 2)}
 	w.equal("second", w.must(lease.ApplyPolicy{Policy: good, Expected: 1}).PolicyVersion, uint64(2))
-	w.must(as(checkout(2, "cad", 1), "bob", "ws"))
+	w.must(asUser(checkout(2, "cad", 1), "bob", "ws"))
 	// Each tenant has its own policy.
 	elsewhere := license("L-9", feature("cad", 3))
 	elsewhere.Tenant = "other"
 	w.must(lease.InstallLicense{Licence: elsewhere})
-	c := as(checkout(9, "cad", 3), "ann", "ws")
+	c := asUser(checkout(9, "cad", 3), "ann", "ws")
 	c.Tenant = "other"
 	w.must(c)
 	w.equal("policy version of the other tenant", w.must(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "other", Groups: good.Groups, Rules: good.Rules}}).PolicyVersion, uint64(1))
@@ -110,8 +110,8 @@ func TestRulePrecedenceIsExcludeReserveMaxInclude(t *testing.T) {
 		{"a part is reserved for others", []lease.Rule{rule(lease.RuleReserve, "cad", user("zoe"), 2)}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := ruled(t, lease.Policy{Groups: groups, Rules: c.rules}, feature("cad", 3))
-			if r := w.do(as(checkout(1, "cad", 1), "ann", "ws")); c.want == "" && r.Refusal != nil || c.want != "" && (r.Refusal == nil || r.Refusal.Reason != c.want) {
+			w := newPolicyWorld(t, lease.Policy{Groups: groups, Rules: c.rules}, feature("cad", 3))
+			if r := w.do(asUser(checkout(1, "cad", 1), "ann", "ws")); c.want == "" && r.Refusal != nil || c.want != "" && (r.Refusal == nil || r.Refusal.Reason != c.want) {
 				t.Errorf("got %v, want %q", r.Refusal, c.want)
 			}
 		})
@@ -126,7 +126,7 @@ func TestRuleSelectsSeatsByVariantAttributes(t *testing.T) {
 		"cad:VENDOR_STRING=site A": 1, "cad:VENDOR_STRING=site A B": 1, "cad:vendor_string=site A": 1, "cad:HOSTID=any": 1,
 		"cad:VENDOR_STRING=site": 2, "cad:STRING=site A": 2, "cad:VENDOR_STRING=A": 2, "cad:HOSTID=an": 2, "cad": 0,
 	} {
-		w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, selector, user("ann"), 0)}}, a, b)
+		w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, selector, user("ann"), 0)}}, a, b)
 		got := 0
 		for n := range 2 {
 			c := checkout(byte(n+1), "cad", 1)
@@ -173,7 +173,7 @@ func TestRuleSubjectsMatchByNameWildcardAndNetwork(t *testing.T) {
 		{"host group, network by an address in it", hosts("fd00::/64", "10.1.2.9/24"), lab, false, true},
 		{"host group, other", hosts("10.1.3.0/24", "ws-1?0"), lab, false, false},
 	} {
-		w := ruled(t, lease.Policy{FoldCase: c.fold, Groups: c.groups, Rules: []lease.Rule{rule(lease.RuleExclude, "cad", c.who, 0)}}, feature("cad", 3))
+		w := newPolicyWorld(t, lease.Policy{FoldCase: c.fold, Groups: c.groups, Rules: []lease.Rule{rule(lease.RuleExclude, "cad", c.who, 0)}}, feature("cad", 3))
 		cmd := checkout(1, "cad", 1)
 		cmd.Principal = who
 		if excluded := w.do(cmd).Refusal != nil; excluded != c.want {
@@ -184,24 +184,24 @@ func TestRuleSubjectsMatchByNameWildcardAndNetwork(t *testing.T) {
 
 func TestAReservationShrinksAsItFills(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{rule(lease.RuleReserve, "cad", group("designers"), 2)}}
-	w := ruled(t, p, feature("cad", 4))
-	w.reserved("cad", 2)
-	w.must(as(checkout(1, "cad", 2), "zoe", "ws"))
-	w.refused(lease.ReservedForOthers, as(checkout(2, "cad", 1), "yan", "ws"))
-	w.must(as(checkout(3, "cad", 1), "ann", "ws"))
-	w.reserved("cad", 1)
-	w.refused(lease.ReservedForOthers, as(checkout(2, "cad", 1), "yan", "ws"))
-	w.must(as(checkout(4, "cad", 1), "con-7", "ws"))
-	w.reserved("cad", 0)
-	w.refused(lease.NoSeats, as(checkout(2, "cad", 1), "yan", "ws"))
+	w := newPolicyWorld(t, p, feature("cad", 4))
+	w.wantReserved("cad", 2)
+	w.must(asUser(checkout(1, "cad", 2), "zoe", "ws"))
+	w.mustRefuse(lease.ReservedForOthers, asUser(checkout(2, "cad", 1), "yan", "ws"))
+	w.must(asUser(checkout(3, "cad", 1), "ann", "ws"))
+	w.wantReserved("cad", 1)
+	w.mustRefuse(lease.ReservedForOthers, asUser(checkout(2, "cad", 1), "yan", "ws"))
+	w.must(asUser(checkout(4, "cad", 1), "con-7", "ws"))
+	w.wantReserved("cad", 0)
+	w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "yan", "ws"))
 	w.must(lease.CheckIn{Session: session(3)})
-	w.reserved("cad", 1)
-	w.refused(lease.ReservedForOthers, as(checkout(2, "cad", 1), "yan", "ws"))
+	w.wantReserved("cad", 1)
+	w.mustRefuse(lease.ReservedForOthers, asUser(checkout(2, "cad", 1), "yan", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.must(as(checkout(2, "cad", 1), "yan", "ws"))
+	w.must(asUser(checkout(2, "cad", 1), "yan", "ws"))
 }
 
-func (w *world) reserved(feature string, want int) {
+func (w *world) wantReserved(feature string, want int) {
 	w.t.Helper()
 	n := 0
 	for _, p := range w.Pools("") {
@@ -218,33 +218,33 @@ func TestSeatFillsOnlyOneOfSeveralMatchingReservations(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1),
 	}}
-	w := ruled(t, p, feature("cad", 2))
-	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
-	w.reserved("cad", 1)
-	w.refused(lease.ReservedForOthers, as(checkout(2, "cad", 1), "zoe", "ws"))
-	w.must(as(checkout(2, "cad", 1), "bob", "ws"))
-	w.reserved("cad", 0)
+	w := newPolicyWorld(t, p, feature("cad", 2))
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
+	w.wantReserved("cad", 1)
+	w.mustRefuse(lease.ReservedForOthers, asUser(checkout(2, "cad", 1), "zoe", "ws"))
+	w.must(asUser(checkout(2, "cad", 1), "bob", "ws"))
+	w.wantReserved("cad", 0)
 }
 
 func TestCapsCountSharedSeatsOnce(t *testing.T) {
 	p := lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 2)}}
-	w := ruled(t, p, shared("cad", 5, 4))
-	w.must(as(checkout(1, "cad", 1), "ann", "ws1"))
-	w.must(as(checkout(2, "cad", 1), "ann", "ws1"))
-	w.must(as(checkout(3, "cad", 1), "ann", "ws2"))
-	w.refused(lease.MaxReached, as(checkout(4, "cad", 1), "ann", "ws3"))
-	w.must(as(checkout(5, "cad", 1), "ann", "ws1"))
+	w := newPolicyWorld(t, p, shared("cad", 5, 4))
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws1"))
+	w.must(asUser(checkout(2, "cad", 1), "ann", "ws1"))
+	w.must(asUser(checkout(3, "cad", 1), "ann", "ws2"))
+	w.mustRefuse(lease.MaxReached, asUser(checkout(4, "cad", 1), "ann", "ws3"))
+	w.must(asUser(checkout(5, "cad", 1), "ann", "ws1"))
 	w.must(lease.CheckIn{Session: session(3)})
-	w.must(as(checkout(4, "cad", 1), "ann", "ws3"))
+	w.must(asUser(checkout(4, "cad", 1), "ann", "ws3"))
 }
 
 func TestACapCountsAllItemsOfARequest(t *testing.T) {
 	old := feature("cad", 5)
 	old.Version = "1.0"
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 3)}}, feature("cad", 5), old)
-	c := as(checkout(1, "cad", 2), "ann", "ws")
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 3)}}, feature("cad", 5), old)
+	c := asUser(checkout(1, "cad", 2), "ann", "ws")
 	c.Items = append(c.Items, lease.Item{Feature: "cad", Version: "2026.0", Count: 2})
-	w.refused(lease.MaxReached, c)
+	w.mustRefuse(lease.MaxReached, c)
 	c.Items[1].Count = 1
 	w.must(c)
 }
@@ -266,24 +266,24 @@ func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 		},
 	} {
 		t.Run(kind, func(t *testing.T) {
-			w := ruled(t, lease.Policy{FoldCase: true, Rules: []lease.Rule{
+			w := newPolicyWorld(t, lease.Policy{FoldCase: true, Rules: []lease.Rule{
 				rule(lease.RuleMax, "cad", user("ann"), 2), rule(lease.RuleExclude, "", user("eve"), 0),
 			}}, feature("cad", 1), feature("units", 20))
 			w.must(lease.RotateBorrowKey{Kid: "k", Seed: [32]byte{1}})
-			w.must(as(checkout(1, "cad", 1), "ann", "h1"))
+			w.must(asUser(checkout(1, "cad", 1), "ann", "h1"))
 			second := license("L-2", feature("cad", 5))
 			second.Entitlements[0].BorrowHours = 1
 			change(&second, &second.Entitlements[0])
 			w.must(lease.InstallLicense{Licence: second})
-			w.must(as(checkout(2, "cad", 1), "Ann", "h2"))
+			w.must(asUser(checkout(2, "cad", 1), "Ann", "h2"))
 			for name, want := range map[string]lease.Reason{"ANN": lease.MaxReached, "Eve": lease.Excluded} {
-				c := as(checkout(3, "cad", 1), name, "h3")
-				w.refused(want, c)
-				w.refused(want, lease.Borrow{Session: c.Session, Principal: c.Principal, Item: c.Items[0], For: time.Minute})
+				c := asUser(checkout(3, "cad", 1), name, "h3")
+				w.mustRefuse(want, c)
+				w.mustRefuse(want, lease.Borrow{Session: c.Session, Principal: c.Principal, Item: c.Items[0], For: time.Minute})
 				c.Partial = true
-				w.refused(want, c)
+				w.mustRefuse(want, c)
 			}
-			w.must(as(checkout(4, "cad", 1), "bob", "h4"))
+			w.must(asUser(checkout(4, "cad", 1), "bob", "h4"))
 		})
 	}
 }
@@ -296,15 +296,15 @@ func TestAGroupAndAHostGroupShareANameFromLogVersion5(t *testing.T) {
 	if err := w.SetLogVersion(4); err != nil {
 		t.Fatal(err)
 	}
-	w.refused(lease.Invalid, lease.ApplyPolicy{Policy: p}) // as on the nodes that have not been upgraded
+	w.mustRefuse(lease.Invalid, lease.ApplyPolicy{Policy: p}) // as on the nodes that have not been upgraded
 	if f := w.ExplainPolicy(p)[0]; f.Severity != lease.FindingError || !strings.Contains(f.Now, "log version 5") {
 		t.Errorf("%+v", f)
 	}
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)
 	}
-	w.refused(lease.Invalid, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{users, hosts, hosts}}})
+	w.mustRefuse(lease.Invalid, lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{users, hosts, hosts}}})
 	w.must(lease.ApplyPolicy{Policy: p})
-	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
-	w.refused(lease.Excluded, as(checkout(2, "cad", 1), "bob", "pc"))
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
+	w.mustRefuse(lease.Excluded, asUser(checkout(2, "cad", 1), "bob", "pc"))
 }

@@ -47,12 +47,12 @@ func TestARenewalIsCountedAgainstItsOwnEdition(t *testing.T) {
 			w.must(replace(editions(e, "2027.0")...))
 
 			w.equal("programs that keep running", w.survivors(1, 2), 2)
-			w.refused(lease.NoSeats, edition(3, used))
+			w.mustRefuse(lease.NoSeats, edition(3, used))
 			w.must(edition(4, other))
 			w.must(edition(5, other))
 			w.exit(1)
 			w.must(edition(3, used))
-			w.refused(lease.NoSeats, edition(6, used))
+			w.mustRefuse(lease.NoSeats, edition(6, used))
 		})
 	}
 }
@@ -65,13 +65,13 @@ func TestARenewalOfTwoEditionsGrantsTheLicensedSeatsOfEach(t *testing.T) {
 		w.must(replace(editions(feature("cad", 1), "2027.0")...))
 		return w
 	}
-	t.Run("the edition in use", func(t *testing.T) { renewed(t).refused(lease.NoSeats, edition(2, "pro")) })
+	t.Run("the edition in use", func(t *testing.T) { renewed(t).mustRefuse(lease.NoSeats, edition(2, "pro")) })
 	t.Run("the other edition", func(t *testing.T) { renewed(t).must(edition(2, "basic")) })
 }
 
 func TestRenewalInstalledInAdvanceKeepsProgramsOfItsEdition(t *testing.T) {
-	thisYear, nextYear := strict(feature("cad", 1)), strict(feature("cad", 1))
-	thisYear.Expiry = launch + ms(time.Minute)
+	thisYear, nextYear := endAtExpiry(feature("cad", 1)), endAtExpiry(feature("cad", 1))
+	thisYear.Expiry = startDate + ms(time.Minute)
 	nextYear.Start = thisYear.Expiry
 	w := newWorld(t, editions(thisYear, "2026.0")...)
 	w.replace(license("L-2", editions(nextYear, "2027.0")...))
@@ -82,7 +82,7 @@ func TestRenewalInstalledInAdvanceKeepsProgramsOfItsEdition(t *testing.T) {
 
 func TestTheOverdraftOfARenewedSuiteKeepsItsPrograms(t *testing.T) {
 	suite := func(version string, count, overdraft int) lease.Entitlement {
-		e := strict(feature("studio", count))
+		e := endAtExpiry(feature("studio", count))
 		e.Version = version
 		e.Overdraft = overdraft
 		e.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
@@ -96,7 +96,7 @@ func TestTheOverdraftOfARenewedSuiteKeepsItsPrograms(t *testing.T) {
 
 func TestSeatsBorrowedBeforeARenewalCountAgainstTheirEdition(t *testing.T) {
 	licensed := func(version string) []lease.Entitlement {
-		list := editions(lendable("cad", 1, 720), version)
+		list := editions(borrowable("cad", 1, 720), version)
 		list[0].Count = 10
 		return list
 	}
@@ -105,16 +105,16 @@ func TestSeatsBorrowedBeforeARenewalCountAgainstTheirEdition(t *testing.T) {
 		b.Item.Accept.Variant = name
 		return b
 	}
-	w := lendingWorld(t, licensed("2026.0")...)
+	w := newBorrowWorld(t, licensed("2026.0")...)
 	w.must(borrowEdition(1, "pro"))
 	w.must(replace(licensed("2027.0")...))
-	w.refused(lease.BorrowNoneLeft, borrowEdition(2, "pro"))
+	w.mustRefuse(lease.BorrowNoneLeft, borrowEdition(2, "pro"))
 	w.must(borrowEdition(3, "basic"))
 }
 
 func TestAnotherEditionDoesNotHideAnExpiry(t *testing.T) {
 	pro := variant("pro", feature("cad", 5))
-	pro.Expiry = launch + lease.Date((8 * day).Milliseconds())
+	pro.Expiry = startDate + lease.Date((8 * day).Milliseconds())
 	w := newWorld(t, pro)
 	standard := variant("standard", feature("cad", 5))
 	standard.Start = pro.Expiry
@@ -133,7 +133,7 @@ func TestAVariantThatReplacesAnotherHoldsBackItsSeats(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 	w.must(replace(variant("site B", feature("cad", 3))))
 	w.must(checkout(3, "cad", 1))
-	w.refused(lease.NoSeats, checkout(4, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
 	w.exit(1)
 	w.must(checkout(4, "cad", 1))
 }
@@ -152,44 +152,44 @@ func TestSeatsFromBeforeAChangeToTokensHoldBackTokens(t *testing.T) {
 		w.must(checkout(s, "cad", 1))
 	}
 	w.must(replace(feature("units", 20), tokens("cad", 5, "units"), tokens("mesh", 5, "units")))
-	w.refused(lease.NoSeats, checkout(5, "mesh", 1))
+	w.mustRefuse(lease.NoSeats, checkout(5, "mesh", 1))
 	w.exit(1)
 	w.must(checkout(5, "mesh", 1))
-	w.refused(lease.NoSeats, checkout(6, "mesh", 1))
+	w.mustRefuse(lease.NoSeats, checkout(6, "mesh", 1))
 }
 
 func TestSecondSessionSharesItsUsersSeatInAnyPool(t *testing.T) {
 	w := newWorld(t, inVersion(shared("cad", 1, 4), "2025.0"), shared("cad", 1, 4))
-	w.must(by(1, "bob", "cad", 1))
-	w.must(by(2, "ann", "cad", 1))
+	w.must(checkoutBy(1, "bob", "cad", 1))
+	w.must(checkoutBy(2, "ann", "cad", 1))
 	w.exit(1)
-	w.must(by(3, "ann", "cad", 1))
+	w.must(checkoutBy(3, "ann", "cad", 1))
 	w.equal("seats in use", w.used("cad"), 1)
-	w.must(by(4, "cy", "cad", 1))
+	w.must(checkoutBy(4, "cy", "cad", 1))
 }
 
 func TestSecondSessionDoesNotShareASeatOfAnotherEdition(t *testing.T) {
 	w := newWorld(t, editions(shared("cad", 1, 4), "2026.0")...)
-	w.must(as(edition(1, "basic"), "ann", "ws"))
-	second := w.must(as(edition(2, "pro"), "ann", "ws")).Leases[0]
+	w.must(asUser(edition(1, "basic"), "ann", "ws"))
+	second := w.must(asUser(edition(2, "pro"), "ann", "ws")).Leases[0]
 	w.equal("variant", second.Origin.Variant, "pro")
 }
 
 func TestSecondSessionSharesAnOldSeatOnlyIfTheRenewalAllowsSharing(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
-	w.must(by(1, "ann", "cad", 1))
+	w.must(checkoutBy(1, "ann", "cad", 1))
 	w.must(replace(inVersion(shared("cad", 1, 4), "2027.0")))
-	w.must(by(2, "ann", "cad", 1))
+	w.must(checkoutBy(2, "ann", "cad", 1))
 	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
-	w.refused(lease.NoSeats, by(3, "ann", "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1))
 }
 
 func TestABookingFollowsARenewalThatHasFewerSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(bookingFor("ann", "job", "cad", 2))
 	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
-	w.refused(lease.NoSeats, by(1, "bob", "cad", 1))
-	step := by(2, "ann", "cad", 1)
+	w.mustRefuse(lease.NoSeats, checkoutBy(1, "bob", "cad", 1))
+	step := checkoutBy(2, "ann", "cad", 1)
 	step.Booking = "job"
 	w.must(step)
 }
@@ -199,15 +199,15 @@ func TestTheSessionLimitOfAShareRuleCountsAllPools(t *testing.T) {
 	e.Share.Total = 3
 	w := newWorld(t, e, inVersion(e, "2027.0"))
 	for _, s := range sessionsUpTo(3) {
-		w.must(by(s, "ann", "cad", 1))
+		w.must(checkoutBy(s, "ann", "cad", 1))
 	}
-	w.refused(lease.SessionsExceeded, by(4, "ann", "cad", 1))
+	w.mustRefuse(lease.SessionsExceeded, checkoutBy(4, "ann", "cad", 1))
 }
 
 func TestThePoolOfAFutureLicenseShowsItsExpiry(t *testing.T) {
 	e := feature("cad", 5)
-	e.Start = launch + lease.Date(day.Milliseconds())
-	e.Expiry = launch + lease.Date((366 * day).Milliseconds())
+	e.Start = startDate + lease.Date(day.Milliseconds())
+	e.Expiry = startDate + lease.Date((366 * day).Milliseconds())
 	w := newWorld(t, e)
 	w.equal("expiry", w.pool("cad").Expiry, e.Expiry)
 }

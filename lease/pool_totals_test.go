@@ -15,7 +15,7 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 		if days == 0 {
 			return 0
 		}
-		return lease.DateOf(launch.Time().Add(time.Duration(days) * day))
+		return lease.DateOf(startDate.Time().Add(time.Duration(days) * day))
 	}
 	cad := func(version string, count, start, expiry int, changes ...func(*lease.Entitlement)) lease.Entitlement {
 		e := lease.Entitlement{Feature: "cad", Version: version, Count: count, Terms: lease.Terms{Uncounted: count == 0}, Start: on(start), Expiry: on(expiry), Issued: on(-400)}
@@ -28,7 +28,7 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 	grace := func(e *lease.Entitlement) { e.GraceDays = 14 }
 	supersedes := func(e *lease.Entitlement) { e.Supersedes = []string{"cad"} }
 	packaged := func(e *lease.Entitlement) {
-		e.Feature, e.Package.Components = "office", []lease.Component{part("cad", 2)}
+		e.Feature, e.Package.Components = "office", []lease.Component{component("cad", 2)}
 	}
 	for _, c := range []struct {
 		name  string
@@ -64,7 +64,7 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 			var got []string
 			for _, p := range w.Pools("") {
 				for _, e := range p.Ends {
-					got = append(got, fmt.Sprintf("%s:%d@%d", p.Version, e.Seats, e.At.Time().Sub(launch.Time())/day))
+					got = append(got, fmt.Sprintf("%s:%d@%d", p.Version, e.Seats, e.At.Time().Sub(startDate.Time())/day))
 				}
 			}
 			for _, a := range w.Raised("") {

@@ -49,10 +49,10 @@ func TestInvalidPricesChangeNothing(t *testing.T) {
 		priceChange("", "", 1), priceChange("sim", "v1", 1), priceChange("sim", "", -1), priceChange("sim", "", 100*lease.MaxPrice+1),
 		priceChange("cad", "1.0", 1), {PriceKey: lease.PriceKey{Feature: "sim"}},
 	} {
-		w.refused(lease.Invalid, setPrices("lab", good, bad))
+		w.mustRefuse(lease.Invalid, setPrices("lab", good, bad))
 	}
-	w.refused(lease.Invalid, setPrices("lab"))
-	w.refused(lease.Invalid, setPrices("", good))
+	w.mustRefuse(lease.Invalid, setPrices("lab"))
+	w.mustRefuse(lease.Invalid, setPrices("", good))
 	if got := w.Prices(""); len(got) != 0 {
 		t.Errorf("prices: %v", got)
 	}
@@ -70,14 +70,14 @@ func TestPricesAreLimitedPerTenantAndInTotal(t *testing.T) {
 		}
 	}
 	fill("t0")
-	w.refused(lease.Invalid, setPrices("t0", priceChange("f0", "", 7), priceChange("extra", "", 1)))
+	w.mustRefuse(lease.Invalid, setPrices("t0", priceChange("f0", "", 7), priceChange("extra", "", 1)))
 	if cents, _ := w.PriceOf("t0", "acme", "f0", ""); cents != 1 {
 		t.Errorf("a refused command changed a price to %d", cents)
 	}
 	for i := 1; i < lease.MaxAllPrices/lease.MaxPrices; i++ {
 		fill(fmt.Sprint("t", i))
 	}
-	w.refused(lease.Invalid, setPrices("lab", priceChange("cad", "", 1)))
+	w.mustRefuse(lease.Invalid, setPrices("lab", priceChange("cad", "", 1)))
 	w.must(setPrices("t3", priceChange("f0", "", 7)))
 	if own, all := len(w.Prices("t3")), len(w.Prices("")); own != lease.MaxPrices || all != lease.MaxAllPrices {
 		t.Errorf("%d prices of one tenant and %d in total", own, all)

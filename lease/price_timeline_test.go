@@ -48,7 +48,7 @@ func TestTheMostSpecificPriceWins(t *testing.T) {
 		w.equalText("price", w.monthlyPrices()[0], change.Cents)
 		w.wait(time.Hour)
 	}
-	cents, _ := w.PriceBefore("lab", lease.PriceKey{Vendor: "acme", Feature: "cad", Version: "2", Variant: "basic"}, launch)
+	cents, _ := w.PriceBefore("lab", lease.PriceKey{Vendor: "acme", Feature: "cad", Version: "2", Variant: "basic"}, startDate)
 	w.equalText("price of another variant", cents, int64(2))
 }
 
@@ -70,7 +70,7 @@ func TestAStartDateReplacesTheLaterPrices(t *testing.T) {
 	w.equalText("current price", w.Prices("lab")[0].Cents, int64(200))
 	w.must(priceFrom(startOf(time.March, 15), 150))
 	w.equalText("corrected", w.monthlyPrices(), []int64{100, 150, 150, 150, 150})
-	w.refused(lease.Invalid, priceFrom(-1, 1))
+	w.mustRefuse(lease.Invalid, priceFrom(-1, 1))
 }
 
 func TestOnlyTheFirstPriceAndTheLastPriceOfADayAreKept(t *testing.T) {
@@ -83,7 +83,7 @@ func TestOnlyTheFirstPriceAndTheLastPriceOfADayAreKept(t *testing.T) {
 	w.must(priceFrom(0, 200))
 	w.wait(day)
 	w.must(priceFrom(0, 200))
-	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: launch + ms(day), Value: 50}, {From: launch + ms(day+time.Hour), Value: 200}})
+	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: startDate + ms(day), Value: 50}, {From: startDate + ms(day+time.Hour), Value: 200}})
 }
 
 func TestPricesOfOneDayAreKeptIfAMonthEndsBetweenThem(t *testing.T) {
@@ -120,7 +120,7 @@ func TestSettingTheCalendarBackMovesOnlyTheWrongPriceDates(t *testing.T) {
 		w.must(priceFrom(0, 100))
 		w.wait(30 * day)
 		today := w.Calendar()
-		w.restartOn(launch + ms(years))
+		w.restartOn(startDate + ms(threeYears))
 		w.must(priceFrom(startOf(time.June, 1), 500))
 		w.must(priceFrom(0, 200))
 		w.must(setProducts("lab", product("CAD", 7, "cad")))
@@ -133,18 +133,18 @@ func TestSettingTheCalendarBackMovesOnlyTheWrongPriceDates(t *testing.T) {
 func TestTheDatesOfPricesAreLimited(t *testing.T) {
 	w := newWorld(t)
 	for i := range lease.MaxDates {
-		w.must(priceFrom(launch+lease.Date(i), int64(i)))
+		w.must(priceFrom(startDate+lease.Date(i), int64(i)))
 	}
-	w.refused(lease.Invalid, priceFrom(launch+lease.MaxDates, 1))
-	w.must(priceFrom(launch+5, 1))
+	w.mustRefuse(lease.Invalid, priceFrom(startDate+lease.MaxDates, 1))
+	w.must(priceFrom(startDate+5, 1))
 
 	w = newWorld(t)
 	var changes []lease.ProductChange
 	for i := range int64(lease.MaxAllDates / lease.MaxProducts / 2) {
 		changes = manyProducts(i)
-		w.must(lease.SetProducts{Tenant: "lab", From: launch + lease.Date(i), Changes: changes})
+		w.must(lease.SetProducts{Tenant: "lab", From: startDate + lease.Date(i), Changes: changes})
 	}
-	w.refused(lease.Invalid, priceFrom(0, 1))
+	w.mustRefuse(lease.Invalid, priceFrom(0, 1))
 	changes[0].Remove = true
 	w.must(setProducts("lab", changes[0]))
 	w.must(priceFrom(0, 1))

@@ -43,7 +43,7 @@ func TestAProductKeepsItsEarlierSeatsAndPrices(t *testing.T) {
 	w.equalText("March", fmt.Sprint(suite.SeatsBefore(startOf(time.April, 1))), "5 true")
 	w.equalText("April", fmt.Sprint(suite.SeatsBefore(startOf(time.May, 1))), "8 true")
 	w.equalText("price", fmt.Sprint(suite.PriceBefore(startOf(time.May, 1))), "500 true")
-	w.equalText("seats that were not entered", fmt.Sprint(before[1].SeatsBefore(launch)), "0 false")
+	w.equalText("seats that were not entered", fmt.Sprint(before[1].SeatsBefore(startDate)), "0 false")
 
 	w.must(setProducts("lab", lease.ProductChange{Vendor: "acme", Name: "Design Suite", Remove: true}))
 	w.equalText("products of all tenants", len(w.Products("")), 2)
@@ -53,7 +53,7 @@ func TestAFeatureBelongsToOneProductOfAServer(t *testing.T) {
 	w := newWorld(t)
 	w.must(setProducts("lab", product("A", 1, "cad", "sim")))
 	other := product("B", 1, "cad")
-	w.refused(lease.Invalid, setProducts("lab", other))
+	w.mustRefuse(lease.Invalid, setProducts("lab", other))
 	w.must(setProducts("lab", other, product("A", 1, "sim")))
 	other.Server = "lic2"
 	w.must(setProducts("lab", other))
@@ -68,9 +68,9 @@ func TestInvalidProductsChangeNothing(t *testing.T) {
 		good, product("", 1, "sim"), product("B", 1), product("B", -1, "sim"), product("B", lease.MaxSeats+1, "sim"), product("B\n", 1, "sim"),
 		product("B", 1, ""), {Name: "B", Features: []string{"sim"}}, {Vendor: "acme", Name: "B", Features: []string{"sim"}, Renewal: -1},
 	} {
-		w.refused(lease.Invalid, setProducts("lab", good, bad))
+		w.mustRefuse(lease.Invalid, setProducts("lab", good, bad))
 	}
-	w.refused(lease.Invalid, setProducts("lab"))
+	w.mustRefuse(lease.Invalid, setProducts("lab"))
 	w.equalText("products", len(w.Products("")), 0)
 }
 
@@ -85,8 +85,8 @@ func TestProductsAreLimitedPerTenantAndInTotal(t *testing.T) {
 		w := newWorld(t)
 		for i := range lease.MaxAllProducts / lease.MaxProducts {
 			w.must(setProducts(fmt.Sprint("t", i), full...))
-			w.refused(lease.Invalid, setProducts(fmt.Sprint("t", i), extra))
+			w.mustRefuse(lease.Invalid, setProducts(fmt.Sprint("t", i), extra))
 		}
-		w.refused(lease.Invalid, setProducts("lab", extra))
+		w.mustRefuse(lease.Invalid, setProducts("lab", extra))
 	}
 }

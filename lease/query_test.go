@@ -14,7 +14,7 @@ func TestLeasesAreListedByFilterAndPage(t *testing.T) {
 	ci.Profile = lease.Profiles["ci"]
 	w := newWorld(t, feature("cad", 9), ci)
 	for n := byte(1); n <= 5; n++ {
-		w.must(as(and(checkout(n, "cad", 1), "mesh", 1), "u"+string('0'+rune(n%2)), "h"+string('0'+rune(n))))
+		w.must(asUser(withItem(checkout(n, "cad", 1), "mesh", 1), "u"+string('0'+rune(n%2)), "h"+string('0'+rune(n))))
 	}
 	w.wait(25 * time.Second)
 	one, _ := w.Leases(lease.Filter{Session: session(3).ID, Feature: "cad"}, 0, 9)
@@ -78,7 +78,7 @@ func handlesWith(w *world, h lease.Handle) (found []lease.Lease) {
 
 func TestLeaseSearchIgnoresCaseOfNonASCIILetters(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
-	w.must(as(checkout(1, "cad", 1), "Jörg.Ölçer", "ws-01"))
+	w.must(asUser(checkout(1, "cad", 1), "Jörg.Ölçer", "ws-01"))
 	for text, want := range map[string]int{"jörg": 1, "JÖRG": 1, "ölÇER": 1, "g.ö": 1, "jorg": 0, "ÖÖ": 0, "Jörg.Ölçer und noch mehr als das": 0} {
 		if got, _ := w.Leases(lease.Filter{Search: text}, 0, 9); len(got) != want {
 			t.Errorf("%q finds %d leases, want %d", text, len(got), want)
@@ -89,11 +89,11 @@ func TestLeaseSearchIgnoresCaseOfNonASCIILetters(t *testing.T) {
 func TestPoolsAreListedInOrder(t *testing.T) {
 	b, a, a10 := feature("b", 1), feature("a", 2), feature("a", 3)
 	a.Version, a10.Version = "9", "10"
-	a.Expiry = launch + 1000
+	a.Expiry = startDate + 1000
 	w := newWorld(t, b, a10, a)
 	w.must(checkout(1, "a", 2))
 	p := w.Pools("")
-	if len(p) != 3 || p[0].Version != "9" || p[1].Version != "10" || p[2].Feature != "b" || p[0].InUse != 2 || p[0].Expiry != launch+1000 || p[1].Expiry != 0 {
+	if len(p) != 3 || p[0].Version != "9" || p[1].Version != "10" || p[2].Feature != "b" || p[0].InUse != 2 || p[0].Expiry != startDate+1000 || p[1].Expiry != 0 {
 		t.Fatalf("%+v", p)
 	}
 	w.equal("other tenant", len(w.Pools("other")), 0)
@@ -120,11 +120,11 @@ func TestPreviewSaysWhatEachItemWouldGet(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	before := w.Header
-	items, ok := w.Preview(and(and(checkout(2, "cad", 1), "mesh", 1), "cad", 1))
+	items, ok := w.Preview(withItem(withItem(checkout(2, "cad", 1), "mesh", 1), "cad", 1))
 	if ok || items[0].Refusal != nil || items[0].Free != 2 || items[1].Refusal.Reason != lease.NoSeats || items[1].Free != 0 {
 		t.Fatalf("%+v %v", items, ok)
 	}
-	if items, ok := w.Preview(and(checkout(2, "cad", 1), "cad", 1)); ok || items[1].Refusal == nil || items[1].Refusal.Reason != lease.Invalid {
+	if items, ok := w.Preview(withItem(checkout(2, "cad", 1), "cad", 1)); ok || items[1].Refusal == nil || items[1].Refusal.Reason != lease.Invalid {
 		t.Fatalf("one feature twice: %+v %v", items, ok)
 	}
 	if items, ok := w.Preview(checkout(2, "cad", 0)); ok || items[0].Refusal.Reason != lease.Invalid {
@@ -167,13 +167,13 @@ func TestPagingListsEveryLeaseExactlyOnce(t *testing.T) {
 func TestPoolReportsTheTimeZoneOfItsLatestExpiry(t *testing.T) {
 	ends := func(serial string, zone int, after time.Duration) lease.Entitlement {
 		e := feature("cad", 1)
-		e.Serial, e.Zone, e.Expiry = serial, zone, launch+ms(after)
+		e.Serial, e.Zone, e.Expiry = serial, zone, startDate+ms(after)
 		return e
 	}
 	w := newWorld(t, ends("east", 120, day), ends("west", -480, 3*day), ends("utc", 0, 2*day))
 	for _, after := range []time.Duration{0, 5 * day} {
 		w.wait(after)
-		if p := w.Pools("")[0]; p.Zone != -480 || p.Expiry != launch+ms(3*day) {
+		if p := w.Pools("")[0]; p.Zone != -480 || p.Expiry != startDate+ms(3*day) {
 			t.Errorf("after %s the pool ends %s in zone %d", after, p.Expiry.Time(), p.Zone)
 		}
 	}
@@ -182,8 +182,8 @@ func TestPoolReportsTheTimeZoneOfItsLatestExpiry(t *testing.T) {
 func TestPreviewReportsTheExpectedQueuePosition(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
-	items, ok := w.Preview(and(checkout(3, "cad", 1), "none", 1))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
+	items, ok := w.Preview(withItem(checkout(3, "cad", 1), "none", 1))
 	w.equal("granted", ok, false)
 	w.equal("position", items[0].Position, 2)
 	w.equal("position for an unlicensed feature", items[1].Position, 0)

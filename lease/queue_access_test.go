@@ -20,7 +20,7 @@ func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
 		"max":     rule(lease.RuleMax, newer, user("ann"), 0),
 	}
 	waiters := map[string]lease.Command{
-		"checkout": waiting(by(2, "ann", "cad", 1)),
+		"checkout": waiting(checkoutBy(2, "ann", "cad", 1)),
 		"booking":  waitingBooking("ann", "job", 1),
 	}
 	for kind, r := range rules {
@@ -28,10 +28,10 @@ func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				w := newWorld(t, feature("cad", 1), ofVersion(feature("cad", 1), "2027.0"))
 				w.policy(r)
-				w.must(by(1, "carl", "cad", 1))
-				w.refused(lease.InQueue, waiter)
+				w.must(checkoutBy(1, "carl", "cad", 1))
+				w.mustRefuse(lease.InQueue, waiter)
 				w.equal("free seats", w.Pools("")[1].Free, 1)
-				w.equal("version", w.must(by(3, "bob", "cad", 1)).Leases[0].Version, "2027.0")
+				w.equal("version", w.must(checkoutBy(3, "bob", "cad", 1)).Leases[0].Version, "2027.0")
 				w.must(lease.CheckIn{Session: session(1)})
 				w.equal("waiting requests", w.QueueCounts(), 0)
 			})
@@ -47,58 +47,58 @@ func TestWaiterDoesNotClaimAnotherVendorsForbiddenPool(t *testing.T) {
 	onlyBob := rule(lease.RuleInclude, "cad", user("bob"), 0)
 	onlyBob.Vendor = "zeta"
 	w.policy(onlyBob)
-	w.must(by(1, "carl", "cad", 1))
-	w.queued(1, waiting(by(2, "ann", "cad", 1)))
-	w.equal("vendor", w.must(by(3, "bob", "cad", 1)).Leases[0].Vendor, "zeta")
+	w.must(checkoutBy(1, "carl", "cad", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "cad", 1)))
+	w.equal("vendor", w.must(checkoutBy(3, "bob", "cad", 1)).Leases[0].Vendor, "zeta")
 }
 
 func TestAWaiterClaimsAPoolOnlyWhileItsCapThereHasRoom(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), ofVersion(feature("cad", 3), "2027.0"), feature("mesh", 1))
 	w.policy(rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1))
-	w.must(and(by(1, "carl", "cad", 1), "mesh", 1))
-	w.must(by(2, "ann", "cad", 1))
-	w.queued(1, waiting(and(by(3, "ann", "cad", 1), "mesh", 1)))
-	w.must(by(4, "bob", "cad", 2))
+	w.must(withItem(checkoutBy(1, "carl", "cad", 1), "mesh", 1))
+	w.must(checkoutBy(2, "ann", "cad", 1))
+	w.wantQueuedAt(1, waiting(withItem(checkoutBy(3, "ann", "cad", 1), "mesh", 1)))
+	w.must(checkoutBy(4, "bob", "cad", 2))
 	w.must(lease.CheckIn{Session: session(2)})
-	w.refused(lease.NoSeats, by(5, "bob", "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkoutBy(5, "bob", "cad", 1))
 }
 
 func TestWaiterAtAPoolsSessionLimitDoesNotClaimThatPool(t *testing.T) {
 	limited := ofVersion(shared("cad", 2, 1), "2027.0")
 	limited.Share.Total = 1
 	w := newWorld(t, feature("cad", 1), limited)
-	w.must(by(1, "carl", "cad", 1))
-	w.must(by(2, "dora", "cad", 2))
-	w.queued(1, waiting(by(3, "ann", "cad", 1)))
-	w.queued(2, waiting(by(4, "ann", "cad", 1)))
-	w.queued(3, waiting(by(5, "bob", "cad", 1)))
+	w.must(checkoutBy(1, "carl", "cad", 1))
+	w.must(checkoutBy(2, "dora", "cad", 2))
+	w.wantQueuedAt(1, waiting(checkoutBy(3, "ann", "cad", 1)))
+	w.wantQueuedAt(2, waiting(checkoutBy(4, "ann", "cad", 1)))
+	w.wantQueuedAt(3, waiting(checkoutBy(5, "bob", "cad", 1)))
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 1, 3, 5)
+	w.wantHolders("cad", 1, 3, 5)
 }
 
 func TestWaiterDoesNotClaimLicenseTokensThatItMayNotSpend(t *testing.T) {
 	const newer = "units:VERSION=2027.0"
 	w := newWorld(t, feature("units", 2), ofVersion(feature("units", 2), "2027.0"), tokenPriced("draft", 2))
 	w.policy(rule(lease.RuleExclude, newer, user("ann"), 0))
-	w.must(by(1, "carl", "draft", 1))
-	w.queued(1, waiting(by(2, "ann", "draft", 1)))
-	w.must(by(3, "bob", "draft", 1))
+	w.must(checkoutBy(1, "carl", "draft", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "draft", 1)))
+	w.must(checkoutBy(3, "bob", "draft", 1))
 }
 
 func TestWaiterDoesNotClaimLicenseTokensForAForbiddenPool(t *testing.T) {
 	w := newWorld(t, feature("units", 2), feature("cad", 1), ofVersion(tokenPriced("cad", 2), "2027.0"))
 	w.policy(rule(lease.RuleExclude, "cad:VERSION=2027.0", user("ann"), 0))
-	w.must(by(1, "carl", "cad", 1))
-	w.queued(1, waiting(by(2, "ann", "cad", 1)))
-	w.must(by(3, "bob", "units", 2))
+	w.must(checkoutBy(1, "carl", "cad", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "cad", 1)))
+	w.must(checkoutBy(3, "bob", "units", 2))
 }
 
 func TestAWaiterClaimsLicenseTokensOnceForSeveralPools(t *testing.T) {
 	w := newWorld(t, feature("units", 4), tokenPriced("cad", 2), ofVersion(tokenPriced("cad", 2), "2027.0"), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
-	w.queued(1, waiting(and(checkout(2, "cad", 1), "mesh", 1)))
+	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "mesh", 1)))
 	w.must(checkout(3, "units", 2))
-	w.refused(lease.NoSeats, checkout(4, "units", 1))
+	w.mustRefuse(lease.NoSeats, checkout(4, "units", 1))
 }
 
 // Ann may use only the pool whose seat lingers beyond her deadline, so she must not hold back the other feature.
@@ -108,9 +108,9 @@ func TestAPoolThatAWaiterMayNotUseDoesNotMakeItServable(t *testing.T) {
 		lingering.LingerMin = day
 		w := newWorld(t, lingering, ofVersion(feature("cad", 1), "2027.0"), feature("mesh", 1))
 		w.policy(rule(kind, "cad:VERSION=2027.0", user("ann"), 0))
-		w.must(by(1, "carl", "cad", 1))
+		w.must(checkoutBy(1, "carl", "cad", 1))
 		w.must(lease.CheckIn{Session: session(1)})
-		w.queued(1, waiting(and(by(2, "ann", "cad", 1), "mesh", 1)))
-		w.must(by(3, "bob", "mesh", 1))
+		w.wantQueuedAt(1, waiting(withItem(checkoutBy(2, "ann", "cad", 1), "mesh", 1)))
+		w.must(checkoutBy(3, "bob", "mesh", 1))
 	}
 }

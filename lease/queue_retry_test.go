@@ -15,9 +15,9 @@ func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
 	w := newWorld(t, feature("units", 4), feature("cad", 1), ofVersion(tokenPriced("cad", 2), "2027.0"), tokenPriced("draft", 2))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "units", 2))
-	w.queued(1, waiting(and(checkout(3, "cad", 1), "draft", 1)))
+	w.wantQueuedAt(1, waiting(withItem(checkout(3, "cad", 1), "draft", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("draft", 3)
+	w.wantHolders("draft", 3)
 }
 
 // Session 3 needs one of the two seats of cad. Once both holders of cad wait, they may overtake it.
@@ -26,19 +26,19 @@ func TestAHolderIsServedWhenAnotherHolderStartsToWait(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
 	w.must(checkout(4, "paint", 1))
-	w.queued(1, waiting(and(checkout(3, "cad", 1), "mesh", 1)))
-	w.queued(2, waiting(checkout(1, "mesh", 1)))
+	w.wantQueuedAt(1, waiting(withItem(checkout(3, "cad", 1), "mesh", 1)))
+	w.wantQueuedAt(2, waiting(checkout(1, "mesh", 1)))
 	w.do(waiting(checkout(2, "paint", 1)))
-	w.hold("mesh", 1)
+	w.wantHolders("mesh", 1)
 }
 
 func TestAWaiterAtACapIsServedWhenItsReservedSeatBecomesFree(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 0), rule(lease.RuleReserve, "cad", user("ann"), 1))
-	w.must(by(1, "ann", "cad", 1))
-	w.queued(1, waiting(by(2, "ann", "cad", 1)))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 }
 
 func TestAWaiterIsServedWhenAFenceEnds(t *testing.T) {
@@ -58,12 +58,12 @@ func TestAWaiterIsServedWhenAFenceEnds(t *testing.T) {
 			w.must(checkout(1, "cad", 1))
 			patient := checkout(2, "cad", 1)
 			patient.Wait = time.Hour
-			w.queued(1, patient)
+			w.wantQueuedAt(1, patient)
 			w.must(lease.Fence{})
 			w.must(lease.CheckIn{Session: session(1)})
-			w.hold("cad")
+			w.wantHolders("cad")
 			end(w)
-			w.hold("cad", 2)
+			w.wantHolders("cad", 2)
 		})
 	}
 }
@@ -71,7 +71,7 @@ func TestAWaiterIsServedWhenAFenceEnds(t *testing.T) {
 func TestASessionsOwnExpiredEntryDoesNotDenyItsNextRequest(t *testing.T) {
 	w := newWorld(t, feature("cad", 3), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
-	w.queued(1, waiting(and(checkout(2, "cad", 3), "mesh", 1)))
+	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 3), "mesh", 1)))
 	w.wait(time.Minute)
 	w.must(checkout(2, "cad", 1))
 }
@@ -79,10 +79,10 @@ func TestASessionsOwnExpiredEntryDoesNotDenyItsNextRequest(t *testing.T) {
 func TestASessionThatHoldsASeatCanJoinTheWaitersOfACap(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 2))
 	w.policy(rule(lease.RuleMax, "mesh", user("ann"), 2))
-	w.must(by(1, "ann", "mesh", 1))
-	w.must(by(2, "ann", "cad", 1))
-	w.queued(1, waiting(by(3, "ann", "mesh", 2)))
-	w.queued(2, waiting(by(2, "ann", "mesh", 1)))
+	w.must(checkoutBy(1, "ann", "mesh", 1))
+	w.must(checkoutBy(2, "ann", "cad", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(3, "ann", "mesh", 2)))
+	w.wantQueuedAt(2, waiting(checkoutBy(2, "ann", "mesh", 1)))
 }
 
 // The job waits for more seats than it booked, or for a feature that it did not book. Lingering seats of another tenant
@@ -96,15 +96,15 @@ func TestAJobStopsWaitingWhenItsBookingEnds(t *testing.T) {
 				other.LingerMin = linger
 				w.must(install("lab", "L", other))
 				w.must(request("lab", 1000, "ann", seatOf("cad")))
-				w.must(lease.CheckIn{Session: manySession(1000)})
+				w.must(lease.CheckIn{Session: nthSession(1000)})
 
 				w.must(checkout(1, "cad", 1))
 				w.must(booking("job", seatOf(booked)))
 				w.must(withBooking(checkout(2, booked, 1), "job"))
-				w.queued(1, waiting(withBooking(checkout(3, "cad", 3), "job")))
-				w.queued(2, waiting(checkout(4, "cad", 1)))
+				w.wantQueuedAt(1, waiting(withBooking(checkout(3, "cad", 3), "job")))
+				w.wantQueuedAt(2, waiting(checkout(4, "cad", 1)))
 				w.must(lease.CancelBooking{ID: "job"})
-				w.waits()
+				w.wantQueue()
 				w.must(checkout(4, "cad", 1))
 			})
 		}
@@ -168,10 +168,10 @@ func TestOneTenantsBacklogDoesNotAffectAnother(t *testing.T) {
 	w, change := backlogWorld(t)
 	w.must(install("lab", "L", feature("cad", 1)))
 	w.must(request("lab", 1000, "ann", seatOf("cad")))
-	w.queued(1, waiting(request("lab", 1001, "bob", seatOf("cad"))))
+	w.wantQueuedAt(1, waiting(request("lab", 1001, "bob", seatOf("cad"))))
 	w.must(change)
 	backlog := len(w.Queue("default", "", 1000))
-	w.must(lease.CheckIn{Session: manySession(1000)})
+	w.must(lease.CheckIn{Session: nthSession(1000)})
 	w.equal("waiting in lab", len(w.Queue("lab", "", 1000)), 0)
 	w.equal("waiting in default", len(w.Queue("default", "", 1000)), backlog)
 }
@@ -182,13 +182,13 @@ func TestWaitersOfLogVersion5AreServedAfterTheUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.policy(rule(lease.RuleExclude, "cad:VERSION=2027.0", user("ann"), 0))
-	w.must(by(1, "carl", "cad", 1))
-	w.queued(1, waiting(by(2, "ann", "cad", 1)))
-	w.queued(2, waiting(by(3, "bob", "cad", 1)))
+	w.must(checkoutBy(1, "carl", "cad", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "cad", 1)))
+	w.wantQueuedAt(2, waiting(checkoutBy(3, "bob", "cad", 1)))
 	if err := w.SetLogVersion(6); err != nil {
 		t.Fatal(err)
 	}
 	w.expireDue()
-	w.hold("cad", 1, 3)
-	w.waits(2)
+	w.wantHolders("cad", 1, 3)
+	w.wantQueue(2)
 }

@@ -15,18 +15,18 @@ func TestQueueEntryClaimsAnItemAgainAfterItsSessionReleasesIt(t *testing.T) {
 	w := newWorld(t, feature("units", 2), draft, feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.must(checkout(2, "draft", 1))
-	w.queued(1, waiting(and(checkout(2, "draft", 1), "mesh", 1)))
-	w.queued(1, waiting(checkout(3, "units", 2)))
+	w.wantQueuedAt(1, waiting(withItem(checkout(2, "draft", 1), "mesh", 1)))
+	w.wantQueuedAt(1, waiting(checkout(3, "units", 2)))
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("units")
-	w.waits(2, 3)
+	w.wantHolders("units")
+	w.wantQueue(2, 3)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("draft", 2)
-	w.hold("mesh", 2)
-	w.waits(3)
+	w.wantHolders("draft", 2)
+	w.wantHolders("mesh", 2)
+	w.wantQueue(3)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("units", 3)
-	w.waits()
+	w.wantHolders("units", 3)
+	w.wantQueue()
 }
 
 // If a session gets one item of its queued request through another request, the queue entry is served as soon as its other
@@ -38,16 +38,16 @@ func TestQueueEntryCountsItemsThatItsSessionAlreadyHolds(t *testing.T) {
 		if taken {
 			w.must(checkout(3, "mesh", 1))
 		}
-		w.queued(1, waiting(checkout(2, "cad", 1)))
-		w.queued(2, waiting(and(checkout(2, "cad", 1), "mesh", 1)))
+		w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
+		w.wantQueuedAt(2, waiting(withItem(checkout(2, "cad", 1), "mesh", 1)))
 		w.must(lease.CheckIn{Session: session(1)})
-		w.hold("cad", 2)
+		w.wantHolders("cad", 2)
 		if taken {
-			w.hold("mesh", 3)
+			w.wantHolders("mesh", 3)
 			w.must(lease.CheckIn{Session: session(3)})
 		}
-		w.hold("mesh", 2)
-		w.waits()
+		w.wantHolders("mesh", 2)
+		w.wantQueue()
 	}
 }
 
@@ -59,11 +59,11 @@ func TestWaiterDoesNotClaimAPoolThatIsTooSmallForIt(t *testing.T) {
 	taken := checkout(1, "cad", 1)
 	taken.Items[0].Version = "2.0"
 	w.must(taken)
-	w.queued(1, waiting(checkout(2, "cad", 3)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 3)))
 	w.equal("version", w.must(checkout(3, "cad", 2)).Leases[0].Version, "1.0")
-	w.refused(lease.NoSeats, checkout(4, "cad", 1))
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2, 3)
+	w.wantHolders("cad", 2, 3)
 }
 
 // Expired queue entries are removed before a request is denied. A client that repeats its own request keeps its entry,
@@ -73,14 +73,14 @@ func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	large := checkout(2, "cad", 2)
 	large.Wait = 5 * time.Second
-	place := w.queued(1, large)
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	place := w.wantQueuedAt(1, large)
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.wait(6 * time.Second)
-	w.equal("ticket of the repeated request", w.queued(1, large).Ticket, place.Ticket)
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+	w.equal("ticket of the repeated request", w.wantQueuedAt(1, large).Ticket, place.Ticket)
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.wait(6 * time.Second)
 	w.must(checkout(3, "cad", 1))
-	w.waits()
+	w.wantQueue()
 }
 
 // A client does not yet know about a seat that the queue has offered to it. Checking in another lease, successfully or
@@ -100,10 +100,10 @@ func TestACheckInOfAnotherLeaseDoesNotCollectAnOffer(t *testing.T) {
 			w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 			w.must(checkout(1, "cad", 1))
 			held := w.must(checkout(2, "mesh", 1)).Leases[0]
-			w.queued(1, waiting(checkout(2, "cad", 1)))
+			w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 			w.wait(50 * time.Second)
 			w.must(lease.CheckIn{Session: session(1)})
-			w.hold("cad", 2)
+			w.wantHolders("cad", 2)
 			if r := w.do(c.cmd(held.Ref)).Refusal; (r == nil) != (c.want == "") || r != nil && r.Reason != c.want {
 				t.Fatal(r)
 			}
@@ -112,7 +112,7 @@ func TestACheckInOfAnotherLeaseDoesNotCollectAnOffer(t *testing.T) {
 			w.equal("news", r.Renewed[0].News, true)
 			w.wait(120 * time.Second)
 			w.expireDue()
-			w.hold("cad")
+			w.wantHolders("cad")
 		})
 	}
 }
@@ -121,10 +121,10 @@ func TestCheckInOfAllLeasesAlsoReleasesUncollectedOffers(t *testing.T) {
 	for _, end := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))
-		w.queued(1, waiting(checkout(2, "cad", 1)))
+		w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 		w.must(lease.CheckIn{Session: session(1)})
-		w.hold("cad", 2)
+		w.wantHolders("cad", 2)
 		w.must(lease.CheckIn{Session: session(2), Close: end})
-		w.hold("cad")
+		w.wantHolders("cad")
 	}
 }

@@ -16,7 +16,7 @@ func waiting(c lease.Checkout) lease.Checkout {
 }
 
 // wantQueuedAt applies a checkout and checks that it is queued at the given position.
-func (w *world) queued(position int, c lease.Checkout) lease.QueueEntry {
+func (w *world) wantQueuedAt(position int, c lease.Checkout) lease.QueueEntry {
 	w.t.Helper()
 	r := w.do(c)
 	if r.Refusal == nil || r.Refusal.Reason != lease.InQueue || r.Refusal.Final || r.Place == nil {
@@ -27,7 +27,7 @@ func (w *world) queued(position int, c lease.Checkout) lease.QueueEntry {
 }
 
 // queuedSessions lists the waiting sessions in queue order.
-func (w *world) line() (out []byte) {
+func (w *world) queuedSessions() (out []byte) {
 	for _, p := range w.Queue("", "", 1000) {
 		out = append(out, p.Session[0])
 	}
@@ -44,14 +44,14 @@ func (w *world) holders(feature string) (out []byte) {
 	return out
 }
 
-func (w *world) waits(want ...byte) {
+func (w *world) wantQueue(want ...byte) {
 	w.t.Helper()
-	if got := w.line(); !slices.Equal(got, want) {
+	if got := w.queuedSessions(); !slices.Equal(got, want) {
 		w.t.Fatalf("the queue is %v, want %v", got, want)
 	}
 }
 
-func (w *world) hold(feature string, want ...byte) {
+func (w *world) wantHolders(feature string, want ...byte) {
 	w.t.Helper()
 	if got := w.holders(feature); !slices.Equal(got, want) {
 		w.t.Fatalf("%s is held by %v, want %v", feature, got, want)
@@ -61,31 +61,31 @@ func (w *world) hold(feature string, want ...byte) {
 func TestQueueIsServedFirstInFirstOut(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
-	w.queued(2, waiting(checkout(3, "cad", 1)))
-	w.queued(2, waiting(checkout(3, "cad", 1))) // repeating the request keeps the position
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(2, waiting(checkout(3, "cad", 1)))
+	w.wantQueuedAt(2, waiting(checkout(3, "cad", 1))) // repeating the request keeps the position
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.equal("queued", w.Pools("")[0].Queued, 2)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
-	w.waits(3)
+	w.wantHolders("cad", 2)
+	w.wantQueue(3)
 	got := w.must(numbered(waiting(checkout(2, "cad", 1)), 1)) // collects the offered lease
 	w.equal("leases", len(got.Leases), 1)
 	w.equal("replayed", w.must(numbered(waiting(checkout(2, "cad", 1)), 1)).Replayed, true)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 3)
-	w.waits()
+	w.wantHolders("cad", 3)
+	w.wantQueue()
 }
 
 func TestNewRequestDoesNotOvertakeAWaiter(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.must(checkout(1, "cad", 2))
-	w.queued(1, waiting(checkout(2, "cad", 3))) // one seat is free, which is not enough
-	w.refused(lease.NoSeats, checkout(3, "cad", 1))
-	w.queued(2, waiting(checkout(4, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 3))) // one seat is free, which is not enough
+	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
+	w.wantQueuedAt(2, waiting(checkout(4, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
-	w.waits(4)
+	w.wantHolders("cad", 2)
+	w.wantQueue(4)
 }
 
 func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
@@ -93,15 +93,15 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 	for n := byte(1); n <= 4; n++ {
 		w.must(checkout(n, "cad", 1))
 	}
-	w.queued(1, waiting(checkout(9, "cad", 4)))
+	w.wantQueuedAt(1, waiting(checkout(9, "cad", 4)))
 	for n := byte(1); n <= 4; n++ { // each holder checks in and immediately requests a seat again
 		w.must(lease.CheckIn{Session: session(n)})
 		if n < 4 {
-			w.queued(int(n)+1, waiting(checkout(n, "cad", 1)))
+			w.wantQueuedAt(int(n)+1, waiting(checkout(n, "cad", 1)))
 		}
 	}
-	w.hold("cad", 9)
-	w.waits(1, 2, 3)
+	w.wantHolders("cad", 9)
+	w.wantQueue(1, 2, 3)
 }
 
 // A request that waits for two features claims the free seats that it needs of the available one, so that nobody takes
@@ -109,33 +109,33 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 func TestMultiFeatureWaiterGetsAllItemsAtOnceWithoutDeadlock(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
-	w.queued(1, waiting(and(checkout(2, "cad", 1), "mesh", 1)))
+	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "mesh", 1)))
 	w.equal("holds nothing meanwhile", w.used("cad"), 0)
 	w.must(checkout(3, "cad", 1))
-	w.refused(lease.NoSeats, checkout(4, "cad", 1))
-	w.queued(2, waiting(and(checkout(5, "mesh", 1), "cad", 1))) // the same features in the opposite order
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
+	w.wantQueuedAt(2, waiting(withItem(checkout(5, "mesh", 1), "cad", 1))) // the same features in the opposite order
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("mesh", 2)
-	w.hold("cad", 2, 3)
-	w.waits(5)
+	w.wantHolders("mesh", 2)
+	w.wantHolders("cad", 2, 3)
+	w.wantQueue(5)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("mesh", 5)
-	w.hold("cad", 3, 5)
+	w.wantHolders("mesh", 5)
+	w.wantHolders("cad", 3, 5)
 }
 
 func TestQueueEntryExpiresAtItsDeadline(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.wait(59 * time.Second)
 	w.equal("due", len(w.Due(10)), 0)
-	w.queued(1, waiting(checkout(2, "cad", 1))) // moves the deadline to a minute from now
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1))) // moves the deadline to a minute from now
 	w.wait(59 * time.Second)
 	w.equal("due", len(w.Due(10)), 0)
 	w.wait(time.Second)
 	w.TakeEvents()
 	w.equal("ended", w.expireDue(), 1)
-	w.waits()
+	w.wantQueue()
 	var kinds []string
 	for _, e := range w.TakeEvents() {
 		kinds = append(kinds, e.Kind.String()+" "+string(e.Reason))
@@ -159,24 +159,24 @@ func TestQueueEntryExpiresIfItsSessionStopsSendingHeartbeats(t *testing.T) {
 		w.must(lease.Renew{Session: session(3)})
 		w.expireDue()
 	}
-	w.waits(3)
+	w.wantQueue(3)
 }
 
 // A session that has borrowed a seat is kept after its heartbeats stop, but its queue entry must still expire.
 func TestQueueEntryOfASilentSessionExpiresDespiteABorrowedSeat(t *testing.T) {
-	w := lendingWorld(t, lendable("van", 1, 168), feature("cad", 1))
+	w := newBorrowWorld(t, borrowable("van", 1, 168), feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(borrow(2, "van", 24*time.Hour))
 	c := checkout(2, "cad", 1)
 	c.Wait = time.Hour
-	w.queued(1, c)
+	w.wantQueuedAt(1, c)
 	for range 3 {
 		w.wait(100 * time.Second)
 		w.must(lease.Renew{Session: session(1)})
 		w.expireDue()
 	}
-	w.waits()
-	w.hold("van", 2)
+	w.wantQueue()
+	w.wantHolders("van", 2)
 }
 
 func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
@@ -191,11 +191,11 @@ func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wait(119 * time.Second)
 	w.expireDue()
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 	w.wait(time.Second)
 	w.must(lease.Renew{Session: session(3)})
 	w.equal("reclaimed", w.expireDue(), 1)
-	w.hold("cad", 3)
+	w.wantHolders("cad", 3)
 	var why []lease.Release
 	for _, e := range w.TakeEvents() {
 		if e.Kind == lease.Ended {
@@ -208,51 +208,51 @@ func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
 	w.must(lease.Renew{Session: session(3)}) // collects the offer, which then has a full TTL and grace period
 	w.wait(239 * time.Second)
 	w.expireDue()
-	w.hold("cad", 3)
+	w.wantHolders("cad", 3)
 }
 
 func TestBatchedHeartbeatDoesNotCollectAnOffer(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
 	ref := session(2)
 	r := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: ref.ID, Digest: ref.Digest, Incarnation: 1}}})
 	w.equal("news", r.Renewed[0].News, true)
 	w.wait(120 * time.Second)
 	w.expireDue()
-	w.hold("cad")
+	w.wantHolders("cad")
 }
 
 func TestLeaveCloseAndNonWaitingRetryRemoveAQueueEntry(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
-	w.queued(1, waiting(checkout(2, "cad", 2)))
-	w.queued(2, waiting(checkout(3, "cad", 1)))
-	w.queued(3, waiting(checkout(4, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 2)))
+	w.wantQueuedAt(2, waiting(checkout(3, "cad", 1)))
+	w.wantQueuedAt(3, waiting(checkout(4, "cad", 1)))
 	w.must(lease.Leave{Session: session(3)})
-	w.waits(2, 4)
-	w.refused(lease.NoSeats, checkout(4, "cad", 1)) // a repeat without a wait is the last attempt, and removes the entry
-	w.waits(2)
-	w.queued(2, waiting(checkout(4, "cad", 1)))
+	w.wantQueue(2, 4)
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1)) // a repeat without a wait is the last attempt, and removes the entry
+	w.wantQueue(2)
+	w.wantQueuedAt(2, waiting(checkout(4, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(2), Close: true})
-	w.waits(4)
+	w.wantQueue(4)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 4)
+	w.wantHolders("cad", 4)
 	w.must(lease.Leave{Session: session(4)}) // also releases the seat that was offered in the meantime
-	w.hold("cad")
+	w.wantHolders("cad")
 }
 
 func TestLicenseChangeServesWaitersAndDropsUnlicensedOnes(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "mesh", 1))
-	w.queued(1, waiting(checkout(3, "cad", 1)))
-	w.queued(1, waiting(checkout(4, "mesh", 1)))
+	w.wantQueuedAt(1, waiting(checkout(3, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(4, "mesh", 1)))
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("cad", 2))})
-	w.hold("cad", 1, 3)
-	w.waits() // no license has mesh any more
-	w.refused(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
+	w.wantHolders("cad", 1, 3)
+	w.wantQueue() // no license has mesh any more
+	w.mustRefuse(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
 }
 
 func TestQueueIsOrderedByGroupPriority(t *testing.T) {
@@ -260,33 +260,33 @@ func TestQueueIsOrderedByGroupPriority(t *testing.T) {
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{
 		{Name: "vip", Members: []string{"zoe"}, Priority: 5}, {Name: "late", Members: []string{"bob"}, Priority: -1}}}})
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(as(checkout(2, "cad", 1), "bob", "ws")))
-	w.queued(1, waiting(as(checkout(3, "cad", 1), "ann", "ws")))
-	w.queued(1, waiting(as(checkout(4, "cad", 1), "zoe", "ws")))
-	w.queued(3, waiting(as(checkout(5, "cad", 1), "eve", "ws")))
-	w.waits(4, 3, 5, 2)
+	w.wantQueuedAt(1, waiting(asUser(checkout(2, "cad", 1), "bob", "ws")))
+	w.wantQueuedAt(1, waiting(asUser(checkout(3, "cad", 1), "ann", "ws")))
+	w.wantQueuedAt(1, waiting(asUser(checkout(4, "cad", 1), "zoe", "ws")))
+	w.wantQueuedAt(3, waiting(asUser(checkout(5, "cad", 1), "eve", "ws")))
+	w.wantQueue(4, 3, 5, 2)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 4)
+	w.wantHolders("cad", 4)
 }
 
 // A request that can never be granted is refused immediately, not when the first seat becomes free.
 func TestRequestThatCanNeverBeGrantedIsNotQueued(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("ann"), 0)}}, feature("cad", 1), feature("mesh", 1))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("ann"), 0)}}, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
-	w.refused(lease.NoFeature, waiting(and(checkout(2, "cad", 1), "mseh", 1)))
-	w.queued(1, waiting(as(checkout(3, "cad", 1), "ann", "ws")))
-	w.refused(lease.Excluded, waiting(and(as(checkout(3, "cad", 1), "bob", "ws"), "mesh", 1))) // the session still belongs to Ann
-	w.waits(3)
+	w.mustRefuse(lease.NoFeature, waiting(withItem(checkout(2, "cad", 1), "mseh", 1)))
+	w.wantQueuedAt(1, waiting(asUser(checkout(3, "cad", 1), "ann", "ws")))
+	w.mustRefuse(lease.Excluded, waiting(withItem(asUser(checkout(3, "cad", 1), "bob", "ws"), "mesh", 1))) // the session still belongs to Ann
+	w.wantQueue(3)
 }
 
 // If a waiting request becomes impossible to grant, the Denied event names the refused item.
 func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(and(as(checkout(2, "cad", 1), "bob", "ws"), "mesh", 1)))
+	w.wantQueuedAt(1, waiting(withItem(asUser(checkout(2, "cad", 1), "bob", "ws"), "mesh", 1)))
 	w.TakeEvents()
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("bob"), 0)}}})
-	w.waits()
+	w.wantQueue()
 	denied := slices.DeleteFunc(w.TakeEvents(), func(e lease.Event) bool { return e.Kind != lease.Denied })
 	if len(denied) != 1 || denied[0].Feature != "mesh" || denied[0].Reason != lease.Excluded {
 		t.Fatalf("%+v", denied)
@@ -297,10 +297,10 @@ func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 // session's queue entries have different priorities.
 func TestReloadedLedgerDequeuesASessionsEntriesInTheSameOrder(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
-	w.must(and(checkout(1, "cad", 1), "mesh", 1))
-	w.queued(1, waiting(as(checkout(2, "cad", 1), "ann", "ws")))
+	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
+	w.wantQueuedAt(1, waiting(asUser(checkout(2, "cad", 1), "ann", "ws")))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{{Name: "vip", Members: []string{"ann"}, Priority: 5}}}})
-	w.queued(1, waiting(as(checkout(2, "mesh", 1), "ann", "ws")))
+	w.wantQueuedAt(1, waiting(asUser(checkout(2, "mesh", 1), "ann", "ws")))
 	other, err := reloaded(w.Ledger)
 	if err != nil {
 		t.Fatal(err)
@@ -318,12 +318,12 @@ func TestWaiterGetsItsReservedSeatAheadOfEarlierWaiters(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{
 		{Kind: lease.RuleReserve, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "zoe"}, Seats: 1}}}})
-	w.queued(1, waiting(as(checkout(3, "cad", 1), "ann", "ws")))
-	w.queued(2, waiting(as(checkout(4, "cad", 1), "zoe", "ws")))
+	w.wantQueuedAt(1, waiting(asUser(checkout(3, "cad", 1), "ann", "ws")))
+	w.wantQueuedAt(2, waiting(asUser(checkout(4, "cad", 1), "zoe", "ws")))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2, 4)
+	w.wantHolders("cad", 2, 4)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 3, 4)
+	w.wantHolders("cad", 3, 4)
 }
 
 // Other waiters overtake a waiter that is blocked by its own cap, but it keeps its queue entry.
@@ -333,34 +333,34 @@ func TestWaiterBlockedByItsCapDoesNotBlockOthers(t *testing.T) {
 		{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}}}})
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
-	w.queued(1, waiting(as(checkout(3, "cad", 1), "ann", "ws1")))
-	w.queued(2, waiting(as(checkout(4, "cad", 1), "ann", "ws2")))
-	w.queued(3, waiting(as(checkout(5, "cad", 1), "bob", "ws")))
+	w.wantQueuedAt(1, waiting(asUser(checkout(3, "cad", 1), "ann", "ws1")))
+	w.wantQueuedAt(2, waiting(asUser(checkout(4, "cad", 1), "ann", "ws2")))
+	w.wantQueuedAt(3, waiting(asUser(checkout(5, "cad", 1), "bob", "ws")))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 3, 5)
-	w.waits(4)
+	w.wantHolders("cad", 3, 5)
+	w.wantQueue(4)
 	w.must(lease.CheckIn{Session: session(3)})
-	w.hold("cad", 4, 5)
+	w.wantHolders("cad", 4, 5)
 }
 
 // A cap counts all versions of a feature, so a capped waiter for one version is served when its user releases another.
 func TestCappedWaiterIsServedWhenAnotherVersionIsReleased(t *testing.T) {
 	newer := feature("cad", 1)
 	newer.Version, newer.Serial = "2027.0", "newer"
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 1), newer)
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 1), newer)
 	ask := func(n byte, user, version string) lease.Checkout {
-		c := as(checkout(n, "cad", 1), user, "ws")
+		c := asUser(checkout(n, "cad", 1), user, "ws")
 		c.Items[0].Version = version
 		return c
 	}
 	w.must(ask(1, "bob", "2027.0"))
-	w.queued(1, waiting(ask(2, "ann", "2027.0")))
+	w.wantQueuedAt(1, waiting(ask(2, "ann", "2027.0")))
 	w.must(ask(3, "ann", ""))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 3) // Ann has reached her cap
+	w.wantHolders("cad", 3) // Ann has reached her cap
 	w.must(lease.CheckIn{Session: session(3)})
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 }
 
 func TestTheQueueIsBounded(t *testing.T) {
@@ -394,7 +394,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 	}
 	c.Items = slices.Clone(c.Items)
 	c.Items[0].Version = "2"
-	w.refused(lease.Overloaded, c)
+	w.mustRefuse(lease.Overloaded, c)
 }
 
 // One command serves a bounded number of waiters, even if seats are free for all of them. The next command continues the
@@ -409,7 +409,7 @@ func TestOneCommandServesABoundedNumberOfWaiters(t *testing.T) {
 	}
 	w := newWorld(t, seats(1)...)
 	for n := range places + 1 {
-		c := manyCheckout(n)
+		c := nthCheckout(n)
 		c.Items, c.Wait = manyItems(lease.MaxItems, 0), time.Hour
 		w.Apply(1, c)
 	}
@@ -431,30 +431,30 @@ func TestOneCommandServesABoundedNumberOfWaiters(t *testing.T) {
 func TestReconnectingClientKeepsItsQueuePosition(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, numbered(waiting(checkout(2, "cad", 1)), 1))
-	w.queued(2, numbered(waiting(checkout(3, "cad", 1)), 1))
-	w.queued(1, numbered(waiting(checkout(2, "cad", 1)), 1)) // the same request, sent over another connection
+	w.wantQueuedAt(1, numbered(waiting(checkout(2, "cad", 1)), 1))
+	w.wantQueuedAt(2, numbered(waiting(checkout(3, "cad", 1)), 1))
+	w.wantQueuedAt(1, numbered(waiting(checkout(2, "cad", 1)), 1)) // the same request, sent over another connection
 	again := waiting(checkout(2, "cad", 1))
 	again.Session.Incarnation, again.Session.Seq = 2, 1 // the program has restarted
-	w.queued(1, again)
+	w.wantQueuedAt(1, again)
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 }
 
 // A request that fits only with the overdraft keeps its queue entry when the ledger is loaded from a snapshot.
 func TestWaiterThatNeedsTheOverdraftSurvivesASnapshot(t *testing.T) {
 	e := feature("cad", 2)
 	e.Overdraft = 1
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 1)}}, e)
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 1)}}, e)
 	w.must(checkout(1, "cad", 1))
-	w.queued(1, waiting(checkout(2, "cad", 3)))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 3)))
 	twin, err := reloaded(w.Ledger)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.Ledger = twin
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2)
+	w.wantHolders("cad", 2)
 }
 
 func TestEphemeralSessionIsRemovedWithItsQueueEntry(t *testing.T) {
@@ -462,9 +462,9 @@ func TestEphemeralSessionIsRemovedWithItsQueueEntry(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	c := waiting(checkout(2, "cad", 1))
 	c.Ephemeral = true
-	w.queued(1, c)
+	w.wantQueuedAt(1, c)
 	c.Wait = 0
-	w.refused(lease.NoSeats, c)
+	w.mustRefuse(lease.NoSeats, c)
 	sessions, _ := w.Counts()
 	w.equal("sessions", sessions, 1)
 }
@@ -473,54 +473,54 @@ func TestEphemeralSessionIsRemovedWithItsQueueEntry(t *testing.T) {
 // waiters are still waiting for one.
 func TestWaiterThatNeedsNoFreeSeatIsServedOutOfOrder(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 2))
-	w.must(as(checkout(1, "cad", 1), "bob", "ws"))
+	w.must(asUser(checkout(1, "cad", 1), "bob", "ws"))
 	for n, user := range []string{"ann", "eve", "ann", "ann"} {
-		w.queued(n+1, waiting(as(checkout(byte(n+2), "cad", 1), user, "ws")))
+		w.wantQueuedAt(n+1, waiting(asUser(checkout(byte(n+2), "cad", 1), user, "ws")))
 	}
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 2, 4)
+	w.wantHolders("cad", 2, 4)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.hold("cad", 4, 5) // the share group has room again
-	w.waits(3)
+	w.wantHolders("cad", 4, 5) // the share group has room again
+	w.wantQueue(3)
 
 	suite := shared("office", 1, 2)
 	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "text", Count: 1}, {Feature: "draw", Count: 1}}}
 	w = newWorld(t, suite)
-	w.must(as(checkout(1, "text", 1), "bob", "ws"))
-	w.queued(1, waiting(as(checkout(2, "text", 1), "ann", "ws")))
-	w.queued(2, waiting(as(checkout(3, "draw", 1), "ann", "ws")))
+	w.must(asUser(checkout(1, "text", 1), "bob", "ws"))
+	w.wantQueuedAt(1, waiting(asUser(checkout(2, "text", 1), "ann", "ws")))
+	w.wantQueuedAt(2, waiting(asUser(checkout(3, "draw", 1), "ann", "ws")))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("text", 2)
-	w.hold("draw", 3) // both sessions share one suite seat
+	w.wantHolders("text", 2)
+	w.wantHolders("draw", 3) // both sessions share one suite seat
 
 	byUser := shared("cad", 1, 2)
 	byUser.Share.By = lease.MaskUser
-	w = ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectHost, Name: "big"}, 1)}}, byUser)
-	w.queued(1, waiting(as(checkout(1, "cad", 1), "ann", "ws")))
-	w.must(as(checkout(2, "cad", 1), "ann", "big"))
-	w.hold("cad", 1, 2)
+	w = newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectHost, Name: "big"}, 1)}}, byUser)
+	w.wantQueuedAt(1, waiting(asUser(checkout(1, "cad", 1), "ann", "ws")))
+	w.must(asUser(checkout(2, "cad", 1), "ann", "big"))
+	w.wantHolders("cad", 1, 2)
 
-	w = ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 1))
-	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
-	w.queued(1, waiting(as(checkout(2, "cad", 1), "bob", "ws")))
-	w.queued(2, waiting(as(checkout(3, "cad", 1), "ann", "ws")))
+	w = newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 1))
+	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
+	w.wantQueuedAt(1, waiting(asUser(checkout(2, "cad", 1), "bob", "ws")))
+	w.wantQueuedAt(2, waiting(asUser(checkout(3, "cad", 1), "ann", "ws")))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.hold("cad", 3)
-	w.waits(2)
+	w.wantHolders("cad", 3)
+	w.wantQueue(2)
 }
 
 func TestAnOperatorCancelsAWaiter(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
 	large := waiting(checkout(2, "cad", 2))
-	place := w.queued(1, numbered(large, 1))
-	w.queued(2, waiting(checkout(3, "cad", 1)))
+	place := w.wantQueuedAt(1, numbered(large, 1))
+	w.wantQueuedAt(2, waiting(checkout(3, "cad", 1)))
 
-	w.refused(lease.Invalid, lease.CancelWaiter{Tenant: "lab", Handle: place.Handle})
+	w.mustRefuse(lease.Invalid, lease.CancelWaiter{Tenant: "lab", Handle: place.Handle})
 	w.must(lease.CancelWaiter{Handle: place.Handle})
-	w.hold("cad", 1, 3)
-	w.waits()
-	w.refused(lease.Invalid, lease.CancelWaiter{Handle: place.Handle})
+	w.wantHolders("cad", 1, 3)
+	w.wantQueue()
+	w.mustRefuse(lease.Invalid, lease.CancelWaiter{Handle: place.Handle})
 
 	// The canceled client repeats its request, first without a sequence number and then with one. It may queue again later.
 	w.Ledger = w.backup()
@@ -529,5 +529,5 @@ func TestAnOperatorCancelsAWaiter(t *testing.T) {
 			t.Fatalf("request %d: got %+v, want a final refusal", seq, r)
 		}
 	}
-	w.queued(1, numbered(large, 3))
+	w.wantQueuedAt(1, numbered(large, 3))
 }

@@ -12,7 +12,7 @@ func TestARefusalExplainsSeatsHeldForEarlierRequests(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	large := checkout(2, "cad", 3)
 	large.Wait = time.Minute
-	w.refused(lease.InQueue, large)
+	w.mustRefuse(lease.InQueue, large)
 	w.equal("refusal", w.do(checkout(3, "cad", 1)).Refusal.Message,
 		"feature cad: no free seat (1 of 3 in use, 2 held for earlier requests, 1 request in the queue); try again later")
 }

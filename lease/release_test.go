@@ -9,7 +9,7 @@ import (
 func TestCheckInReleasesOnlyTheLeasesThatItLists(t *testing.T) {
 	setup := func(t *testing.T) (w *world, cad, mesh lease.Ref) {
 		w = newWorld(t, feature("cad", 1), feature("mesh", 1))
-		l := w.must(and(checkout(1, "cad", 1), "mesh", 1)).Leases
+		l := w.must(withItem(checkout(1, "cad", 1), "mesh", 1)).Leases
 		return w, l[0].Ref, l[1].Ref
 	}
 	forge := func(r lease.Ref) lease.Ref { r.Token++; return r }
@@ -55,7 +55,7 @@ func TestFormerHolderCannotCheckInTheNextHoldersLease(t *testing.T) {
 	w.must(lease.Kill{Refs: []lease.Ref{old}})
 	next := w.must(checkout(2, "cad", 1)).Leases[0].Ref
 	for _, r := range []lease.Ref{old, {ID: old.ID}, next, {ID: next.ID}} {
-		w.refused(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{r}})
+		w.mustRefuse(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{r}})
 	}
 	w.equal("seats", w.used("cad"), 1)
 }
@@ -80,7 +80,7 @@ func TestCheckInWithoutLeasesSucceeds(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("released", len(w.must(lease.CheckIn{Session: session(1)}).Released), 0)
-	w.refused(lease.SessionUnknown, lease.CheckIn{Session: session(2)})
+	w.mustRefuse(lease.SessionUnknown, lease.CheckIn{Session: session(2)})
 }
 
 func TestKillFreesTheSeatImmediatelyAndNotifiesTheHolder(t *testing.T) {

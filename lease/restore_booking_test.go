@@ -34,7 +34,7 @@ func TestARestoreKeepsAShrunkBookingSmall(t *testing.T) {
 
 	big := w.ListBookings("", 1)[0].Lines[0]
 	w.equal("booked and used", [2]int{big.Count, big.Used}, [2]int{2, 1})
-	w.refused(lease.NoSeats, withBooking(checkout(2, "cad", 2), "big"))
+	w.mustRefuse(lease.NoSeats, withBooking(checkout(2, "cad", 2), "big"))
 	w.must(withBooking(checkout(3, "cad", 6), "next"))
 }
 
@@ -64,17 +64,17 @@ func TestARestoreKeepsWhenABookingWasLastUsed(t *testing.T) {
 func TestARestoreForgetsASessionWhoseIDWasUsedAgain(t *testing.T) {
 	for _, closes := range []bool{true, false} {
 		w := newWorld(t, feature("cad", 2))
-		w.must(numbered(by(1, "ann", "cad", 1), 1))
+		w.must(numbered(checkoutBy(1, "ann", "cad", 1), 1))
 		w.must(lease.CheckIn{Session: numberedSession(1, 2), Close: closes})
 		backup := w.saveBackup()
 		w.wait(time.Hour)
 		w.expireDue()
-		again := numbered(by(1, "bob", "cad", 1), 1)
+		again := numbered(checkoutBy(1, "bob", "cad", 1), 1)
 		w.must(again)
 		w.restoreBackup(backup)
 
 		// The restore loses the session like any other that was opened after the backup.
-		w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
+		w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 		w.equal("user", w.must(again).Leases[0].Principal.User, "bob")
 	}
 }

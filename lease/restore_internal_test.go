@@ -17,15 +17,15 @@ func TestRestoreNeverShortensABorrowPeriod(t *testing.T) {
 		{false, time.Hour, 70 * time.Minute}, // the restore cannot assume that the ten minutes have passed
 		{false, 2 * time.Hour, 2 * time.Hour},
 	} {
-		backup := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
-		later := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
+		backup := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
+		later := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
 		later.Advance(Time(10*time.Minute), 0)
 		later.pin(1, Pin{Kind: PinBorrowed, End: Time(c.was)})
 		backup.Resume(later, c.known)
 		if got := backup.pinAt(1).End; got != Time(c.want) {
 			t.Errorf("%+v: ends at %v", c, time.Duration(got))
 		}
-		check(t, backup)
+		mustBeConsistent(t, backup)
 	}
 }
 
@@ -40,10 +40,10 @@ func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 		return ld
 	}
 	backup, later := ledger(), ledger()
-	later.Apply(3, Checkout{Session: one(1), Principal: Principal{User: "bob", Host: "ws"}, Items: []Item{{Feature: "cad", Count: 2}}})
-	lent := later.Apply(4, Borrow{Session: one(2), Principal: Principal{User: "ann", Host: "ws"}, Item: Item{Feature: "cad", Count: 2}, For: time.Hour}).Leases[0]
+	later.Apply(3, Checkout{Session: testSession(1), Principal: Principal{User: "bob", Host: "ws"}, Items: []Item{{Feature: "cad", Count: 2}}})
+	lent := later.Apply(4, Borrow{Session: testSession(2), Principal: Principal{User: "ann", Host: "ws"}, Item: Item{Feature: "cad", Count: 2}, For: time.Hour}).Leases[0]
 	backup.Resume(later, true)
-	check(t, backup)
+	mustBeConsistent(t, backup)
 	list, _ := backup.Leases(Filter{State: Borrowed}, 0, 10)
 	if len(list) != 1 || !slices.Equal(list[0].Seats, lent.Seats) || slices.Equal(lent.Seats, []int{1, 2}) {
 		t.Errorf("seats %v were borrowed, %+v is kept", lent.Seats, list)
@@ -61,8 +61,8 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 	both := []Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}
 	for name, had := range map[string][]Command{
 		"no license":                 nil,
-		"others had the seats":       {file, Checkout{Session: one(9), Principal: bob, Items: both}},
-		"a full share group":         {file, Checkout{Session: one(9), Principal: ann, Items: both}},
+		"others had the seats":       {file, Checkout{Session: testSession(9), Principal: bob, Items: both}},
+		"a full share group":         {file, Checkout{Session: testSession(9), Principal: ann, Items: both}},
 		"a job had booked the seats": {file, MakeBooking{ID: "job", Items: both, For: time.Hour}},
 	} {
 		backup, later := NewLedger(), NewLedger()
@@ -74,32 +74,32 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 		later.Apply(1, file)
 		later.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
 		for i, it := range both {
-			if r := later.Apply(3, Borrow{Session: one(i), Principal: ann, Item: it, For: time.Hour}); r.Refusal != nil {
+			if r := later.Apply(3, Borrow{Session: testSession(i), Principal: ann, Item: it, For: time.Hour}); r.Refusal != nil {
 				t.Fatal(r.Refusal)
 			}
 		}
 		backup.Resume(later, false) // keeps the backup's leases
-		check(t, backup)
+		mustBeConsistent(t, backup)
 		if list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10); len(list) != 2 {
 			t.Errorf("%s: want quarantined leases of cad and cam, got %+v", name, list)
 		}
 		backup.Apply(9, file) // install the license again
 		backup.Apply(9, CancelBooking{ID: "job"})
-		backup.pass(30 * time.Minute) // the other leases expire
+		backup.advanceAndExpire(30 * time.Minute) // the other leases expire
 		for _, it := range both {
-			if r := backup.Apply(10, Checkout{Session: one(20), Principal: bob, Items: []Item{it}}); r.Refusal == nil || r.Refusal.Reason != NoSeats {
+			if r := backup.Apply(10, Checkout{Session: testSession(20), Principal: bob, Items: []Item{it}}); r.Refusal == nil || r.Refusal.Reason != NoSeats {
 				t.Errorf("%s: the seat of %s that ann has borrowed was granted: %+v", name, it.Feature, r)
 			}
 		}
-		check(t, backup)
+		mustBeConsistent(t, backup)
 	}
 }
 
 // A restore empties the queue, and clients repeat their requests. A Dequeued event records that the old entry ended.
 func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 	ledger := func() *Ledger {
-		ld := pinned(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
-		if r := ld.Apply(9, Checkout{Session: one(7), Items: []Item{{Feature: "cad", Count: 2}}, Wait: time.Hour}); r.Place == nil {
+		ld := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
+		if r := ld.Apply(9, Checkout{Session: testSession(7), Items: []Item{{Feature: "cad", Count: 2}}, Wait: time.Hour}); r.Place == nil {
 			t.Fatalf("%+v does not wait", r)
 		}
 		ld.TakeEvents()
@@ -114,7 +114,7 @@ func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 	if slices.ContainsFunc(backup.TakeEvents(), func(e Event) bool { return e.Kind == Dequeued }) || backup.queue.n != 0 {
 		t.Error("the backup's queue entry remains, or was dequeued twice")
 	}
-	check(t, backup)
+	mustBeConsistent(t, backup)
 }
 
 // Seats that were borrowed after the backup stay in use until their tokens expire. They are quarantined
@@ -139,14 +139,14 @@ func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 			later.Advance(Time(time.Minute), 0)
 			var refs []Ref
 			for i, name := range []string{"cad", "cam"} {
-				r := later.Apply(3, Borrow{Session: one(i), Principal: ann, Item: Item{Feature: name, Count: 1}, For: time.Hour})
+				r := later.Apply(3, Borrow{Session: testSession(i), Principal: ann, Item: Item{Feature: name, Count: 1}, For: time.Hour})
 				if r.Refusal != nil {
 					t.Fatal(r.Refusal)
 				}
 				refs = append(refs, r.Leases[0].Ref)
 			}
 			backup.Resume(later, known)
-			check(t, backup)
+			mustBeConsistent(t, backup)
 			if events := backup.TakeEvents(); len(events) != 2 || events[0].Kind != Granted || events[1].Kind != Granted {
 				t.Errorf("known %v: want a Granted event for each recreated lease, got %+v", known, events)
 			}
@@ -169,11 +169,11 @@ func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 			if events := later.TakeEvents(); len(events) != 4 {
 				t.Errorf("the old ledger emitted %d events, want the start and end of two leases", len(events))
 			}
-			backup.pass(time.Hour - 1)
-			if ended := backup.pass(1); len(ended) != 2 || ended[0].Release != ReleasedByAdmin {
+			backup.advanceAndExpire(time.Hour - 1)
+			if ended := backup.advanceAndExpire(1); len(ended) != 2 || ended[0].Release != ReleasedByAdmin {
 				t.Errorf("known %v: %+v ended", known, ended)
 			}
-			check(t, backup)
+			mustBeConsistent(t, backup)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 // date, so the backup's license has expired.
 func TestRestoreIntoANewClusterUsesTheNewClustersDate(t *testing.T) {
 	w := expiring(t)
-	today := launch + ms(7*day)
+	today := startDate + ms(7*day)
 	fresh := lease.NewLedger()
 	fresh.Advance(0, today)
 	w.Resume(fresh, false)
@@ -56,18 +56,18 @@ func TestRestoreIntoANewClusterUsesTheNewClustersDate(t *testing.T) {
 		w.equal("date", w.Calendar(), today)
 	}
 	w.equal("alarms", len(w.Alarms("")), 0)
-	w.refused(lease.LicenseExpired, checkout(1, "cad", 1))
+	w.mustRefuse(lease.LicenseExpired, checkout(1, "cad", 1))
 }
 
 // A seat is borrowed in the running cluster, which then restores a backup without a borrow key from another cluster. The
 // old key is kept to verify that borrow token, but cannot sign new ones.
 func TestBorrowKeyKeptForVerificationCannotSignAfterARestore(t *testing.T) {
-	here, backup := lendingWorld(t), newWorld(t, lendable("cad", 2, 168))
+	here, backup := newBorrowWorld(t), newWorld(t, borrowable("cad", 2, 168))
 	here.must(borrow(1, "cad", 24*time.Hour))
 	backup.Resume(here.Ledger, false)
 	backup.wait(time.Hour)
 	backup.equal("keys by which tokens are verified", len(backup.BorrowKeys()), 1)
-	backup.refused(lease.Invalid, borrow(2, "cad", time.Hour))
+	backup.mustRefuse(lease.Invalid, borrow(2, "cad", time.Hour))
 	backup.must(lease.RotateBorrowKey{Kid: "new", Public: [32]byte{2}, Seed: [32]byte{2}, IfNone: true})
 	backup.equal("signed by", backup.must(borrow(2, "cad", time.Hour)).Lent.Kid, "new")
 	backup.equal("keys after the rotation", len(backup.BorrowKeys()), 2)

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func beat(r lease.SessionRef) lease.Heartbeat {
+func heartbeatOf(r lease.SessionRef) lease.Heartbeat {
 	return lease.Heartbeat{ID: r.ID, Digest: r.Digest, Incarnation: r.Incarnation}
 }
 
@@ -15,7 +15,7 @@ func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
 	lan := feature("mesh", 1)
 	lan.Profile = lease.Profiles["lan"]
 	w := newWorld(t, feature("cad", 9), lan)
-	w.must(and(checkout(1, "cad", 1), "mesh", 1))
+	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	w.must(checkout(2, "cad", 1))
 	killed := w.must(checkout(3, "cad", 1)).Leases[0].Ref
 	w.must(lease.Kill{Refs: []lease.Ref{killed}})
@@ -27,10 +27,10 @@ func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
 	w.must(lease.Renew{Session: next})
 	w.wait(20 * time.Second)
 
-	wrong := beat(session(2))
+	wrong := heartbeatOf(session(2))
 	wrong.Digest[0]++
 	r := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{
-		beat(session(1)), wrong, beat(session(2)), beat(session(3)), beat(session(4)), beat(session(5)), beat(session(77)), beat(session(1)),
+		heartbeatOf(session(1)), wrong, heartbeatOf(session(2)), heartbeatOf(session(3)), heartbeatOf(session(4)), heartbeatOf(session(5)), heartbeatOf(session(77)), heartbeatOf(session(1)),
 	}})
 	full, short, heart := 120*time.Second, 30*time.Second, 10*time.Second
 	for i, want := range []lease.Renewed{
@@ -48,8 +48,8 @@ func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
 		w.equal("heartbeat result", got, want)
 	}
 	w.equal("lost leases in the full heartbeat", len(w.must(lease.Renew{Session: session(3)}).Lost), 1)
-	w.equal("News after the loss was reported", w.must(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(3))}}).Renewed[0].News, false)
-	w.refused(lease.Invalid, lease.RenewMany{Sessions: make([]lease.Heartbeat, lease.MaxRenewMany+1)})
+	w.equal("News after the loss was reported", w.must(lease.RenewMany{Sessions: []lease.Heartbeat{heartbeatOf(session(3))}}).Renewed[0].News, false)
+	w.mustRefuse(lease.Invalid, lease.RenewMany{Sessions: make([]lease.Heartbeat, lease.MaxRenewMany+1)})
 }
 
 // The leader looks up the table slots of a batched heartbeat's sessions before it proposes the command. By the time the
@@ -59,7 +59,7 @@ func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	many := lease.RenewMany{}
 	for n := byte(1); n <= 5; n++ {
 		w.must(checkout(n, "cad", 1))
-		many.Sessions = append(many.Sessions, beat(session(n)))
+		many.Sessions = append(many.Sessions, heartbeatOf(session(n)))
 	}
 	at, ok := w.Locate(many)
 	w.equal("all were found", ok, true)
@@ -80,7 +80,7 @@ func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	for i, want := range []lease.Reason{"", lease.SessionUnknown, lease.Fenced, lease.SessionUnknown, lease.SessionUnknown} {
 		w.equal("reason", r[i].Reason, want)
 	}
-	before, _ := w.Locate(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(8))}})
+	before, _ := w.Locate(lease.RenewMany{Sessions: []lease.Heartbeat{heartbeatOf(session(8))}})
 	w.equal("another session has the slot", before.Sessions[0].Slot, at.Sessions[1].Slot)
 	w.equal("revision of the slot's new session, which the batch must not renew", w.must(lease.Renew{Session: session(8)}).Leases[0].Rev, was+1)
 	named := w.Named(at).Sessions
@@ -88,7 +88,7 @@ func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	w.equal("Named result for a removed session", named[1], lease.Heartbeat{})
 	_, ok = w.Locate(many)
 	w.equal("all are found", ok, false)
-	w.refused(lease.Invalid, lease.RenewAt{Sessions: make([]lease.SessionAt, lease.MaxRenewMany+1)})
+	w.mustRefuse(lease.Invalid, lease.RenewAt{Sessions: make([]lease.SessionAt, lease.MaxRenewMany+1)})
 }
 
 // The response to a batched heartbeat has a checksum of the leases that a full Renew would list. A client uses it to
@@ -98,7 +98,7 @@ func TestRenewManyReturnsAChecksumOfTheHeldLeases(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
 	short := func() uint64 {
-		return w.must(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(1))}}).Renewed[0].HeldSum
+		return w.must(lease.RenewMany{Sessions: []lease.Heartbeat{heartbeatOf(session(1))}}).Renewed[0].HeldSum
 	}
 	whole := func() uint64 {
 		return lease.SumRefs(func(yield func(lease.Ref) bool) {
@@ -143,7 +143,7 @@ func TestRenewManyExtendsLeasesLikeRenew(t *testing.T) {
 		w.must(lease.Renew{Session: session(3)})
 	})
 	together := ends(func(w *world) {
-		w.must(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(1)), beat(session(3))}})
+		w.must(lease.RenewMany{Sessions: []lease.Heartbeat{heartbeatOf(session(1)), heartbeatOf(session(3))}})
 	})
 	if len(alone) == 0 || len(alone) != len(together) {
 		t.Fatalf("%v and %v", alone, together)
@@ -157,11 +157,11 @@ func TestRenewManyExtendsLeasesLikeRenew(t *testing.T) {
 
 func BenchmarkRenewMany(b *testing.B) {
 	const live, batch = 100_000, 1000
-	ledger := full(b, live)
+	ledger := ledgerWithLeases(b, live)
 	cmds := make([]lease.RenewMany, live/batch)
 	for i := range cmds {
 		for k := range batch {
-			cmds[i].Sessions = append(cmds[i].Sessions, beat(manySession((k*7919+i*batch)%live)))
+			cmds[i].Sessions = append(cmds[i].Sessions, heartbeatOf(nthSession((k*7919+i*batch)%live)))
 		}
 	}
 	b.ReportAllocs()
@@ -179,7 +179,7 @@ func TestRenewManyRequestsAFullHeartbeatAfterARestore(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	news := func() bool {
-		return w.must(lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(1))}}).Renewed[0].News
+		return w.must(lease.RenewMany{Sessions: []lease.Heartbeat{heartbeatOf(session(1))}}).Renewed[0].News
 	}
 	w.equal("news before", news(), false)
 	w.must(lease.Fence{})

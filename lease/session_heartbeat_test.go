@@ -11,7 +11,7 @@ func TestRenewExtendsAllLeasesOfASession(t *testing.T) {
 	lan := feature("mesh", 1)
 	lan.Profile = lease.Profiles["lan"]
 	w := newWorld(t, feature("cad", 1), lan)
-	w.must(and(checkout(1, "cad", 1), "mesh", 1))
+	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	w.wait(20 * time.Second)
 	r := w.must(lease.Renew{Session: session(1)})
 	w.equal("leases", len(r.Leases), 2)
@@ -66,12 +66,12 @@ func TestRenewReportsABoundedNumberOfLostLeases(t *testing.T) {
 	if len(r.Lost) != lease.MaxLost || r.Lost[lease.MaxLost-1].Ref != last {
 		t.Fatalf("%d leases are reported as lost", len(r.Lost))
 	}
-	w.refused(lease.Invalid, lease.Renew{Session: session(1), Held: make([]lease.Ref, lease.MaxLeasesPerSession+lease.MaxLost+1)})
+	w.mustRefuse(lease.Invalid, lease.Renew{Session: session(1), Held: make([]lease.Ref, lease.MaxLeasesPerSession+lease.MaxLost+1)})
 }
 
 func TestRenewOfAnUnknownSessionIsRefused(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
+	w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 }
 
 func TestRenewsWithinFindsLeasesThatAreAboutToExpire(t *testing.T) {
@@ -81,7 +81,7 @@ func TestRenewsWithinFindsLeasesThatAreAboutToExpire(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 	w.wait(time.Minute - time.Second) // the first lease has one second of its TTL left
 
-	both := lease.RenewMany{Sessions: []lease.Heartbeat{beat(session(2)), beat(session(1))}}
+	both := lease.RenewMany{Sessions: []lease.Heartbeat{heartbeatOf(session(2)), heartbeatOf(session(1))}}
 	located, _ := w.Locate(both)
 	for _, cmd := range []lease.Command{lease.Renew{Session: session(1)}, both, located} {
 		w.equal("due within a second", w.RenewsWithin(cmd, time.Second), true)

@@ -28,7 +28,7 @@ func TestDuplicateRequestTakesEffectOnceAndGetsTheSameResponse(t *testing.T) {
 	if !again.Replayed || !slices.Equal(again.Released, back.Released) || w.used("cad") != 5 {
 		t.Fatalf("again: %+v, first %+v, used %d", again, back, w.used("cad"))
 	}
-	w.refused(lease.StaleRequest, ask)
+	w.mustRefuse(lease.StaleRequest, ask)
 	w.equal("seats", w.used("cad"), 5)
 }
 
@@ -54,7 +54,7 @@ func TestStaleOrReusedSequenceNumbersAreRefused(t *testing.T) {
 		lease.CheckIn{Session: numberedSession(1, 1)},
 		lease.CheckIn{Session: numberedSession(1, 5)}, // that number was a checkout
 	} {
-		w.refused(lease.StaleRequest, c)
+		w.mustRefuse(lease.StaleRequest, c)
 	}
 	w.equal("seats", w.used("cad")+w.used("mesh"), 2)
 }
@@ -66,14 +66,14 @@ func TestDuplicateOfARefusedCheckoutIsNeverGranted(t *testing.T) {
 		numbered(checkout(2, "cad", 1), 0), numbered(checkout(2, "cad", 1), 1), // opens the session only to store the refusal
 		numbered(checkout(2, "cad", 1), 2),
 	} {
-		w.refused(lease.NoSeats, ask)
+		w.mustRefuse(lease.NoSeats, ask)
 	}
 	w.must(lease.CheckIn{Session: session(1)})
 	r := w.do(numbered(checkout(2, "cad", 1), 2))
 	if r.Refusal == nil || r.Refusal.Reason != lease.NoSeats || !r.Replayed || w.used("cad") != 0 {
 		t.Fatalf("late duplicate: %+v", r)
 	}
-	w.refused(lease.StaleRequest, numbered(checkout(2, "cad", 1), 1))
+	w.mustRefuse(lease.StaleRequest, numbered(checkout(2, "cad", 1), 1))
 	w.must(numbered(checkout(2, "cad", 1), 3))
 }
 
@@ -82,7 +82,7 @@ func TestTentativeRefusalDoesNotConsumeItsSequenceNumber(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	ask := numbered(checkout(2, "cad", 1), 1)
 	ask.Tentative = true
-	w.refused(lease.NoSeats, ask)
+	w.mustRefuse(lease.NoSeats, ask)
 	sessions, _ := w.Counts()
 	w.equal("sessions", sessions, 1)
 	w.must(lease.CheckIn{Session: session(1)})
@@ -91,7 +91,7 @@ func TestTentativeRefusalDoesNotConsumeItsSequenceNumber(t *testing.T) {
 	}
 	final := numbered(checkout(3, "none", 1), 1)
 	final.Tentative = true
-	w.refused(lease.NoFeature, final)
+	w.mustRefuse(lease.NoFeature, final)
 	w.equal("a final refusal is remembered", w.do(final).Replayed, true)
 }
 
@@ -108,7 +108,7 @@ func TestNewIncarnationResumesTheSessionAndLocksOutTheOldOne(t *testing.T) {
 	for _, c := range []lease.Command{
 		lease.Renew{Session: session(1)}, numbered(checkout(1, "cad", 2), 3), numbered(checkout(1, "mesh", 1), 2), lease.CheckIn{Session: session(1), Close: true},
 	} {
-		w.refused(lease.Fenced, c)
+		w.mustRefuse(lease.Fenced, c)
 	}
 	second.Seq = 1 // numbering starts again
 	r = w.must(lease.CheckIn{Session: second, Refs: []lease.Ref{first.Ref}})
@@ -126,9 +126,9 @@ func TestClosedSessionIsKeptUntilItWouldHaveExpired(t *testing.T) {
 	w.must(ask)
 	w.wait(time.Minute)
 	w.must(lease.CheckIn{Session: numberedSession(1, 2), Close: true})
-	w.refused(lease.SessionUnknown, ask) // a late duplicate
-	w.refused(lease.SessionUnknown, lease.Renew{Session: session(1)})
-	w.refused(lease.SessionUnknown, lease.CheckIn{Session: session(1)})
+	w.mustRefuse(lease.SessionUnknown, ask) // a late duplicate
+	w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
+	w.mustRefuse(lease.SessionUnknown, lease.CheckIn{Session: session(1)})
 	w.equal("seats", w.used("cad"), 0)
 	sessions, _ := w.Counts()
 	w.equal("live sessions", sessions, 0)
@@ -165,37 +165,37 @@ func TestSessionRejectsAWrongSecretOrTenant(t *testing.T) {
 	for _, c := range []lease.Command{
 		stolen, lease.Renew{Session: thief}, lease.CheckIn{Session: thief, Close: true}, lease.Renew{Session: higher}, otherTenant,
 	} {
-		w.refused(lease.Forbidden, c)
+		w.mustRefuse(lease.Forbidden, c)
 	}
 	r := w.must(lease.Renew{Session: session(1)})
 	w.equal("still held", r.Leases[0].Ref, held.Ref)
 	w.must(lease.CheckIn{Session: session(1), Close: true})
-	w.refused(lease.Forbidden, lease.Renew{Session: thief}) // even after the session is closed
+	w.mustRefuse(lease.Forbidden, lease.Renew{Session: thief}) // even after the session is closed
 }
 
 func TestExpireSessionIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.refused(lease.SessionUnknown, lease.ExpireSession{ID: lease.SessionID{9}})
-	w.refused(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 2}) // early
+	w.mustRefuse(lease.SessionUnknown, lease.ExpireSession{ID: lease.SessionID{9}})
+	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 2}) // early
 	w.wait(time.Hour)
 	due := w.Due(1)[0].(lease.ExpireSession)
 	early := due
 	early.Rev--
-	w.refused(lease.Fenced, early)
+	w.mustRefuse(lease.Fenced, early)
 	w.must(lease.Renew{Session: session(1)})
-	w.refused(lease.Fenced, due) // the heartbeat came first
+	w.mustRefuse(lease.Fenced, due) // the heartbeat came first
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Hour)
-	w.refused(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4}) // the session's lease must expire first
+	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4}) // the session's lease must expire first
 }
 
 func TestARequestNumberCannotBeReusedForAnotherFeature(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 2))
 	w.must(numbered(checkout(1, "cad", 1), 1))
-	w.refused(lease.StaleRequest, numbered(checkout(1, "mesh", 1), 1))
-	w.refused(lease.StaleRequest, numbered(checkout(1, "cad", 2), 1))
+	w.mustRefuse(lease.StaleRequest, numbered(checkout(1, "mesh", 1), 1))
+	w.mustRefuse(lease.StaleRequest, numbered(checkout(1, "cad", 2), 1))
 	w.equal("replayed", w.must(numbered(checkout(1, "cad", 1), 1)).Replayed, true)
 }
 

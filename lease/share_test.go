@@ -13,23 +13,23 @@ func TestFourSessionsOfOneUserOnOneHostUseOneSeat(t *testing.T) {
 	e.Share = lease.DefaultShareRule
 	w := newWorld(t, e)
 	for n := byte(1); n <= 4; n++ {
-		l := w.must(as(checkout(n, "cad", 1), "ann", "ws1")).Leases[0]
+		l := w.must(asUser(checkout(n, "cad", 1), "ann", "ws1")).Leases[0]
 		if !slices.Equal(l.Seats, []int{1}) || w.used("cad") != 1 {
 			t.Fatalf("session %d: seats %v, %d in use", n, l.Seats, w.used("cad"))
 		}
 	}
-	w.must(as(checkout(5, "cad", 1), "ann", "ws2")) // another host
+	w.must(asUser(checkout(5, "cad", 1), "ann", "ws2")) // another host
 	for n := byte(1); n <= 4; n++ {
-		w.refused(lease.NoSeats, as(checkout(6, "cad", 1), "bob", "ws1"))
+		w.mustRefuse(lease.NoSeats, asUser(checkout(6, "cad", 1), "bob", "ws1"))
 		w.must(lease.CheckIn{Session: session(n), Close: true})
 	}
-	w.must(as(checkout(6, "cad", 1), "bob", "ws1"))
+	w.must(asUser(checkout(6, "cad", 1), "bob", "ws1"))
 }
 
 // wantAnnOnSeat checks out a seat for Ann with session n, and checks that she gets the given seat number.
-func (w *world) onSeat(seat int, n byte) lease.Lease {
+func (w *world) wantAnnOnSeat(seat int, n byte) lease.Lease {
 	w.t.Helper()
-	l := w.must(as(checkout(n, "cad", 1), "ann", "ws1")).Leases[0]
+	l := w.must(asUser(checkout(n, "cad", 1), "ann", "ws1")).Leases[0]
 	if !slices.Equal(l.Seats, []int{seat}) {
 		w.t.Fatalf("session %d is on seats %v, want %d", n, l.Seats, seat)
 	}
@@ -39,17 +39,17 @@ func (w *world) onSeat(seat int, n byte) lease.Lease {
 func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 2))
 	for n := byte(1); n <= 5; n++ {
-		w.onSeat(int(n+1)/2, n)
+		w.wantAnnOnSeat(int(n+1)/2, n)
 	}
 	w.must(lease.CheckIn{Session: session(5)})
-	w.must(as(checkout(6, "cad", 1), "bob", "ws1")) // an ordinary checkout takes the last free seat
-	w.refused(lease.NoSeats, as(checkout(5, "cad", 1), "ann", "ws1"))
+	w.must(asUser(checkout(6, "cad", 1), "bob", "ws1")) // an ordinary checkout takes the last free seat
+	w.mustRefuse(lease.NoSeats, asUser(checkout(5, "cad", 1), "ann", "ws1"))
 	// Shared seats that have room again are filled before a new seat is taken, lowest number first.
 	w.must(lease.CheckIn{Session: session(6)})
 	w.must(lease.CheckIn{Session: session(4)})
 	w.must(lease.CheckIn{Session: session(1)})
-	w.onSeat(1, 7)
-	w.onSeat(2, 8)
+	w.wantAnnOnSeat(1, 7)
+	w.wantAnnOnSeat(2, 8)
 	w.equal("in use", w.used("cad"), 2)
 }
 
@@ -58,7 +58,7 @@ func TestSessionJoinsTheShareGroupWithTheMostSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
 		t.Helper()
-		return w.must(as(checkout(n, "cad", count), "ann", "ws1")).Leases[0].Seats
+		return w.must(asUser(checkout(n, "cad", count), "ann", "ws1")).Leases[0].Seats
 	}
 	ann(1, 1)
 	ann(2, 1)
@@ -74,7 +74,7 @@ func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
 	e.Share = lease.DefaultShareRule
 	w := newWorld(t, e)
 	for n := byte(1); n <= 40; n++ { // each session checks out and then crashes without sending a heartbeat
-		w.must(as(checkout(n, "cad", 1), "ann", "ws1"))
+		w.must(asUser(checkout(n, "cad", 1), "ann", "ws1"))
 		w.wait(20 * time.Second)
 		w.expireDue()
 	}
@@ -87,15 +87,15 @@ func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
 // within its TTL.
 func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 2))
-	silent := w.onSeat(1, 1)
+	silent := w.wantAnnOnSeat(1, 1)
 	w.wait(time.Second)
-	w.onSeat(1, 2)
+	w.wantAnnOnSeat(1, 2)
 	w.wait(lease.DefaultProfile.Lifespan - time.Second - 1)
-	w.onSeat(2, 3) // all are within their deadlines
+	w.wantAnnOnSeat(2, 3) // all are within their deadlines
 	w.wait(1)
 	w.must(lease.Renew{Session: session(2)})
-	w.onSeat(2, 4) // seat 2 has room, so no session is replaced
-	w.onSeat(1, 5)
+	w.wantAnnOnSeat(2, 4) // seat 2 has room, so no session is replaced
+	w.wantAnnOnSeat(1, 5)
 	if _, ok := w.Verify(silent.Ref); ok {
 		t.Error("the lease that was replaced is still valid")
 	}
@@ -104,7 +104,7 @@ func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 		t.Errorf("the silent session gets %+v", r)
 	}
 	w.equal("leases of the session that kept renewing", len(w.must(lease.Renew{Session: session(2)}).Leases), 1)
-	w.onSeat(3, 1) // the replaced session is treated like a new one
+	w.wantAnnOnSeat(3, 1) // the replaced session is treated like a new one
 }
 
 // A replaced session may keep using its seat until its grace period ends. No other user gets the seat before then, even if
@@ -112,18 +112,18 @@ func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 func TestSeatOfAReplacedSessionStaysInUseUntilItsGraceEnds(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 1))
 	for n := byte(1); n <= 2; n++ {
-		w.onSeat(1, n)
+		w.wantAnnOnSeat(1, n)
 		w.wait(lease.DefaultProfile.Lifespan)
 	}
-	w.onSeat(1, 3) // replaces session 2, which replaced session 1
+	w.wantAnnOnSeat(1, 3) // replaces session 2, which replaced session 1
 	w.must(lease.CheckIn{Session: session(3)})
-	w.refused(lease.NoSeats, as(checkout(9, "cad", 1), "bob", "ws1"))
-	w.onSeat(1, 4)
+	w.mustRefuse(lease.NoSeats, asUser(checkout(9, "cad", 1), "bob", "ws1"))
+	w.wantAnnOnSeat(1, 4)
 	w.must(lease.CheckIn{Session: session(4)})
 	w.wait(lease.DefaultProfile.Grace - 1)
-	w.refused(lease.NoSeats, as(checkout(9, "cad", 1), "bob", "ws1"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(9, "cad", 1), "bob", "ws1"))
 	w.wait(1)
-	w.must(as(checkout(9, "cad", 1), "bob", "ws1"))
+	w.must(asUser(checkout(9, "cad", 1), "bob", "ws1"))
 }
 
 func TestLicenseCanLimitTheTotalSessionsOfAUser(t *testing.T) {
@@ -131,30 +131,30 @@ func TestLicenseCanLimitTheTotalSessionsOfAUser(t *testing.T) {
 	e.Share.Total = 4
 	w := newWorld(t, e)
 	for n := byte(1); n <= 4; n++ {
-		w.onSeat(int(n+1)/2, n)
+		w.wantAnnOnSeat(int(n+1)/2, n)
 		w.wait(10 * time.Second)
 	}
-	w.must(as(checkout(9, "cad", 1), "ann", "ws2"))
-	r := w.do(as(checkout(5, "cad", 1), "ann", "ws1"))
+	w.must(asUser(checkout(9, "cad", 1), "ann", "ws2"))
+	r := w.do(asUser(checkout(5, "cad", 1), "ann", "ws1"))
 	want := "feature cad: ann@ws1 already has 4 sessions, the most that the license allows; close one (a crashed session still counts for another 1m20s)"
 	if r.Refusal == nil || r.Refusal.Reason != lease.SessionsExceeded || r.Refusal.Message != want {
 		t.Errorf("got %v\nwant %s", r.Refusal, want)
 	}
 	w.must(lease.CheckIn{Session: session(3)})
-	w.onSeat(2, 5)
+	w.wantAnnOnSeat(2, 5)
 	w.wait(80 * time.Second)
-	w.onSeat(1, 6) // replaces session 1, whose TTL has passed
-	w.refused(lease.SessionsExceeded, as(checkout(7, "cad", 1), "ann", "ws1"))
+	w.wantAnnOnSeat(1, 6) // replaces session 1, whose TTL has passed
+	w.mustRefuse(lease.SessionsExceeded, asUser(checkout(7, "cad", 1), "ann", "ws1"))
 }
 
 func TestSessionTakesAnotherSuiteSeatWhenTheSharedOneIsFull(t *testing.T) {
-	studio := bundle("studio", 3, true, part("cad", 1), part("post", 1))
+	studio := bundle("studio", 3, true, component("cad", 1), component("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, studio)
 	ann := func(n byte, features ...string) lease.Checkout {
-		c := as(checkout(n, features[0], 1), "ann", "ws1")
+		c := asUser(checkout(n, features[0], 1), "ann", "ws1")
 		for _, f := range features[1:] {
-			c = and(c, f, 1)
+			c = withItem(c, f, 1)
 		}
 		return c
 	}
@@ -185,10 +185,10 @@ func TestEachAdditionalSharedSeatCostsLicenseTokens(t *testing.T) {
 	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, feature("units", 7), cad)
 	for n, units := range []int{3, 3, 6, 6} {
-		w.must(as(checkout(byte(n+1), "cad", 1), "ann", "ws1"))
+		w.must(asUser(checkout(byte(n+1), "cad", 1), "ann", "ws1"))
 		w.equal("units", w.used("units"), units)
 	}
-	w.refused(lease.NoSeats, as(checkout(5, "cad", 1), "ann", "ws1"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(5, "cad", 1), "ann", "ws1"))
 }
 
 // Until all nodes support log version 2, the cluster responds as its oldest node does and refuses the extra session.
@@ -197,34 +197,34 @@ func TestFullShareGroupTakesAnotherSeatFromLogVersion2(t *testing.T) {
 	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}
-	studio := bundle("studio", 3, true, part("post", 1))
+	studio := bundle("studio", 3, true, component("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 2}
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 3, 2), studio)})
 	for n := byte(1); n <= 2; n++ {
-		w.must(and(as(checkout(n, "cad", 1), "ann", "ws1"), "post", 1))
+		w.must(withItem(asUser(checkout(n, "cad", 1), "ann", "ws1"), "post", 1))
 	}
 	w.wait(lease.DefaultProfile.Lifespan)
 	w.must(lease.Renew{Session: session(2)})
-	w.refused(lease.SessionsExceeded, as(checkout(3, "cad", 1), "ann", "ws1"))
-	w.refused(lease.SessionsExceeded, as(checkout(3, "post", 1), "ann", "ws1"))
+	w.mustRefuse(lease.SessionsExceeded, asUser(checkout(3, "cad", 1), "ann", "ws1"))
+	w.mustRefuse(lease.SessionsExceeded, asUser(checkout(3, "post", 1), "ann", "ws1"))
 	if err := w.SetLogVersion(2); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Check(); err != nil {
 		t.Fatal(err)
 	}
-	w.onSeat(1, 3) // replaces session 1
-	w.onSeat(2, 4)
-	w.must(as(checkout(3, "post", 1), "ann", "ws1"))
+	w.wantAnnOnSeat(1, 3) // replaces session 1
+	w.wantAnnOnSeat(2, 4)
+	w.must(asUser(checkout(3, "post", 1), "ann", "ws1"))
 	w.equal("studio", w.used("studio"), 1)
-	w.must(as(checkout(4, "post", 1), "ann", "ws1"))
+	w.must(asUser(checkout(4, "post", 1), "ann", "ws1"))
 	w.equal("studio", w.used("studio"), 2)
 }
 
 func TestShareGroupUsesAsManySeatsAsItsLargestLease(t *testing.T) {
 	w := newWorld(t, shared("cad", 5, 4))
 	ann := func(n byte, count int) lease.Lease {
-		return w.must(as(checkout(n, "cad", count), "ann", "ws1")).Leases[0]
+		return w.must(asUser(checkout(n, "cad", count), "ann", "ws1")).Leases[0]
 	}
 	ann(1, 1)
 	if l := ann(2, 3); !slices.Equal(l.Seats, []int{1, 2, 3}) {
@@ -234,8 +234,8 @@ func TestShareGroupUsesAsManySeatsAsItsLargestLease(t *testing.T) {
 		t.Fatalf("smaller member: %v", l.Seats)
 	}
 	w.equal("in use", w.used("cad"), 3)
-	w.must(as(checkout(9, "cad", 2), "bob", "ws1"))
-	w.refused(lease.NoSeats, as(checkout(4, "cad", 4), "ann", "ws1")) // one more than is free
+	w.must(asUser(checkout(9, "cad", 2), "bob", "ws1"))
+	w.mustRefuse(lease.NoSeats, asUser(checkout(4, "cad", 4), "ann", "ws1")) // one more than is free
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("after the smallest left", w.used("cad"), 5)
 	ann(1, 1)
@@ -283,15 +283,15 @@ func TestSessionsShareASeatOnlyIfTheSelectedFieldsMatch(t *testing.T) {
 func TestSessionsWithAnEmptyUserOrHostNeverShare(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 4))
 	for n, who := range [][2]string{{"", ""}, {"", ""}, {"", "ws1"}, {"", "ws1"}, {"ann", ""}, {"ann", ""}} {
-		w.must(as(checkout(byte(n+1), "cad", 1), who[0], who[1]))
+		w.must(asUser(checkout(byte(n+1), "cad", 1), who[0], who[1]))
 		w.equal("in use", w.used("cad"), n+1)
 	}
 }
 
 func TestKillingOneSharerKeepsTheSeatForTheOthers(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
-	a := w.must(as(checkout(1, "cad", 1), "ann", "ws1")).Leases[0]
-	b := w.must(as(checkout(2, "cad", 1), "ann", "ws1")).Leases[0]
+	a := w.must(asUser(checkout(1, "cad", 1), "ann", "ws1")).Leases[0]
+	b := w.must(asUser(checkout(2, "cad", 1), "ann", "ws1")).Leases[0]
 	if b.Token <= a.Token {
 		t.Fatalf("tokens %d, %d", a.Token, b.Token)
 	}
@@ -305,16 +305,16 @@ func TestKillingOneSharerKeepsTheSeatForTheOthers(t *testing.T) {
 // display, or if another pool pays for the feature.
 func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
-	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, part("cad", 1), part("post", 1))
+	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, component("cad", 1), component("post", 1))
 	cad.Share, studio.Share = two, two
 	for _, c := range []struct {
 		name string
 		ents []lease.Entitlement
 	}{{"seats", []lease.Entitlement{shared("cad", 4, 2)}}, {"tokens", []lease.Entitlement{feature("units", 9), cad}}, {"suite", []lease.Entitlement{studio}}} {
 		t.Run(c.name, func(t *testing.T) {
-			w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, c.ents...)
+			w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, c.ents...)
 			open := func(n byte) lease.Checkout {
-				x := as(checkout(n, "cad", 1), "ann", "ws")
+				x := asUser(checkout(n, "cad", 1), "ann", "ws")
 				x.Principal.Display = string('0' + rune(n))
 				return x
 			}
@@ -334,15 +334,15 @@ func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
 // A job's lingering seat does not belong to the user's share group, so reusing it must not add a session to that group. A
 // snapshot with an overfull group could not be loaded. The new session reuses the seat as a separate one instead.
 func TestReusingAJobsLingeringSeatDoesNotOverfillAShareGroup(t *testing.T) {
-	w := ruled(t, lease.Policy{Rules: []lease.Rule{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
-	job := as(checkout(1, "cad", 1), "ann", "ws")
+	job := asUser(checkout(1, "cad", 1), "ann", "ws")
 	job.Booking = "job"
 	w.must(job)
-	w.must(as(checkout(2, "cad", 1), "ann", "ws"))
-	w.must(as(checkout(3, "cad", 1), "ann", "ws"))
+	w.must(asUser(checkout(2, "cad", 1), "ann", "ws"))
+	w.must(asUser(checkout(3, "cad", 1), "ann", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CancelBooking{ID: "job"})
-	w.must(as(checkout(4, "cad", 1), "ann", "ws"))
+	w.must(asUser(checkout(4, "cad", 1), "ann", "ws"))
 	w.equal("seats in use", w.used("cad"), 2)
 }

@@ -129,13 +129,13 @@ func recordsOf(ld *Ledger) (out []any) {
 
 // busyLedger returns a ledger whose sessions use every kind of data that is stored outside a row: a share group, large
 // charges, unreported lost leases, and stored refusals and check-in results.
-func busy(t *testing.T) *Ledger {
+func busyLedger(t *testing.T) *Ledger {
 	ld := NewLedger()
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 20, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule},
 		{Feature: "cam", Version: "1", Count: 20, Serial: "2", Profile: Profiles["wan"]},
 	}}})
-	numbered := func(i int, seq uint64) SessionRef { r := one(i); r.Seq = seq; return r }
+	numbered := func(i int, seq uint64) SessionRef { r := testSession(i); r.Seq = seq; return r }
 	ann := Principal{User: "ann", Host: "ws"}
 	for i := range 3 {
 		ld.Apply(2, Checkout{Session: numbered(i, 1), Principal: ann, Items: []Item{{Feature: "cad", Count: 2 + i}}})
@@ -151,8 +151,8 @@ func busy(t *testing.T) *Ledger {
 }
 
 // expireEverything advances the time until all leases and sessions have expired.
-func end(ld *Ledger) {
-	ld.Apply(8, Checkout{Session: one(0), Items: []Item{{Feature: "cam", Count: 2}}})
+func expireEverything(ld *Ledger) {
+	ld.Apply(8, Checkout{Session: testSession(0), Items: []Item{{Feature: "cam", Count: 2}}})
 	for range 3 {
 		ld.Advance(ld.Now().Add(2*time.Hour), 0)
 		for _, c := range ld.Due(100) {
@@ -163,7 +163,7 @@ func end(ld *Ledger) {
 
 // Data that is stored outside a row must be removed together with the row.
 func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
-	ld := busy(t)
+	ld := busyLedger(t)
 	used := func() (n int) {
 		ld.owners.All(func(_ sessionSlot, o *owner) bool { n += len(*o); return true })
 		ld.extras.All(func(_ sessionSlot, m **sessionExtra) bool {
@@ -183,7 +183,7 @@ func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
 	if used() < 20 {
 		t.Fatal("the ledger has too little data for a meaningful test")
 	}
-	end(ld)
+	expireEverything(ld)
 	if s, l := ld.Counts(); s != 0 || l != 0 || used() != 0 {
 		t.Errorf("%d sessions, %d leases, %d other entries left", s, l, used())
 	}

@@ -36,7 +36,7 @@ func policyFor(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
 func features(prefix string, n int) (lines []lease.Entitlement) {
 	for i := range n {
 		e := feature(fmt.Sprint(prefix, i), 10)
-		e.Expiry = launch + lease.Date(300*day/time.Millisecond)
+		e.Expiry = startDate + lease.Date(300*day/time.Millisecond)
 		lines = append(lines, e)
 	}
 	return lines
@@ -63,7 +63,7 @@ func rulesPerUser(kind lease.RuleKind, feature string, n int) (rules []lease.Rul
 }
 
 func request(tenant string, n int, user string, items ...lease.Item) lease.Checkout {
-	return lease.Checkout{Tenant: tenant, Session: manySession(n), Principal: lease.Principal{User: user, Host: "h"}, Items: items}
+	return lease.Checkout{Tenant: tenant, Session: nthSession(n), Principal: lease.Principal{User: user, Host: "h"}, Items: items}
 }
 
 func seatOf(feature string) lease.Item { return lease.Item{Feature: feature, Count: 1} }
@@ -100,9 +100,9 @@ func addBusyTenant(t testing.TB, b *lease.Ledger, tenant string, first, n int) {
 	}
 }
 
-func ledgerAtLaunch() *lease.Ledger {
+func ledgerAtStartDate() *lease.Ledger {
 	b := lease.NewLedger()
-	b.Advance(0, launch)
+	b.Advance(0, startDate)
 	return b
 }
 
@@ -110,7 +110,7 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 	// The list of all licenses is copied on a change, and tables grow in pages.
 	const slack = 64 << 10
 	expiring := feature("cad", 5)
-	expiring.Expiry = launch + 1000
+	expiring.Expiry = startDate + 1000
 	small := install("small", "A", expiring, feature("solver", 5))
 	steps := []struct {
 		name string
@@ -118,11 +118,11 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 	}{
 		{"replace a license", func(b *lease.Ledger) { apply(t, b, small) }},
 		{"apply a policy", func(b *lease.Ledger) { apply(t, b, policyFor("small", rulesPerUser(lease.RuleMax, "cad", 1)...)) }},
-		{"pass an expiry date", func(b *lease.Ledger) { b.Advance(lease.Time(2*time.Second), launch+2000) }},
+		{"pass an expiry date", func(b *lease.Ledger) { b.Advance(lease.Time(2*time.Second), startDate+2000) }},
 		{"read standings", func(b *lease.Ledger) { b.Standings(&small.Licence) }},
 		{"remove a license", func(b *lease.Ledger) { apply(t, b, lease.RemoveLicense{Tenant: "small", ID: "A"}) }},
 	}
-	alone, beside := ledgerAtLaunch(), ledgerAtLaunch()
+	alone, beside := ledgerAtStartDate(), ledgerAtStartDate()
 	addBusyTenant(t, beside, "large", 0, 2000)
 	apply(t, alone, small)
 	apply(t, beside, small)
@@ -139,7 +139,7 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 
 // An earlier release may have committed such a license, so every node must be able to apply and load it.
 func TestRulesForAHugePackageAreStoredOnce(t *testing.T) {
-	b := ledgerAtLaunch()
+	b := ledgerAtStartDate()
 	if err := b.SetLogVersion(4); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestRulesForAHugePackageAreStoredOnce(t *testing.T) {
 	apply(t, b, huge) // a renewal of the same size is still accepted
 }
 
-func (w *world) tooLarge(mention string, c lease.Command) {
+func (w *world) wantTooLarge(mention string, c lease.Command) {
 	w.t.Helper()
 	if r := w.do(c).Refusal; r == nil || r.Reason != lease.Invalid || !strings.Contains(r.Message, mention) {
 		w.t.Errorf("%T: got %v, want a refusal that mentions %q", c, r, mention)
@@ -170,17 +170,17 @@ func (w *world) tooLarge(mention string, c lease.Command) {
 
 func TestExpandedSizeIsBounded(t *testing.T) {
 	w := newWorld(t)
-	w.tooLarge("10001 entries", install("default", "L", append(packageLines(10, 1000), feature("cad", 1))...))
+	w.wantTooLarge("10001 entries", install("default", "L", append(packageLines(10, 1000), feature("cad", 1))...))
 	w.must(install("default", "L", packageLines(1, 1000)...))
-	w.tooLarge("1001000 license entries", policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 1001)...))
+	w.wantTooLarge("1001000 license entries", policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 1001)...))
 	w.must(policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 1000)...))
-	w.tooLarge("does not fit the tenant's policy", install("default", "M", packageLines(1, 1)...))
+	w.wantTooLarge("does not fit the tenant's policy", install("default", "M", packageLines(1, 1)...))
 
 	w = newWorld(t)
 	for i := range 3 {
 		apply(t, w.Ledger, install("default", fmt.Sprint("L", i), packageLines(10, 1000)...))
 	}
-	w.tooLarge("30001 license entries", install("default", "M", feature("cad", 1)))
+	w.wantTooLarge("30001 license entries", install("default", "M", feature("cad", 1)))
 	w.must(install("other", "M", feature("cad", 1)))
 }
 
@@ -200,14 +200,14 @@ func addLargeSite(t testing.TB, b *lease.Ledger) lease.ApplyPolicy {
 func TestALargeSiteIsWithinTheLimits(t *testing.T) {
 	w := newWorld(t)
 	w.must(addLargeSite(t, w.Ledger))
-	w.refused(lease.Excluded, request("default", 1, "x1999", seatOf("f4-999")))
+	w.mustRefuse(lease.Excluded, request("default", 1, "x1999", seatOf("f4-999")))
 }
 
 func TestSurplusReservationsAreRefused(t *testing.T) {
 	w := newWorld(t, feature("c0", 1000))
-	w.tooLarge("257 reservations", policyFor("default", rulesPerUser(lease.RuleReserve, "c0", 257)...))
+	w.wantTooLarge("257 reservations", policyFor("default", rulesPerUser(lease.RuleReserve, "c0", 257)...))
 	w.must(policyFor("default", append(rulesPerUser(lease.RuleReserve, "c0", 256), rule(lease.RuleReserve, "pkg", user("ann"), 1))...))
-	w.tooLarge("257 reservations", install("default", "P", packageLines(1, 1)...))
+	w.wantTooLarge("257 reservations", install("default", "P", packageLines(1, 1)...))
 }
 
 func TestPolicyCheckWarnsIfAReservationOmitsItsTokensOrSuite(t *testing.T) {
@@ -233,7 +233,7 @@ func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
 	lab.Tenant = "lab"
 	w.must(lease.InstallLicense{Licence: lab})
 	ask := func(n, feature int) *lease.Refusal {
-		c := waiting(manyCheckout(1000 + n))
+		c := waiting(nthCheckout(1000 + n))
 		c.Tenant, c.Items = "lab", []lease.Item{{Feature: fmt.Sprint("f", feature), Count: 1}}
 		return w.Apply(1, c).Refusal
 	}
@@ -253,5 +253,5 @@ func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
 	w.equal("one more booking of the tenant", book(-1).Reason, lease.Overloaded)
 
 	w.must(bookingFor("ann", "job", "cad", 2))
-	w.queued(1, waiting(checkout(1, "cad", 1)))
+	w.wantQueuedAt(1, waiting(checkout(1, "cad", 1)))
 }

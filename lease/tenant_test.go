@@ -11,7 +11,7 @@ import (
 )
 
 // firstRequest returns the first checkout of the nth session.
-func stranger(n uint64, tenant, feature string) lease.Checkout {
+func firstRequest(n uint64, tenant, feature string) lease.Checkout {
 	c := lease.Checkout{Session: lease.SessionRef{Seq: 1, Incarnation: 1}, Tenant: tenant,
 		Principal: lease.Principal{User: fmt.Sprint("u", n), Host: "ws"}, Items: []lease.Item{{Feature: feature, Count: 1}}}
 	binary.BigEndian.PutUint64(c.Session.ID[:], n+1)
@@ -47,8 +47,8 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	before := heap()
-	beyond := inFull(2*lease.MaxUnleased, lease.MaxUnleased/10)
-	refused := func(n uint64) lease.Checkout { return stranger(n, "default", "cad") }
+	beyond := fullOrShort(2*lease.MaxUnleased, lease.MaxUnleased/10)
+	refused := func(n uint64) lease.Checkout { return firstRequest(n, "default", "cad") }
 	w.equal("requests refused with no_seats", w.flood(lease.NoSeats, lease.MaxUnleased+beyond, refused), lease.MaxUnleased)
 	sessions, _ := w.Counts()
 	last := refused(lease.MaxUnleased)
@@ -75,9 +75,9 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 	}
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(last) // its refusal was not stored, and the limit does not apply to grants
-	w.refused(lease.StaleRequest, lease.CheckIn{Session: last.Session})
-	other := stranger(1<<40, "other", "cad")
-	w.refused(lease.NoFeature, other)
+	w.mustRefuse(lease.StaleRequest, lease.CheckIn{Session: last.Session})
+	other := firstRequest(1<<40, "other", "cad")
+	w.mustRefuse(lease.NoFeature, other)
 
 	w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace)
 	for due := w.Due(1000); len(due) > 0; due = w.Due(1000) {
@@ -86,7 +86,7 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 			w.Apply(w.index, c)
 		}
 	}
-	w.refused(lease.NoFeature, stranger(1<<41, "default", "mesh"))
+	w.mustRefuse(lease.NoFeature, firstRequest(1<<41, "default", "mesh"))
 	w.equal("sessions later", fmt.Sprint(w.Unleased()), "1 0")
 }
 
@@ -96,10 +96,10 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 		t.Skip("opens 100,000 sessions; make test-e2e runs it")
 	}
 	w := newWorld(t, feature("cad", 1))
-	invented := func(n uint64) lease.Checkout { return stranger(n, fmt.Sprint("t", n%5000), "cad") }
+	invented := func(n uint64) lease.Checkout { return firstRequest(n, fmt.Sprint("t", n%5000), "cad") }
 	w.equal("sessions of unlicensed tenants", w.flood(lease.NoFeature, 2*lease.MaxUnleased, invented), lease.MaxUnleased)
-	w.refused(lease.Overloaded, stranger(1<<40, "new", "cad"))
-	w.refused(lease.NoFeature, stranger(1<<41, "default", "mesh"))
+	w.mustRefuse(lease.Overloaded, firstRequest(1<<40, "new", "cad"))
+	w.mustRefuse(lease.NoFeature, firstRequest(1<<41, "default", "mesh"))
 
 	list, others := w.Tenants([]string{"t7"})
 	if len(list) != 2 || list[0].Name != "default" || list[0].Seats != 1 || list[0].Unleased != 1 || list[1].Name != "t7" || list[1].Sessions != 20 || list[1].Licences != 0 {
@@ -116,12 +116,12 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 	}
 	all, strangers := w.Unleased()
 	w.equal("unleased sessions in total and of unlicensed tenants", [2]int{all, strangers}, [2]int{lease.MaxUnleased + 1, lease.MaxUnleased - 20})
-	w.refused(lease.NoFeature, stranger(1<<42, "new", "cad"))
+	w.mustRefuse(lease.NoFeature, firstRequest(1<<42, "new", "cad"))
 	w.must(lease.RemoveLicense{Tenant: "t7", ID: "L-7"})
 	if w.Licensed("t7") {
 		t.Error("the tenant is still licensed after its license was removed")
 	}
-	w.refused(lease.Overloaded, stranger(1<<43, "new", "cad"))
+	w.mustRefuse(lease.Overloaded, firstRequest(1<<43, "new", "cad"))
 }
 
 // A session that never had a lease counts toward the limit on such sessions even if it renews, closes or waits in the
@@ -135,8 +135,8 @@ func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
 	}
 	w.must(checkout(1, "cad", 1))
 	unleased(0)
-	w.refused(lease.NoSeats, numbered(checkout(2, "cad", 1), 1))
-	w.refused(lease.NoSeats, numbered(checkout(3, "cad", 1), 1))
+	w.mustRefuse(lease.NoSeats, numbered(checkout(2, "cad", 1), 1))
+	w.mustRefuse(lease.NoSeats, numbered(checkout(3, "cad", 1), 1))
 	unleased(2)
 	w.must(lease.Renew{Session: session(2)})
 	w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: session(3).ID, Digest: session(3).Digest, Incarnation: 1}}})
@@ -145,7 +145,7 @@ func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
 	unleased(2) // a closed session is still stored
 	waits := numbered(checkout(4, "cad", 1), 1)
 	waits.Wait = time.Minute
-	w.refused(lease.InQueue, waits)
+	w.mustRefuse(lease.InQueue, waits)
 	unleased(3)
 	w.must(lease.CheckIn{Session: session(1)}) // session 4 is served
 	unleased(2)

@@ -12,29 +12,29 @@ func ms(d time.Duration) lease.Date { return lease.Date(d / time.Millisecond) }
 // expiring returns a world with a feature that expires after one day.
 func expiring(t *testing.T) *world {
 	e := feature("cad", 1)
-	e.Expiry = launch + ms(day)
+	e.Expiry = startDate + ms(day)
 	return newWorld(t, e)
 }
 
 func TestSettingTheClockBackDoesNotReviveAnExpiredLicense(t *testing.T) {
 	w := expiring(t)
 	w.wait(day)
-	w.refused(lease.LicenseExpired, checkout(1, "cad", 1))
+	w.mustRefuse(lease.LicenseExpired, checkout(1, "cad", 1))
 	for range 100 {
-		w.Advance(w.Now().Add(time.Minute), launch)
-		w.refused(lease.LicenseExpired, checkout(1, "cad", 1))
+		w.Advance(w.Now().Add(time.Minute), startDate)
+		w.mustRefuse(lease.LicenseExpired, checkout(1, "cad", 1))
 	}
-	w.equal("calendar", w.Calendar(), launch+ms(day))
+	w.equal("calendar", w.Calendar(), startDate+ms(day))
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
 
 func TestForwardClockJumpIsAcceptedOnlyAfterTheHoldTime(t *testing.T) {
 	w := expiring(t)
-	jumped := launch + ms(400*day)
+	jumped := startDate + ms(400*day)
 	w.wait(time.Minute)
 	for passed := time.Duration(0); passed < lease.CalendarHold; passed += time.Minute {
 		w.Advance(w.Now().Add(time.Minute), jumped+ms(passed))
-		w.equal("calendar", w.Calendar(), launch+ms(passed+2*time.Minute)) // the calendar follows cluster time
+		w.equal("calendar", w.Calendar(), startDate+ms(passed+2*time.Minute)) // the calendar follows cluster time
 		w.equal("alarms", len(w.Alarms("")), 1)
 	}
 	w.must(checkout(1, "cad", 1))
@@ -42,23 +42,23 @@ func TestForwardClockJumpIsAcceptedOnlyAfterTheHoldTime(t *testing.T) {
 	w.Advance(w.Now().Add(time.Minute), jumped+ms(lease.CalendarHold))
 	w.equal("calendar", w.Calendar(), jumped+ms(lease.CalendarHold))
 	w.equal("alarms", len(w.Alarms("")), 0)
-	w.refused(lease.LicenseExpired, checkout(2, "cad", 1))
+	w.mustRefuse(lease.LicenseExpired, checkout(2, "cad", 1))
 }
 
 // All nodes were down for four days. A license that started in the meantime is valid as soon as their clocks agree on the date.
 func TestDateThatAllClocksAgreeOnIsAcceptedImmediately(t *testing.T) {
 	w := newWorld(t)
 	begins := feature("cad", 1)
-	begins.Start = launch + ms(day)
+	begins.Start = startDate + ms(day)
 	w.must(lease.InstallLicense{Licence: license("next", begins)})
-	now := launch + ms(4*day)
+	now := startDate + ms(4*day)
 	w.Advance(w.Now().Add(time.Second), now)
-	w.refused(lease.NotStarted, checkout(1, "cad", 1))
+	w.mustRefuse(lease.NotStarted, checkout(1, "cad", 1))
 	w.must(lease.Tick{Agreed: now})
 	w.equal("calendar", w.Calendar(), now)
 	w.equal("alarms", len(w.Alarms("")), 0)
 	w.must(checkout(1, "cad", 1))
-	w.must(lease.Tick{Agreed: launch}) // an outdated Tick has no effect
+	w.must(lease.Tick{Agreed: startDate}) // an outdated Tick has no effect
 	w.must(lease.Tick{Agreed: now + ms(day)})
 	w.equal("calendar when no clock jump is pending", w.Calendar(), now)
 }
@@ -66,27 +66,27 @@ func TestDateThatAllClocksAgreeOnIsAcceptedImmediately(t *testing.T) {
 func TestCorrectedClockJumpHasNoLastingEffect(t *testing.T) {
 	w := expiring(t)
 	for range 200 {
-		w.Advance(w.Now().Add(time.Minute), launch+ms(400*day))
-		w.Advance(w.Now().Add(time.Minute), launch+ms(w.Now().Add(time.Minute).Sub(0)))
+		w.Advance(w.Now().Add(time.Minute), startDate+ms(400*day))
+		w.Advance(w.Now().Add(time.Minute), startDate+ms(w.Now().Add(time.Minute).Sub(0)))
 		w.equal("alarms", len(w.Alarms("")), 0)
 	}
 	w.must(checkout(1, "cad", 1))
-	w.equal("calendar", w.Calendar(), launch+ms(400*time.Minute))
+	w.equal("calendar", w.Calendar(), startDate+ms(400*time.Minute))
 }
 
 func TestSmallClockJumpIsAcceptedUpToCalendarSlack(t *testing.T) {
 	w := newWorld(t)
-	w.Advance(w.Now(), launch+ms(lease.CalendarSlack))
-	w.equal("calendar", w.Calendar(), launch+ms(lease.CalendarSlack))
-	w.Advance(w.Now(), launch+ms(lease.CalendarSlack)+1)
-	w.equal("calendar", w.Calendar(), launch+ms(lease.CalendarSlack))
+	w.Advance(w.Now(), startDate+ms(lease.CalendarSlack))
+	w.equal("calendar", w.Calendar(), startDate+ms(lease.CalendarSlack))
+	w.Advance(w.Now(), startDate+ms(lease.CalendarSlack)+1)
+	w.equal("calendar", w.Calendar(), startDate+ms(lease.CalendarSlack))
 	w.equal("alarms", len(w.Alarms("")), 1)
 }
 
 // Cluster time deliberately runs slightly slow. That alone must never raise an alarm or make the license calendar fall behind.
 func TestSlowClusterTimeIsNotTreatedAsAClockJump(t *testing.T) {
 	w := newWorld(t)
-	wall := launch
+	wall := startDate
 	for range 30 * 24 * 6 { // a month
 		const step = 10 * time.Minute
 		wall += ms(step)
@@ -102,7 +102,7 @@ func TestRepeatedSmallClockJumpsCannotExceedTheDriftLimit(t *testing.T) {
 	for range 600 {
 		w.Advance(w.Now().Add(time.Second), w.Calendar()+ms(lease.CalendarSlack))
 	}
-	if ahead := w.Calendar() - launch - ms(10*time.Minute); ahead > ms(lease.CalendarSlack+10*time.Minute/100) {
+	if ahead := w.Calendar() - startDate - ms(10*time.Minute); ahead > ms(lease.CalendarSlack+10*time.Minute/100) {
 		t.Fatalf("%v gained in ten minutes", time.Duration(ahead)*time.Millisecond)
 	}
 }
@@ -118,7 +118,7 @@ func TestClusterTimeNeverDecreases(t *testing.T) {
 
 // A pool whose license has expired shows that expiry date, and does not appear to be permanent.
 func TestExpiredPoolShowsItsExpiryDate(t *testing.T) {
-	ends := launch + lease.Date(day/time.Millisecond)
+	ends := startDate + lease.Date(day/time.Millisecond)
 	e := feature("cad", 2)
 	e.Expiry = ends
 	w := newWorld(t, e)

@@ -20,7 +20,7 @@ func TestOverbookedStateDrainsAfterAnUpgrade(t *testing.T) {
 		w.must(bookingFor("ann", fmt.Sprint(i), "cad", 1))
 	}
 	w.must(bookingFor("ann", "stranded", "mesh", 1))
-	w.must(withBooking(by(9, "ann", "mesh", 1), "stranded"))
+	w.must(withBooking(checkoutBy(9, "ann", "mesh", 1), "stranded"))
 	newer := feature("mesh", 1)
 	newer.Version = "2027.0"
 	w.replaceLicense(feature("cad", 4), newer)
@@ -30,14 +30,14 @@ func TestOverbookedStateDrainsAfterAnUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Ledger = w.backup()
-	w.refused(lease.NoSeats, by(10, "bob", "mesh", 1))
-	w.queued(1, waiting(by(10, "bob", "cad", 2)))
+	w.mustRefuse(lease.NoSeats, checkoutBy(10, "bob", "mesh", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(10, "bob", "cad", 2)))
 	for i := range byte(4) {
-		w.must(withBooking(by(1+i, "ann", "cad", 1), fmt.Sprint(i)))
+		w.must(withBooking(checkoutBy(1+i, "ann", "cad", 1), fmt.Sprint(i)))
 	}
 	for i := range byte(2) {
 		w.must(lease.CancelBooking{ID: fmt.Sprint(i)})
 		w.must(lease.CheckIn{Session: session(1 + i)})
 	}
-	w.hold("cad", 3, 4, 10)
+	w.wantHolders("cad", 3, 4, 10)
 }

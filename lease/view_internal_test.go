@@ -18,7 +18,7 @@ func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
 		items = append(items, Item{Feature: name, Count: 1})
 	}
 	ld.Apply(1, InstallLicense{Licence: l})
-	r := ld.Apply(2, Checkout{Session: one(1), Items: items})
+	r := ld.Apply(2, Checkout{Session: testSession(1), Items: items})
 	if r.Refusal != nil {
 		t.Fatal(r.Refusal)
 	}
@@ -30,7 +30,7 @@ func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
 	var was []string
 	for i, x := range r.Leases {
 		if i == 3 {
-			ld.Apply(uint64(20+i), Renew{Session: one(1)}) // reports the first three lost leases to the client
+			ld.Apply(uint64(20+i), Renew{Session: testSession(1)}) // reports the first three lost leases to the client
 		}
 		ld.Apply(uint64(30+i), Kill{Refs: []Ref{x.Ref}})
 		views = append(views, ld.Freeze())
@@ -47,7 +47,7 @@ func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
 }
 
 func TestFrozenViewIsUnaffectedByLaterCommands(t *testing.T) {
-	ld := busy(t)
+	ld := busyLedger(t)
 	dump := func(f *View) (out []any) {
 		f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })
 		f.Charges(func(i uint32, r *ChargeRecord) bool { x := *r; out = append(out, i, x); return true })
@@ -60,7 +60,7 @@ func TestFrozenViewIsUnaffectedByLaterCommands(t *testing.T) {
 	}
 	f := ld.Freeze()
 	before := dump(f)
-	end(ld)
+	expireEverything(ld)
 	if !reflect.DeepEqual(dump(f), before) {
 		t.Error("the view changed")
 	}

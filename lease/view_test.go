@@ -18,7 +18,7 @@ func TestAFrozenViewReportsTheStateWhenItWasTaken(t *testing.T) {
 	standings := [][]lease.Standing{w.Standings(&licenses[0])}
 
 	view := w.Freeze()
-	w.must(lease.CheckIn{Session: manySession(0), Close: true})
+	w.must(lease.CheckIn{Session: nthSession(0), Close: true})
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L"})
 
 	gotPools, _, _ := view.TryLicense(trial)

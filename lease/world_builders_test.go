@@ -23,8 +23,8 @@ func (w *world) hasAlarm(kind string) bool {
 }
 
 // checkoutBy returns a checkout by session n for the named user.
-func by(n byte, name, feature string, count int) lease.Checkout {
-	return as(checkout(n, feature, count), name, "ws")
+func checkoutBy(n byte, name, feature string, count int) lease.Checkout {
+	return asUser(checkout(n, feature, count), name, "ws")
 }
 
 func bookingFor(name, id, feature string, count int) lease.MakeBooking {
@@ -41,8 +41,8 @@ func tokenPriced(name string, cost int) lease.Entitlement {
 }
 
 // studioSuite returns a borrowable suite with the components paint and post.
-func studio(count int) lease.Entitlement {
-	e := lendable("studio", count, 720)
+func studioSuite(count int) lease.Entitlement {
+	e := borrowable("studio", count, 720)
 	e.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}, {Feature: "post", Count: 1}}}
 	return e
 }

@@ -18,7 +18,7 @@ type world struct {
 const day = 24 * time.Hour
 
 // startDate is the calendar date at which each test ledger starts.
-var launch = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+var startDate = lease.DateOf(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 
 func newWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	t.Helper()
@@ -34,7 +34,7 @@ func newWorldAt(t *testing.T, version uint32, ents ...lease.Entitlement) *world 
 	if err := w.SetLogVersion(version); err != nil {
 		t.Fatal(err)
 	}
-	w.Advance(0, launch)
+	w.Advance(0, startDate)
 	if len(ents) > 0 {
 		w.must(lease.InstallLicense{Licence: license("L-1", ents...)})
 	}
@@ -84,7 +84,7 @@ func (w *world) must(c lease.Command) lease.Reply {
 	return r
 }
 
-func (w *world) refused(want lease.Reason, c lease.Command) {
+func (w *world) mustRefuse(want lease.Reason, c lease.Command) {
 	w.t.Helper()
 	r := w.do(c)
 	if r.Refusal == nil || r.Refusal.Reason != want {
@@ -135,13 +135,13 @@ func checkout(n byte, feature string, count int) lease.Checkout {
 	}
 }
 
-func as(c lease.Checkout, user, host string) lease.Checkout {
+func asUser(c lease.Checkout, user, host string) lease.Checkout {
 	c.Principal = lease.Principal{User: user, Host: host}
 	return c
 }
 
 // withItem adds another feature to a checkout.
-func and(c lease.Checkout, feature string, count int) lease.Checkout {
+func withItem(c lease.Checkout, feature string, count int) lease.Checkout {
 	c.Items = append(append([]lease.Item(nil), c.Items...), lease.Item{Feature: feature, Count: count})
 	return c
 }
@@ -160,7 +160,7 @@ func (w *world) equal(what string, got, want any) {
 }
 
 // fullOrShort returns the first value in a full run of the tests, and the second with -short.
-func inFull[T any](full, short T) T {
+func fullOrShort[T any](full, short T) T {
 	if testing.Short() {
 		return short
 	}
@@ -171,12 +171,12 @@ func inFull[T any](full, short T) T {
 func reloaded(b *lease.Ledger) (*lease.Ledger, error) {
 	f := b.Freeze()
 	load := lease.NewLoader(f.Header())
-	restate(f, load, func(*lease.DrawRecord) {})
+	loadRecords(f, load, func(*lease.DrawRecord) {})
 	return load.Finish()
 }
 
 // loadRecords passes the records of a view to a loader, and lets a function change the draws. It omits mirrors and settings.
-func restate(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
+func loadRecords(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
 	for _, x := range f.Licenses() {
 		load.License(x)
 	}

@@ -45,7 +45,7 @@ func comparePage(t *testing.T, page, row string, want map[string]string) {
 }
 
 // formatRoles formats a rule like the Roles column of docs/reference/api.md.
-func onPage(r auth.Rule) string {
+func formatRoles(r auth.Rule) string {
 	text := ""
 	for _, role := range r.Roles {
 		text += role.String() + ", "
@@ -60,9 +60,9 @@ func onPage(r auth.Rule) string {
 // The generated reference has only the calls with an HTTP route, so the guide must list the others.
 func TestAPIPageHasEveryGRPCOnlyCallWithItsRoles(t *testing.T) {
 	want, routes := map[string]string{}, readText(t, "proto/gateway.yaml")
-	for _, m := range ownMethods() {
+	for _, m := range allAPIMethods() {
 		if !strings.Contains(routes, "selector: "+string(m.FullName())+",") {
-			want[fmt.Sprintf("%s.%s", m.Parent().Name(), m.Name())] = onPage(auth.Rules[fullName(m)])
+			want[fmt.Sprintf("%s.%s", m.Parent().Name(), m.Name())] = formatRoles(auth.Rules[fullName(m)])
 		}
 	}
 	comparePage(t, "docs/reference/api.md", "([A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)

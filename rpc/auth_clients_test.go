@@ -26,26 +26,26 @@ import (
 
 // testOffice is a leader and a follower with sample data. The users ann and zoltan each have a lease, a queue entry, a
 // released lease and a denial. A mirrored server has another user, zelda, in its queue.
-type office struct {
+type testOffice struct {
 	leader, follower *api
 	// These are access tokens. ann is a client token that is scoped to the user ann, and shared is a client token for any
 	// user.
 	admin, ann, shared string
 }
 
-func startOffice(t *testing.T, change func(*Config)) *office {
+func startOffice(t *testing.T, change func(*Config)) *testOffice {
 	node := newFakeNode(t)
-	o := &office{leader: startAPI(t, node, change)}
+	o := &testOffice{leader: startAPI(t, node, change)}
 	o.leader.checkout(t, "mesh", "zoltan")
 	o.leader.checkout(t, "cad", "ann")
-	o.admin = node.give(t, access.Token{Role: access.Admin})
+	o.admin = node.createToken(t, access.Token{Role: access.Admin})
 	for _, user := range []string{"zoltan", "ann"} {
 		body := fmt.Sprintf(`{"feature":"mesh","user":%q,"queue_ms":60000}`, user)
 		wantRefusal(t, o.leader.post(t, "/v1/checkout", body, "Authorization", "Bearer "+o.admin), 202, lease.InQueue)
 	}
 	mirrorPool(t, node, lease.ExternalWaiter{User: "zelda", Host: "ws9", Count: 1})
-	o.ann = node.give(t, access.Token{Role: access.Client, User: "ann"})
-	o.shared = node.give(t, access.Token{Role: access.Client})
+	o.ann = node.createToken(t, access.Token{Role: access.Client, User: "ann"})
+	o.shared = node.createToken(t, access.Token{Role: access.Client})
 
 	site := simulated.NewSite("c", time.Now().Add(-time.Hour))
 	store := site.Open(history.Config{Dir: t.TempDir()})
@@ -92,7 +92,7 @@ func applyTo(t *testing.T, node *fakeNode, cmd lease.Command) *lease.Reply {
 	return applied.Reply
 }
 
-func (o *office) allow(t *testing.T, showHolders bool, networks ...string) {
+func (o *testOffice) setClientSettings(t *testing.T, showHolders bool, networks ...string) {
 	t.Helper()
 	list, err := auth.ParseNetworks(networks)
 	if err != nil {
@@ -103,12 +103,12 @@ func (o *office) allow(t *testing.T, showHolders bool, networks ...string) {
 	}
 }
 
-func (a *api) getAs(t *testing.T, token, path string) answer {
+func (a *api) getAs(t *testing.T, token, path string) httpResponse {
 	t.Helper()
 	return a.call(t, http.MethodGet, path, "", "Authorization", "Bearer "+token)
 }
 
-func namesOthers(text string) bool {
+func mentionsOtherUsers(text string) bool {
 	return strings.Contains(text, "zoltan") || strings.Contains(text, "zelda")
 }
 
@@ -116,10 +116,10 @@ func TestUserScopedTokenReadsOnlyThatUsersRecords(t *testing.T) {
 	o := startOffice(t, nil)
 	for _, a := range []*api{o.leader, o.follower} {
 		for _, path := range []string{"/v1/leases", "/v1/queue", "/v1/denials", "/v1/usage"} {
-			if got := a.getAs(t, o.admin, path); !namesOthers(got.text) {
+			if got := a.getAs(t, o.admin, path); !mentionsOtherUsers(got.text) {
 				t.Fatalf("%s has no records of other users: %s", path, got.text)
 			}
-			if got := a.getAs(t, o.ann, path); !strings.Contains(got.text, `"user":"ann"`) || namesOthers(got.text) {
+			if got := a.getAs(t, o.ann, path); !strings.Contains(got.text, `"user":"ann"`) || mentionsOtherUsers(got.text) {
 				t.Errorf("%s: %d %s", path, got.status, got.text)
 			}
 			wantRefusal(t, a.getAs(t, o.ann, path+"?user=zoltan"), 403, lease.Forbidden, `scoped to user "ann"`)
@@ -138,14 +138,14 @@ func TestFiltersDoNotRevealOtherUsersToAUserScopedToken(t *testing.T) {
 		"leases?search=zoltan&totals=true", "leases?feature=mesh&sort=user&include_drawn=true", "leases?feature=mesh&stale=true",
 		"queue?feature=fem", "denials?search=zoltan&totals=true", "denials?totals=true", "usage?oldest_first=true&page_size=1", "status",
 	} {
-		if got := o.leader.getAs(t, o.admin, "/v1/"+query); !namesOthers(got.text) {
+		if got := o.leader.getAs(t, o.admin, "/v1/"+query); !mentionsOtherUsers(got.text) {
 			t.Errorf("%s selects no records of other users: %s", query, got.text)
 		}
-		if got := o.leader.getAs(t, o.ann, "/v1/"+query); got.status != 200 || namesOthers(got.text) {
+		if got := o.leader.getAs(t, o.ann, "/v1/"+query); got.status != 200 || mentionsOtherUsers(got.text) {
 			t.Errorf("%s: %d %s", query, got.status, got.text)
 		}
 	}
-	if got := o.leader.getAs(t, o.ann, "/ui/events?once=true"); !strings.Contains(got.text, "GET /v1/denials") || namesOthers(got.text) {
+	if got := o.leader.getAs(t, o.ann, "/ui/events?once=true"); !strings.Contains(got.text, "GET /v1/denials") || mentionsOtherUsers(got.text) {
 		t.Errorf("the dashboard's stream: %d %s", got.status, got.text)
 	}
 }
@@ -153,10 +153,10 @@ func TestFiltersDoNotRevealOtherUsersToAUserScopedToken(t *testing.T) {
 // The test calls every method, so that it also covers those that are added later.
 func TestNoMethodRevealsOtherUsersToAClient(t *testing.T) {
 	o := startOffice(t, nil)
-	o.allow(t, false, "127.0.0.1=default")
+	o.setClientSettings(t, false, "127.0.0.1=default")
 	for _, a := range []*api{o.leader, o.follower} {
 		conn := a.dial(t)
-		for _, m := range ownMethods() {
+		for _, m := range allAPIMethods() {
 			if m.IsStreamingClient() || m.IsStreamingServer() {
 				continue
 			}
@@ -172,7 +172,7 @@ func TestNoMethodRevealsOtherUsersToAClient(t *testing.T) {
 					}
 					reply, _ := newReply(fullName(m))
 					_ = conn.Invoke(ctx, fullName(m), req, reply) // a refusal leaves the reply empty
-					if text := protojson.Format(reply); namesOthers(text) {
+					if text := protojson.Format(reply); mentionsOtherUsers(text) {
 						t.Errorf("%s for user %q: %s", m.Name(), user, text)
 					}
 				}
@@ -183,7 +183,7 @@ func TestNoMethodRevealsOtherUsersToAClient(t *testing.T) {
 
 func TestShowHoldersLetsClientsSeeWhoHoldsSeats(t *testing.T) {
 	o := startOffice(t, nil)
-	o.allow(t, true, "127.0.0.1=default")
+	o.setClientSettings(t, true, "127.0.0.1=default")
 	for _, a := range []*api{o.leader, o.follower} {
 		for _, header := range [][]string{{"Authorization", "Bearer " + o.ann}, {"Authorization", "Bearer " + o.shared}, nil} {
 			held := a.call(t, "GET", "/v1/leases?user=zoltan", "", header...)
@@ -195,7 +195,7 @@ func TestShowHoldersLetsClientsSeeWhoHoldsSeats(t *testing.T) {
 				t.Errorf("the queue: %s", waiting.text)
 			}
 			for _, path := range []string{"/v1/denials", "/v1/usage", "/v1/denials?user=zoltan"} {
-				if got := a.call(t, "GET", path, "", header...); got.status == 200 && namesOthers(got.text) {
+				if got := a.call(t, "GET", path, "", header...); got.status == 200 && mentionsOtherUsers(got.text) {
 					t.Errorf("%s: %s", path, got.text)
 				}
 			}
@@ -204,8 +204,8 @@ func TestShowHoldersLetsClientsSeeWhoHoldsSeats(t *testing.T) {
 	if own := o.leader.getAs(t, o.ann, "/v1/leases?user=ann"); own.str(t, "leases", 0, "session_id") == "" {
 		t.Errorf("a user's own lease is incomplete: %s", own.text)
 	}
-	lab := o.leader.node.give(t, access.Token{Role: access.Client, Tenant: "lab"})
-	if got := o.leader.getAs(t, lab, "/v1/leases"); got.status != 200 || namesOthers(got.text) {
+	lab := o.leader.node.createToken(t, access.Token{Role: access.Client, Tenant: "lab"})
+	if got := o.leader.getAs(t, lab, "/v1/leases"); got.status != 200 || mentionsOtherUsers(got.text) {
 		t.Errorf("a client of another tenant: %d %s", got.status, got.text)
 	}
 }
@@ -229,7 +229,7 @@ func TestClientNetworkCanUseSeatsWithoutAToken(t *testing.T) {
 	o := startOffice(t, nil)
 	const checkout = `{"feature":"cad","user":"bob"}`
 	wantRefusal(t, o.leader.post(t, "/v1/checkout", checkout), 401, apierror.Unauthenticated)
-	o.allow(t, false, "127.0.0.0/8=lab", "127.0.0.1=default")
+	o.setClientSettings(t, false, "127.0.0.0/8=lab", "127.0.0.1=default")
 	for _, a := range []*api{o.leader, o.follower} {
 		got := a.post(t, "/v1/checkout", checkout, auth.ForwardKey, "1")
 		session := fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, got.str(t, "session", "id"), got.str(t, "session", "secret"))
@@ -248,16 +248,16 @@ func TestClientNetworkCanUseSeatsWithoutAToken(t *testing.T) {
 		wantRefusal(t, a.get(t, "/v1/leases?user=ann"), 401, apierror.Unauthenticated)
 		wantRefusal(t, a.get(t, "/ui/events?once=true"), 401, apierror.Unauthenticated)
 	}
-	pipe := o.leader.pipe(t)
+	pipe := o.leader.openPipeline(t)
 	pipe.send(&pb.PipelineCall{Number: 1, Of: &pb.PipelineCall_Checkout{Checkout: &pb.CheckoutRequest{Feature: "cad", User: "bob"}}})
-	if got := pipe.answer(); got.GetCheckout() == nil {
+	if got := pipe.nextResponse(); got.GetCheckout() == nil {
 		t.Errorf("a checkout on a pipeline: %v", got)
 	}
 }
 
 func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
 	proxied := startOffice(t, trustLoopback)
-	proxied.allow(t, false, "198.51.100.0/24=lab", "127.0.0.1=default")
+	proxied.setClientSettings(t, false, "198.51.100.0/24=lab", "127.0.0.1=default")
 	if got := proxied.leader.call(t, "GET", "/v1/whoami", "", auth.ForwardedForKey, "198.51.100.7"); got.str(t, "tenant") != "lab" {
 		t.Errorf("behind a proxy: %s", got.text)
 	}
@@ -270,7 +270,7 @@ func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
 	}
 
 	direct := startOffice(t, nil)
-	direct.allow(t, false, "198.51.100.0/24=default")
+	direct.setClientSettings(t, false, "198.51.100.0/24=default")
 	direct.leader.node.set(func() { direct.leader.node.peers = nil })
 	claimed := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardedForKey, "198.51.100.7")
 	hopped := metadata.AppendToOutgoingContext(t.Context(), auth.HopKey, "1", auth.CallerIPKey, "198.51.100.7", auth.CallerNameKey, "x")
@@ -284,7 +284,7 @@ func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
 
 func TestClientNetworkCanWaitForASeatWithoutAToken(t *testing.T) {
 	o := startOffice(t, nil)
-	o.allow(t, false, "127.0.0.1=default")
+	o.setClientSettings(t, false, "127.0.0.1=default")
 	o.leader.post(t, "/v1/checkout", `{"feature":"solver","count":5,"user":"carl"}`)
 	// The request is authenticated again before its last attempt.
 	wantRefusal(t, o.leader.post(t, "/v1/checkout", `{"feature":"solver","user":"bob","wait_ms":20}`), 409, lease.NoSeats)

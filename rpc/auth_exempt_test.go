@@ -46,9 +46,9 @@ func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
 	if problem, _ := apierror.Details(status.Convert(err)); problem.GetReason() != string(lease.InQueue) {
 		t.Fatalf("the sixth checkout is not queued: %v", err)
 	}
-	oldPipe := leader.pipe(t)
-	oldPipe.send(renewal(1, running.SessionId, running.SessionSecret))
-	oldPipe.answer()
+	oldPipe := leader.openPipeline(t)
+	oldPipe.send(renewCall(1, running.SessionId, running.SessionSecret))
+	oldPipe.nextResponse()
 
 	first, err := pb.NewAccessClient(leader.dial(t)).AclBootstrap(ctx, &pb.AclBootstrapRequest{})
 	want("enabling authentication", codes.OK)(first, err)
@@ -68,9 +68,9 @@ func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
 	if got := leader.post(t, "/v1/renew", body); got.status != http.StatusOK {
 		t.Errorf("a heartbeat over HTTP: %d %s", got.status, got.text)
 	}
-	for _, p := range []*pipe{oldPipe, leader.pipe(t)} {
-		p.send(renewal(2, running.SessionId, running.SessionSecret), asks(3, running))
-		got := p.answers(2)
+	for _, p := range []*testPipeline{oldPipe, leader.openPipeline(t)} {
+		p.send(renewCall(2, running.SessionId, running.SessionSecret), checkoutCall(3, running))
+		got := p.responses(2)
 		if len(got[2].GetRenewed().GetLeases()) != 1 {
 			t.Errorf("a heartbeat on a pipeline: %v", got[2])
 		}
@@ -97,8 +97,8 @@ func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
 	want("a continued session without its token", codes.Unauthenticated)(renew(continued))
 
 	of := func(r *pb.CheckoutRequest) [2]string { return [2]string{r.SessionId, r.SessionSecret} }
-	want("a batch of later sessions", codes.Unauthenticated)(seats.RenewBatch(ctx, pack(t, of(later))))
-	batch, err := pb.NewSeatsClient(follower.dial(t)).RenewBatch(forwarded, pack(t, of(later), of(running), of(newRequest())))
+	want("a batch of later sessions", codes.Unauthenticated)(seats.RenewBatch(ctx, renewBatchRequest(t, of(later))))
+	batch, err := pb.NewSeatsClient(follower.dial(t)).RenewBatch(forwarded, renewBatchRequest(t, of(later), of(running), of(newRequest())))
 	const renewed, unknown = pb.RenewResult_RENEW_RESULT_RENEWED, pb.RenewResult_RENEW_RESULT_SESSION_UNKNOWN
 	if !slices.Equal(batch.GetResults(), []pb.RenewResult{unknown, renewed, unknown}) {
 		t.Errorf("a mixed batch: %v, %v", batch, err)

@@ -24,14 +24,14 @@ import (
 )
 
 // routeResult is the result of a call over one route, which is either gRPC or a JSON route.
-type outcome struct {
-	way       string
+type routeResult struct {
+	routeName string
 	forbidden bool
 	text      string
 }
 
 // callAllRoutes makes a call over gRPC and over each JSON route of its method.
-func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.MethodDescriptor, token string, fields map[string]any) []outcome {
+func (a *api) callAllRoutes(t *testing.T, conn *grpc.ClientConn, m protoreflect.MethodDescriptor, token string, fields map[string]any) []routeResult {
 	t.Helper()
 	body, _ := json.Marshal(fields)
 	req := newRequest(t, m).(proto.Message)
@@ -45,7 +45,7 @@ func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.M
 		_ = stream.CloseSend()
 		err = stream.RecvMsg(reply)
 	}
-	all := []outcome{{fullName(m), status.Code(err) == codes.PermissionDenied, fmt.Sprint(reply, err)}}
+	all := []routeResult{{fullName(m), status.Code(err) == codes.PermissionDenied, fmt.Sprint(reply, err)}}
 	rule := regexp.MustCompile(`(?s)selector: ` + string(m.FullName()) + `\b.*?(selector|\z)`).FindString(readText(t, "proto/gateway.yaml"))
 	for _, route := range regexp.MustCompile(`(get|post|put|delete): "?(/[\w/-]+)(\{)?`).FindAllStringSubmatch(rule, -1) {
 		verb, path, sent := strings.ToUpper(route[1]), route[2]+strings.ReplaceAll(route[3], "{", "job"), string(body)
@@ -57,7 +57,7 @@ func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.M
 			path, sent = path+"?"+query.Encode(), ""
 		}
 		got := a.call(t, verb, path, sent, "Authorization", "Bearer "+token)
-		all = append(all, outcome{verb + " " + path, got.status == http.StatusForbidden, got.text})
+		all = append(all, routeResult{verb + " " + path, got.status == http.StatusForbidden, got.text})
 	}
 	return all
 }
@@ -65,7 +65,7 @@ func (a *api) callEveryWay(t *testing.T, conn *grpc.ClientConn, m protoreflect.M
 // The test calls every API method on each of its routes, with tokens of several roles that are scoped to the tenant lab. The
 // requests include every identifier and secret that could have leaked from the default tenant.
 func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
-	a := lendingAPI(t)
+	a := startBorrowAPI(t)
 	id, secret, held := a.checkout(t, "cad", "hidden-user")
 	rawID, _ := hex.DecodeString(id)
 	borrowed := a.post(t, "/v1/borrow", `{"feature":"van","user":"hidden-user","host":"ws1","term_ms":"3600000"}`)
@@ -73,13 +73,13 @@ func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
 	a.post(t, "/v1/notes", `{"key":"k","text":"hidden-note","keep_ms":60000}`)
 	a.post(t, "/v1/prices", `{"prices":[{"vendor":"acme","feature":"hidden-price","price":1}]}`)
 	a.post(t, "/v1/products", `{"products":[{"vendor":"acme","name":"hidden-product","features":["cad"]}]}`)
-	admin := "Bearer " + a.node.give(t, access.Token{Role: access.Admin})
+	admin := "Bearer " + a.node.createToken(t, access.Token{Role: access.Admin})
 	conn := a.dial(t)
 
 	routes := map[string]bool{}
 	for _, role := range []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor, access.Admin} {
-		token := a.node.give(t, access.Token{Role: role, Tenant: "lab"})
-		for _, m := range ownMethods() {
+		token := a.node.createToken(t, access.Token{Role: role, Tenant: "lab"})
+		for _, m := range allAPIMethods() {
 			rule := auth.Rules[fullName(m)]
 			for _, c := range []struct {
 				fields  map[string]any
@@ -103,12 +103,12 @@ func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
 					continue
 				}
 				want := c.foreign || rule.Wide || !rule.Allows(role)
-				for _, got := range a.callEveryWay(t, conn, m, token, c.fields) {
-					if path, _, _ := strings.Cut(got.way, "?"); path != fullName(m) {
+				for _, got := range a.callAllRoutes(t, conn, m, token, c.fields) {
+					if path, _, _ := strings.Cut(got.routeName, "?"); path != fullName(m) {
 						routes[path] = true
 					}
 					if got.forbidden != want || strings.Contains(got.text, "hidden-") || strings.Contains(got.text, "2026.0") {
-						t.Errorf("%s as %s with %.60v: want it forbidden: %v; got %s", got.way, role, c.fields, want, got.text)
+						t.Errorf("%s as %s with %.60v: want it forbidden: %v; got %s", got.routeName, role, c.fields, want, got.text)
 					}
 				}
 			}
@@ -119,7 +119,7 @@ func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
 	}
 
 	for tenant, want := range map[string]lease.Reason{"lab": lease.Forbidden, lease.DefaultTenant: ""} {
-		stream, err := pb.NewSeatsClient(conn).Pipeline(withToken(t.Context(), a.node.give(t, access.Token{Role: access.Client, Tenant: tenant})))
+		stream, err := pb.NewSeatsClient(conn).Pipeline(withToken(t.Context(), a.node.createToken(t, access.Token{Role: access.Client, Tenant: tenant})))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ import (
 )
 
 // allAPIMethods returns the descriptors of all API methods.
-func ownMethods() (list []protoreflect.MethodDescriptor) {
+func allAPIMethods() (list []protoreflect.MethodDescriptor) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("seatkeeper.v1", func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			methods := f.Services().Get(i).Methods()
@@ -44,7 +44,7 @@ func fullName(m protoreflect.MethodDescriptor) string {
 
 func TestEveryMethodIsListedInTheMethodAndRoleTables(t *testing.T) {
 	known := map[string]bool{}
-	for _, m := range ownMethods() {
+	for _, m := range allAPIMethods() {
 		name := fullName(m)
 		known[name] = true
 		if _, ok := wire.Methods[name]; !ok {
@@ -98,7 +98,7 @@ var tenantless = map[string]bool{
 }
 
 // createToken adds an access token directly to the node's table and returns the token's text.
-func (n *fakeNode) give(t *testing.T, x access.Token) string {
+func (n *fakeNode) createToken(t *testing.T, x access.Token) string {
 	t.Helper()
 	n.mu.Lock()
 	first := !n.tokens.Enforced()
@@ -119,12 +119,12 @@ func withToken(ctx context.Context, text string) context.Context {
 func TestEachRoleCanCallExactlyTheMethodsInItsRules(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	tokens := map[access.Role]string{access.Admin: node.give(t, access.Token{Role: access.Admin})}
+	tokens := map[access.Role]string{access.Admin: node.createToken(t, access.Token{Role: access.Admin})}
 	for _, role := range []access.Role{access.Viewer, access.Operator, access.Vendor, access.Client, access.Mirror, access.Scheduler} {
-		tokens[role] = node.give(t, access.Token{Role: role})
+		tokens[role] = node.createToken(t, access.Token{Role: role})
 	}
 	conn := a.dial(t)
-	for _, m := range ownMethods() {
+	for _, m := range allAPIMethods() {
 		name := fullName(m)
 		if m.IsStreamingClient() || m.IsStreamingServer() || auth.Rules[name].Open {
 			continue
@@ -166,11 +166,11 @@ func newRequest(t *testing.T, m protoreflect.MethodDescriptor) any {
 func TestStreamingCallsAreAuthorized(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	admin := node.give(t, access.Token{Role: access.Admin})
-	viewer := node.give(t, access.Token{Role: access.Viewer})
-	client := node.give(t, access.Token{Role: access.Client, User: "ann"})
+	admin := node.createToken(t, access.Token{Role: access.Admin})
+	viewer := node.createToken(t, access.Token{Role: access.Viewer})
+	client := node.createToken(t, access.Token{Role: access.Client, User: "ann"})
 	conn := a.dial(t)
-	for _, m := range ownMethods() {
+	for _, m := range allAPIMethods() {
 		if !m.IsStreamingClient() && !m.IsStreamingServer() {
 			continue
 		}
@@ -296,8 +296,8 @@ func TestJSONRoutesEnforceAccessTokens(t *testing.T) {
 func TestTenantScopedAdminIsLimitedToItsTenant(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	node.give(t, access.Token{Role: access.Admin})
-	boss := "Bearer " + node.give(t, access.Token{Role: access.Admin, Tenant: "acme"})
+	node.createToken(t, access.Token{Role: access.Admin})
+	boss := "Bearer " + node.createToken(t, access.Token{Role: access.Admin, Tenant: "acme"})
 	for _, c := range []struct {
 		method, path, body string
 		want               int
@@ -336,7 +336,7 @@ func TestTokensRequiredRefusesCallsBeforeBootstrap(t *testing.T) {
 func TestFollowerRedirectsAnUnknownTokenToTheLeader(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	node.give(t, access.Token{Role: access.Admin})
+	node.createToken(t, access.Token{Role: access.Admin})
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
 	fresh := access.Text([8]byte{9}, [32]byte{9})
 	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+fresh, "X-Seatkeeper-Forward", "0"); r.status != http.StatusTemporaryRedirect {
@@ -392,8 +392,8 @@ func TestClientCertificateRestrictsAClientToItsUser(t *testing.T) {
 	if _, err := peer.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob"}); err != nil {
 		t.Errorf("forwarded by a node: %v", err)
 	}
-	node.give(t, access.Token{Role: access.Admin})
-	bobs := node.give(t, access.Token{Role: access.Client, User: "bob"})
+	node.createToken(t, access.Token{Role: access.Admin})
+	bobs := node.createToken(t, access.Token{Role: access.Client, User: "bob"})
 	if _, err := ann.Checkout(withToken(t.Context(), bobs), &pb.CheckoutRequest{Feature: "cad"}); status.Code(err) != codes.PermissionDenied {
 		t.Errorf("with the token of another user: %v", err)
 	}
@@ -402,9 +402,9 @@ func TestClientCertificateRestrictsAClientToItsUser(t *testing.T) {
 // If the caller asks for forwarding, a follower passes a token that it does not know to the leader.
 func TestLeaderValidatesATokenThatAFollowerDoesNotKnow(t *testing.T) {
 	leader, follower := startPair(t)
-	known := leader.node.give(t, access.Token{Role: access.Admin})
+	known := leader.node.createToken(t, access.Token{Role: access.Admin})
 	follower.node.mu.Lock()
-	follower.node.tokens, _ = (*access.Table)(nil).Create(strangeToken(), true, 0)
+	follower.node.tokens, _ = (*access.Table)(nil).Create(unrelatedToken(), true, 0)
 	follower.node.mu.Unlock()
 	for _, c := range []struct {
 		what, text string
@@ -424,7 +424,7 @@ func TestLeaderValidatesATokenThatAFollowerDoesNotKnow(t *testing.T) {
 	}
 }
 
-func strangeToken() access.Token {
+func unrelatedToken() access.Token {
 	x := access.Token{Role: access.Admin}
 	x.ID, x.Digest, _ = access.Parse(access.Text([8]byte{99}, [32]byte{99}))
 	return x

@@ -31,11 +31,11 @@ type twoVendors struct {
 	admin            string
 	today            lease.Date // the issue date of new files
 	signers          map[string]string
-	live             map[string]answer // the response to a checkout that is still held, by vendor
+	live             map[string]httpResponse // the response to a checkout that is still held, by vendor
 }
 
 // mustCall makes a call on the leader with the given access token. The test fails unless the call succeeds.
-func (v *twoVendors) as(token, method, path, body string) answer {
+func (v *twoVendors) mustCall(token, method, path, body string) httpResponse {
 	v.t.Helper()
 	got := v.leader.call(v.t, method, path, body, "Authorization", "Bearer "+token)
 	if got.status != http.StatusOK {
@@ -45,7 +45,7 @@ func (v *twoVendors) as(token, method, path, body string) answer {
 }
 
 func (v *twoVendors) token(fields string) string {
-	return v.as(v.admin, "POST", "/v1/tokens", fields).str(v.t, "secret")
+	return v.mustCall(v.admin, "POST", "/v1/tokens", fields).str(v.t, "secret")
 }
 
 // file returns a signed license in base64. A file without entries is a revocation.
@@ -63,7 +63,7 @@ func (v *twoVendors) file(vendor, tenant, id string, entries ...lease.Entitlemen
 }
 
 func (v *twoVendors) install(file string) {
-	v.as(v.admin, "POST", "/v1/licenses", fmt.Sprintf(`{"file":%q,"replace":true}`, file))
+	v.mustCall(v.admin, "POST", "/v1/licenses", fmt.Sprintf(`{"file":%q,"replace":true}`, file))
 }
 
 // use checks out seats, is denied one more, returns the seats and checks them out again.
@@ -71,10 +71,10 @@ func (v *twoVendors) use(vendor, feature, version string, seats int) {
 	request := func(user string, count int) string {
 		return fmt.Sprintf(`{"feature":%q,"version":%q,"count":%d,"user":"%s-%s","host":"%[4]s-host"}`, feature, version, count, vendor, user)
 	}
-	first := v.as(v.admin, "POST", "/v1/checkout", request("past", seats))
+	first := v.mustCall(v.admin, "POST", "/v1/checkout", request("past", seats))
 	wantRefusal(v.t, v.leader.post(v.t, "/v1/checkout", request("denied", 1), "Authorization", "Bearer "+v.admin), http.StatusConflict, lease.NoSeats)
-	v.as(v.admin, "POST", "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, first.str(v.t, "session", "id"), first.str(v.t, "session", "secret")))
-	v.live[vendor] = v.as(v.admin, "POST", "/v1/checkout", request("live", seats))
+	v.mustCall(v.admin, "POST", "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, first.str(v.t, "session", "id"), first.str(v.t, "session", "secret")))
+	v.live[vendor] = v.mustCall(v.admin, "POST", "/v1/checkout", request("live", seats))
 }
 
 func entry(feature, version string, count int) lease.Entitlement {
@@ -82,7 +82,7 @@ func entry(feature, version string, count int) lease.Entitlement {
 }
 
 func startTwoVendors(t *testing.T) *twoVendors {
-	v := &twoVendors{t: t, signers: map[string]string{}, live: map[string]answer{}}
+	v := &twoVendors{t: t, signers: map[string]string{}, live: map[string]httpResponse{}}
 	var trusted []string
 	for _, vendor := range []string{"acme", "zeta"} {
 		signer, verifier, err := license.GenerateKey(vendor)
@@ -157,7 +157,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 	})
 
 	t.Run("every route", func(t *testing.T) {
-		before := v.as(v.admin, "GET", "/v1/licenses?vendor=zeta", "").text
+		before := v.mustCall(v.admin, "GET", "/v1/licenses?vendor=zeta", "").text
 		requests := []struct {
 			fields  map[string]any
 			foreign bool // the request names zeta, and must be refused
@@ -177,7 +177,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 		}
 		for _, a := range []*api{v.leader, v.follower} {
 			conn := dialForwarding(t, a)
-			for _, m := range ownMethods() {
+			for _, m := range allAPIMethods() {
 				if rule := auth.Rules[fullName(m)]; !rule.Allows(access.Vendor) {
 					continue
 				}
@@ -187,16 +187,16 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 					if slices.ContainsFunc(slices.Collect(maps.Keys(r.fields)), func(name string) bool { return m.Input().Fields().ByName(protoreflect.Name(name)) == nil }) {
 						continue
 					}
-					for _, got := range a.callEveryWay(t, conn, m, bound, r.fields) {
+					for _, got := range a.callAllRoutes(t, conn, m, bound, r.fields) {
 						if want := r.foreign || !allowed; got.forbidden != want || !r.foreign && strings.Contains(got.text, "zeta") {
-							t.Errorf("%.80s with %.40v: want it forbidden: %v; got %.200s", got.way, r.fields, want, got.text)
+							t.Errorf("%.80s with %.40v: want it forbidden: %v; got %.200s", got.routeName, r.fields, want, got.text)
 						}
 					}
 					if !r.foreign {
-						for _, got := range a.callEveryWay(t, conn, m, unbound, r.fields) {
+						for _, got := range a.callAllRoutes(t, conn, m, unbound, r.fields) {
 							revealed = revealed || strings.Contains(got.text, "zeta")
 							if got.forbidden {
-								t.Errorf("%.80s is refused for an unbound token: %s", got.way, got.text)
+								t.Errorf("%.80s is refused for an unbound token: %s", got.routeName, got.text)
 							}
 						}
 					}
@@ -213,19 +213,19 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 				t.Errorf("/metrics: %d", got.status)
 			}
 		}
-		if after := v.as(v.admin, "GET", "/v1/licenses?vendor=zeta", "").text; after != before {
+		if after := v.mustCall(v.admin, "GET", "/v1/licenses?vendor=zeta", "").text; after != before {
 			t.Errorf("zeta's licenses have changed:\n%.300s\n%.300s", before, after)
 		}
 	})
 
 	t.Run("figures", func(t *testing.T) {
-		get := func(path string) map[string]any { return v.as(bound, "GET", path, "").body }
+		get := func(path string) map[string]any { return v.mustCall(bound, "GET", path, "").body }
 		var peak float64
 		for _, cell := range get("/v1/usage/heatmap")["cells"].([]any) {
 			peak = max(peak, dig(cell, "peak").(float64))
 		}
 		status, held := get("/v1/status"), v.live["acme"]
-		verified := v.as(bound, "POST", "/v1/verify", fmt.Sprintf(`{"lease_id":%q,"fencing_token":%q}`, held.str(t, "leases", 0, "id"), held.str(t, "leases", 0, "fencing_token")))
+		verified := v.mustCall(bound, "POST", "/v1/verify", fmt.Sprintf(`{"lease_id":%q,"fencing_token":%q}`, held.str(t, "leases", 0, "id"), held.str(t, "leases", 0, "fencing_token")))
 		for what, c := range map[string][2]any{
 			"heatmap peak":     {peak, 2},
 			"peak of all":      {dig(get("/v1/usage/sums?across_features=true"), "sums", 0, "peak"), 2},
@@ -246,7 +246,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 		lab := v.token(`{"role":"vendor","vendor":"acme","tenant":"lab"}`)
 		v.install(v.file("zeta", "lab", "main", entry("zeta-lab", "1.0", 1)))
 		for _, path := range []string{"/v1/licenses", "/v1/status"} {
-			if got := v.as(lab, "GET", path, "").text; !strings.Contains(got, "lab-only") || strings.Contains(got, `"cad"`) || strings.Contains(got, "zeta") {
+			if got := v.mustCall(lab, "GET", path, "").text; !strings.Contains(got, "lab-only") || strings.Contains(got, `"cad"`) || strings.Contains(got, "zeta") {
 				t.Errorf("%s: %.300s", path, got)
 			}
 		}
@@ -254,11 +254,11 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 	})
 
 	t.Run("own licenses", func(t *testing.T) {
-		v.as(bound, "POST", "/v1/licenses", fmt.Sprintf(`{"file":%q,"replace":true}`, v.file("acme", "default", "main", entry("cad", "1.0", 1))))
-		if got := v.as(bound, "GET", "/v1/status", "").body["alarms"]; fmt.Sprint(got) != "[feature cad: 1 seat is in use beyond the licensed count]" {
+		v.mustCall(bound, "POST", "/v1/licenses", fmt.Sprintf(`{"file":%q,"replace":true}`, v.file("acme", "default", "main", entry("cad", "1.0", 1))))
+		if got := v.mustCall(bound, "GET", "/v1/status", "").body["alarms"]; fmt.Sprint(got) != "[feature cad: 1 seat is in use beyond the licensed count]" {
 			t.Errorf("the alarms after a downgrade are %v", got)
 		}
-		remove := func(body string) answer {
+		remove := func(body string) httpResponse {
 			return v.follower.post(t, "/v1/licenses/remove", body, "Authorization", "Bearer "+bound)
 		}
 		if got := remove(`{"id":"main"}`); got.status != http.StatusOK || strings.Contains(got.text, "zeta") {
@@ -267,10 +267,10 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 		for _, body := range []string{`{"id":"main"}`, `{"id":"zeta-only","tenant":"zeta-customer"}`} {
 			wantRefusal(t, remove(body), http.StatusBadRequest, lease.Invalid, "no license")
 		}
-		if left := v.as(v.admin, "GET", "/v1/licenses?vendor=zeta", "").body["licenses"].([]any); len(left) != 4 {
+		if left := v.mustCall(v.admin, "GET", "/v1/licenses?vendor=zeta", "").body["licenses"].([]any); len(left) != 4 {
 			t.Errorf("zeta has %d of its 4 licenses", len(left))
 		}
-		if got := v.as(unbound, "POST", "/v1/licenses/remove", `{"id":"main"}`).text; !strings.Contains(got, "zeta-superseded") {
+		if got := v.mustCall(unbound, "POST", "/v1/licenses/remove", `{"id":"main"}`).text; !strings.Contains(got, "zeta-superseded") {
 			t.Errorf("an unbound token gets no warning about zeta's superseded license: %s", got)
 		}
 	})
@@ -279,7 +279,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 // A leader of an earlier release would ignore the vendor and create an unbound token.
 func TestVendorBoundTokenIsNotRequestedFromAnOlderLeader(t *testing.T) {
 	leader, follower := startPair(t)
-	admin := leader.node.give(t, access.Token{Role: access.Admin})
+	admin := leader.node.createToken(t, access.Token{Role: access.Admin})
 	before := leader.node.commands()
 	for _, knowsToken := range []bool{false, true} {
 		if knowsToken {

@@ -63,7 +63,7 @@ func benchCycles(b *testing.B, streamed bool) {
 	node := newFakeNode(b)
 	a := startAPI(b, node, nil)
 	cc := a.dial(b)
-	var seats takes = pb.NewSeatsClient(cc)
+	var seats seatsCaller = pb.NewSeatsClient(cc)
 	if streamed {
 		p := sdk.OpenPipeline(b.Context(), cc)
 		defer p.Close()
@@ -164,7 +164,7 @@ func BenchmarkRenew(b *testing.B) {
 	all.Wait()
 }
 
-type takes interface {
+type seatsCaller interface {
 	Checkout(ctx context.Context, r *pb.CheckoutRequest, opts ...grpc.CallOption) (*pb.CheckoutResponse, error)
 	Checkin(ctx context.Context, r *pb.CheckinRequest, opts ...grpc.CallOption) (*pb.CheckinResponse, error)
 }

@@ -34,7 +34,7 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 	}{{"cancelled", "cancelled", http.StatusNotFound}, {"next", "killed?take_back=true", http.StatusOK}} {
 		answered := make(chan int)
 		go func() { answered <- a.post(t, "/v1/bookings/hold", holdMesh(c.waits, `,"wait_ms":60000`)).status }()
-		eventually(t, "the booking waits without a concurrency slot", func() bool { return waiting(a) && a.admission.InFlight() == 0 })
+		eventually(t, "the booking waits without a concurrency slot", func() bool { return hasWaiters(a) && a.admission.InFlight() == 0 })
 		a.call(t, http.MethodDelete, "/v1/bookings/"+c.cancel, "")
 		if got := <-answered; got != c.want {
 			t.Errorf("%s: status %d, want %d", c.waits, got, c.want)
@@ -52,9 +52,9 @@ func testProgramsOfAJob(t *testing.T, version uint32) {
 	n := newFakeNode(t)
 	a := startAPI(t, n, nil)
 	n.ledger.LogVersion = version
-	n.give(t, access.Token{Role: access.Admin})
-	call := func(token access.Token, method, path, body string) answer {
-		return a.call(t, method, path, body, "Authorization", "Bearer "+n.give(t, token))
+	n.createToken(t, access.Token{Role: access.Admin})
+	call := func(token access.Token, method, path, body string) httpResponse {
+		return a.call(t, method, path, body, "Authorization", "Bearer "+n.createToken(t, token))
 	}
 	scheduler := access.Token{Role: access.Scheduler}
 	const booking = `{"id":"job","feature":"cad","count":3,"for_ms":"60000","label":"pod cad/a","job":{"user":"ann","host":"node-1","project":"wing"}}`

@@ -17,7 +17,7 @@ import (
 )
 
 // startBorrowAPI starts an API with two seats of the feature "van", which can be borrowed for up to a day.
-func lendingAPI(t *testing.T) *api {
+func startBorrowAPI(t *testing.T) *api {
 	t.Helper()
 	node := newFakeNode(t)
 	l := testLicense()
@@ -31,7 +31,7 @@ func lendingAPI(t *testing.T) *api {
 	return startAPI(t, node, nil)
 }
 
-const anHour = `{"feature":"van","user":"ann","host":"ws1","term_ms":"3600000"}`
+const borrowForAnHour = `{"feature":"van","user":"ann","host":"ws1","term_ms":"3600000"}`
 
 func (a *api) jwks(t *testing.T) (offline.Keys, string) {
 	t.Helper()
@@ -44,11 +44,11 @@ func (a *api) jwks(t *testing.T) (offline.Keys, string) {
 }
 
 func TestBorrowTokenVerifiesWithThePublishedKeys(t *testing.T) {
-	a := lendingAPI(t)
+	a := startBorrowAPI(t)
 	if set, _ := a.jwks(t); len(set.Keys) != 0 {
 		t.Errorf("%d keys before anything was borrowed", len(set.Keys))
 	}
-	got := a.post(t, "/v1/borrow", anHour)
+	got := a.post(t, "/v1/borrow", borrowForAnHour)
 	if got.status != 200 || got.str(t, "lease", "state") != "borrowed" {
 		t.Fatal(got.status, got.text)
 	}
@@ -87,9 +87,9 @@ func TestBorrowTokenVerifiesWithThePublishedKeys(t *testing.T) {
 }
 
 func TestBorrowTokenAuthorizesRenewalAndReturn(t *testing.T) {
-	a := lendingAPI(t)
-	token := a.post(t, "/v1/borrow", anHour).str(t, "token")
-	say := func(path, token, more string) answer {
+	a := startBorrowAPI(t)
+	token := a.post(t, "/v1/borrow", borrowForAnHour).str(t, "token")
+	say := func(path, token, more string) httpResponse {
 		return a.post(t, path, fmt.Sprintf(`{"token":%q%s}`, token, more))
 	}
 	parts := strings.Split(token, ".")
@@ -112,15 +112,15 @@ func TestBorrowTokenAuthorizesRenewalAndReturn(t *testing.T) {
 }
 
 func TestBorrowRefusalsHaveTheExpectedReasons(t *testing.T) {
-	a := lendingAPI(t)
-	ask := func(body string) answer { return a.post(t, "/v1/borrow", body) }
+	a := startBorrowAPI(t)
+	ask := func(body string) httpResponse { return a.post(t, "/v1/borrow", body) }
 	wantRefusal(t, ask(`{"feature":"cad","host":"ws1","term_ms":"1000"}`), 403, lease.BorrowOff, "cad")
 	wantRefusal(t, ask(`{"feature":"van","host":"ws1","term_ms":"86400001"}`), 422, lease.BorrowTooLong, "24 hours")
 	wantRefusal(t, ask(`{"feature":"van","host":"ws1"}`), 400, lease.Invalid, "term_ms")
 	wantRefusal(t, ask(`{"feature":"van","term_ms":"3600000"}`), 400, lease.Invalid, "instance")
-	ask(anHour)
-	ask(anHour)
-	wantRefusal(t, ask(anHour), 409, lease.BorrowNoneLeft, "van")
+	ask(borrowForAnHour)
+	ask(borrowForAnHour)
+	wantRefusal(t, ask(borrowForAnHour), 409, lease.BorrowNoneLeft, "van")
 	for reason, number := range map[lease.Reason]int{lease.BorrowOff: -68, lease.BorrowNoneLeft: -67, lease.BorrowTooLong: -104} {
 		if got := reason.FlexNetNumber(); got != number {
 			t.Errorf("%s has FlexNet's number %d, want %d", reason, got, number)
@@ -129,8 +129,8 @@ func TestBorrowRefusalsHaveTheExpectedReasons(t *testing.T) {
 }
 
 func TestRevokedBorrowIsQuarantinedOrFreedWithAnAlarm(t *testing.T) {
-	a := lendingAPI(t)
-	first, second := a.post(t, "/v1/borrow", anHour), a.post(t, "/v1/borrow", anHour)
+	a := startBorrowAPI(t)
+	first, second := a.post(t, "/v1/borrow", borrowForAnHour), a.post(t, "/v1/borrow", borrowForAnHour)
 	got := a.post(t, "/v1/borrow/revoke", fmt.Sprintf(`{"lease_id":%q}`, first.str(t, "lease", "id")))
 	if got.status != 200 || got.str(t, "quarantined", "state") != "quarantined" {
 		t.Fatal(got.status, got.text)
@@ -149,14 +149,14 @@ func TestRevokedBorrowIsQuarantinedOrFreedWithAnAlarm(t *testing.T) {
 }
 
 func TestRotatedKeySignsAndTheOldOneStaysPublished(t *testing.T) {
-	a := lendingAPI(t)
-	old := a.post(t, "/v1/borrow", anHour).str(t, "token")
+	a := startBorrowAPI(t)
+	old := a.post(t, "/v1/borrow", borrowForAnHour).str(t, "token")
 	got := a.post(t, "/v1/borrow/keys/rotate", `{}`)
 	if got.status != http.StatusOK {
 		t.Fatal(got.status, got.text)
 	}
 	set, _ := a.jwks(t)
-	fresh := a.post(t, "/v1/borrow", anHour).str(t, "token")
+	fresh := a.post(t, "/v1/borrow", borrowForAnHour).str(t, "token")
 	for _, token := range []string{old, fresh} {
 		if _, err := offline.Read(token, set); err != nil {
 			t.Error(err)
@@ -172,8 +172,8 @@ func TestRotatedKeySignsAndTheOldOneStaysPublished(t *testing.T) {
 }
 
 func TestNoResponseRevealsThePrivateBorrowKey(t *testing.T) {
-	a := lendingAPI(t)
-	a.post(t, "/v1/borrow", anHour)
+	a := startBorrowAPI(t)
+	a.post(t, "/v1/borrow", borrowForAnHour)
 	var seed [32]byte
 	for _, cmd := range a.node.proposed {
 		if c, ok := cmd.(lease.RotateBorrowKey); ok {

@@ -73,7 +73,7 @@ func TestRealClusterServesRequestsOnEveryNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	post := func(node int, path, body string) answer {
+	post := func(node int, path, body string) httpResponse {
 		t.Helper()
 		return callWith(t, follow, http.MethodPost, "http://"+addresses[node]+path, body)
 	}
@@ -103,7 +103,7 @@ func TestRealClusterServesRequestsOnEveryNode(t *testing.T) {
 	}
 	wantRefusal(t, post(1, "/v1/checkout", `{"feature":"cad","user":"late"}`), 409, lease.NoSeats)
 
-	waited := make(chan answer, 1)
+	waited := make(chan httpResponse, 1)
 	go func() { waited <- post(2, "/v1/checkout", `{"feature":"cad","user":"late","wait_ms":60000}`) }()
 	if got := post(0, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret)); got.status != 200 {
 		t.Error(got.text)

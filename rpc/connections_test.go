@@ -48,7 +48,7 @@ func (d *countingDialer) grpcClient(t *testing.T, a *api) *grpc.ClientConn {
 }
 
 func preview(ctx context.Context, c grpc.ClientConnInterface) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	_, err := pb.NewSeatsClient(c).Preview(ctx, &pb.PreviewRequest{Feature: "cad", User: "ann"})
 	return err
@@ -204,7 +204,7 @@ func TestTLSSessionTicketOfOneNodeWorksOnAnother(t *testing.T) {
 			settings := p.client()
 			settings.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 			for _, a := range order {
-				resp, err := over(t, settings).Get("https://" + a.addr + "/livez")
+				resp, err := httpsClient(t, settings).Get("https://" + a.addr + "/livez")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -231,7 +231,7 @@ func TestOnlyNodesGetTheTLSTicketKeys(t *testing.T) {
 		{"a node", resuming, http.StatusOK},
 		{"a resumed session", resuming, http.StatusForbidden},
 	} {
-		if got := callWith(t, over(t, c.settings), http.MethodPost, "https://"+a.addr+ticketKeysPath, "[]"); got.status != c.want {
+		if got := callWith(t, httpsClient(t, c.settings), http.MethodPost, "https://"+a.addr+ticketKeysPath, "[]"); got.status != c.want {
 			t.Errorf("%s: %d, want %d", c.who, got.status, c.want)
 		}
 	}
@@ -264,7 +264,7 @@ func TestAPIConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
 		c.PeerTLS = func() *tls.Config { return &tls.Config{RootCAs: roots.Load()} }
 	})
 	for _, settings := range []*tls.Config{p.client(), p.client(p.sign("n2", true))} {
-		callWith(t, over(t, settings), http.MethodGet, "https://"+a.addr+"/v1/status", "")
+		callWith(t, httpsClient(t, settings), http.MethodGet, "https://"+a.addr+"/v1/status", "")
 	}
 	if open := openConns(a); open != 2 {
 		t.Fatalf("%v connections are open, want 2", open)
@@ -287,7 +287,7 @@ func TestTheSDKResumesItsTLSSession(t *testing.T) {
 		}
 		eventually(t, "the connection is closed", func() bool { return openConns(a) == 0 })
 	}
-	if text := callWith(t, over(t, p.client()), http.MethodGet, "https://"+a.addr+"/metrics", "").text; !strings.Contains(text, `tls_handshakes_total{resumed="true"} 1`) {
+	if text := callWith(t, httpsClient(t, p.client()), http.MethodGet, "https://"+a.addr+"/metrics", "").text; !strings.Contains(text, `tls_handshakes_total{resumed="true"} 1`) {
 		t.Error("the second connection did not resume the session")
 	}
 }

@@ -31,7 +31,7 @@ func bufferedLog(level hclog.Level) (hclog.InterceptLogger, *logbuffer.Buffer, *
 }
 
 // nextLogLine returns the next line of a Monitor stream.
-func lineNext(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse]) string {
+func nextLogLine(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse]) string {
 	t.Helper()
 	m, err := s.Recv()
 	if err != nil {
@@ -52,7 +52,7 @@ func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"test.sub: before: n=3", "n=4"} {
-		if got := lineNext(t, stream); !strings.Contains(got, want) {
+		if got := nextLogLine(t, stream); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
 	}
@@ -60,7 +60,7 @@ func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
 	log.Trace("too deep")
 	log.Warn("plain")
 	for _, want := range []string{"[DEBUG] test: deeper: n=1", "[WARN]  test: plain"} {
-		if got := lineNext(t, stream); !strings.Contains(got, want) {
+		if got := nextLogLine(t, stream); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
 	}
@@ -75,12 +75,12 @@ func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := lineNext(t, calm); !strings.Contains(got, "plain") {
+	if got := nextLogLine(t, calm); !strings.Contains(got, "plain") {
 		t.Errorf("the newest line of its level is %q", got)
 	}
 	log.Debug("for the other")
 	log.Warn("for both")
-	if got := lineNext(t, calm); !strings.Contains(got, "for both") {
+	if got := nextLogLine(t, calm); !strings.Contains(got, "for both") {
 		t.Errorf("the reader that requested warnings got %q", got)
 	}
 	if stream, err = pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Level: "loud"}); err != nil {
@@ -105,7 +105,7 @@ func TestMonitorHandlesLinesWithInvalidUTF8(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"noise \uFFFD here", "üü", "xüü", "after"} {
-		if got := lineNext(t, stream); !strings.Contains(got, want) {
+		if got := nextLogLine(t, stream); !strings.Contains(got, want) {
 			t.Errorf("got %.80q, want %q in it", got, want)
 		}
 	}
@@ -130,7 +130,7 @@ func TestSlowLogReaderIsDisconnectedAndToldHowManyLinesItMissed(t *testing.T) {
 	for i := range lines {
 		log.Info("line", "n", i, "pad", strings.Repeat("x", 1000))
 	}
-	if took := time.Since(start); took > patience {
+	if took := time.Since(start); took > testTimeout {
 		t.Errorf("logging took %s: it waited for the reader", took)
 	}
 	got, said := 0, uint64(0)
@@ -205,9 +205,9 @@ func TestCollectSendsProfilesAndRefusesInvalidRequests(t *testing.T) {
 func TestProfilesRequireTheOperatorOrAdminRole(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	node.give(t, access.Token{Role: access.Admin})
+	node.createToken(t, access.Token{Role: access.Admin})
 	for role, want := range map[access.Role]int{access.Viewer: 403, access.Client: 403, access.Operator: 200, access.Admin: 200} {
-		token := node.give(t, access.Token{Role: role})
+		token := node.createToken(t, access.Token{Role: role})
 		if got := a.call(t, "GET", "/debug/pprof/goroutine", "", "Authorization", "Bearer "+token); got.status != want {
 			t.Errorf("%s: %d, want %d", role, got.status, want)
 		}
@@ -233,7 +233,7 @@ func TestExamineProbesTheOtherNodesOfARealCluster(t *testing.T) {
 	}
 	first := client(addresses[0])
 	eventually(t, "a cluster whose nodes all reach each other", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		x, err := first.Examine(ctx, &pb.ExamineRequest{Probe: true})
 		if err != nil || x.GetClusterId() == "" || len(x.GetRaftState().GetMembers()) != 3 || len(x.GetProbes()) != 8 {

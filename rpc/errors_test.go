@@ -19,7 +19,7 @@ import (
 
 // goldenErrorCodes lists the HTTP status, gRPC code and FlexNet error number of each reason. Scripts rely on them, so
 // changing a line changes the API.
-const goldenFaces = `
+const goldenErrorCodes = `
 booking_unknown 404 NOT_FOUND 0
 borrow_none_left 409 RESOURCE_EXHAUSTED -67
 borrow_off 403 PERMISSION_DENIED -68
@@ -59,8 +59,8 @@ func TestErrorCodesMatchThePublishedTable(t *testing.T) {
 		}
 	}
 	slices.Sort(lines)
-	if got := "\n" + strings.Join(lines, "\n") + "\n"; got != goldenFaces {
-		t.Errorf("the table is now%s\nwant%s", got, goldenFaces)
+	if got := "\n" + strings.Join(lines, "\n") + "\n"; got != goldenErrorCodes {
+		t.Errorf("the table is now%s\nwant%s", got, goldenErrorCodes)
 	}
 }
 

@@ -29,31 +29,31 @@ import (
 type fakeNode struct {
 	id string
 
-	mu       sync.Mutex
-	ledger   *lease.Ledger
-	index    uint64
-	leading  bool
-	epoch    fsm.Epoch
-	known    bool
-	peers    []cluster.Peer
-	fail     error         // if set, Propose and Read return this error
-	hold     chan struct{} // checkouts wait until it is closed
-	holdAll  bool          // makes all other commands wait for hold too
-	held     int           // the number of commands that have waited for hold
-	refused  func()        // called once, after the next refusal
-	events   []lease.Event
-	more     chan struct{} // closed when events are added
-	history  *history.Store
-	moved    string // argument of TransferLeadership
-	removed  string // argument of RemovePeer
-	health   cluster.Autopilot
-	proposed []lease.Command
-	together []int // the number of commands in each call of ProposeAsync
+	mu              sync.Mutex
+	ledger          *lease.Ledger
+	index           uint64
+	leading         bool
+	epoch           fsm.Epoch
+	known           bool
+	peers           []cluster.Peer
+	fail            error         // if set, Propose and Read return this error
+	hold            chan struct{} // checkouts wait until it is closed
+	holdAll         bool          // makes all other commands wait for hold too
+	held            int           // the number of commands that have waited for hold
+	afterRefusal    func()        // called once, after the next refusal
+	events          []lease.Event
+	more            chan struct{} // closed when events are added
+	history         *history.Store
+	transferredTo   string // argument of TransferLeadership
+	removed         string // argument of RemovePeer
+	health          cluster.Autopilot
+	proposed        []lease.Command
+	asyncBatchSizes []int // the number of commands in each call of ProposeAsync
 
-	holdMany chan struct{} // commands from ProposeAsync wait until it is closed
-	heldMany int           // the number of calls of ProposeAsync
-	failEach error         // if set, each command from ProposeAsync fails with this error
-	most     int           // the most commands that one call of ProposeAsync accepts; 0 means no limit
+	holdAsync     chan struct{} // commands from ProposeAsync wait until it is closed
+	asyncCalls    int           // the number of calls of ProposeAsync
+	failAsync     error         // if set, each command from ProposeAsync fails with this error
+	maxAsyncBatch int           // the most commands that one call of ProposeAsync accepts; 0 means no limit
 
 	staleReads int
 	tokens     *access.Table
@@ -121,7 +121,7 @@ func (n *fakeNode) Propose(ctx context.Context, cmd lease.Command) (cluster.Appl
 		reply = n.ledger.Apply(n.index, cmd)
 	}
 	if reply.Refusal != nil {
-		after, n.refused = n.refused, nil
+		after, n.afterRefusal = n.afterRefusal, nil
 	}
 	if events := n.ledger.TakeEvents(); len(events) > 0 {
 		n.events = append(n.events, events...)
@@ -133,13 +133,13 @@ func (n *fakeNode) Propose(ctx context.Context, cmd lease.Command) (cluster.Appl
 
 func (n *fakeNode) ProposeAsync(cmds []lease.Command, answered func(int, []cluster.Proposed)) (func(error), error) {
 	n.mu.Lock()
-	if n.most > 0 && len(cmds) > n.most {
+	if n.maxAsyncBatch > 0 && len(cmds) > n.maxAsyncBatch {
 		n.mu.Unlock()
 		return nil, cluster.ErrOverloaded
 	}
-	hold, failEach := n.holdMany, n.failEach
-	n.heldMany++
-	n.together = append(n.together, len(cmds))
+	hold, failEach := n.holdAsync, n.failAsync
+	n.asyncCalls++
+	n.asyncBatchSizes = append(n.asyncBatchSizes, len(cmds))
 	n.mu.Unlock()
 	if hold == nil {
 		hold = make(chan struct{})
@@ -279,7 +279,7 @@ func (n *fakeNode) ReplacePeer(_ context.Context, old, next string, begun bool) 
 func (n *fakeNode) TransferLeadership(_ context.Context, to string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.moved = "to " + to
+	n.transferredTo = "to " + to
 	return n.fail
 }
 
@@ -357,7 +357,7 @@ func startAPI(t testing.TB, node *fakeNode, change func(*Config)) *api {
 			if err != nil {
 				t.Errorf("Serve returned %v after Shutdown, want nil", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Error("Serve did not return after Shutdown")
 		}
 	})
@@ -387,14 +387,14 @@ func (a *api) dial(t testing.TB) *grpc.ClientConn {
 }
 
 // httpResponse is an HTTP response whose body has been read completely.
-type answer struct {
+type httpResponse struct {
 	status int
 	header http.Header
 	body   map[string]any
 	text   string
 }
 
-func (r answer) str(t *testing.T, path ...any) string {
+func (r httpResponse) str(t *testing.T, path ...any) string {
 	t.Helper()
 	v := dig(r.body, path...)
 	s, ok := v.(string)
@@ -426,27 +426,27 @@ func dig(v any, path ...any) any {
 func noRedirect(t *testing.T) *http.Client {
 	transport := &http.Transport{Proxy: nil}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: patience, CheckRedirect: func(*http.Request, []*http.Request) error {
+	return &http.Client{Transport: transport, Timeout: testTimeout, CheckRedirect: func(*http.Request, []*http.Request) error {
 		return http.ErrUseLastResponse
 	}}
 }
 
-func (a *api) call(t *testing.T, method, path, body string, header ...string) answer {
+func (a *api) call(t *testing.T, method, path, body string, header ...string) httpResponse {
 	t.Helper()
 	return callWith(t, noRedirect(t), method, "http://"+a.addr+path, body, header...)
 }
 
-func (a *api) post(t *testing.T, path, body string, header ...string) answer {
+func (a *api) post(t *testing.T, path, body string, header ...string) httpResponse {
 	t.Helper()
 	return a.call(t, http.MethodPost, path, body, header...)
 }
 
-func (a *api) get(t *testing.T, path string) answer {
+func (a *api) get(t *testing.T, path string) httpResponse {
 	t.Helper()
 	return a.call(t, http.MethodGet, path, "")
 }
 
-func callWith(t *testing.T, c *http.Client, method, url, body string, header ...string) answer {
+func callWith(t *testing.T, c *http.Client, method, url, body string, header ...string) httpResponse {
 	t.Helper()
 	r, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
@@ -465,7 +465,7 @@ func callWith(t *testing.T, c *http.Client, method, url, body string, header ...
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := answer{status: resp.StatusCode, header: resp.Header, text: string(text)}
+	got := httpResponse{status: resp.StatusCode, header: resp.Header, text: string(text)}
 	if bytes.HasPrefix(text, []byte("{")) {
 		if err := json.Unmarshal(text, &got.body); err != nil {
 			t.Fatalf("not JSON: %v: %s", err, text)
@@ -475,7 +475,7 @@ func callWith(t *testing.T, c *http.Client, method, url, body string, header ...
 }
 
 // checkout checks out a seat in a new session. The test fails if the checkout is refused.
-func (a *api) checkout(t *testing.T, feature, user string) (id, secret string, got answer) {
+func (a *api) checkout(t *testing.T, feature, user string) (id, secret string, got httpResponse) {
 	t.Helper()
 	got = a.post(t, "/v1/checkout", fmt.Sprintf(`{"feature":%q,"user":%q,"host":"ws1"}`, feature, user))
 	if got.status != http.StatusOK {
@@ -485,7 +485,7 @@ func (a *api) checkout(t *testing.T, feature, user string) (id, secret string, g
 }
 
 // wantRefusal checks the status, the reason and the shape of an error.
-func wantRefusal(t *testing.T, got answer, status int, reason lease.Reason, words ...string) {
+func wantRefusal(t *testing.T, got httpResponse, status int, reason lease.Reason, words ...string) {
 	t.Helper()
 	if got.status != status || got.body["reason"] != string(reason) {
 		t.Fatalf("got %d %s, want %d %s", got.status, got.text, status, reason)
@@ -512,12 +512,12 @@ func wantRefusal(t *testing.T, got answer, status int, reason lease.Reason, word
 }
 
 // testTimeout limits every wait in these tests. It is long because it only has to detect a hang, even on a busy machine.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // eventually polls a condition until it is true. Use it when there is no event to wait for.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for !ok() {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for: %s", what)

@@ -77,7 +77,7 @@ func TestForwardedCallAbandonsAFrozenLeaderAfterAnElection(t *testing.T) {
 }
 
 // clientBehindFirewall returns an SDK client that can connect to only the given node.
-func onlyReaches(t *testing.T, a *api) *sdk.Client {
+func clientBehindFirewall(t *testing.T, a *api) *sdk.Client {
 	t.Helper()
 	c, err := sdk.New(sdk.Config{Addresses: []string{"balancer.example.com"}, Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		if address != "balancer.example.com:7800" {
@@ -99,7 +99,7 @@ func TestAForwardedWaitDoesNotDelayShutdown(t *testing.T) {
 	ctx := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardKey, "1")
 	go pb.NewSeatsClient(follower.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", User: "bob", WaitMs: 600_000})
 	eventually(t, "the request waits", func() bool { return metricValue(t, leader, "seatkeeper_rpc_waiting") == 1 })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := follower.Shutdown(ctx); err != nil {
 		t.Error(err)
@@ -108,7 +108,7 @@ func TestAForwardedWaitDoesNotDelayShutdown(t *testing.T) {
 
 func TestSDKWorksIfItCanReachOnlyAFollower(t *testing.T) {
 	leader, follower := startPair(t)
-	c := onlyReaches(t, follower)
+	c := clientBehindFirewall(t, follower)
 	s, err := c.OpenSession(t.Context(), sdk.SessionConfig{})
 	if err != nil {
 		t.Fatal(err)

@@ -405,7 +405,7 @@ func TestSignedLicenseCanBeInstalledUsedAndRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.TrustedKeys = []string{verifier} })
-	apply := func(file []byte) answer {
+	apply := func(file []byte) httpResponse {
 		return a.post(t, "/v1/licenses", `{"file":"`+base64.StdEncoding.EncodeToString(file)+`"}`)
 	}
 	wantRefusal(t, apply([]byte(strings.Replace(string(file), "2", "3", 1))), 403, lease.Forbidden)
@@ -433,7 +433,7 @@ func TestFutureLicenseInstallsButCannotReplaceTheActiveOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.TrustedKeys = []string{verifier} })
-	apply := func(id string, start lease.Date) answer {
+	apply := func(id string, start lease.Date) httpResponse {
 		file, err := license.Sign(license.Format(lease.License{ID: id, Vendor: "acme", Tenant: "default", Issued: fakeDay / dayMs * dayMs,
 			Entitlements: []lease.Entitlement{{Feature: "render", Version: "1.0", Count: 2, Serial: fmt.Sprint(id, start), Start: start}}}), signer)
 		if err != nil {

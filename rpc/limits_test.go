@@ -52,14 +52,14 @@ func dialTCP(t *testing.T, a *api) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
 // closedByPeer reports whether the other side closes the connection before the connection's deadline.
-func closed(c net.Conn) bool {
+func closedByPeer(c net.Conn) bool {
 	_, err := io.Copy(io.Discard, c)
 	ne, ok := err.(net.Error)
 	return !ok || !ne.Timeout()
@@ -99,7 +99,7 @@ func TestGarbageClosesThatConnectionOnly(t *testing.T) {
 	} {
 		c := dialTCP(t, a)
 		_, _ = io.WriteString(c, bytes)
-		if !closed(c) {
+		if !closedByPeer(c) {
 			t.Errorf("%s: the connection stays open", name)
 		}
 	}
@@ -130,7 +130,7 @@ func TestConnectionLimitEvictsTheOldestUnusedConnection(t *testing.T) {
 	}
 	eventually(t, "all 20 connections are open", func() bool { return openConns(a) == 20 })
 	a.checkout(t, "cad", "bob")
-	if !closed(oldest) {
+	if !closedByPeer(oldest) {
 		t.Error("the oldest unused connection was not closed to make room for a new one")
 	}
 	if _, err := pb.NewSeatsClient(served).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann"}); err != nil || openConns(a) > 20 {
@@ -219,10 +219,10 @@ func TestPanicInOneRequestDoesNotCrashTheNode(t *testing.T) {
 	a := startAPI(t, node, func(c *Config) { c.Logger = hclog.NewNullLogger() })
 	bug := func() { panic("a bug") } // called once, right after the next refusal
 	a.checkout(t, "mesh", "ann")
-	node.set(func() { node.refused = bug })
+	node.set(func() { node.afterRefusal = bug })
 	got := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob"}`)
 	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.UnknownOutcome)
-	node.set(func() { node.refused = bug })
+	node.set(func() { node.afterRefusal = bug })
 	if _, err := pb.NewSeatsClient(a.dial(t)).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", User: "eve"}); status.Code(err) != codes.Unknown {
 		t.Errorf("by gRPC: %v", err)
 	}

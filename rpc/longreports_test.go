@@ -61,7 +61,7 @@ func TestReportsInProgressAreLimited(t *testing.T) {
 
 func TestAReportDoesNotDelayShutdown(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	err := a.callReport(ctx, func(ctx context.Context) error {
 		_ = a.Shutdown(t.Context())

@@ -15,7 +15,7 @@ import (
 
 // startAPIWithVendorKey starts an API whose node has the given log version. It also returns a key pair of the vendor acme.
 // If inConfig is true, the node's configuration trusts the public key.
-func trustingAPI(t *testing.T, version uint32, inConfig bool) (a *api, signer, key string) {
+func startAPIWithVendorKey(t *testing.T, version uint32, inConfig bool) (a *api, signer, key string) {
 	signer, key, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func keyRequest(key string) string {
 }
 
 func TestTrustedKeyFromTheConfigCannotBeRemovedByTheAPI(t *testing.T) {
-	a, signer, key := trustingAPI(t, lease.TrustVersion, true)
+	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion, true)
 	wantRefusal(t, a.post(t, "/v1/trusted-keys/remove", keyRequest(key)), http.StatusBadRequest, lease.Invalid, "remove it from trusted_keys")
 
 	wrapped := key[:30] + "\r\n" + key[30:] // wrapped, as by an email program
@@ -68,7 +68,7 @@ func fileRequest(t *testing.T, signer, more string) string {
 }
 
 func TestTrustedKeysAreRefusedBelowTheirLogVersion(t *testing.T) {
-	a, signer, key := trustingAPI(t, lease.TrustVersion-1, false)
+	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion-1, false)
 	if got := a.post(t, "/v1/trusted-keys", keyRequest(key)); !strings.Contains(got.text, string(apierror.NotUpgraded)) || !strings.Contains(got.text, "needs log version 5") {
 		t.Error(got.text)
 	}
@@ -76,10 +76,10 @@ func TestTrustedKeysAreRefusedBelowTheirLogVersion(t *testing.T) {
 }
 
 func TestOnlyClusterAdminCanCheckALicenseWithAnUntrustedKey(t *testing.T) {
-	a, signer, key := trustingAPI(t, lease.TrustVersion, false)
+	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion, false)
 	request := fileRequest(t, signer, `,"trust_key":"`+key+`"`)
-	check := func(token access.Token) answer {
-		return a.post(t, "/v1/licenses/check", request, "Authorization", "Bearer "+a.node.give(t, token))
+	check := func(token access.Token) httpResponse {
+		return a.post(t, "/v1/licenses/check", request, "Authorization", "Bearer "+a.node.createToken(t, token))
 	}
 	if got := check(access.Token{Role: access.Admin}); got.status != http.StatusOK {
 		t.Error(got.text)

@@ -63,12 +63,12 @@ func TestOpenAPIDocumentStatesWhoCanCallEachRoute(t *testing.T) {
 	a := startAPI(t, node, nil)
 	tokens := map[string]string{}
 	for _, role := range []access.Role{access.Admin, access.Client, access.Viewer, access.Operator, access.Vendor} {
-		tokens[role.String()] = node.give(t, access.Token{Role: role})
+		tokens[role.String()] = node.createToken(t, access.Token{Role: role})
 	}
-	scoped := node.give(t, access.Token{Role: access.Admin, Tenant: "beta"})
+	scoped := node.createToken(t, access.Token{Role: access.Admin, Tenant: "beta"})
 	for path, methods := range fetchOpenAPI(t, "http://"+a.addr+"/v1/openapi.json").Paths {
 		for method, op := range methods {
-			call := func(header ...string) answer {
+			call := func(header ...string) httpResponse {
 				return a.call(t, strings.ToUpper(method), fillPath.Replace(path), "{}", header...)
 			}
 			open := op.Security != nil

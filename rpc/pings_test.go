@@ -19,13 +19,13 @@ import (
 )
 
 // recordingConn records all bytes that are read from and written to a connection.
-type tapped struct {
+type recordingConn struct {
 	net.Conn
 	mu      sync.Mutex
 	in, out bytes.Buffer
 }
 
-func (c *tapped) Read(p []byte) (int, error) {
+func (c *recordingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -33,7 +33,7 @@ func (c *tapped) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *tapped) Write(p []byte) (int, error) {
+func (c *recordingConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	c.out.Write(p)
 	c.mu.Unlock()
@@ -41,7 +41,7 @@ func (c *tapped) Write(p []byte) (int, error) {
 }
 
 // countFrames counts the DATA frames and the pings in a stream of HTTP/2 frames. It ignores ping acknowledgments.
-func frames(all []byte) (messages, pings int) {
+func countFrames(all []byte) (messages, pings int) {
 	const head, data, ping, ack = 9, 0, 6, 1
 	for len(all) >= head {
 		switch kind, flags := all[3], all[4]; {
@@ -60,10 +60,10 @@ func frames(all []byte) (messages, pings int) {
 // roughly double the cost.
 func TestHeartbeatsCauseNoHTTP2Pings(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	var tap *tapped
+	var tap *recordingConn
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {
 		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-		tap = &tapped{Conn: c}
+		tap = &recordingConn{Conn: c}
 		return tap, err
 	}
 	plain, err := grpc.NewClient("passthrough:///"+a.addr, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
@@ -88,8 +88,8 @@ func TestHeartbeatsCauseNoHTTP2Pings(t *testing.T) {
 			}
 		}
 		tap.mu.Lock()
-		messages, pings := frames(tap.in.Bytes())
-		_, pingsOut := frames(tap.out.Bytes()[len("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"):])
+		messages, pings := countFrames(tap.in.Bytes())
+		_, pingsOut := countFrames(tap.out.Bytes()[len("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"):])
 		tap.mu.Unlock()
 		if messages <= heartbeats || pings > 0 || i == 1 && pingsOut > 0 {
 			t.Errorf("client %d: the server sent %d responses and %d pings, and the client sent %d pings", i, messages, pings, pingsOut)
@@ -117,7 +117,7 @@ func TestAConnectionIsNotPingedBetweenHeartbeats(t *testing.T) {
 		socket := bufconn.Listen(1 << 16)
 		go server.Serve(memorySocket{socket})
 		defer server.Shutdown(t.Context())
-		tap := &tapped{}
+		tap := &recordingConn{}
 		dial := func(ctx context.Context, _ string) (c net.Conn, err error) {
 			tap.Conn, err = socket.DialContext(ctx)
 			return tap, err
@@ -134,7 +134,7 @@ func TestAConnectionIsNotPingedBetweenHeartbeats(t *testing.T) {
 		time.Sleep(idleTimeout - time.Second)
 		tap.mu.Lock()
 		defer tap.mu.Unlock()
-		if messages, pings := frames(tap.in.Bytes()); messages == 0 || pings > 0 {
+		if messages, pings := countFrames(tap.in.Bytes()); messages == 0 || pings > 0 {
 			t.Errorf("the server sent %d responses and %d pings", messages, pings)
 		}
 	})

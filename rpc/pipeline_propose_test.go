@@ -20,39 +20,39 @@ func TestPipelinedCheckoutsObeyTheTenantLimit(t *testing.T) {
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	hold := make(chan struct{})
 	node.set(func() { node.hold = hold })
-	p := a.pipe(t)
+	p := a.openPipeline(t)
 	for i := range uint64(3) {
-		p.send(asksAs(i, fmt.Sprint("user-", i)))
+		p.send(checkoutCallAs(i, fmt.Sprint("user-", i)))
 	}
 	eventually(t, "three are in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.held == 3 })
-	p.send(asksAs(3, "late"))
-	r := p.answer()
+	p.send(checkoutCallAs(3, "late"))
+	r := p.nextResponse()
 	wantProblem(t, r, lease.Overloaded)
 	if r.Number != 3 || r.GetProblem().GetRetryAfterMs() == 0 {
 		t.Error(r)
 	}
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","user":"unary"}`), 429, lease.Overloaded)
-	p.send(renewal(4, id, secret), returns(5, &pb.CheckinRequest{SessionId: id, SessionSecret: secret}))
-	for n, r := range p.answers(2) {
+	p.send(renewCall(4, id, secret), checkinCall(5, &pb.CheckinRequest{SessionId: id, SessionSecret: secret}))
+	for n, r := range p.responses(2) {
 		if r.GetProblem() != nil {
 			t.Errorf("response %d while the tenant is at its limit: %v", n, r)
 		}
 	}
-	p.send(asks(6, &pb.CheckoutRequest{Feature: "cad", Tenant: "other"}))
+	p.send(checkoutCall(6, &pb.CheckoutRequest{Feature: "cad", Tenant: "other"}))
 	eventually(t, "another tenant's checkout is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.held == 4 })
 	close(hold)
-	for n, r := range p.answers(4) {
+	for n, r := range p.responses(4) {
 		if n == 6 {
 			wantProblem(t, r, lease.NoFeature)
 		} else if r.GetCheckout() == nil {
 			t.Errorf("response %d: %v", n, r)
 		}
 	}
-	a.empty(t)
+	a.waitUntilIdle(t)
 }
 
 // waitUntilIdle waits until no request holds a concurrency slot or counts toward the limit on streamed renewals.
-func (a *api) empty(t *testing.T) {
+func (a *api) waitUntilIdle(t *testing.T) {
 	t.Helper()
 	eventually(t, "all slots are free again", func() bool {
 		if a.admission.InFlight() > 0 || !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {
@@ -66,26 +66,26 @@ func (a *api) empty(t *testing.T) {
 // A checkout in the admission queue continues as soon as a slot is free. The other calls on its stream do not wait for it.
 func TestPipelinedCheckoutsWaitInTheAdmissionQueue(t *testing.T) {
 	node := newFakeNode(t)
-	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, patience })
+	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, testTimeout })
 	hold := make(chan struct{})
 	node.set(func() { node.hold = hold })
-	p := a.pipe(t)
-	p.send(asksAs(1, "ann"), asksAs(2, "bob"), asksAs(3, "eve"))
-	eventually(t, "two checkouts are queued", func() bool { return a.inLine() == 2 })
-	p.send(asksAs(4, "max")) // the queue is full, because it holds two requests per slot
-	if r := p.answer(); r.Number != 4 {
+	p := a.openPipeline(t)
+	p.send(checkoutCallAs(1, "ann"), checkoutCallAs(2, "bob"), checkoutCallAs(3, "eve"))
+	eventually(t, "two checkouts are queued", func() bool { return a.queuedRequests() == 2 })
+	p.send(checkoutCallAs(4, "max")) // the queue is full, because it holds two requests per slot
+	if r := p.nextResponse(); r.Number != 4 {
 		t.Errorf("%v", r)
 	}
 	close(hold)
-	for n, r := range p.answers(3) {
+	for n, r := range p.responses(3) {
 		if r.GetCheckout() == nil {
 			t.Errorf("response %d: %v", n, r)
 		}
 	}
-	a.empty(t)
+	a.waitUntilIdle(t)
 }
 
-func (a *api) inLine() int {
+func (a *api) queuedRequests() int {
 	return int(a.admission.Traffic(lease.DefaultTenant).Waiting)
 }
 
@@ -96,43 +96,43 @@ func TestEarlyRetryOnAPipelineDelaysOnlyThatCheckout(t *testing.T) {
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, time.Millisecond })
 	hold := make(chan struct{})
 	node.set(func() { node.hold = hold })
-	p := a.pipe(t)
-	p.send(asksAs(1, "ann"))
+	p := a.openPipeline(t)
+	p.send(checkoutCallAs(1, "ann"))
 	eventually(t, "one is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.held == 1 })
-	p.send(asksAs(2, "rude"))
-	r := p.answer()
+	p.send(checkoutCallAs(2, "rude"))
+	r := p.nextResponse()
 	wantProblem(t, r, lease.Overloaded)
 	close(hold)
-	p.answer()
+	p.nextResponse()
 	began := time.Now()
-	p.send(asksAs(3, "rude"))
-	p.send(asksAs(4, "bob"))
-	if r := p.answer(); r.Number != 4 || r.GetCheckout() == nil {
+	p.send(checkoutCallAs(3, "rude"))
+	p.send(checkoutCallAs(4, "bob"))
+	if r := p.nextResponse(); r.Number != 4 || r.GetCheckout() == nil {
 		t.Errorf("another client: %v", r)
 	}
-	if r := p.answer(); r.Number != 3 || r.GetCheckout() == nil || time.Since(began) < 300*time.Millisecond {
+	if r := p.nextResponse(); r.Number != 3 || r.GetCheckout() == nil || time.Since(began) < 300*time.Millisecond {
 		t.Errorf("after %v: %v, want a seat after half a second", time.Since(began), r)
 	}
-	a.empty(t)
+	a.waitUntilIdle(t)
 }
 
 // A canceled stream frees everything that its calls hold, whether they are in flight, queued or delayed as early retries.
 func TestCanceledPipelineReleasesItsConcurrencySlots(t *testing.T) {
 	node := newFakeNode(t)
-	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 2, patience })
+	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 2, testTimeout })
 	id, secret, _ := a.checkout(t, "cad", "ann")
-	node.set(func() { node.holdMany = make(chan struct{}) })
-	p := a.pipe(t)
-	p.send(renewal(1, id, secret), asksAs(2, "ann"), asksAs(3, "bob"), asksAs(4, "eve"), asksAs(5, "max"))
-	eventually(t, "two checkouts are queued", func() bool { return a.inLine() == 2 })
-	rude := a.admission.NewTicket(lease.DefaultTenant, wire.Asking, admission.ClientOf(asksAs(6, "rude").GetCheckout(), ""))
+	node.set(func() { node.holdAsync = make(chan struct{}) })
+	p := a.openPipeline(t)
+	p.send(renewCall(1, id, secret), checkoutCallAs(2, "ann"), checkoutCallAs(3, "bob"), checkoutCallAs(4, "eve"), checkoutCallAs(5, "max"))
+	eventually(t, "two checkouts are queued", func() bool { return a.queuedRequests() == 2 })
+	rude := a.admission.NewTicket(lease.DefaultTenant, wire.Asking, admission.ClientOf(checkoutCallAs(6, "rude").GetCheckout(), ""))
 	if rude.CheckConnection(math.MaxInt64) == nil {
 		t.Fatal("the client was not refused")
 	}
-	p.send(asksAs(6, "rude"))
+	p.send(checkoutCallAs(6, "rude"))
 	eventually(t, "an early retry is delayed", func() bool { return a.admission.InFlight() == 5 })
 	p.cancel()
-	a.empty(t)
+	a.waitUntilIdle(t)
 	eventually(t, "the pipeline is no longer counted", func() bool { return a.pipelines.Load() == 0 })
 }
 
@@ -141,17 +141,17 @@ func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
-	p := a.pipe(t)
-	p.send(asksAs(1, "ann"), renewal(2, id, secret))
-	p.answers(2)
+	p := a.openPipeline(t)
+	p.send(checkoutCallAs(1, "ann"), renewCall(2, id, secret))
+	p.responses(2)
 	node.set(func() {
 		if _, keeps := node.proposed[len(node.proposed)-2].(lease.Renew); !keeps {
 			t.Errorf("proposed in the order %T", node.proposed)
 		}
-		node.most = 2
+		node.maxAsyncBatch = 2
 	})
-	p.send(asksAs(1, "bob"), renewal(2, id, secret), asksAs(3, "eve"), renewal(4, id, secret))
-	got := p.answers(4)
+	p.send(checkoutCallAs(1, "bob"), renewCall(2, id, secret), checkoutCallAs(3, "eve"), renewCall(4, id, secret))
+	got := p.responses(4)
 	for n, r := range got {
 		if n%2 == 1 {
 			wantProblem(t, r, lease.Overloaded)
@@ -159,7 +159,7 @@ func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
 			t.Errorf("response %d: %v", n, r)
 		}
 	}
-	a.empty(t)
+	a.waitUntilIdle(t)
 }
 
 // All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is
@@ -170,15 +170,15 @@ func TestPipelineWaitsForTheSharedRenewalLimit(t *testing.T) {
 	if !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {
 		t.Fatal("the renewal limit is already partly in use")
 	}
-	waits, cut := a.pipe(t), a.pipe(t)
-	waits.send(renewal(1, id, secret))
-	cut.send(renewal(1, id, secret), asksAs(2, "bob"))
+	waits, cut := a.openPipeline(t), a.openPipeline(t)
+	waits.send(renewCall(1, id, secret))
+	cut.send(renewCall(1, id, secret), checkoutCallAs(2, "bob"))
 	eventually(t, "one checkout has a slot", func() bool { return a.admission.InFlight() == 1 })
 	cut.cancel()
 	eventually(t, "the slot is released", func() bool { return a.admission.InFlight() == 0 })
 	a.streamedRenewals.Release(maxStreamedRenewals)
-	if r := waits.answer(); r.GetRenewed() == nil {
+	if r := waits.nextResponse(); r.GetRenewed() == nil {
 		t.Error(r)
 	}
-	a.empty(t)
+	a.waitUntilIdle(t)
 }

@@ -21,34 +21,34 @@ func TestPipelineMemoryReuseLeaksNothingBetweenCalls(t *testing.T) {
 	two, idle := int32(2), uint64(5000)
 	calls := func() []*pb.PipelineCall {
 		return []*pb.PipelineCall{
-			asks(1, &pb.CheckoutRequest{Items: []*pb.Item{{Feature: "cad", Version: "2025.0", Count: 2}, {Feature: "mesh", Count: 1}, {Feature: "solver", Count: 3}},
+			checkoutCall(1, &pb.CheckoutRequest{Items: []*pb.Item{{Feature: "cad", Version: "2025.0", Count: 2}, {Feature: "mesh", Count: 1}, {Feature: "solver", Count: 3}},
 				User: "ann", Host: "ws1", Display: ":0", VendorDefined: "v", Project: "p", InstanceId: "i1", SessionId: a, SessionSecret: aSecret, Seq: 1, Partial: true}),
-			asks(2, &pb.CheckoutRequest{Feature: "cad", SessionId: b, SessionSecret: bSecret, Seq: 1}),
-			renewal(3, b, bSecret),
+			checkoutCall(2, &pb.CheckoutRequest{Feature: "cad", SessionId: b, SessionSecret: bSecret, Seq: 1}),
+			renewCall(3, b, bSecret),
 			{Number: 4, Of: &pb.PipelineCall_Renew{Renew: &pb.RenewRequest{SessionId: a, SessionSecret: aSecret, IdleMs: &idle,
 				Held: []*pb.LeaseRef{{Id: 77, FencingToken: 78}, {Id: 79}}}}},
-			renewal(5, b, bSecret),
-			asks(6, &pb.CheckoutRequest{Feature: "mesh", User: "bob", SessionId: b, SessionSecret: bSecret, Seq: 2}), // no seat is free
-			batchOf(7, pack(t, [2]string{a, aSecret}, [2]string{b, bSecret}, [2]string{strings.Repeat("c", 32), aSecret})),
-			batchOf(8, pack(t, [2]string{b, bSecret})),
-			asks(9, &pb.CheckoutRequest{Feature: "solver", Count: &two, Project: "q", SessionId: b, SessionSecret: bSecret, Seq: 3}),
-			returns(10, &pb.CheckinRequest{SessionId: a, SessionSecret: aSecret, Seq: 2, Refs: []*pb.LeaseRef{{Id: 1, FencingToken: 1}, {Id: 2, FencingToken: 2}}}),
-			returns(11, &pb.CheckinRequest{SessionId: a, SessionSecret: aSecret, Seq: 3, Close: true}),
-			returns(12, &pb.CheckinRequest{SessionId: b, SessionSecret: bSecret, Seq: 4}),
-			asks(13, &pb.CheckoutRequest{Feature: strings.Repeat("n", 200)}),
-			returns(14, &pb.CheckinRequest{SessionId: b, SessionSecret: bSecret, Seq: 5, Close: true}),
+			renewCall(5, b, bSecret),
+			checkoutCall(6, &pb.CheckoutRequest{Feature: "mesh", User: "bob", SessionId: b, SessionSecret: bSecret, Seq: 2}), // no seat is free
+			batchCall(7, renewBatchRequest(t, [2]string{a, aSecret}, [2]string{b, bSecret}, [2]string{strings.Repeat("c", 32), aSecret})),
+			batchCall(8, renewBatchRequest(t, [2]string{b, bSecret})),
+			checkoutCall(9, &pb.CheckoutRequest{Feature: "solver", Count: &two, Project: "q", SessionId: b, SessionSecret: bSecret, Seq: 3}),
+			checkinCall(10, &pb.CheckinRequest{SessionId: a, SessionSecret: aSecret, Seq: 2, Refs: []*pb.LeaseRef{{Id: 1, FencingToken: 1}, {Id: 2, FencingToken: 2}}}),
+			checkinCall(11, &pb.CheckinRequest{SessionId: a, SessionSecret: aSecret, Seq: 3, Close: true}),
+			checkinCall(12, &pb.CheckinRequest{SessionId: b, SessionSecret: bSecret, Seq: 4}),
+			checkoutCall(13, &pb.CheckoutRequest{Feature: strings.Repeat("n", 200)}),
+			checkinCall(14, &pb.CheckinRequest{SessionId: b, SessionSecret: bSecret, Seq: 5, Close: true}),
 		}
 	}
 	run := func(alone bool) (proposed []lease.Command, answers []*pb.PipelineAnswer) {
 		s := startAPI(t, newFakeNode(t), nil)
 		first := len(s.node.proposed)
-		p := s.pipe(t)
+		p := s.openPipeline(t)
 		for _, c := range calls() {
 			if alone {
-				p = s.pipe(t)
+				p = s.openPipeline(t)
 			}
 			p.send(c)
-			answers = append(answers, p.answer())
+			answers = append(answers, p.nextResponse())
 		}
 		s.node.mu.Lock()
 		defer s.node.mu.Unlock()
@@ -72,21 +72,21 @@ func TestPipelineMemoryReuseLeaksNothingBetweenCalls(t *testing.T) {
 // A new session's secret is sent only to the caller that opened the session. It must not appear in a later response that
 // reuses the same memory.
 func TestPipelineDoesNotLeakASessionSecretIntoLaterResponses(t *testing.T) {
-	p := startAPI(t, newFakeNode(t), nil).pipe(t)
+	p := startAPI(t, newFakeNode(t), nil).openPipeline(t)
 	id, secret := strings.Repeat("a", 32), strings.Repeat("b", 32)
-	p.send(asks(1, &pb.CheckoutRequest{Feature: "cad", User: "ann", SessionId: id, SessionSecret: secret, Seq: 1}))
-	if a := p.answer(); a.GetCheckout() == nil {
+	p.send(checkoutCall(1, &pb.CheckoutRequest{Feature: "cad", User: "ann", SessionId: id, SessionSecret: secret, Seq: 1}))
+	if a := p.nextResponse(); a.GetCheckout() == nil {
 		t.Fatalf("no seat: %v", a)
 	}
 	for n := range uint64(20) {
-		p.send(asks(10+n, &pb.CheckoutRequest{Feature: "nothing", User: "bob"}), asks(50+n, &pb.CheckoutRequest{Feature: "solver", User: "eve"}))
-		for _, a := range p.answers(2) {
+		p.send(checkoutCall(10+n, &pb.CheckoutRequest{Feature: "nothing", User: "bob"}), checkoutCall(50+n, &pb.CheckoutRequest{Feature: "solver", User: "eve"}))
+		for _, a := range p.responses(2) {
 			if told := a.GetCheckout().GetSession().GetSecret(); n == 0 && a.Number == 50 && told == "" {
 				t.Fatalf("a new session got no secret: %v", a)
 			}
 		}
-		p.send(renewal(100+n, id, secret))
-		if a := p.answer(); a.GetRenewed() == nil || a.GetRenewed().GetSession().GetSecret() != "" {
+		p.send(renewCall(100+n, id, secret))
+		if a := p.nextResponse(); a.GetRenewed() == nil || a.GetRenewed().GetSession().GetSecret() != "" {
 			t.Fatalf("a renewal returned %v", a)
 		}
 	}

@@ -22,34 +22,34 @@ import (
 )
 
 // testPipeline is a Pipeline stream whose responses can be read one at a time.
-type pipe struct {
+type testPipeline struct {
 	grpc.BidiStreamingClient[pb.PipelineRequest, pb.PipelineResponse]
 	t      *testing.T
 	cancel context.CancelFunc
 	got    []*pb.PipelineAnswer
 }
 
-func (a *api) pipe(t *testing.T) *pipe { return a.pipeOver(t, a.dial(t)) }
+func (a *api) openPipeline(t *testing.T) *testPipeline { return a.openPipelineOn(t, a.dial(t)) }
 
-func (a *api) pipeOver(t *testing.T, cc *grpc.ClientConn) *pipe {
+func (a *api) openPipelineOn(t *testing.T, cc *grpc.ClientConn) *testPipeline {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	s, err := pb.NewSeatsClient(cc).Pipeline(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &pipe{BidiStreamingClient: s, t: t, cancel: cancel}
+	return &testPipeline{BidiStreamingClient: s, t: t, cancel: cancel}
 }
 
-func (p *pipe) send(calls ...*pb.PipelineCall) {
+func (p *testPipeline) send(calls ...*pb.PipelineCall) {
 	p.t.Helper()
 	if err := p.Send(&pb.PipelineRequest{Calls: calls}); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-func (p *pipe) recv() (*pb.PipelineAnswer, error) {
+func (p *testPipeline) recv() (*pb.PipelineAnswer, error) {
 	for len(p.got) == 0 {
 		r, err := p.Recv()
 		if err != nil {
@@ -63,7 +63,7 @@ func (p *pipe) recv() (*pb.PipelineAnswer, error) {
 }
 
 // responses reads n responses and returns them by call number.
-func (p *pipe) answers(n int) map[uint64]*pb.PipelineAnswer {
+func (p *testPipeline) responses(n int) map[uint64]*pb.PipelineAnswer {
 	p.t.Helper()
 	m := map[uint64]*pb.PipelineAnswer{}
 	for range n {
@@ -79,32 +79,32 @@ func (p *pipe) answers(n int) map[uint64]*pb.PipelineAnswer {
 	return m
 }
 
-func (p *pipe) answer() *pb.PipelineAnswer {
+func (p *testPipeline) nextResponse() *pb.PipelineAnswer {
 	p.t.Helper()
-	for _, a := range p.answers(1) {
+	for _, a := range p.responses(1) {
 		return a
 	}
 	return nil
 }
 
-func renewal(n uint64, id, secret string) *pb.PipelineCall {
+func renewCall(n uint64, id, secret string) *pb.PipelineCall {
 	return &pb.PipelineCall{Number: n, Of: &pb.PipelineCall_Renew{Renew: &pb.RenewRequest{SessionId: id, SessionSecret: secret}}}
 }
 
-func batchOf(n uint64, b *pb.RenewBatchRequest) *pb.PipelineCall {
+func batchCall(n uint64, b *pb.RenewBatchRequest) *pb.PipelineCall {
 	return &pb.PipelineCall{Number: n, Of: &pb.PipelineCall_Batch{Batch: b}}
 }
 
-func asks(n uint64, r *pb.CheckoutRequest) *pb.PipelineCall {
+func checkoutCall(n uint64, r *pb.CheckoutRequest) *pb.PipelineCall {
 	return &pb.PipelineCall{Number: n, Of: &pb.PipelineCall_Checkout{Checkout: r}}
 }
 
 // checkoutCallAs returns a call that checks out the feature "cad" for a user.
-func asksAs(n uint64, user string) *pb.PipelineCall {
-	return asks(n, &pb.CheckoutRequest{Feature: "cad", User: user, Host: "ws1"})
+func checkoutCallAs(n uint64, user string) *pb.PipelineCall {
+	return checkoutCall(n, &pb.CheckoutRequest{Feature: "cad", User: user, Host: "ws1"})
 }
 
-func returns(n uint64, r *pb.CheckinRequest) *pb.PipelineCall {
+func checkinCall(n uint64, r *pb.CheckinRequest) *pb.PipelineCall {
 	return &pb.PipelineCall{Number: n, Of: &pb.PipelineCall_Checkin{Checkin: r}}
 }
 
@@ -116,7 +116,7 @@ func wantProblem(t *testing.T, a *pb.PipelineAnswer, reason lease.Reason) {
 }
 
 // renewBatchRequest builds a batch from pairs of session ID and secret. All secrets must have the same length.
-func pack(t *testing.T, sessions ...[2]string) *pb.RenewBatchRequest {
+func renewBatchRequest(t *testing.T, sessions ...[2]string) *pb.RenewBatchRequest {
 	t.Helper()
 	b := &pb.RenewBatchRequest{}
 	for _, s := range sessions {
@@ -134,16 +134,16 @@ func TestPipelineRespondsToEveryCallAndSurvivesRefusals(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	id2, secret2, _ := a.checkout(t, "solver", "bob")
-	p := a.pipe(t)
-	p.send(renewal(7, id, secret), renewal(9, id, "wrong"), &pb.PipelineCall{Number: 11},
-		batchOf(13, pack(t, [2]string{id2, secret2})), renewal(15, "nonsense", secret))
-	p.send(asks(17, &pb.CheckoutRequest{Feature: "mesh", User: "eve"}), asks(19, &pb.CheckoutRequest{Feature: "old"}),
-		asks(21, &pb.CheckoutRequest{Feature: "cad", WaitMs: 5}), asks(23, &pb.CheckoutRequest{}))
-	p.send(returns(25, &pb.CheckinRequest{SessionId: id2, SessionSecret: secret2}))
+	p := a.openPipeline(t)
+	p.send(renewCall(7, id, secret), renewCall(9, id, "wrong"), &pb.PipelineCall{Number: 11},
+		batchCall(13, renewBatchRequest(t, [2]string{id2, secret2})), renewCall(15, "nonsense", secret))
+	p.send(checkoutCall(17, &pb.CheckoutRequest{Feature: "mesh", User: "eve"}), checkoutCall(19, &pb.CheckoutRequest{Feature: "old"}),
+		checkoutCall(21, &pb.CheckoutRequest{Feature: "cad", WaitMs: 5}), checkoutCall(23, &pb.CheckoutRequest{}))
+	p.send(checkinCall(25, &pb.CheckinRequest{SessionId: id2, SessionSecret: secret2}))
 	if err := p.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	got := p.answers(10)
+	got := p.responses(10)
 	if r := got[7].GetRenewed(); len(r.GetLeases()) != 1 || r.GetRaftIndex() == 0 {
 		t.Errorf("a renewal: %v", r)
 	}
@@ -167,12 +167,12 @@ func TestPipelineRespondsToEveryCallAndSurvivesRefusals(t *testing.T) {
 
 func TestPipelineReplaysACheckoutWithTheSameSequenceNumber(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	p := a.pipe(t)
+	p := a.openPipeline(t)
 	r := &pb.CheckoutRequest{Feature: "cad", SessionId: fmt.Sprintf("%032x", 7), SessionSecret: "s", Incarnation: 1, Seq: 1}
-	p.send(asks(1, r))
-	first := p.answer().GetCheckout()
-	p.send(asks(2, r))
-	again := p.answer().GetCheckout()
+	p.send(checkoutCall(1, r))
+	first := p.nextResponse().GetCheckout()
+	p.send(checkoutCall(2, r))
+	again := p.nextResponse().GetCheckout()
 	if len(first.GetLeases()) != 1 || first.Replayed || !again.GetReplayed() || again.Leases[0].Id != first.Leases[0].Id {
 		t.Errorf("%v, then %v", first, again)
 	}
@@ -186,15 +186,15 @@ func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
-	p := a.pipe(t)
+	p := a.openPipeline(t)
 	hold := make(chan struct{})
-	node.set(func() { node.holdMany = hold })
+	node.set(func() { node.holdAsync = hold })
 	const n, together = 3 * pipeWindow, pipeWindow / 4
 	go func() {
 		for i := 0; i < n; i += together {
 			r := &pb.PipelineRequest{}
 			for k := range together {
-				r.Calls = append(r.Calls, renewal(uint64(i+k), id, secret))
+				r.Calls = append(r.Calls, renewCall(uint64(i+k), id, secret))
 			}
 			if p.Send(r) != nil {
 				return
@@ -206,7 +206,7 @@ func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 		node.mu.Lock()
 		defer node.mu.Unlock()
 		sum := 0
-		for _, k := range node.together {
+		for _, k := range node.asyncBatchSizes {
 			sum += k
 		}
 		return sum
@@ -217,22 +217,22 @@ func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 		t.Errorf("%d calls are in flight, want %d", n, pipeWindow)
 	}
 	close(hold)
-	for n, r := range p.answers(n) {
+	for n, r := range p.responses(n) {
 		if r.GetRenewed() == nil {
 			t.Fatalf("response %d: %v", n, r)
 		}
 	}
 	node.mu.Lock()
 	defer node.mu.Unlock()
-	if slices.Max(node.together) < together {
-		t.Errorf("proposed together: %v", node.together)
+	if slices.Max(node.asyncBatchSizes) < together {
+		t.Errorf("proposed together: %v", node.asyncBatchSizes)
 	}
 }
 
 func TestPipelineRefusesEmptyAndOversizedMessages(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, n := range []int{0, pipeWindow + 1} {
-		p := a.pipe(t)
+		p := a.openPipeline(t)
 		p.send(make([]*pb.PipelineCall, n)...)
 		if _, err := p.recv(); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("%d calls: %v", n, err)
@@ -254,21 +254,21 @@ func TestPipelineOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 			t.Errorf("got %v, want UNAVAILABLE with the leader's address", err)
 		}
 	}
-	busy, idle, late := asked.pipe(t), a.pipe(t), a.pipe(t)
-	for _, p := range []*pipe{busy, idle, late} {
-		p.send(renewal(1, id, secret))
-		p.answer()
+	busy, idle, late := asked.openPipeline(t), a.openPipeline(t), a.openPipeline(t)
+	for _, p := range []*testPipeline{busy, idle, late} {
+		p.send(renewCall(1, id, secret))
+		p.nextResponse()
 	}
 	hold := make(chan struct{})
-	node.set(func() { node.holdMany = hold })
-	late.send(renewal(2, id, secret)) // this call is in flight when leadership is lost
-	eventually(t, "the renewal is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.heldMany == 4 })
+	node.set(func() { node.holdAsync = hold })
+	late.send(renewCall(2, id, secret)) // this call is in flight when leadership is lost
+	eventually(t, "the renewal is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.asyncCalls == 4 })
 	node.set(func() {
-		node.leading, node.holdMany, node.failEach = false, nil, nil
+		node.leading, node.holdAsync, node.failAsync = false, nil, nil
 		node.epoch.Node, node.epoch.APIAddress = "n2-00000002", "10.0.0.2:7800"
 	})
-	busy.send(renewal(2, id, secret), asksAs(3, "bob"))
-	for n, r := range busy.answers(2) {
+	busy.send(renewCall(2, id, secret), checkoutCallAs(3, "bob"))
+	for n, r := range busy.responses(2) {
 		wantProblem(t, r, apierror.NotLeader)
 		if r.GetNotLeader().GetLeaderAddress() != "10.0.0.2:7800" {
 			t.Errorf("response %d: %v, want the leader's address", n, r)
@@ -281,7 +281,7 @@ func TestPipelineOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 	_, err = late.recv() // the call in flight gets no response, so its outcome is unknown
 	leads(err)
 	close(hold)
-	refused := a.pipe(t)
+	refused := a.openPipeline(t)
 	if header, _ := refused.Header(); header != nil {
 		t.Errorf("a follower accepted the stream: %v", header)
 	}
@@ -294,21 +294,21 @@ func TestPipelineReportsAnUnknownOutcomeAndStaysOpen(t *testing.T) {
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 30 * time.Millisecond })
 	a.pipelineTimes.tick = 10 * time.Millisecond
 	id, secret, _ := a.checkout(t, "cad", "ann")
-	p := a.pipe(t)
+	p := a.openPipeline(t)
 	for name, change := range map[string]func(){
-		"the cluster reports an unknown outcome": func() { node.failEach = cluster.ErrUnknown },
-		"the proposal times out":                 func() { node.holdMany = make(chan struct{}) },
+		"the cluster reports an unknown outcome": func() { node.failAsync = cluster.ErrUnknown },
+		"the proposal times out":                 func() { node.holdAsync = make(chan struct{}) },
 	} {
 		node.set(change)
-		p.send(renewal(1, id, secret))
-		if r := p.answer(); r.GetProblem().GetReason() != string(apierror.UnknownOutcome) {
+		p.send(renewCall(1, id, secret))
+		if r := p.nextResponse(); r.GetProblem().GetReason() != string(apierror.UnknownOutcome) {
 			t.Error(name, r)
 		}
-		node.set(func() { node.failEach, node.holdMany = nil, nil })
+		node.set(func() { node.failAsync, node.holdAsync = nil, nil })
 	}
 	eventually(t, "the stream still serves calls", func() bool { // retries, because the request timeout is short
-		p.send(renewal(2, id, secret))
-		return p.answer().GetRenewed() != nil
+		p.send(renewCall(2, id, secret))
+		return p.nextResponse().GetRenewed() != nil
 	})
 }
 
@@ -320,11 +320,11 @@ func TestPipelinesAreLimitedPerNodeAndPerConnection(t *testing.T) {
 		}
 	}
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Pipelines = 1 })
-	one := a.pipe(t)
+	one := a.openPipeline(t)
 	if _, err := one.Header(); err != nil {
 		t.Fatal(err)
 	}
-	_, err := a.pipe(t).recv()
+	_, err := a.openPipeline(t).recv()
 	full(err)
 	_ = one.CloseSend()
 	if _, err := one.recv(); err != io.EOF {
@@ -335,13 +335,13 @@ func TestPipelinesAreLimitedPerNodeAndPerConnection(t *testing.T) {
 	b := startAPI(t, newFakeNode(t), nil)
 	cc := b.dial(t)
 	for range connPipelines {
-		if _, err := b.pipeOver(t, cc).Header(); err != nil {
+		if _, err := b.openPipelineOn(t, cc).Header(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, err = b.pipeOver(t, cc).recv()
+	_, err = b.openPipelineOn(t, cc).recv()
 	full(err)
-	if header, err := b.pipe(t).Header(); header == nil {
+	if header, err := b.openPipeline(t).Header(); header == nil {
 		t.Errorf("another connection cannot open a stream: %v", err)
 	}
 }
@@ -350,7 +350,7 @@ func TestPipelinesAreLimitedPerNodeAndPerConnection(t *testing.T) {
 func TestPipelineIsClosedIfItsResponsesAreNotRead(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.unread = 5*time.Millisecond, 50*time.Millisecond
-	p := a.pipe(t)
+	p := a.openPipeline(t)
 	if _, err := p.Header(); err != nil {
 		t.Fatal(err)
 	}
@@ -359,7 +359,7 @@ func TestPipelineIsClosedIfItsResponsesAreNotRead(t *testing.T) {
 		nobody.SessionIds[i] = 9
 	}
 	go func() {
-		for n := uint64(0); p.Send(&pb.PipelineRequest{Calls: []*pb.PipelineCall{batchOf(n, nobody)}}) == nil; n++ {
+		for n := uint64(0); p.Send(&pb.PipelineRequest{Calls: []*pb.PipelineCall{batchCall(n, nobody)}}) == nil; n++ {
 		}
 	}()
 	eventually(t, "the stream is closed", func() bool { return a.pipelines.Load() == 0 })
@@ -375,9 +375,9 @@ func TestPipelineIsClosedIfItsResponsesAreNotRead(t *testing.T) {
 func TestIdlePipelineClosesWithoutError(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.idle = 5*time.Millisecond, time.Second
-	p := a.pipe(t)
-	p.send(asksAs(1, "ann"))
-	p.answer()
+	p := a.openPipeline(t)
+	p.send(checkoutCallAs(1, "ann"))
+	p.nextResponse()
 	if _, err := p.recv(); err != io.EOF {
 		t.Errorf("the stream closed with %v, want EOF", err)
 	}
@@ -388,19 +388,19 @@ func TestShutdownCompletesPipelinedCallsInFlight(t *testing.T) {
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	hold := make(chan struct{})
-	node.set(func() { node.holdMany = hold })
-	p := a.pipe(t)
-	p.send(renewal(1, id, secret))
-	eventually(t, "the renewal is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.heldMany == 1 })
+	node.set(func() { node.holdAsync = hold })
+	p := a.openPipeline(t)
+	p.send(renewCall(1, id, secret))
+	eventually(t, "the renewal is in flight", func() bool { node.mu.Lock(); defer node.mu.Unlock(); return node.asyncCalls == 1 })
 	stopped := make(chan error, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		stopped <- a.Shutdown(ctx)
 	}()
 	<-a.stopping
 	close(hold)
-	if r := p.answer(); r.GetRenewed() == nil {
+	if r := p.nextResponse(); r.GetRenewed() == nil {
 		t.Error(r)
 	}
 	if _, err := p.recv(); status.Code(err) != codes.Unavailable {
@@ -419,7 +419,7 @@ func TestRenewBatchReturnsASeparateResultForEachSession(t *testing.T) {
 	if _, err := pb.NewClusterClient(a.dial(t)).Kill(t.Context(), &pb.KillRequest{SessionId: lostID}); err != nil {
 		t.Fatal(err)
 	}
-	batch := pack(t, [2]string{id, secret}, [2]string{id, lostSecret}, [2]string{fmt.Sprintf("%032x", 5), secret}, [2]string{lostID, lostSecret})
+	batch := renewBatchRequest(t, [2]string{id, secret}, [2]string{id, lostSecret}, [2]string{fmt.Sprintf("%032x", 5), secret}, [2]string{lostID, lostSecret})
 	r, err := client.RenewBatch(t.Context(), batch)
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 // The node has no cluster key, as is the case during an upgrade.
 func TestUnaryAndPipelinedCallsReturnAProofForTheirNonce(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	seats, stream := pb.NewSeatsClient(a.dial(t)), a.pipe(t)
+	seats, stream := pb.NewSeatsClient(a.dial(t)), a.openPipeline(t)
 	_, key, _ := license.GenerateKey("acme")
 	verifier, err := proof.NewVerifier([]string{key}, false)
 	if err != nil {
@@ -37,12 +37,12 @@ func TestUnaryAndPipelinedCallsReturnAProofForTheirNonce(t *testing.T) {
 		func(nonce string) (proved, error) { return seats.Checkout(t.Context(), checkout(nonce)) },
 		func(nonce string) (proved, error) { return seats.Renew(t.Context(), renew(nonce)) },
 		func(nonce string) (proved, error) {
-			stream.send(asks(1, checkout(nonce)))
-			return stream.answer().GetCheckout(), nil
+			stream.send(checkoutCall(1, checkout(nonce)))
+			return stream.nextResponse().GetCheckout(), nil
 		},
 		func(nonce string) (proved, error) {
 			stream.send(&pb.PipelineCall{Of: &pb.PipelineCall_Renew{Renew: renew(nonce)}})
-			return stream.answer().GetRenewed(), nil
+			return stream.nextResponse().GetRenewed(), nil
 		},
 	} {
 		nonce := proof.NewNonce()
@@ -74,7 +74,7 @@ func TestUnaryAndPipelinedCallsReturnAProofForTheirNonce(t *testing.T) {
 		{Nonce: id, KnownLicenses: slices.Repeat([]string{proof.Hash("")}, proof.MaxKnown+1)},
 	} {
 		bad.Feature = "cad"
-		stream.send(asks(1, bad))
-		wantProblem(t, stream.answer(), lease.Invalid)
+		stream.send(checkoutCall(1, bad))
+		wantProblem(t, stream.nextResponse(), lease.Invalid)
 	}
 }

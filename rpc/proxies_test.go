@@ -153,7 +153,7 @@ func TestPROXYProtocolIsAcceptedOnlyFromTrustedProxies(t *testing.T) {
 	other := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))
 	excludeNetwork(t, trusting)
 	for version := byte(1); version <= 2; version++ {
-		web := over(t, p.client())
+		web := httpsClient(t, p.client())
 		web.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
@@ -169,14 +169,16 @@ func TestPROXYProtocolIsAcceptedOnlyFromTrustedProxies(t *testing.T) {
 			t.Errorf("version %d is accepted from an untrusted source", version)
 		}
 	}
-	if got := callWith(t, over(t, p.client()), http.MethodGet, "https://"+trusting.addr+"/livez", ""); got.status != http.StatusOK {
+	if got := callWith(t, httpsClient(t, p.client()), http.MethodGet, "https://"+trusting.addr+"/livez", ""); got.status != http.StatusOK {
 		t.Errorf("a health check without a PROXY header: %d", got.status)
 	}
 }
 
 func TestACallFromAnUnrecognizedNodeCannotBypassAnAddressRule(t *testing.T) {
 	leader, follower := startPair(t) // the leader does not know the follower's IP address
-	forwarded := func() answer { return follower.post(t, "/v1/checkout", `{"feature":"cad"}`, auth.ForwardKey, "1") }
+	forwarded := func() httpResponse {
+		return follower.post(t, "/v1/checkout", `{"feature":"cad"}`, auth.ForwardKey, "1")
+	}
 	if got := forwarded(); got.status != http.StatusOK {
 		t.Fatalf("without an address rule: %d %s", got.status, got.text)
 	}

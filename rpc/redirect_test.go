@@ -156,10 +156,10 @@ func TestLargeResponseArrivesCompressedWithAndWithoutForwarding(t *testing.T) {
 		}
 	}
 	for _, forward := range []bool{false, true} {
-		var tap *tapped
+		var tap *recordingConn
 		c, err := sdk.New(sdk.Config{Addresses: []string{follower.addr}, Forward: forward, AttemptTimeout: time.Minute, Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-			tap = &tapped{Conn: conn}
+			tap = &recordingConn{Conn: conn}
 			return tap, err
 		}})
 		if err != nil {
@@ -269,7 +269,7 @@ func TestStatusListsAllNodesEvenIfOneHangs(t *testing.T) {
 	})
 	want := map[string]string{leader.node.id: "leader", follower.node.id: "follower",
 		"n3-00000003": "unreachable", "n4-00000004": "unreachable"}
-	var got answer
+	var got httpResponse
 	eventually(t, fmt.Sprint("the nodes are ", want), func() bool { // on a busy machine, the healthy follower can time out too
 		got = leader.get(t, "/v1/status")
 		roles := map[string]string{}
@@ -288,7 +288,7 @@ func TestStatusDoesNotWaitForANodeThatIsDown(t *testing.T) {
 	a.node.set(func() {
 		a.node.peers = []cluster.Peer{{ID: "n2-00000002", Name: "n2", APIAddress: "127.0.0.1:1", Voter: true}}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	got, err := pb.NewClusterClient(a.dial(t)).Status(ctx, &pb.StatusRequest{})
 	if err != nil || got.Nodes[0].Role != "unreachable" {
@@ -298,20 +298,20 @@ func TestStatusDoesNotWaitForANodeThatIsDown(t *testing.T) {
 
 func TestTransferLeadershipChecksTheSuccessor(t *testing.T) {
 	leader, follower := startPair(t)
-	post := func(body string) answer { return leader.post(t, "/v1/operator/transfer-leader", body) }
+	post := func(body string) httpResponse { return leader.post(t, "/v1/operator/transfer-leader", body) }
 	wantRefusal(t, post(`{"to":"n9"}`), 400, lease.Invalid, "n9")
 	wantRefusal(t, post(`{"to":"n1"}`), 400, lease.Invalid, "already")
 	if got := post(`{"to":"n2"}`); got.status != 200 || got.str(t, "leader") != follower.node.id {
 		t.Error(got.status, got.text)
 	}
-	if leader.node.moved != "to "+follower.node.id {
-		t.Error(leader.node.moved)
+	if leader.node.transferredTo != "to "+follower.node.id {
+		t.Error(leader.node.transferredTo)
 	}
 }
 
 func TestRemovePeerAcceptsOnlyNodesThatAreDown(t *testing.T) {
 	leader, follower := startPair(t)
-	post := func(body string) answer { return leader.post(t, "/v1/operator/remove-peer", body) }
+	post := func(body string) httpResponse { return leader.post(t, "/v1/operator/remove-peer", body) }
 	gone := []cluster.Peer{{ID: "n3-1", Name: "n3", Health: "failed"}, {ID: "n4-1", Name: "n4", Health: "failed"}, {ID: "n4-2", Name: "n4", Health: "unknown"}}
 	leader.node.set(func() {
 		for i := range leader.node.peers {

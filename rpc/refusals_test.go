@@ -27,7 +27,7 @@ func TestARefusalNamesItsRule(t *testing.T) {
 
 func TestRefusalDetailDistinguishesCausesOfNoSeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	want := func(got answer, reason lease.Reason, detail any) {
+	want := func(got httpResponse, reason lease.Reason, detail any) {
 		t.Helper()
 		if got.body["reason"] != string(reason) || got.body["detail"] != detail {
 			t.Errorf("got %s, want %s with the detail %v", got.text, reason, detail)
@@ -48,8 +48,8 @@ func TestRefusalDetailDistinguishesCausesOfNoSeats(t *testing.T) {
 }
 
 func TestRefusalDetailNamesABorrowedSeatOrAFence(t *testing.T) {
-	a := lendingAPI(t)
-	want := func(got answer, reason lease.Reason, detail string) {
+	a := startBorrowAPI(t)
+	want := func(got httpResponse, reason lease.Reason, detail string) {
 		t.Helper()
 		if got.body["reason"] != string(reason) || got.body["detail"] != detail {
 			t.Errorf("got %s, want %s with the detail %s", got.text, reason, detail)

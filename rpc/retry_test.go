@@ -66,7 +66,7 @@ func (s *stubLeader) client(t *testing.T) *sdk.Client {
 // methodOf returns the full name of the method that takes a request.
 func methodOf(t *testing.T, request proto.Message) string {
 	t.Helper()
-	for _, m := range ownMethods() {
+	for _, m := range allAPIMethods() {
 		if m.Input() == request.ProtoReflect().Descriptor() {
 			return fullName(m)
 		}

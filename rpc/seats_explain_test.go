@@ -10,11 +10,11 @@ import (
 func TestADenialNamesTheRevokedLicense(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	pipeline := a.pipe(t)
+	pipeline := a.openPipeline(t)
 	want := func(r *pb.CheckoutRequest, message string) {
 		t.Helper()
-		pipeline.send(asks(1, r))
-		if got := pipeline.answer().GetProblem(); got.GetMessage() != message || got.GetReason() != string(lease.NoFeature) {
+		pipeline.send(checkoutCall(1, r))
+		if got := pipeline.nextResponse().GetProblem(); got.GetMessage() != message || got.GetReason() != string(lease.NoFeature) {
 			t.Errorf("got %v, want %q", got, message)
 		}
 	}

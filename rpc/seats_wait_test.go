@@ -17,9 +17,9 @@ import (
 )
 
 // waitRetryInterval is how long a waiting request sleeps if nothing wakes it. It equals the session's heartbeat interval.
-var ownLook = lease.DefaultProfile.Lifespan / lease.HeartbeatFraction
+var waitRetryInterval = lease.DefaultProfile.Lifespan / lease.HeartbeatFraction
 
-func waiting(a *api) bool { return a.waiters.count() > 0 }
+func hasWaiters(a *api) bool { return a.waiters.count() > 0 }
 
 func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
@@ -34,7 +34,7 @@ func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 		got, err := client.Checkout(context.Background(), &pb.CheckoutRequest{Feature: "mesh", User: "bob", WaitMs: 60_000})
 		done <- result{got, err}
 	}()
-	eventually(t, "bob waits", func() bool { return waiting(a) })
+	eventually(t, "bob waits", func() bool { return hasWaiters(a) })
 	eventually(t, "the waiting request holds no concurrency slot", func() bool { return a.admission.InFlight() == 0 })
 
 	// Releasing a seat of another feature does not wake bob's request.
@@ -44,7 +44,7 @@ func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 	a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 	freed := time.Now()
 	r := <-done
-	if took := time.Since(freed); took >= ownLook {
+	if took := time.Since(freed); took >= waitRetryInterval {
 		t.Errorf("bob's request was not woken, and retried on its own after %s", took)
 	}
 	if r.err != nil || len(r.got.GetLeases()) != 1 || r.got.GetSession().GetSecret() == "" {
@@ -63,13 +63,13 @@ func TestWaitDoesNotMissASeatFreedRightAfterTheRefusal(t *testing.T) {
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	node.set(func() {
-		node.refused = func() { // runs once, before the request starts to wait
+		node.afterRefusal = func() { // runs once, before the request starts to wait
 			a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 		}
 	})
 	start := time.Now()
 	got := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","wait_ms":60000}`)
-	if got.status != 200 || time.Since(start) >= ownLook {
+	if got.status != 200 || time.Since(start) >= waitRetryInterval {
 		t.Errorf("%d after %s: %s", got.status, time.Since(start), got.text)
 	}
 }
@@ -95,7 +95,7 @@ func TestWaitKeepsItsSequenceNumberUntilTheResultIsFinal(t *testing.T) {
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	const body = `{"feature":"mesh","user":"bob","session_id":"0123456789abcdef0123456789abcdef","session_secret":"s","seq":1,"wait_ms":%d}`
-	granted := make(chan answer, 1)
+	granted := make(chan httpResponse, 1)
 	go func() { granted <- a.post(t, "/v1/checkout", fmt.Sprintf(body, 60000)) }()
 	eventually(t, "the request waits", func() bool { return a.waiters.count() == 1 })
 	a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
@@ -121,10 +121,10 @@ func TestNumberOfWaitingRequestsIsLimited(t *testing.T) {
 	defer cancel()
 	client := pb.NewSeatsClient(a.dial(t))
 	go func() { _, _ = client.Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000}) }()
-	eventually(t, "one request waits", func() bool { return waiting(a) })
+	eventually(t, "one request waits", func() bool { return hasWaiters(a) })
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"mesh","wait_ms":60000}`), 429, lease.Overloaded)
 	cancel()
-	eventually(t, "the canceled request no longer counts as waiting", func() bool { return !waiting(a) })
+	eventually(t, "the canceled request no longer counts as waiting", func() bool { return !hasWaiters(a) })
 }
 
 func TestOneTenantCannotUseAllWaitingSlots(t *testing.T) {
@@ -149,14 +149,14 @@ func TestOneTenantCannotUseAllWaitingSlots(t *testing.T) {
 func TestWaitFailsIfItsTokenIsRevoked(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	admin, user := node.give(t, access.Token{Role: access.Admin}), node.give(t, access.Token{Role: access.Client})
-	as := func(token, path, body string) answer {
+	admin, user := node.createToken(t, access.Token{Role: access.Admin}), node.createToken(t, access.Token{Role: access.Client})
+	as := func(token, path, body string) httpResponse {
 		return a.post(t, path, body, "Authorization", "Bearer "+token)
 	}
 	held := as(admin, "/v1/checkout", `{"feature":"mesh","user":"ann"}`)
-	waited := make(chan answer, 1)
+	waited := make(chan httpResponse, 1)
 	go func() { waited <- as(user, "/v1/checkout", `{"feature":"mesh","user":"bob","wait_ms":60000}`) }()
-	eventually(t, "bob waits", func() bool { return waiting(a) })
+	eventually(t, "bob waits", func() bool { return hasWaiters(a) })
 	id, _, _ := access.Parse(user)
 	if got := as(admin, "/v1/tokens/revoke", fmt.Sprintf(`{"id":%q}`, id)); got.status != 200 {
 		t.Fatal(got.text)
@@ -192,8 +192,8 @@ func TestShutdownEndsWaitsAndReportsRemainingQueueEntries(t *testing.T) {
 				_, err := client.Checkout(context.Background(), r)
 				done <- err
 			}()
-			eventually(t, "one request waits", func() bool { return waiting(a) })
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			eventually(t, "one request waits", func() bool { return hasWaiters(a) })
+			ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 			defer cancel()
 			if err := a.Shutdown(ctx); err != nil {
 				t.Error(err)
@@ -246,7 +246,7 @@ func TestDisconnectedCallerWithoutASessionLosesItsQueueEntry(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	client := pb.NewSeatsClient(a.dial(t))
 	go func() { _, _ = client.Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000}) }()
-	eventually(t, "one request waits", func() bool { return waiting(a) })
+	eventually(t, "one request waits", func() bool { return hasWaiters(a) })
 	cancel()
 	eventually(t, "the queue entry is removed", func() (free bool) {
 		a.node.ReadStale(func(b *lease.Ledger) { free = b.QueueCounts() == 0 })
@@ -372,7 +372,7 @@ func TestRequestBlockedByASeatLimitCanWaitWithoutAQueueEntry(t *testing.T) {
 		_, err := client.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob", WaitMs: 20_000})
 		done <- err
 	}()
-	eventually(t, "bob waits", func() bool { return waiting(a) })
+	eventually(t, "bob waits", func() bool { return hasWaiters(a) })
 	a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 	if err := <-done; err != nil {
 		t.Error(err)

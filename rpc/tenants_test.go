@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 )
 
-func inventLicense(t *testing.T, n *fakeNode, tenant string) {
+func installTenantLicense(t *testing.T, n *fakeNode, tenant string) {
 	t.Helper()
 	l := testLicense()
 	l.ID, l.Tenant = "lic-"+tenant, tenant
@@ -50,7 +50,7 @@ func TestOnlyKnownTenantsGetTheirOwnAdmissionBucket(t *testing.T) {
 		}
 		room("default", "default", anybody)
 		room(admission.UnknownTenants, "acme", anybody)
-		inventLicense(t, n, "acme")
+		installTenantLicense(t, n, "acme")
 		room(admission.UnknownTenants, "acme", anybody) // the cached list of tenants has not been refreshed yet
 		time.Sleep(refreshEvery)
 		room("acme", "acme", anybody)
@@ -121,7 +121,7 @@ func TestStatusIsFilteredByTenant(t *testing.T) {
 
 func TestTenantListReportsLicensesAndUsagePerTenant(t *testing.T) {
 	n := newFakeNode(t)
-	inventLicense(t, n, "acme")
+	installTenantLicense(t, n, "acme")
 	a := startAPI(t, n, nil)
 	a.checkout(t, "cad", "ann")
 	for i := range 3 {

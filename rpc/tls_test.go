@@ -98,10 +98,10 @@ func (p *pki) client(certs ...tls.Certificate) *tls.Config {
 }
 
 // httpsClient returns a client that offers HTTP/2 and HTTP/1.1, as curl does.
-func over(t *testing.T, settings *tls.Config) *http.Client {
+func httpsClient(t *testing.T, settings *tls.Config) *http.Client {
 	transport := &http.Transport{TLSClientConfig: settings, ForceAttemptHTTP2: true}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: patience, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return &http.Client{Transport: transport, Timeout: testTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
 func (a *api) dialTLS(t *testing.T, settings *tls.Config) *grpc.ClientConn {
@@ -117,7 +117,7 @@ func (a *api) dialTLS(t *testing.T, settings *tls.Config) *grpc.ClientConn {
 func TestOnePortServesGRPCAndJSONOverTLS(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))
-	resp, err := over(t, p.client()).Post("https://"+a.addr+"/v1/checkout", "", strings.NewReader(`{"feature":"cad","user":"ann"}`))
+	resp, err := httpsClient(t, p.client()).Post("https://"+a.addr+"/v1/checkout", "", strings.NewReader(`{"feature":"cad","user":"ann"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestOnePortServesGRPCAndJSONOverTLS(t *testing.T) {
 	}
 	old := p.client()
 	old.MaxVersion = tls.VersionTLS12
-	if resp, err := over(t, old).Get("https://" + a.addr + "/livez"); err == nil {
+	if resp, err := httpsClient(t, old).Get("https://" + a.addr + "/livez"); err == nil {
 		resp.Body.Close()
 		t.Error("TLS 1.2 is accepted")
 	}
@@ -152,7 +152,7 @@ func TestRedirectOverTLSStaysOverTLS(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, p.serve(tls.NoClientCert))
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
-	resp, err := over(t, p.client()).Post("https://"+a.addr+"/v1/checkout", "", strings.NewReader(`{"feature":"cad"}`))
+	resp, err := httpsClient(t, p.client()).Post("https://"+a.addr+"/v1/checkout", "", strings.NewReader(`{"feature":"cad"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,14 +175,14 @@ func TestClientWithoutATrustedCertificateIsRejected(t *testing.T) {
 		"node certificate":          {p.client(p.sign("n2", true)), true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			resp, err := over(t, c.settings).Get("https://" + a.addr + "/livez")
+			resp, err := httpsClient(t, c.settings).Get("https://" + a.addr + "/livez")
 			if err == nil {
 				resp.Body.Close()
 			}
 			if (err == nil) != c.want {
 				t.Errorf("JSON: %v, want served: %v", err, c.want)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			_, err = pb.NewClusterClient(a.dialTLS(t, c.settings)).Status(ctx, &pb.StatusRequest{})
 			if (err == nil) != c.want {
@@ -215,7 +215,7 @@ func TestStalledHandshakesDoNotBlockOtherClients(t *testing.T) {
 		defer silent.Close()
 		fmt.Fprint(silent, "\x16\x03\x01") // only the first bytes of a handshake
 	}
-	resp, err := over(t, p.client()).Get("https://" + a.addr + "/livez")
+	resp, err := httpsClient(t, p.client()).Get("https://" + a.addr + "/livez")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -260,7 +260,7 @@ func TestNodesForwardToEachOtherOverTLS(t *testing.T) {
 	})
 	req, _ := http.NewRequest("POST", "https://"+a.addr+"/v1/checkout", strings.NewReader(`{"feature":"cad","user":"ann"}`))
 	req.Header.Set("X-Seatkeeper-Forward", "1")
-	resp, err := over(t, p.client(p.sign("ann", false))).Do(req)
+	resp, err := httpsClient(t, p.client(p.sign("ann", false))).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,7 +317,7 @@ func TestHalfCloseOverTLSLeavesTheReadSideOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = client.SetDeadline(time.Now().Add(patience))
+	_ = client.SetDeadline(time.Now().Add(testTimeout))
 	_, _ = io.WriteString(client, "POST /")
 	if n, err := client.Read(make([]byte, 1)); n != 0 || err != io.EOF {
 		t.Fatalf("after the half-close, the client reads %d, %v, want EOF", n, err)

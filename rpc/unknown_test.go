@@ -62,7 +62,7 @@ func TestUnknownMethodErrorNamesTheNodesVersion(t *testing.T) {
 	}
 	older("/seatkeeper.v1.Futures/Foretell", text, "Futures/Foretell")
 
-	for _, family := range gather(t, a) {
+	for _, family := range gatherMetrics(t, a) {
 		if strings.Contains(family, "Foretell") {
 			t.Errorf("a caller's method name became a metric label: %s", family)
 		}
@@ -70,7 +70,7 @@ func TestUnknownMethodErrorNamesTheNodesVersion(t *testing.T) {
 }
 
 // gatherMetrics returns the text of each of the server's metric families.
-func gather(t *testing.T, a *api) (list []string) {
+func gatherMetrics(t *testing.T, a *api) (list []string) {
 	t.Helper()
 	families, err := a.cfg.Gatherer.Gather()
 	if err != nil {

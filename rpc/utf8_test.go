@@ -22,7 +22,7 @@ import (
 
 // withInvalidUTF8 returns copies of a message, keyed by field name. In each copy, a different string field is invalid UTF-8.
 // For a nonempty list of messages, the fields of the first element are included.
-func spoiled(m proto.Message) map[string]proto.Message {
+func withInvalidUTF8(m proto.Message) map[string]proto.Message {
 	out := make(map[string]proto.Message)
 	var walk func(path string, at protoreflect.Message, whole func() proto.Message, find func(proto.Message) protoreflect.Message)
 	walk = func(path string, at protoreflect.Message, whole func() proto.Message, find func(proto.Message) protoreflect.Message) {
@@ -60,7 +60,7 @@ func TestFastDecodedRequestsRefuseInvalidUTF8(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cc.Close() })
-	seats, stream := pb.NewSeatsClient(cc), a.pipeOver(t, cc)
+	seats, stream := pb.NewSeatsClient(cc), a.openPipelineOn(t, cc)
 
 	id, number := strings.Repeat("ab", 16), uint64(0)
 	type request struct {
@@ -114,7 +114,7 @@ func TestFastDecodedRequestsRefuseInvalidUTF8(t *testing.T) {
 	tried := 0
 	for name, r := range requests {
 		for _, valid := range r.valid {
-			for field, m := range spoiled(valid) {
+			for field, m := range withInvalidUTF8(valid) {
 				tried++
 				before := a.node.commands()
 				err := r.unary(t.Context(), m)
@@ -125,7 +125,7 @@ func TestFastDecodedRequestsRefuseInvalidUTF8(t *testing.T) {
 				call := r.call(m)
 				call.Number = number
 				stream.send(call)
-				if p := stream.answer().GetProblem(); p.GetReason() != string(lease.Invalid) {
+				if p := stream.nextResponse().GetProblem(); p.GetReason() != string(lease.Invalid) {
 					t.Errorf("%s.%s is not UTF-8 in a pipeline: %v", name, field, p)
 				}
 				if a.node.commands() != before {

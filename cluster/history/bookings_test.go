@@ -17,16 +17,16 @@ import (
 )
 
 // bookingNode is the history store of a simulated site whose jobs book seats.
-type farm struct{ *node }
+type bookingNode struct{ *node }
 
-func newFarm(t *testing.T, start time.Time) farm {
+func newBookingNode(t *testing.T, start time.Time) bookingNode {
 	site := simulated.NewSite("c", start)
-	f := farm{open(t, site, history.Config{})}
-	license(site)
+	f := bookingNode{open(t, site, history.Config{})}
+	installLicense(site)
 	return f
 }
 
-func (f farm) apply(cmd lease.Command) lease.Reply {
+func (f bookingNode) apply(cmd lease.Command) lease.Reply {
 	f.t.Helper()
 	reply := f.site.Apply(cmd)
 	if reply.Refusal != nil && reply.Refusal.Reason != lease.InQueue {
@@ -47,7 +47,7 @@ func shrink(id, feature string, seats int) lease.HoldBooking {
 }
 
 // run checks out seats under a job's booking, as one of the job's programs would. It returns the command that checks them in.
-func (f farm) run(job, feature string, seats int) lease.Command {
+func (f bookingNode) run(job, feature string, seats int) lease.Command {
 	f.t.Helper()
 	c := f.site.Checkout(feature, seats, lease.Principal{User: "ann", Host: "node1", Project: "bridge"})
 	c.Booking = job
@@ -98,7 +98,7 @@ func (n *node) wantRequests(want string) {
 }
 
 func TestBookingStaysOneRecordAcrossMidnightAndShrinking(t *testing.T) {
-	f := newFarm(t, monday.Add(22*time.Hour))
+	f := newBookingNode(t, monday.Add(22*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
 	end := f.run("job", "cad", 2)
@@ -121,7 +121,7 @@ func TestBookingStaysOneRecordAcrossMidnightAndShrinking(t *testing.T) {
 }
 
 func TestABookingBeginsWhenItsWaitEnds(t *testing.T) {
-	f := newFarm(t, monday)
+	f := newBookingNode(t, monday)
 	f.apply(booking("first", "cad", 10))
 	second := booking("second", "cad", 3)
 	second.Wait = 3 * time.Minute
@@ -140,7 +140,7 @@ func TestABookingBeginsWhenItsWaitEnds(t *testing.T) {
 }
 
 func TestSeatsExceedingOrOutlivingABookingAreCountedOnce(t *testing.T) {
-	f := newFarm(t, monday.Add(21*time.Hour))
+	f := newBookingNode(t, monday.Add(21*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
 	first := f.run("job", "cad", 3)
@@ -157,7 +157,7 @@ func TestSeatsExceedingOrOutlivingABookingAreCountedOnce(t *testing.T) {
 }
 
 func TestBookedLicenseTokensCountOnce(t *testing.T) {
-	f := newFarm(t, monday)
+	f := newBookingNode(t, monday)
 	f.apply(booking("seats", "cfd", 2))
 	f.apply(booking("tokens", "units", 50))
 	f.site.Pass(time.Hour)
@@ -172,7 +172,7 @@ func TestBookedLicenseTokensCountOnce(t *testing.T) {
 }
 
 func TestBookingWithoutAJobIsAttributedToItsCheckout(t *testing.T) {
-	f := newFarm(t, monday)
+	f := newBookingNode(t, monday)
 	anonymous := booking("job", "cad", 2)
 	anonymous.Job = lease.Job{}
 	f.apply(anonymous)
@@ -208,7 +208,7 @@ func TestBookingShrunkAndCanceledInOneEntryIsRecordedAsEnded(t *testing.T) {
 }
 
 func TestBookingLiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
-	f := newFarm(t, monday)
+	f := newBookingNode(t, monday)
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
 	f.run("job", "cad", 1)
@@ -225,7 +225,7 @@ func TestBookingLiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
 }
 
 func TestBookingTotalsAreCorrectAfterTheClocksAreSetBack(t *testing.T) {
-	f := newFarm(t, monday.Add(20*time.Hour))
+	f := newBookingNode(t, monday.Add(20*time.Hour))
 	f.site.Outage(clockError)
 	f.apply(booking("job", "cad", 4))
 	ends := f.run("job", "cad", 1)
@@ -242,7 +242,7 @@ func TestBookingTotalsAreCorrectAfterTheClocksAreSetBack(t *testing.T) {
 }
 
 func TestADebugLogReplacesTheBookingsOfAMirroredPool(t *testing.T) {
-	f := newFarm(t, monday)
+	f := newBookingNode(t, monday)
 	claim := f.apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "p", StaleAfter: 12 * time.Hour}).Claim
 	f.apply(lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "old", Claim: claim, Complete: true, Pools: []lease.ExternalChange{{
 		ExternalKey: lease.ExternalKey{Server: "27000@lic1", Vendor: "omega", Feature: "fea"}, ExternalFacts: lease.ExternalFacts{Total: 5}}}})

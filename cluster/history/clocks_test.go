@@ -12,8 +12,8 @@ import (
 func TestAJumpOfAllClocksDeletesNoRecords(t *testing.T) {
 	site := simulated.NewSite("c", monday)
 	n := open(t, site, history.Config{})
-	license(site)
-	work(site, 5)
+	installLicense(site)
+	recordLeases(site, 5)
 	site.Outage(3 * 365 * day)
 	n.maintain()
 	if got := n.contents().leases; got != 5 {

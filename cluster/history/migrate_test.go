@@ -68,7 +68,7 @@ func (o *oldHistory) save() {
 // time.
 func (o *oldHistory) upgrade(at time.Duration) *simulated.Site {
 	site := simulated.NewSite("c1", monday.Add(at))
-	license(site)
+	installLicense(site)
 	site.Apply(lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, Groups: []lease.PolicyGroup{{Name: "design", Members: []string{"ann"}}}}})
 	last := map[string]string{}
 	for name := range o.files {
@@ -81,7 +81,7 @@ func (o *oldHistory) upgrade(at time.Duration) *simulated.Site {
 	return site
 }
 
-func (o *oldHistory) left() int {
+func (o *oldHistory) filesLeft() int {
 	return len(must(filepath.Glob(o.dir+"/*.rec"))) + len(must(filepath.Glob(o.dir+"/denials/*.rec")))
 }
 
@@ -103,7 +103,7 @@ func TestMigratedRecordsGiveCorrectTotals(t *testing.T) {
 	hours := func(key string) float64 {
 		return float64(c.totals[key].GetCharged()) / float64(time.Hour.Milliseconds())
 	}
-	got := fmt.Sprint(c.leases, c.denials, c.summed.Complete(), o.left(), hours("cad design"), hours("cad "), hours("cfd design"), hours("units design"))
+	got := fmt.Sprint(c.leases, c.denials, c.summed.Complete(), o.filesLeft(), hours("cad design"), hours("cad "), hours("cfd design"), hours("units design"))
 	if want := "4 2 true 0 5 4 52 1040"; got != want {
 		t.Errorf("got %s, want %s; the coverage is %+v", got, want, c.summed)
 	}
@@ -144,8 +144,8 @@ func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := open(t, site, cfg)
-	if n.Persist(); n.Maintain(t.Context()) == nil || n.contents().listed.Complete() || o.left() != 3 {
-		t.Fatalf("the interrupted migration left %d files and the coverage %+v", o.left(), n.contents().listed)
+	if n.Persist(); n.Maintain(t.Context()) == nil || n.contents().listed.Complete() || o.filesLeft() != 3 {
+		t.Fatalf("the interrupted migration left %d files and the coverage %+v", o.filesLeft(), n.contents().listed)
 	}
 	n.close()
 	if err := os.Remove(last); err != nil {
@@ -155,8 +155,8 @@ func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 	for range 2 {
 		n = open(t, site, cfg)
 		n.maintain()
-		if c := n.contents(); c.leases != records || c.totals["cad "].Charged != records*60_000 || !c.listed.Complete() || o.left() != 0 {
-			t.Errorf("%d records, %v, %d old files, and the coverage %+v", c.leases, c.totals["cad "], o.left(), c.listed)
+		if c := n.contents(); c.leases != records || c.totals["cad "].Charged != records*60_000 || !c.listed.Complete() || o.filesLeft() != 0 {
+			t.Errorf("%d records, %v, %d old files, and the coverage %+v", c.leases, c.totals["cad "], o.filesLeft(), c.listed)
 		}
 		n.close()
 	}

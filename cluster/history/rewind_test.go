@@ -21,10 +21,10 @@ func workAcrossAJump(t *testing.T, site *simulated.Site, gain time.Duration, bef
 		site.Apply(c)
 		return c
 	}
-	license(site)
+	installLicense(site)
 	checkOut("always")
 	early := checkOut("early")
-	work(site, 5)
+	recordLeases(site, 5)
 	site.Pass(20 * time.Hour)
 	site.Outage(time.Hour + gain)
 	site.Pass(time.Hour)
@@ -35,12 +35,12 @@ func workAcrossAJump(t *testing.T, site *simulated.Site, gain time.Duration, bef
 	checkOut("eve")
 	site.Pass(30 * time.Hour)
 	site.Apply(simulated.CheckIn(early))
-	work(site, 5)
+	recordLeases(site, 5)
 	beforeCorrection()
 	if refusal := site.CorrectClocks(gain); refusal != nil {
 		t.Fatal(refusal)
 	}
-	work(site, 5)
+	recordLeases(site, 5)
 	site.Pass(24 * time.Hour)
 }
 

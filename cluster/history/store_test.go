@@ -46,7 +46,7 @@ func open(t *testing.T, site *simulated.Site, cfg history.Config) *node {
 
 func (n *node) close() { n.site.Close(n.Store) }
 
-func license(site *simulated.Site) {
+func installLicense(site *simulated.Site) {
 	site.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Serial: "1", Count: 10}, {Feature: "units", Version: "1", Serial: "2", Count: 100},
 		{Feature: "cfd", Version: "1", Serial: "3", Terms: lease.Terms{Uncounted: true, Draw: lease.Draw{Of: "units", Cost: 20, Per: 1}}},
@@ -54,7 +54,7 @@ func license(site *simulated.Site) {
 }
 
 // recordLeases records the given number of leases of one second each. Their long instance IDs make the records large.
-func work(site *simulated.Site, leases int) {
+func recordLeases(site *simulated.Site, leases int) {
 	for i := range leases {
 		c := site.Checkout("cad", 1, lease.Principal{User: fmt.Sprint("u", i%7)})
 		c.InstanceID = strings.Repeat("x", 120)
@@ -162,10 +162,10 @@ func TestRangesMatchANaiveSetOfDates(t *testing.T) {
 func TestSizeLimitDeletesOldestRecordsButKeepsTheirTotals(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	small, full := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1}}), open(t, site, history.Config{})
-	license(site)
+	installLicense(site)
 	const days, perDay = 6, 1500
 	for range days {
-		work(site, perDay)
+		recordLeases(site, perDay)
 		site.Pass(day - perDay*time.Second)
 		small.maintain()
 	}
@@ -187,8 +187,8 @@ func TestSizeLimitDeletesOldestRecordsButKeepsTheirTotals(t *testing.T) {
 func TestFloodOfDenialsDoesNotEvictUsageRecords(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1, DenialsMiB: 1}})
-	license(site)
-	work(site, 2000)
+	installLicense(site)
+	recordLeases(site, 2000)
 	const flood = 20_000
 	for i := range flood {
 		site.ApplyAfter(time.Millisecond, site.Checkout(fmt.Sprint("unknown-", i), 1, lease.Principal{User: fmt.Sprint(strings.Repeat("u", 100), i)}))
@@ -223,10 +223,10 @@ func TestHistoryShrinksOnLowDiskSpaceAndRefetchesLater(t *testing.T) {
 	}
 	tight := open(t, site, history.Config{Dir: dir, Headroom: func() int64 { return disk.Load() - size() }})
 	peer := open(t, site, history.Config{})
-	license(site)
+	installLicense(site)
 	const days, perDay = 5, 22_000
 	for range days {
-		work(site, perDay)
+		recordLeases(site, perDay)
 		site.Pass(day - perDay*time.Second)
 		tight.Persist()
 		peer.Persist()
@@ -252,10 +252,10 @@ func TestHistoryShrinksOnLowDiskSpaceAndRefetchesLater(t *testing.T) {
 func TestADamagedDatabaseIsReplacedAndSalvaged(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n, peer := open(t, site, history.Config{}), open(t, site, history.Config{})
-	license(site)
+	installLicense(site)
 	const days, perDay = 5, 1000
 	for range days {
-		work(site, perDay)
+		recordLeases(site, perDay)
 		site.Pass(day - perDay*time.Second)
 	}
 	n.maintain()
@@ -291,15 +291,15 @@ func TestFailedWriteIsReportedAsAGapInTheHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := open(t, site, history.Config{Dir: dir})
-	license(site)
-	work(site, 10)
+	installLicense(site)
+	recordLeases(site, 10)
 	if _, err := n.read(hv1.Part_PART_FEATURE); !errors.Is(err, history.ErrUnavailable) || n.Status().WriteError == nil {
 		t.Fatalf("a report gives %v, and the status is %+v", err, n.Status())
 	}
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	work(site, 5)
+	recordLeases(site, 5)
 	if c := n.contents(); c.leases != 5 || c.listed.Complete() || c.listed.Gaps[0].To != lease.DateOf(monday.Add(10*time.Second)) {
 		t.Errorf("the node has %d records, with the coverage %+v", c.leases, c.listed)
 	}
@@ -311,7 +311,7 @@ func TestFailedWriteIsReportedAsAGapInTheHistory(t *testing.T) {
 func TestImportRefusesForeignClustersAndMalformedRecords(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{})
-	license(site)
+	installLicense(site)
 	for _, c := range []*history.Chunk{
 		{ClusterId: "c2"},
 		{ClusterId: "c1", Stream: history.Usage, Leases: []*hv1.Lease{{Count: 1}}},

@@ -14,7 +14,7 @@ import (
 )
 
 // writeAuditRuns writes an audit log and returns its text. It reopens the log for each run, as a restart would.
-func auditOf(t *testing.T, runs ...[]string) string {
+func writeAuditRuns(t *testing.T, runs ...[]string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "applied.jsonl")
 	for _, lines := range runs {
@@ -39,7 +39,7 @@ func auditEntry(index int, what string) string {
 }
 
 func TestAuditLogIsChainedAcrossRuns(t *testing.T) {
-	text := auditOf(t, []string{auditEntry(1, "aa"), auditEntry(2, "bb")}, []string{auditEntry(2, "bb"), auditEntry(3, "cc")})
+	text := writeAuditRuns(t, []string{auditEntry(1, "aa"), auditEntry(2, "bb")}, []string{auditEntry(2, "bb"), auditEntry(3, "cc")})
 	r, err := VerifyAudit(strings.NewReader(text), nil)
 	if err != nil || r.Lines != 6 || r.Entries != 3 || r.First != 1 || r.Last != 3 || r.Hash != "cc" {
 		t.Fatalf("%+v, %v\n%s", r, err, text)
@@ -70,7 +70,7 @@ func TestAuditLogIsChainedAcrossRuns(t *testing.T) {
 	if r, err := VerifyAudit(strings.NewReader(text[:len(text)-5]), nil); err != nil || r.Lines != 5 {
 		t.Errorf("with a last line that is still being written: %+v %v", r, err)
 	}
-	if _, err := VerifyAudit(strings.NewReader(auditOf(t, []string{auditEntry(2, "bb")}, []string{auditEntry(2, "other")})), nil); err == nil {
+	if _, err := VerifyAudit(strings.NewReader(writeAuditRuns(t, []string{auditEntry(2, "bb")}, []string{auditEntry(2, "other")})), nil); err == nil {
 		t.Error("an entry with two different hashes was accepted")
 	}
 }
@@ -78,12 +78,12 @@ func TestAuditLogIsChainedAcrossRuns(t *testing.T) {
 // smallDisk accepts freeBytes more bytes, and then fails with ENOSPC.
 type smallDisk struct {
 	*os.File
-	room int
+	freeBytes int
 }
 
 func (d *smallDisk) Write(p []byte) (int, error) {
-	n, err := d.File.Write(p[:min(len(p), d.room)])
-	d.room -= n
+	n, err := d.File.Write(p[:min(len(p), d.freeBytes)])
+	d.freeBytes -= n
 	if err == nil && n < len(p) {
 		err = syscall.ENOSPC
 	}
@@ -100,7 +100,7 @@ func TestAuditLogStaysVerifiableAfterAFullDisk(t *testing.T) {
 	disk := &smallDisk{File: file}
 	a := &auditLog{file: file, disk: disk, log: hclog.NewNullLogger()}
 	for i, room := range []int{1000, 200, 0, 10, 1000} { // a line has about 120 bytes, including its chain hash
-		disk.room = room
+		disk.freeBytes = room
 		a.store([]byte(auditEntry(2*i+1, "aa") + "\n" + auditEntry(2*i+2, "bb") + "\n"))
 	}
 	text, err := os.ReadFile(file.Name())
@@ -149,7 +149,7 @@ func TestAuditLogDropsATornLastLineWhenOpened(t *testing.T) {
 }
 
 func TestAuditLogCountsDroppedLines(t *testing.T) {
-	text := auditOf(t, []string{auditEntry(1, "aa"), strings.Repeat("x", auditBuffer)})
+	text := writeAuditRuns(t, []string{auditEntry(1, "aa"), strings.Repeat("x", auditBuffer)})
 	if r, err := VerifyAudit(strings.NewReader(text), nil); err != nil || r.Entries != 1 || r.Dropped != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}

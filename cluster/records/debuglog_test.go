@@ -19,24 +19,24 @@ import (
 )
 
 // testDebugLog passes entries to a debug log, as a node does.
-type logbook struct {
+type testDebugLog struct {
 	t *testing.T
 	*debugLog
 	path, dir string
 	zone      *time.Location
 }
 
-func openLogbook(t *testing.T, dir string, zone *time.Location) *logbook {
+func openTestDebugLog(t *testing.T, dir string, zone *time.Location) *testDebugLog {
 	t.Helper()
 	path := filepath.Join(dir, "debug.log")
 	d, err := openDebugLog(path, dir, zone, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &logbook{t, d, path, dir, zone}
+	return &testDebugLog{t, d, path, dir, zone}
 }
 
-func (l *logbook) entry(index uint64, at time.Time, events ...lease.Event) {
+func (l *testDebugLog) entry(index uint64, at time.Time, events ...lease.Event) {
 	date := lease.DateOf(at)
 	for i := range events {
 		events[i].Date = date
@@ -44,7 +44,7 @@ func (l *logbook) entry(index uint64, at time.Time, events ...lease.Event) {
 	l.observe(index, date, events, nil)
 }
 
-func (l *logbook) text() string {
+func (l *testDebugLog) text() string {
 	l.t.Helper()
 	data, err := os.ReadFile(l.path)
 	if err != nil {
@@ -53,24 +53,24 @@ func (l *logbook) text() string {
 	return string(data)
 }
 
-func move(kind lease.EventKind, user string, count int) lease.Event {
+func cadEvent(kind lease.EventKind, user string, count int) lease.Event {
 	return lease.Event{Kind: kind, Feature: "cad", Vendor: "acme", Count: count, Principal: lease.Principal{User: user, Host: "ws-0" + user[:1]}, Reason: lease.NoSeats}
 }
 
 // The expected lines follow the example of FlexNet's debug log format.
 func TestDebugLogMatchesTheFlexNetFormat(t *testing.T) {
-	l := openLogbook(t, t.TempDir(), time.UTC)
+	l := openTestDebugLog(t, t.TempDir(), time.UTC)
 	day := func(h, m, s int) time.Time { return time.Date(2025, 2, 10, h, m, s, 0, time.UTC) }
 	l.entry(1, day(8, 0, 0))
-	l.entry(2, day(8, 5, 10), move(lease.Granted, "ann", 1))
-	l.entry(3, day(8, 15, 11), move(lease.Granted, "bob", 2))
-	l.entry(4, day(8, 20, 0), move(lease.Denied, "eve", 1))
-	l.entry(5, day(8, 20, 1), move(lease.Queued, "dan", 1))
-	l.entry(6, day(8, 25, 0), move(lease.Dequeued, "dan", 1))
-	l.entry(7, day(8, 40, 0), move(lease.Ended, "bob", 2))
+	l.entry(2, day(8, 5, 10), cadEvent(lease.Granted, "ann", 1))
+	l.entry(3, day(8, 15, 11), cadEvent(lease.Granted, "bob", 2))
+	l.entry(4, day(8, 20, 0), cadEvent(lease.Denied, "eve", 1))
+	l.entry(5, day(8, 20, 1), cadEvent(lease.Queued, "dan", 1))
+	l.entry(6, day(8, 25, 0), cadEvent(lease.Dequeued, "dan", 1))
+	l.entry(7, day(8, 40, 0), cadEvent(lease.Ended, "bob", 2))
 	l.entry(8, day(14, 0, 0))
-	l.entry(9, day(23, 59, 59), move(lease.Ended, "ann", 1))
-	odd := move(lease.Granted, "x", 1)
+	l.entry(9, day(23, 59, 59), cadEvent(lease.Ended, "ann", 1))
+	odd := cadEvent(lease.Granted, "x", 1)
 	odd.Principal, odd.Vendor = lease.Principal{User: "Ann Lee", Host: "build_7"}, "a-b"
 	l.entry(10, day(24, 0, 3), odd)
 	if err := l.close(); err != nil {
@@ -155,10 +155,10 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 			for range rng.IntN(4) {
 				user, count := string('a'+rune(rng.IntN(5))), 1+rng.IntN(2)
 				if held[user] > 0 {
-					e.events = append(e.events, move(lease.Ended, user, held[user]))
+					e.events = append(e.events, cadEvent(lease.Ended, user, held[user]))
 					delete(held, user)
 				} else {
-					e.events = append(e.events, move(lease.Granted, user, count))
+					e.events = append(e.events, cadEvent(lease.Granted, user, count))
 					held[user] = count
 				}
 			}
@@ -166,7 +166,7 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 		}
 		dir := t.TempDir()
 		for run := range 4 {
-			l := openLogbook(t, dir, zone)
+			l := openTestDebugLog(t, dir, zone)
 			upTo := len(entries)
 			if run < 3 {
 				upTo = rng.IntN(len(entries))
@@ -203,8 +203,8 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 				os.WriteFile(l.path, []byte(text[:len(text)-rng.IntN(30)]), 0o600)
 			}
 		}
-		l := &logbook{t: t, path: filepath.Join(dir, "debug.log")}
-		whole := openLogbook(t, t.TempDir(), zone)
+		l := &testDebugLog{t: t, path: filepath.Join(dir, "debug.log")}
+		whole := openTestDebugLog(t, t.TempDir(), zone)
 		for i, e := range entries {
 			whole.entry(uint64(i+1), e.at, append([]lease.Event(nil), e.events...)...)
 		}
@@ -219,7 +219,7 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 			t.Fatalf("seed %d: %v\n%s", seed, err, l.text())
 		}
 		for user, count := range held {
-			e := move(lease.Granted, user, count)
+			e := cadEvent(lease.Granted, user, count)
 			if open[whoOf(&e)] != 1 {
 				t.Fatalf("seed %d: %s holds %d; open %v\n%s", seed, user, count, open, l.text())
 			}
@@ -231,19 +231,19 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 func TestDebugLogIsCompleteAfterRotationAndCrash(t *testing.T) {
 	dir := t.TempDir()
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
-	l := openLogbook(t, dir, time.UTC)
-	l.entry(1, at, move(lease.Granted, "ann", 1))
+	l := openTestDebugLog(t, dir, time.UTC)
+	l.entry(1, at, cadEvent(lease.Granted, "ann", 1))
 	l.out.flush(false)
 	if err := os.Truncate(l.path, 0); err != nil {
 		t.Fatal(err)
 	}
-	l.entry(2, at, move(lease.Granted, "bob", 1))
+	l.entry(2, at, cadEvent(lease.Granted, "bob", 1))
 	l.persist()
 	place, err := os.ReadFile(l.placePath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.entry(3, at, move(lease.Granted, "kim", 1))
+	l.entry(3, at, cadEvent(lease.Granted, "kim", 1))
 	if err := l.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -254,8 +254,8 @@ func TestDebugLogIsCompleteAfterRotationAndCrash(t *testing.T) {
 	if err := os.WriteFile(l.placePath, place, 0o600); err != nil { // simulate a crash before the position was saved again
 		t.Fatal(err)
 	}
-	l = openLogbook(t, dir, time.UTC)
-	l.entry(3, at, move(lease.Granted, "kim", 1))
+	l = openTestDebugLog(t, dir, time.UTC)
+	l.entry(3, at, cadEvent(lease.Granted, "kim", 1))
 	if err := l.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -284,18 +284,18 @@ func TestDebugLogTimeNeverGoesBackAtEndOfDaylightSaving(t *testing.T) {
 	}
 	dir := t.TempDir()
 	at := time.Date(2025, 10, 25, 22, 0, 0, 0, time.UTC)
-	l := openLogbook(t, dir, zone)
+	l := openTestDebugLog(t, dir, zone)
 	for i := range uint64(40) {
 		kind := lease.Granted
 		if i%2 == 1 {
 			kind = lease.Ended
 		}
-		l.entry(i+1, at.Add(time.Duration(i)*10*time.Minute), move(kind, "ann", 1))
+		l.entry(i+1, at.Add(time.Duration(i)*10*time.Minute), cadEvent(kind, "ann", 1))
 		if i == 20 {
 			if err := l.close(); err != nil {
 				t.Fatal(err)
 			}
-			l = openLogbook(t, dir, zone)
+			l = openTestDebugLog(t, dir, zone)
 		}
 	}
 	if err := l.close(); err != nil {
@@ -309,16 +309,16 @@ func TestDebugLogTimeNeverGoesBackAtEndOfDaylightSaving(t *testing.T) {
 // A node that receives a snapshot does not see the entries in it. The debug log adds the IN and OUT lines that are needed to
 // match the live leases.
 func TestDebugLogMatchesLiveLeasesAfterASnapshot(t *testing.T) {
-	l := openLogbook(t, t.TempDir(), time.UTC)
+	l := openTestDebugLog(t, t.TempDir(), time.UTC)
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
-	l.entry(1, at, move(lease.Granted, "ann", 1), move(lease.Granted, "bob", 2), move(lease.Granted, "bob", 2))
+	l.entry(1, at, cadEvent(lease.Granted, "ann", 1), cadEvent(lease.Granted, "bob", 2), cadEvent(lease.Granted, "bob", 2))
 	record := func(e lease.Event) lease.UsageRecord {
 		return lease.UsageRecord{Feature: e.Feature, Vendor: e.Vendor, Count: e.Count, Principal: e.Principal}
 	}
 	l.mu.Lock()
 	l.seen = 90
 	l.out.add(debugItem{index: 90, date: lease.DateOf(at.Add(time.Hour)), balance: true,
-		live: []lease.UsageRecord{record(move(lease.Granted, "bob", 2)), record(move(lease.Granted, "kim", 1))}}, 1)
+		live: []lease.UsageRecord{record(cadEvent(lease.Granted, "bob", 2)), record(cadEvent(lease.Granted, "kim", 1))}}, 1)
 	l.mu.Unlock()
 	if err := l.close(); err != nil {
 		t.Fatal(err)
@@ -330,11 +330,11 @@ func TestDebugLogMatchesLiveLeasesAfterASnapshot(t *testing.T) {
 }
 
 func TestDebugLogCatchesUpAfterDroppingEntries(t *testing.T) {
-	l := openLogbook(t, t.TempDir(), time.UTC)
+	l := openTestDebugLog(t, t.TempDir(), time.UTC)
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
-	l.entry(1, at, move(lease.Granted, "ann", 1))
+	l.entry(1, at, cadEvent(lease.Granted, "ann", 1))
 	l.out.limit = 0
-	l.entry(2, at, move(lease.Ended, "ann", 1))
+	l.entry(2, at, cadEvent(lease.Ended, "ann", 1))
 	l.out.flush(false)
 	l.out.limit = debugPending
 	l.persist()

@@ -15,7 +15,7 @@ import (
 )
 
 // monitoredLog is a state machine without a cluster. The simulator's monitor checks every entry that it applies.
-type judgedLog struct {
+type monitoredLog struct {
 	t     *testing.T
 	w     *world
 	fsm   *fsm.FSM
@@ -24,13 +24,13 @@ type judgedLog struct {
 	seqs  map[lease.SessionID]uint64
 }
 
-func (j *judgedLog) next(id lease.SessionID) uint64 {
+func (j *monitoredLog) next(id lease.SessionID) uint64 {
 	j.seqs[id]++
 	return j.seqs[id]
 }
 
-func newJudgedLog(t *testing.T) *judgedLog {
-	j := &judgedLog{t: t, w: newWorld(Config{Seed: 1, Ruled: true}), seqs: map[lease.SessionID]uint64{}}
+func newMonitoredLog(t *testing.T) *monitoredLog {
+	j := &monitoredLog{t: t, w: newWorld(Config{Seed: 1, Ruled: true}), seqs: map[lease.SessionID]uint64{}}
 	j.fsm = fsm.New(fsm.Options{
 		Step: func(_ *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) {
 			j.steps = append(j.steps, newStep(pb, r, b, events))
@@ -46,7 +46,7 @@ func newJudgedLog(t *testing.T) *judgedLog {
 	return j
 }
 
-func (j *judgedLog) apply(data []byte, err error) fsm.Outcome {
+func (j *monitoredLog) apply(data []byte, err error) fsm.Outcome {
 	j.t.Helper()
 	if err != nil {
 		j.t.Fatal(err)
@@ -56,7 +56,7 @@ func (j *judgedLog) apply(data []byte, err error) fsm.Outcome {
 }
 
 // entry applies commands in one entry.
-func (j *judgedLog) entry(cmds ...lease.Command) {
+func (j *monitoredLog) entry(cmds ...lease.Command) {
 	j.t.Helper()
 	for i := range cmds {
 		switch c := cmds[i].(type) { // assign the session's next sequence number
@@ -80,7 +80,7 @@ func (j *judgedLog) entry(cmds ...lease.Command) {
 }
 
 // pass advances time one second at a time and applies the expirations that are due, as a leader does.
-func (j *judgedLog) pass(seconds int) {
+func (j *monitoredLog) pass(seconds int) {
 	j.t.Helper()
 	for range seconds {
 		time.Sleep(time.Second)
@@ -91,7 +91,7 @@ func (j *judgedLog) pass(seconds int) {
 	}
 }
 
-func asking(n byte, wait time.Duration, features ...string) lease.Checkout {
+func checkoutFor(n byte, wait time.Duration, features ...string) lease.Checkout {
 	c := lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}, Incarnation: 1}, Principal: lease.Principal{User: "u" + string('a'+rune(n)), Host: "h"}, Wait: wait}
 	for _, f := range features {
 		c.Items = append(c.Items, lease.Item{Feature: f, Count: 1})
@@ -99,7 +99,7 @@ func asking(n byte, wait time.Duration, features ...string) lease.Checkout {
 	return c
 }
 
-func givingBack(n byte) lease.CheckIn {
+func checkInFor(n byte) lease.CheckIn {
 	return lease.CheckIn{Session: lease.SessionRef{ID: lease.SessionID{n}, Incarnation: 1}}
 }
 
@@ -114,28 +114,28 @@ func policyOfRules(rules ...lease.Rule) lease.ApplyPolicy {
 func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		do   func(j *judgedLog)
+		do   func(j *monitoredLog)
 	}{
-		{"an offer is granted by a policy that the entry replaces", func(j *judgedLog) {
-			j.entry(asking(1, 0, "mesh"))
-			j.entry(asking(2, time.Minute, "mesh"))
+		{"an offer is granted by a policy that the entry replaces", func(j *monitoredLog) {
+			j.entry(checkoutFor(1, 0, "mesh"))
+			j.entry(checkoutFor(2, time.Minute, "mesh"))
 			j.pass(1)
 			short := lease.Rule{Kind: lease.RuleProfile, Feature: "mesh", Time: 5 * time.Second, Grace: time.Second}
-			j.entry(policyOfRules(short), givingBack(1), policyOfRules())
+			j.entry(policyOfRules(short), checkInFor(1), policyOfRules())
 			j.pass(8) // the client never claims the offered seat
 		}},
-		{"an offer is borrowed in the entry that makes it", func(j *judgedLog) {
-			j.entry(asking(1, 0, "field"), asking(3, 0, "field"), asking(4, 0, "field"))
-			j.entry(asking(2, time.Minute, "field"))
+		{"an offer is borrowed in the entry that makes it", func(j *monitoredLog) {
+			j.entry(checkoutFor(1, 0, "field"), checkoutFor(3, 0, "field"), checkoutFor(4, 0, "field"))
+			j.entry(checkoutFor(2, time.Minute, "field"))
 			j.pass(1)
-			x := asking(2, 0, "field")
-			j.entry(givingBack(1), lease.Borrow{Session: x.Session, Principal: x.Principal, Item: x.Items[0], For: 2 * time.Second})
+			x := checkoutFor(2, 0, "field")
+			j.entry(checkInFor(1), lease.Borrow{Session: x.Session, Principal: x.Principal, Item: x.Items[0], For: 2 * time.Second})
 			j.pass(12)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				j := newJudgedLog(t)
+				j := newMonitoredLog(t)
 				c.do(j)
 				for _, v := range j.w.report.Violations {
 					t.Error(v)
@@ -170,9 +170,9 @@ func TestMonitorReportsQueueJumpingUnlessSeatsAreBorrowed(t *testing.T) {
 // A lease or queue entry that is never expired is a violation, no matter which leader should have expired it.
 func TestMonitorReportsOverdueLeasesAndQueueEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJudgedLog(t)
-		j.entry(asking(1, 0, "mesh"))
-		j.entry(asking(2, 5*time.Second, "mesh"))
+		j := newMonitoredLog(t)
+		j.entry(checkoutFor(1, 0, "mesh"))
+		j.entry(checkoutFor(2, 5*time.Second, "mesh"))
 		for range 30 { // simulate a leader that ticks but never expires anything
 			time.Sleep(time.Second)
 			j.entry(lease.Tick{})

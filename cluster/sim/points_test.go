@@ -10,7 +10,7 @@ import (
 
 // crashPoints runs a seed's script without a power failure, and returns a crash point for each possible outcome of each disk
 // write of the leader or of a follower.
-func pointsOf(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
+func crashPoints(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 	var r *Report
 	writes := 0
 	synctest.Test(t, func(t *testing.T) { r, writes = RunPoint(CrashPoint{Seed: seed, Leader: leader}) })
@@ -34,8 +34,8 @@ func TestPowerFailureAtAnyWriteViolatesNoInvariant(t *testing.T) {
 	}
 	var list []CrashPoint
 	for seed := uint64(1); len(list) < wanted; seed++ {
-		list = append(list, pointsOf(t, seed, true)...)
-		list = append(list, pointsOf(t, seed, false)...)
+		list = append(list, crashPoints(t, seed, true)...)
+		list = append(list, crashPoints(t, seed, false)...)
 	}
 	all := len(list)
 	if wanted < 500 { // take a sample that is spread evenly over the whole script
@@ -48,7 +48,7 @@ func TestPowerFailureAtAnyWriteViolatesNoInvariant(t *testing.T) {
 	var mu sync.Mutex
 	failed, bad := 0, 0
 	start := time.Now()
-	spread(len(list), func(i int) bool {
+	runParallel(len(list), func(i int) bool {
 		var r *Report
 		synctest.Test(t, func(t *testing.T) { r, _ = RunPoint(list[i]) })
 		mu.Lock()
@@ -56,9 +56,9 @@ func TestPowerFailureAtAnyWriteViolatesNoInvariant(t *testing.T) {
 		failed += r.PowerFailures
 		if len(r.Violations) > 0 {
 			bad++
-			t.Errorf("%v: %s (%s)", list[i], r.Violations[0], keep(t, fmt.Sprintf("point-%d", i), r))
+			t.Errorf("%v: %s (%s)", list[i], r.Violations[0], saveTrail(t, fmt.Sprintf("point-%d", i), r))
 		}
-		return bad < enoughBad
+		return bad < maxFailedRuns
 	})
 	t.Logf("%d points of %d, power failed at %d of them, in %v", len(list), all, failed, time.Since(start).Round(time.Second))
 	if failed < len(list)*9/10 {

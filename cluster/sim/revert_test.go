@@ -11,7 +11,7 @@ import (
 
 var reverts = flag.Int("reverts", 2, "how many seeds to run with reverted nodes")
 
-func revertWorld(seed uint64) Config {
+func revertConfig(seed uint64) Config {
 	cfg := Config{Seed: seed, Length: 90 * time.Second, Mode: Mode(seed % 2), Clients: 4, Faults: []string{"revert"}, StopAtFirst: true}
 	if seed%3 == 0 {
 		cfg.Faults = append(cfg.Faults, "crash-node", "transfer")
@@ -25,10 +25,10 @@ func revertWorld(seed uint64) Config {
 func TestRevertedNodesLoseNoCommittedEntries(t *testing.T) {
 	injected := 0
 	for i := range uint64(*reverts) {
-		r := play(t, revertWorld(*first+i))
+		r := simulate(t, revertConfig(*first+i))
 		injected += r.Faults["revert"]
 		if len(r.Violations) > 0 {
-			t.Errorf("seed %d: %s (%s)", r.Seed, r.Violations[0], keep(t, "revert", r))
+			t.Errorf("seed %d: %s (%s)", r.Seed, r.Violations[0], saveTrail(t, "revert", r))
 		}
 	}
 	if t.Logf("%d reverts in %d runs", injected, *reverts); injected == 0 {
@@ -39,9 +39,9 @@ func TestRevertedNodesLoseNoCommittedEntries(t *testing.T) {
 func TestRevertedNodesLoseEntriesWithoutTheGuard(t *testing.T) {
 	lost, runs := 0, 0
 	for ; runs < *reverts || lost == 0 && runs < 20; runs++ {
-		cfg := revertWorld(*first + uint64(runs))
+		cfg := revertConfig(*first + uint64(runs))
 		cfg.Sabotage = NoRevertGuard
-		if slices.ContainsFunc(play(t, cfg).Violations, func(v string) bool { return strings.HasPrefix(v, "C8 ") || strings.HasPrefix(v, "F1 ") }) {
+		if slices.ContainsFunc(simulate(t, cfg).Violations, func(v string) bool { return strings.HasPrefix(v, "C8 ") || strings.HasPrefix(v, "F1 ") }) {
 			lost++
 		}
 	}

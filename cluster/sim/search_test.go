@@ -20,10 +20,10 @@ var (
 // one of the selected invariants.
 func TestSearchFindsNoViolation(t *testing.T) {
 	var once sync.Once
-	spread(*searchSeeds, func(i int) bool {
+	runParallel(*searchSeeds, func(i int) bool {
 		// Every second run continues after its first violation, because that violation may not be of a selected invariant.
 		seed := uint64(i) + 1
-		r := play(t, Config{Seed: seed, Length: 5 * time.Minute, StopAtFirst: i%2 == 0, Ruled: *searchRuled,
+		r := simulate(t, Config{Seed: seed, Length: 5 * time.Minute, StopAtFirst: i%2 == 0, Ruled: *searchRuled,
 			Faults: strings.Fields(*searchFaults), RaftTimeout: time.Duration(1+i%3) * time.Second})
 		for _, v := range r.Violations {
 			if selected(v) {

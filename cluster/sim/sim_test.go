@@ -26,7 +26,7 @@ var (
 )
 
 // simulate runs one simulation in its own synctest bubble.
-func play(t *testing.T, cfg Config) (r *Report) {
+func simulate(t *testing.T, cfg Config) (r *Report) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { r = Run(cfg) })
 	return r
@@ -34,7 +34,7 @@ func play(t *testing.T, cfg Config) (r *Report) {
 
 // configForSeed derives a run's configuration from the flags and the seed. Every second run also checks liveness. One run in
 // three also exercises the license rules, or two in three with -ruled.
-func drawn(seed uint64) Config {
+func configForSeed(seed uint64) Config {
 	third := seed / 2 % 3
 	cfg := Config{Seed: seed, Length: *length, Mode: Mode(seed % 2), RaftTimeout: *raftT, Ruled: third == 1 || *ruled && third == 2}
 	if testing.Short() {
@@ -47,12 +47,12 @@ func drawn(seed uint64) Config {
 }
 
 // reproCommand returns the command line that repeats one run.
-func repeat(cfg Config) string {
+func reproCommand(cfg Config) string {
 	return fmt.Sprintf("go test ./cluster/sim -run TestInvariantsHoldUnderFaults -ruled=%t -seeds 1 -seed %d -length %v -raft-timeout %v", *ruled, cfg.Seed, cfg.Length, cfg.RaftTimeout)
 }
 
 // runParallel calls do for each number below n, on all cores, until a call returns false.
-func spread(n int, do func(i int) (goOn bool)) {
+func runParallel(n int, do func(i int) (goOn bool)) {
 	var mu sync.Mutex
 	var workers sync.WaitGroup
 	next := 0
@@ -76,12 +76,12 @@ func spread(n int, do func(i int) (goOn bool)) {
 }
 
 // reportTotals adds up the reports of several runs.
-type sums struct {
+type reportTotals struct {
 	Report
 	runs int
 }
 
-func (s *sums) add(r *Report) {
+func (s *reportTotals) add(r *Report) {
 	s.runs++
 	if s.Faults == nil {
 		s.Faults = map[string]int{}
@@ -101,7 +101,7 @@ func (s *sums) add(r *Report) {
 	s.Virtual += r.Virtual
 }
 
-func (s *sums) String() string {
+func (s *reportTotals) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d runs, %.1f virtual hours: %d entries (%d stale), %d epochs, %d acknowledged, %d grants, %d replays, %d renewals, %d expirations, %d denials, %d restores, %d power failures within a write; %d newcomers waited for seats of vanished holders, at most %v\nruled: %d queue entries, %d grants from it, %d bookings and %d more after a wait, %d borrowings, %d changes of policy or license, %d restores of backups; %d leases replaced on shared seats, %d downgrades of an edition in use\nfaults:",
 		s.runs, s.Virtual.Hours(), s.Entries, s.Stale, s.Epochs, s.Acknowledged, s.Grants, s.Replays, s.Renewals, s.Expirations, s.Denials, s.Restores, s.PowerFailures, s.Waited, s.Slowest.Round(time.Millisecond),
@@ -114,7 +114,7 @@ func (s *sums) String() string {
 
 // saveTrail writes the report and the fault schedule of a failed run to the -trails directory. It returns a hint for the
 // failure message.
-func keep(t *testing.T, name string, r *Report) string {
+func saveTrail(t *testing.T, name string, r *Report) string {
 	if *trails == "" {
 		return "use -trails DIR to save its events"
 	}
@@ -131,19 +131,19 @@ func keep(t *testing.T, name string, r *Report) string {
 
 // maxFailedRuns is the number of runs with violations after which a test stops. One is enough to investigate, but a few can
 // show a pattern.
-const enoughBad = 3
+const maxFailedRuns = 3
 
 func TestInvariantsHoldUnderFaults(t *testing.T) {
 	var mu sync.Mutex
-	var total sums
+	var total reportTotals
 	bad, worlds := 0, *seeds
 	if testing.Short() { // make test-e2e runs all seeds
 		worlds = min(worlds, 4) // with and without license rules, each with and without the liveness check
 	}
 	start := time.Now()
-	spread(worlds, func(i int) bool {
-		cfg := drawn(*first + uint64(i))
-		r := play(t, cfg)
+	runParallel(worlds, func(i int) bool {
+		cfg := configForSeed(*first + uint64(i))
+		r := simulate(t, cfg)
 		mu.Lock()
 		defer mu.Unlock()
 		total.add(r)
@@ -152,9 +152,9 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 		}
 		if len(r.Violations) > 0 {
 			bad++
-			t.Errorf("seed %d: %s\n  (and %d more; %s)\n  repeat with: %s", r.Seed, r.Violations[0], len(r.Violations)-1, keep(t, fmt.Sprintf("seed-%d", r.Seed), r), repeat(cfg))
+			t.Errorf("seed %d: %s\n  (and %d more; %s)\n  repeat with: %s", r.Seed, r.Violations[0], len(r.Violations)-1, saveTrail(t, fmt.Sprintf("seed-%d", r.Seed), r), reproCommand(cfg))
 		}
-		return bad < enoughBad
+		return bad < maxFailedRuns
 	})
 	t.Logf("%v\nin %v of real time", &total, time.Since(start).Round(time.Second))
 	if total.runs >= 10 && (total.Grants == 0 || total.runs >= 50 && total.Replaced == 0 || total.Expirations == 0 || total.Epochs < 2*total.runs || total.Waited == 0 || total.PowerFailures == 0) {
@@ -178,8 +178,8 @@ func TestSimulatorDetectsDeliberateDefects(t *testing.T) {
 		t.Run(string(c.what), func(t *testing.T) {
 			var mu sync.Mutex
 			found := false
-			spread(20, func(i int) bool {
-				r := play(t, Config{Seed: 1 + uint64(i), Length: 2 * time.Minute, Mode: Liveness, Sabotage: c.what, Faults: c.faults, StopAtFirst: c.what == StoppedClock})
+			runParallel(20, func(i int) bool {
+				r := simulate(t, Config{Seed: 1 + uint64(i), Length: 2 * time.Minute, Mode: Liveness, Sabotage: c.what, Faults: c.faults, StopAtFirst: c.what == StoppedClock})
 				mu.Lock()
 				defer mu.Unlock()
 				for _, v := range r.Violations {
@@ -198,7 +198,7 @@ func TestSimulatorDetectsDeliberateDefects(t *testing.T) {
 // for those seats.
 func TestLivenessCheckDetectsUnreclaimedSeats(t *testing.T) {
 	for seed := range uint64(20) { // with some seeds, no client vanishes while it holds a seat
-		r := play(t, Config{Seed: 1 + seed, Length: time.Minute, Mode: Liveness, Sabotage: StoppedClock})
+		r := simulate(t, Config{Seed: 1 + seed, Length: time.Minute, Mode: Liveness, Sabotage: StoppedClock})
 		if slices.ContainsFunc(r.Violations, func(v string) bool { return strings.HasPrefix(v, "LIVE") && strings.Contains(v, "were not reclaimed") }) {
 			return
 		}

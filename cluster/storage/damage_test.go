@@ -122,10 +122,10 @@ func takeSnapshot(t *testing.T, s *Dir, index uint64) {
 
 // reopenWithFile overwrites one file in dir with the given bytes and then calls checkReopen. It reports whether damage was
 // detected.
-func reopen(t *testing.T, dir, file string, bytes []byte, want content, what string) bool {
+func reopenWithFile(t *testing.T, dir, file string, bytes []byte, want content, what string) bool {
 	t.Helper()
 	must(t, os.WriteFile(filepath.Join(dir, file), bytes, 0o600))
-	return reopened(t, dir, want, what)
+	return checkReopen(t, dir, want, what)
 }
 
 // openReadOnly performs the same checks as Open but writes nothing, which makes it fast enough for hundreds of attempts.
@@ -135,7 +135,7 @@ func openReadOnly(dir string) (*Dir, error) {
 }
 
 // simulateKill closes a directory's files without a clean shutdown, as if the process had been killed.
-func killed(s *Dir) error {
+func simulateKill(s *Dir) error {
 	return errors.Join(s.Log.journal.Close(), s.Log.bolt.Close(), s.lock.Close())
 }
 
@@ -144,7 +144,7 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join(dir, logFile))
 	must(t, err)
 	whole := bytes.Clone(file)
-	if reopen(t, dir, logFile, file, want, "nothing flipped") {
+	if reopenWithFile(t, dir, logFile, file, want, "nothing flipped") {
 		t.Fatal("an intact log was refused")
 	}
 	const flips = 600
@@ -153,7 +153,7 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 	for i := range flips {
 		at, bit := rnd.IntN(len(file)), rnd.IntN(8)
 		file[at] ^= 1 << bit
-		if reopen(t, dir, logFile, file, want, fmt.Sprintf("bit %d of byte %d", bit, at)) {
+		if reopenWithFile(t, dir, logFile, file, want, fmt.Sprintf("bit %d of byte %d", bit, at)) {
 			found++
 		} else if i%20 == 0 { // sometimes also open the directory for writing, as a node does
 			s, err := Open(dir, "n", hclog.NewNullLogger())
@@ -161,7 +161,7 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 			if have := contentOf(t, s); !have.equal(want) {
 				t.Errorf("bit %d of byte %d: the content differs when the directory is opened for writing", bit, at)
 			}
-			must(t, killed(s))
+			must(t, simulateKill(s))
 		}
 		file[at] ^= 1 << bit
 	}
@@ -176,7 +176,7 @@ func TestFlippedBitsInTheLogAreNeverServed(t *testing.T) {
 		}
 		bit := rnd.IntN(8)
 		file[at] ^= 1 << bit
-		reopen(t, dir, logFile, file, want, fmt.Sprintf("bit %d of byte %d", bit, at))
+		reopenWithFile(t, dir, logFile, file, want, fmt.Sprintf("bit %d of byte %d", bit, at))
 		file[at] ^= 1 << bit
 	}
 }
@@ -186,11 +186,11 @@ func TestTruncatedLogIsRefused(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join(dir, logFile))
 	must(t, err)
 	for _, size := range []int{0, 1, 100, 4096, 8192, 8193, len(file) / 4, len(file) / 2} {
-		if !reopen(t, dir, logFile, file[:size], want, fmt.Sprintf("cut off at %d", size)) {
+		if !reopenWithFile(t, dir, logFile, file[:size], want, fmt.Sprintf("cut off at %d", size)) {
 			t.Errorf("a log that was truncated to %d of %d bytes was accepted", size, len(file))
 		}
 	}
-	reopen(t, dir, logFile, file[:len(file)-1], want, "the last byte is gone")
+	reopenWithFile(t, dir, logFile, file[:len(file)-1], want, "the last byte is gone")
 }
 
 func TestFlippedBitsInASnapshotAreNeverServed(t *testing.T) {
@@ -205,7 +205,7 @@ func TestFlippedBitsInASnapshotAreNeverServed(t *testing.T) {
 		for at := range file {
 			bit := at % 8
 			file[at] ^= 1 << bit
-			if reopen(t, dir, rel, file, want, fmt.Sprintf("%s: bit %d of byte %d", rel, bit, at)) {
+			if reopenWithFile(t, dir, rel, file, want, fmt.Sprintf("%s: bit %d of byte %d", rel, bit, at)) {
 				found++
 			}
 			file[at] ^= 1 << bit
@@ -213,7 +213,7 @@ func TestFlippedBitsInASnapshotAreNeverServed(t *testing.T) {
 		if found < len(file)/3 {
 			t.Errorf("%s: only %d of %d flips were detected", rel, found, len(file))
 		}
-		if !reopen(t, dir, rel, file[:len(file)/2], want, rel+" cut off") {
+		if !reopenWithFile(t, dir, rel, file[:len(file)/2], want, rel+" cut off") {
 			t.Errorf("%s was truncated but accepted", rel)
 		}
 		must(t, os.WriteFile(name, file, 0o600))
@@ -292,7 +292,7 @@ func TestIncompleteOrInconsistentLogIsRefused(t *testing.T) {
 			tc.damage(t, dir)
 			s, err := Open(dir, "n", hclog.NewNullLogger())
 			if tc.want != "" {
-				checkLine(t, err, tc.want)
+				wantOneLineError(t, err, tc.want)
 				return
 			}
 			must(t, err)
@@ -324,12 +324,12 @@ func TestOpenDetectsLossOfTheMostRecentWrites(t *testing.T) {
 				t.Errorf("the mark says transaction %d, bolt %d, error %v", s.Log.mark.txid, txid, err)
 			}
 			// Simulate a kill, and then revert the files to their state before the write.
-			must(t, killed(s))
+			must(t, simulateKill(s))
 			for name, was := range before {
 				must(t, os.WriteFile(filepath.Join(dir, name), was, 0o600))
 			}
 			_, err = Open(dir, "n", hclog.NewNullLogger())
-			checkLine(t, err, "its most recent writes are missing")
+			wantOneLineError(t, err, "its most recent writes are missing")
 		})
 	}
 }
@@ -367,7 +367,7 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 	closed, err := os.Open(os.DevNull)
 	must(t, errors.Join(err, closed.Close()))
 	s.Log.journal.file = journalOnDisk{closed}
-	checkLine(t, s.Log.StoreLog(entry(2, 1, 10)), "cannot be written")
+	wantOneLineError(t, s.Log.StoreLog(entry(2, 1, 10)), "cannot be written")
 	// After a failed write, the contents of the disk are unknown, so a retry must fail even though the file works again.
 	s.Log.journal.file = file
 	if err := s.Log.StoreLog(entry(2, 1, 10)); err == nil {
@@ -409,7 +409,7 @@ func TestWriteErrorDistinguishesAFullDiskFromAnIOError(t *testing.T) {
 		{errors.New("file resize error: no space left on device"), "free up space, then restart the node"},
 		{errors.New("input/output error"), "check the disk, then restart the node"},
 	} {
-		checkLine(t, writeFailed("/data/raft.db", tc.err), tc.want)
+		wantOneLineError(t, writeFailed("/data/raft.db", tc.err), tc.want)
 	}
 }
 
@@ -448,14 +448,14 @@ func TestSnapshotIsSyncedThroughAWritableFileHandle(t *testing.T) {
 
 // checkReopen opens dir read-only, and checks that it either has the wanted content or is refused with a one-line DamageError.
 // It reports whether damage was detected.
-func reopened(t *testing.T, dir string, want content, what string) (found bool) {
+func checkReopen(t *testing.T, dir string, want content, what string) (found bool) {
 	t.Helper()
 	s, err := openReadOnly(dir)
 	if err != nil {
 		if damage := (*DamageError)(nil); !errors.As(err, &damage) {
 			t.Errorf("%s: %v is not a DamageError", what, err)
 		}
-		checkLine(t, err, "rebuild this node")
+		wantOneLineError(t, err, "rebuild this node")
 		return true
 	}
 	defer s.Log.Close()
@@ -466,8 +466,8 @@ func reopened(t *testing.T, dir string, want content, what string) (found bool) 
 }
 
 func TestReplayRefusesDamagedOrEmptyDirectory(t *testing.T) {
-	checkLine(t, ReplayLog(t.TempDir(), Replay{}, &bytes.Buffer{}), "is not a node's data directory")
+	wantOneLineError(t, ReplayLog(t.TempDir(), Replay{}, &bytes.Buffer{}), "is not a node's data directory")
 	dir, _ := usedDir(t)
 	must(t, os.Truncate(filepath.Join(dir, logFile), 9000))
-	checkLine(t, ReplayLog(dir, Replay{}, &bytes.Buffer{}), "is damaged")
+	wantOneLineError(t, ReplayLog(dir, Replay{}, &bytes.Buffer{}), "is damaged")
 }

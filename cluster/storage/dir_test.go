@@ -17,7 +17,7 @@ func must(t *testing.T, err error) {
 }
 
 // wantOneLineError checks that err is a single line that contains want.
-func checkLine(t *testing.T, err error, want string) {
+func wantOneLineError(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case err == nil:
@@ -63,7 +63,7 @@ func TestOpenExplainsWhyADataDirectoryIsUnusable(t *testing.T) {
 			if err == nil {
 				s.Close()
 			}
-			checkLine(t, err, tc.want)
+			wantOneLineError(t, err, tc.want)
 		})
 	}
 }
@@ -77,7 +77,7 @@ func TestOpenRefusesAnUnreadableDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Open(dir, "n", hclog.NewNullLogger())
-	checkLine(t, err, "cannot be used: permission denied")
+	wantOneLineError(t, err, "cannot be used: permission denied")
 }
 
 func TestDataDirectoryIsPrivateLockedAndKeepsItsID(t *testing.T) {
@@ -95,7 +95,7 @@ func TestDataDirectoryIsPrivateLockedAndKeepsItsID(t *testing.T) {
 	if _, err := Open(dir, "a-b", hclog.NewNullLogger()); err == nil {
 		t.Error("opened twice")
 	} else {
-		checkLine(t, err, "is in use by another seatkeeper process")
+		wantOneLineError(t, err, "is in use by another seatkeeper process")
 	}
 	id := s.ID
 	if err := s.Close(); err != nil {

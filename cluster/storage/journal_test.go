@@ -82,16 +82,16 @@ func (b *boltInMemory) DeleteRange(lo, hi uint64) error {
 
 // fakeFile simulates a file with a page cache. A process reads from cache, and Sync copies cache to disk. A power failure may
 // lose anything that was not synced.
-type mediumInMemory struct {
+type fakeFile struct {
 	disk, cache []byte
 	onWrite     func()
 }
 
-func newMediumInMemory(file []byte) *mediumInMemory {
-	return &mediumInMemory{disk: file, cache: bytes.Clone(file)}
+func newFakeFile(file []byte) *fakeFile {
+	return &fakeFile{disk: file, cache: bytes.Clone(file)}
 }
 
-func (m *mediumInMemory) WriteAt(b []byte, at int64) (int, error) {
+func (m *fakeFile) WriteAt(b []byte, at int64) (int, error) {
 	if memory := uintptr(unsafe.Pointer(unsafe.SliceData(b))); (memory|uintptr(len(b))|uintptr(at))%journalPage != 0 {
 		return 0, errors.New("openDirect takes whole pages only, from memory that begins at one")
 	}
@@ -100,49 +100,49 @@ func (m *mediumInMemory) WriteAt(b []byte, at int64) (int, error) {
 	return len(b), nil
 }
 
-func (m *mediumInMemory) Sync() error { copy(m.disk, m.cache); return nil }
+func (m *fakeFile) Sync() error { copy(m.disk, m.cache); return nil }
 
-func (m *mediumInMemory) Close() error { return nil }
+func (m *fakeFile) Close() error { return nil }
 
 // afterKill returns the file as the next process finds it after this process was killed.
-func (m *mediumInMemory) killed() *mediumInMemory {
-	return &mediumInMemory{disk: bytes.Clone(m.disk), cache: bytes.Clone(m.cache)}
+func (m *fakeFile) afterKill() *fakeFile {
+	return &fakeFile{disk: bytes.Clone(m.disk), cache: bytes.Clone(m.cache)}
 }
 
 // afterPowerFailure returns the file as a power failure may leave it. A random subset of the unsynced sectors or pages has
 // reached the disk.
-func (m *mediumInMemory) unplugged(rnd *rand.Rand) *mediumInMemory {
+func (m *fakeFile) afterPowerFailure(rnd *rand.Rand) *fakeFile {
 	file := bytes.Clone(m.disk)
 	for at, piece := 0, 512<<rnd.IntN(6); at < len(file); at += piece {
 		if rnd.IntN(4) > 0 {
 			copy(file[at:at+piece], m.cache[at:])
 		}
 	}
-	return newMediumInMemory(file)
+	return newFakeFile(file)
 }
 
 // journalHarness is a journal in front of a fake bolt store, together with a model of the entries that they should hold.
-type journalWorld struct {
+type journalHarness struct {
 	t      *testing.T
 	rnd    *rand.Rand
 	bolt   *boltInMemory
-	medium *mediumInMemory
+	medium *fakeFile
 	log    *journal
 	want   map[uint64]string // the acknowledged entries
 	next   map[uint64]string // want, plus the effect of the write in progress
 	marked uint64            // the journal sequence number in the high-water mark
-	crash  *leftovers        // the state left by a simulated crash, or nil if there was none
+	crash  *crashState       // the state left by a simulated crash, or nil if there was none
 	term   uint64
 }
 
 // crashState is what the next process finds after a crash.
-type leftovers struct {
-	file   *mediumInMemory
+type crashState struct {
+	file   *fakeFile
 	bolt   map[uint64]*raft.Log
 	marked uint64
 }
 
-func (w *journalWorld) open(found *leftovers) {
+func (w *journalHarness) open(found *crashState) {
 	w.t.Helper()
 	st, err := parseJournal(bytes.Clone(found.file.cache), int64(len(found.file.cache)/2))
 	must(w.t, err)
@@ -153,7 +153,7 @@ func (w *journalWorld) open(found *leftovers) {
 	}
 	w.medium.onWrite = func() {
 		if w.rnd.IntN(6) == 0 {
-			w.dies()
+			w.captureCrash()
 		}
 	}
 	w.log, err = newJournal(w.bolt, w.medium, st, func(err error) { w.t.Error(err) })
@@ -164,10 +164,10 @@ func (w *journalWorld) open(found *leftovers) {
 }
 
 // captureCrash saves the state that a power failure or a kill would leave at this moment.
-func (w *journalWorld) dies() {
-	w.crash = &leftovers{file: w.medium.killed(), marked: w.marked}
+func (w *journalHarness) captureCrash() {
+	w.crash = &crashState{file: w.medium.afterKill(), marked: w.marked}
 	if w.rnd.IntN(2) == 0 {
-		w.crash.file = w.medium.unplugged(w.rnd)
+		w.crash.file = w.medium.afterPowerFailure(w.rnd)
 	}
 	w.bolt.locked(func() { w.crash.bolt = maps.Clone(w.bolt.have) })
 }
@@ -190,14 +190,14 @@ func contentOfLog(t *testing.T, log raft.LogStore) map[uint64]string {
 	return have
 }
 
-func (w *journalWorld) write(do func() error) {
+func (w *journalHarness) write(do func() error) {
 	w.t.Helper()
 	must(w.t, do())
 	w.want, w.marked = maps.Clone(w.next), w.log.seq
 }
 
 // step performs one random log operation of the kinds that Raft performs.
-func (w *journalWorld) step() {
+func (w *journalHarness) step() {
 	w.t.Helper()
 	first, last := uint64(0), uint64(0)
 	if len(w.want) > 0 {
@@ -238,8 +238,8 @@ func (w *journalWorld) step() {
 func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 	crashes, turns := 0, 0
 	for seed := range uint64(20) {
-		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), want: map[uint64]string{}}
-		w.open(&leftovers{file: newMediumInMemory(make([]byte, 256<<10)), bolt: map[uint64]*raft.Log{}})
+		w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), want: map[uint64]string{}}
+		w.open(&crashState{file: newFakeFile(make([]byte, 256<<10)), bolt: map[uint64]*raft.Log{}})
 		for range 400 {
 			half, before := w.log.half, w.want
 			w.step()
@@ -247,7 +247,7 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 				turns++
 			}
 			if w.rnd.IntN(50) == 0 {
-				w.dies() // between two writes
+				w.captureCrash() // between two writes
 				before = w.want
 			}
 			for w.crash != nil {
@@ -260,7 +260,7 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 				}
 				w.want, before = have, have
 				if w.crash == nil && w.rnd.IntN(4) == 0 {
-					w.dies() // before anything is written
+					w.captureCrash() // before anything is written
 				}
 			}
 		}
@@ -274,8 +274,8 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 
 func TestAppendBypassesTheJournalOnlyIfLargerThanOneHalf(t *testing.T) {
 	const half = 128 << 10
-	w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0)), want: map[uint64]string{}}
-	w.open(&leftovers{file: newMediumInMemory(make([]byte, 2*half)), bolt: map[uint64]*raft.Log{}})
+	w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0)), want: map[uint64]string{}}
+	w.open(&crashState{file: newFakeFile(make([]byte, 2*half)), bolt: map[uint64]*raft.Log{}})
 	journaled, direct := 0, 0
 	for size := half - 2*journalPage; size < half; size += 7 {
 		last, err := w.log.LastIndex()
@@ -332,8 +332,8 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 // needs the half of the journal that is being moved.
 func TestMoveToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
-		w.open(&leftovers{file: newMediumInMemory(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
+		w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
+		w.open(&crashState{file: newFakeFile(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
 		w.log.bolt, w.log.spare = slowBolt{w.log.bolt}, 0
 		last := uint64(0)
 		turn := func() (took time.Duration) { // fills one half, using one page per entry
@@ -372,7 +372,7 @@ func TestFailedMoveToBoltIsFatal(t *testing.T) {
 			t.Fatal("the failed move to bolt was not detected")
 		}
 	}
-	checkLine(t, errors.New(<-said), "raft.db cannot be written")
+	wantOneLineError(t, errors.New(<-said), "raft.db cannot be written")
 }
 
 // killedWithJournal creates the data directory of a node that was killed. Its newest entries are only in the journal.
@@ -390,7 +390,7 @@ func killedWithJournal(t *testing.T) (dir string, want content) {
 		must(t, s.Log.StoreLog(entry(225+i, 5, 6000)))
 	}
 	want = contentOf(t, s)
-	must(t, killed(s))
+	must(t, simulateKill(s))
 	return dir, want
 }
 
@@ -399,7 +399,7 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 	path := filepath.Join(dir, journalFile)
 	file, err := os.ReadFile(path)
 	must(t, err)
-	if reopened(t, dir, want, "nothing flipped") {
+	if checkReopen(t, dir, want, "nothing flipped") {
 		t.Fatal("an intact journal was refused")
 	}
 	used := len(bytes.TrimRight(file, "\x00"))
@@ -417,7 +417,7 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 	for range flips {
 		at, bit := rnd.IntN(used+100), rnd.IntN(8)
 		flip(at, bit)
-		if reopened(t, dir, want, fmt.Sprintf("bit %d of byte %d of %d", bit, at, used)) {
+		if checkReopen(t, dir, want, fmt.Sprintf("bit %d of byte %d of %d", bit, at, used)) {
 			found++
 		}
 		flip(at, bit)
@@ -434,7 +434,7 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 			continue // padding after a record
 		}
 		flip(at, 0)
-		if !reopened(t, dir, want, fmt.Sprintf("byte %d of %d, without the mark", at, used)) {
+		if !checkReopen(t, dir, want, fmt.Sprintf("byte %d of %d, without the mark", at, used)) {
 			t.Errorf("a bit of byte %d was not noticed", at)
 		}
 		flip(at, 0)
@@ -457,7 +457,7 @@ func TestMissingOrIncompleteJournalIsRefused(t *testing.T) {
 			must(t, tc.damage(filepath.Join(dir, journalFile)))
 			for range 2 { // a refused directory must also be refused the next time
 				_, err := Open(dir, "n", hclog.NewNullLogger())
-				checkLine(t, err, tc.want)
+				wantOneLineError(t, err, tc.want)
 			}
 		})
 	}
@@ -509,7 +509,7 @@ func longLog(t *testing.T, entries uint64) *Log {
 }
 
 // wantLogRange checks the first and the last index of the log.
-func leaves(t *testing.T, log *Log, wantFirst, wantLast uint64) {
+func wantLogRange(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 	t.Helper()
 	first, last, err := log.ends()
 	must(t, err)
@@ -539,7 +539,7 @@ func TestOldEntriesAreDeletedInSmallTransactions(t *testing.T) {
 	if n := transactions(3*maxDeleteBatch+1, 10); n > 1 {
 		t.Errorf("a range that ends before it begins was deleted in %d transactions", n)
 	}
-	leaves(t, log, 3*maxDeleteBatch+1, 3*maxDeleteBatch+9)
+	wantLogRange(t, log, 3*maxDeleteBatch+1, 3*maxDeleteBatch+9)
 }
 
 // Old entries can be deleted later, so a stopping node does not wait for all of them to be deleted. Any other deletion is
@@ -549,7 +549,7 @@ func TestShutdownInterruptsOnlyTheDeletionOfOldEntries(t *testing.T) {
 	log := longLog(t, entries)
 	log.OnFailure(func(reason string) { t.Error(reason) }, func() bool { return true })
 	must(t, log.DeleteRange(1, 3*maxDeleteBatch))
-	leaves(t, log, maxDeleteBatch+1, entries)
+	wantLogRange(t, log, maxDeleteBatch+1, entries)
 	must(t, log.DeleteRange(2*maxDeleteBatch, entries))
-	leaves(t, log, maxDeleteBatch+1, 2*maxDeleteBatch-1)
+	wantLogRange(t, log, maxDeleteBatch+1, 2*maxDeleteBatch-1)
 }

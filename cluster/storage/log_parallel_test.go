@@ -17,14 +17,14 @@ func command(index uint64) *raft.Log {
 }
 
 // blockingLog is a log store in which each write waits for one value from release. A non-nil value makes the write fail.
-type heldLog struct {
+type blockingLog struct {
 	*raft.InmemStore
 	release chan error
 	mu      sync.Mutex
 	sizes   []int // the number of entries in each write
 }
 
-func (h *heldLog) StoreLogs(logs []*raft.Log) error {
+func (h *blockingLog) StoreLogs(logs []*raft.Log) error {
 	if err := <-h.release; err != nil {
 		return err
 	}
@@ -34,11 +34,11 @@ func (h *heldLog) StoreLogs(logs []*raft.Log) error {
 	return h.InmemStore.StoreLogs(logs)
 }
 
-func (h *heldLog) StoreLog(l *raft.Log) error { return h.StoreLogs([]*raft.Log{l}) }
+func (h *blockingLog) StoreLog(l *raft.Log) error { return h.StoreLogs([]*raft.Log{l}) }
 
 // newLeadersLog returns a ParallelLog that believes that its node is the leader, and the underlying store.
-func newLeadersLog(t *testing.T) (*ParallelLog, *heldLog) {
-	held := &heldLog{InmemStore: raft.NewInmemStore(), release: make(chan error, 10)}
+func newLeadersLog(t *testing.T) (*ParallelLog, *blockingLog) {
+	held := &blockingLog{InmemStore: raft.NewInmemStore(), release: make(chan error, 10)}
 	p := NewParallelLog(held)
 	leads := func() bool { return true }
 	p.leads.Store(&leads)
@@ -201,14 +201,14 @@ func TestAppendBlocksWhileTheWriteQueueIsFull(t *testing.T) {
 }
 
 // discardingLog is a log store that discards all entries.
-type forgetfulLog struct{ raft.LogStore }
+type discardingLog struct{ raft.LogStore }
 
-func (forgetfulLog) StoreLogs([]*raft.Log) error { return nil }
+func (discardingLog) StoreLogs([]*raft.Log) error { return nil }
 
 // Raft passes pointers to entries that are embedded in their futures, and the futures also hold the responses. The response to
 // 512 checkouts takes hundreds of kilobytes, and the cache holds the last 128 entries, so it must not keep the futures alive.
 func TestLogCacheDoesNotRetainResponses(t *testing.T) {
-	cache := NewParallelLog(forgetfulLog{})
+	cache := NewParallelLog(discardingLog{})
 	answered := func() weak.Pointer[[1 << 16]byte] {
 		future := &struct {
 			log     raft.Log

@@ -77,7 +77,7 @@ func cutRecoveryShort(t *testing.T, original string, cut int, r Recovered, old c
 	if former, err := FormerMembers(dir); err != nil || !slices.Equal(former, []string{"h:2"}) {
 		t.Errorf("former members %q, %v", former, err)
 	}
-	if _, err := os.Stat(filepath.Join(kept, markFile)); err != nil || reopened(t, kept, old, "the old files") {
+	if _, err := os.Stat(filepath.Join(kept, markFile)); err != nil || checkReopen(t, kept, old, "the old files") {
 		t.Errorf("the old files were not kept intact (%v)", err)
 	}
 	if _, err := os.Stat(ready); !errors.Is(err, fs.ErrNotExist) {

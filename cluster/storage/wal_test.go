@@ -60,7 +60,7 @@ func segmentsOf(t *testing.T, dir string) []string {
 }
 
 // readSegment returns the contents of a segment file without its trailing zero padding.
-func written(t *testing.T, file string) []byte {
+func readSegment(t *testing.T, file string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	must(t, err)
@@ -68,7 +68,7 @@ func written(t *testing.T, file string) []byte {
 }
 
 // openAndCheckImport opens dir, and checks that it has the wanted content and that the segments have been removed.
-func imported(t *testing.T, dir string, want content) *Dir {
+func openAndCheckImport(t *testing.T, dir string, want content) *Dir {
 	t.Helper()
 	d, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
@@ -87,12 +87,12 @@ func TestRaftWALLogIsImportedAndAcceptsNewEntries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := walDir(t, name)
-			d := imported(t, dir, readContent(t, dir))
-			leaves(t, d.Log, c.first, c.last)
+			d := openAndCheckImport(t, dir, readContent(t, dir))
+			wantLogRange(t, d.Log, c.first, c.last)
 			must(t, d.Log.StoreLog(entry(c.next, 6, 40)))
 			want := contentOf(t, d)
-			must(t, killed(d))
-			must(t, imported(t, dir, want).Close())
+			must(t, simulateKill(d))
+			must(t, openAndCheckImport(t, dir, want).Close())
 		})
 	}
 }
@@ -118,7 +118,7 @@ func TestInterruptedWALImportLosesNoEntries(t *testing.T) {
 		if !readContent(t, dir).equal(want) {
 			t.Errorf("the content differs for a read-only open after step %d", cut)
 		}
-		must(t, imported(t, dir, want).Close())
+		must(t, openAndCheckImport(t, dir, want).Close())
 	}
 }
 
@@ -126,14 +126,14 @@ func TestFlippedBitsInSegmentsAreNeverServed(t *testing.T) {
 	dir, want := usedWAL(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
 	for _, path := range segmentsOf(t, dir) {
-		name, file := filepath.Join(segmentsDir, filepath.Base(path)), written(t, path)
+		name, file := filepath.Join(segmentsDir, filepath.Base(path)), readSegment(t, path)
 		for at := 0; at < len(file); at += 1 + rnd.IntN(1+at/16) {
 			bit := rnd.IntN(8)
 			file[at] ^= 1 << bit
-			reopen(t, dir, name, file, want, fmt.Sprintf("%s: bit %d of byte %d", name, bit, at))
+			reopenWithFile(t, dir, name, file, want, fmt.Sprintf("%s: bit %d of byte %d", name, bit, at))
 			file[at] ^= 1 << bit
 		}
-		if reopen(t, dir, name, file, want, "all flipped back") {
+		if reopenWithFile(t, dir, name, file, want, "all flipped back") {
 			t.Error("an intact log was refused")
 		}
 	}
@@ -141,16 +141,16 @@ func TestFlippedBitsInSegmentsAreNeverServed(t *testing.T) {
 
 func TestMissingOrDamagedWALSegmentsAreRefused(t *testing.T) {
 	for what, damage := range map[string]func(dir, first, last string) error{
-		"last append torn":       func(_, _, last string) error { return os.Truncate(last, int64(len(written(t, last))-20)) },
+		"last append torn":       func(_, _, last string) error { return os.Truncate(last, int64(len(readSegment(t, last))-20)) },
 		"emptied":                func(_, _, last string) error { return os.Truncate(last, 0) },
 		"last gone":              func(_, _, last string) error { return os.Remove(last) },
 		"first gone":             func(_, first, _ string) error { return os.Remove(first) },
-		"last replaced by first": func(_, first, last string) error { return os.WriteFile(last, written(t, first), 0o600) },
+		"last replaced by first": func(_, first, last string) error { return os.WriteFile(last, readSegment(t, first), 0o600) },
 		"directory gone":         func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, segmentsDir)) },
 		"snapshots gone":         func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, snapshotsDir)) },
 		"raft.db gone":           func(dir, _, _ string) error { return os.Remove(filepath.Join(dir, logFile)) },
 		"an older append corrupted, and no mark": func(dir, _, last string) error {
-			file := written(t, last)
+			file := readSegment(t, last)
 			file[segmentHeader]++
 			return errors.Join(os.WriteFile(last, file, 0o600), os.Remove(filepath.Join(dir, markFile)))
 		},
@@ -172,9 +172,9 @@ func TestWALImportDropsATornUnacknowledgedAppend(t *testing.T) {
 	dir := walDir(t, "longer")
 	files := segmentsOf(t, dir)
 	last := files[len(files)-1]
-	must(t, os.Truncate(last, int64(len(written(t, last))-20)))
+	must(t, os.Truncate(last, int64(len(readSegment(t, last))-20)))
 	must(t, os.Remove(filepath.Join(dir, markFile)))
-	d := imported(t, dir, readContent(t, dir))
+	d := openAndCheckImport(t, dir, readContent(t, dir))
 	defer d.Close()
-	leaves(t, d.Log, 121, 792)
+	wantLogRange(t, d.Log, 121, 792)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // refusedCount returns how many connections or packets the given port has refused because of the given limit.
-func refusedAt(t *testing.T, reg prometheus.Gatherer, port, limit string) (n int) {
+func refusedCount(t *testing.T, reg prometheus.Gatherer, port, limit string) (n int) {
 	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {
@@ -59,14 +59,14 @@ func openPorts(t *testing.T, id string, join ...string) (ports, *prometheus.Regi
 	return ports{id, string(r.LocalAddr()), r, g}, reg
 }
 
-func dialFor(t *testing.T, addr string) net.Conn {
+func dialWithDeadline(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return conn
@@ -78,21 +78,21 @@ func TestRaftPortEvictsSilentConnectionsToAdmitPeers(t *testing.T) {
 	const more = 20
 	var silent []net.Conn
 	for range maxRaftUngreeted + more {
-		silent = append(silent, dialFor(t, n.raftAddress))
+		silent = append(silent, dialWithDeadline(t, n.raftAddress))
 	}
-	eventually(t, "the oldest silent connections are evicted", func() bool { return refusedAt(t, reg, "raft", "count") >= more })
+	eventually(t, "the oldest silent connections are evicted", func() bool { return refusedCount(t, reg, "raft", "count") >= more })
 	for i, conn := range silent[:more] {
 		if _, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 			t.Fatalf("connection %d is kept: %v", i, err)
 		}
 	}
-	peer := dialFor(t, n.raftAddress)
+	peer := dialWithDeadline(t, n.raftAddress)
 	fmt.Fprintf(peer, "%s%s\n", greeting, n.id)
 	must(t, peer.SetDeadline(time.Now().Add(raftIOTimeout+time.Second)))
 	if _, err := peer.Read(make([]byte, 1)); !isTimeout(err) {
 		t.Errorf("a peer that sent its greeting: %v, want the connection to stay open", err)
 	}
-	eventually(t, "the remaining silent connections time out", func() bool { return refusedAt(t, reg, "raft", "greeting") >= maxRaftUngreeted-1 })
+	eventually(t, "the remaining silent connections time out", func() bool { return refusedCount(t, reg, "raft", "greeting") >= maxRaftUngreeted-1 })
 }
 
 func TestRaftPortLimitsTheNumberOfPeerConnections(t *testing.T) {
@@ -104,11 +104,11 @@ func TestRaftPortLimitsTheNumberOfPeerConnections(t *testing.T) {
 			t.Fatal("there is no cap")
 		}
 		for range 10 {
-			conn := dialFor(t, n.raftAddress)
+			conn := dialWithDeadline(t, n.raftAddress)
 			fmt.Fprintf(conn, "%s%s\n", greeting, n.id)
 			kept = append(kept, conn)
 		}
-		return refusedAt(t, reg, "raft", "count") > 0
+		return refusedCount(t, reg, "raft", "count") > 0
 	})
 	for _, conn := range kept {
 		conn.Close()
@@ -156,12 +156,12 @@ func TestGossipPortsEnforceSizeRateAndConnectionLimits(t *testing.T) {
 	n, reg := openPorts(t, "a")
 	addr := n.gossip.Address()
 	// Send a stream with the correct gossip label, and the header of an encrypted message that claims to have 10 MiB.
-	long := dialFor(t, addr)
+	long := dialWithDeadline(t, addr)
 	label := n.gossip.label
 	head := append(append([]byte{244, byte(len(label))}, label...), 10)
 	head = binary.BigEndian.AppendUint32(head, 10<<20)
 	go func() { _, _ = io.Copy(long, io.MultiReader(bytes.NewReader(head), endless{})) }()
-	eventually(t, "an oversized stream is closed", func() bool { return refusedAt(t, reg, "gossip", "size") > 0 })
+	eventually(t, "an oversized stream is closed", func() bool { return refusedCount(t, reg, "gossip", "size") > 0 })
 
 	packets, err := net.Dial("udp", addr)
 	if err != nil {
@@ -170,17 +170,17 @@ func TestGossipPortsEnforceSizeRateAndConnectionLimits(t *testing.T) {
 	defer packets.Close()
 	eventually(t, "a large packet to be dropped", func() bool {
 		_, _ = packets.Write(make([]byte, maxGossipPacket+1))
-		return refusedAt(t, reg, "packets", "size") > 0
+		return refusedCount(t, reg, "packets", "size") > 0
 	})
 	eventually(t, "a flood of packets to be dropped", func() bool {
 		for range packetsPerSecond {
 			_, _ = packets.Write([]byte("flood"))
 		}
-		return refusedAt(t, reg, "packets", "rate") > 0
+		return refusedCount(t, reg, "packets", "rate") > 0
 	})
 	eventually(t, "a connection over the limit is closed", func() bool {
-		dialFor(t, addr)
-		return refusedAt(t, reg, "gossip", "count")+refusedAt(t, reg, "gossip", "rate") > 0
+		dialWithDeadline(t, addr)
+		return refusedCount(t, reg, "gossip", "count")+refusedCount(t, reg, "gossip", "rate") > 0
 	})
 
 	b, _ := openPorts(t, "b", addr)
@@ -218,12 +218,12 @@ func TestWriteTimesOutOnlyIfThePeerStopsReading(t *testing.T) {
 
 // waitTimeout limits every wait in these tests. It is long because it only has to end a hung test, and a busy machine must not
 // cause a failure.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // eventually polls cond until it is true, and fails the test after waitTimeout.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
 	for !cond() {

@@ -99,7 +99,7 @@ func TestWrapRecordsAcknowledgedEntries(t *testing.T) {
 			if err := f.Error(); err != nil || !f.Response().Success {
 				t.Errorf("pipelined: error %v, %+v", err, f.Response())
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("the pipeline delivered no response")
 		}
 	}

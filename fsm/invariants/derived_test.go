@@ -16,7 +16,7 @@ import (
 var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
 
 // unstableLayoutTypes have a layout that depends on a random seed or on earlier queries. Ledger.Check verifies them.
-var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher", "tenantQueue", "waitlist"}
+var unstableLayoutTypes = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher", "tenantQueue", "waitlist"}
 
 // lazyBound is a field that may be earlier than the time at which the next mirror report becomes stale.
 const lazyBound = "nextStale"
@@ -48,7 +48,7 @@ func difference(a, b reflect.Value) string {
 		b = reflect.Zero(a.Type())
 	}
 	name, _, _ := strings.Cut(a.Type().Name(), "[")
-	if a.IsZero() && b.IsZero() || slices.Contains(ownOrder, name) {
+	if a.IsZero() && b.IsZero() || slices.Contains(unstableLayoutTypes, name) {
 		return ""
 	}
 	switch a.Kind() {

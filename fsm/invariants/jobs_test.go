@@ -21,7 +21,7 @@ type job struct {
 	inTokens           bool // it booked the tokens and not the feature
 	steps              []client
 	upgraded, restored bool
-	cancelled          bool
+	canceled           bool
 	shrunk             bool // since the last backup
 }
 
@@ -77,7 +77,7 @@ func bookedJobs(r *run) {
 			for len(j.steps) > 0 {
 				j.stop(c, 0)
 			}
-			j.cancelled = true
+			j.canceled = true
 			jobs = slices.DeleteFunc(jobs, func(x *job) bool { return x == j })
 			c.must(j.cancel())
 		case x < 36:
@@ -208,7 +208,7 @@ func exclusiveSeats(c *cluster, jobOf map[int]*job) func(result) {
 			}
 			if owners[h.ID] = jobOf[h.client]; len(earlier) > 0 {
 				owner := owners[earlier[0]]
-				require(owner == nil || owner.cancelled || owner == jobOf[h.client], "client %d shares a seat that another job booked", h.client)
+				require(owner == nil || owner.canceled || owner == jobOf[h.client], "client %d shares a seat that another job booked", h.client)
 				owners[h.ID] = owner
 			}
 		}

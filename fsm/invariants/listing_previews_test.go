@@ -12,14 +12,14 @@ type previewChecker struct {
 	// next is the preview of the next command, or nil if it has none.
 	next *preview
 	// canceled has the sessions whose queue entries an operator has canceled. A preview does not take that into account.
-	cancelled map[lease.SessionID]bool
+	canceled map[lease.SessionID]bool
 }
 
 // ask previews a checkout if the preview is expected to be exact. A preview reclaims nothing, does not serve the queue and
 // ignores sequence numbers.
 func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Command) {
 	checkout, ok := cmd.(lease.Checkout)
-	if !ok || checkout.Session.Seq != 0 || checkout.Partial || checkout.Wait > 0 && k.cancelled[checkout.Session.ID] {
+	if !ok || checkout.Session.Seq != 0 || checkout.Partial || checkout.Wait > 0 && k.canceled[checkout.Session.ID] {
 		return
 	}
 	if at == ledger.Now() && len(ledger.Due(1)) == 0 && !hasDeferredQueueWork(ledger) {
@@ -34,7 +34,7 @@ func (k *previewChecker) compare(c *change) {
 	if _, cancels := c.cmd.(lease.CancelWaiter); cancels {
 		for _, e := range c.events {
 			if e.Kind == lease.Dequeued && e.Reason != "" {
-				k.cancelled[e.Session] = true
+				k.canceled[e.Session] = true
 			}
 		}
 	}

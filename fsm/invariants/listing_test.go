@@ -93,7 +93,7 @@ func newListingChecker(r *run) *listingChecker {
 	return &listingChecker{
 		last:  &listing{},
 		seats: newSeatChecker(), requests: newRequestChecker(r), usage: newUsageChecker(),
-		previews: previewChecker{run: r, cancelled: map[lease.SessionID]bool{}},
+		previews: previewChecker{run: r, canceled: map[lease.SessionID]bool{}},
 	}
 }
 

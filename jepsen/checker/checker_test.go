@@ -20,7 +20,7 @@ func validate(t *testing.T, m *mini, only ...string) (*Run, Report) {
 	return r, Judge(r, Options{Dir: t.TempDir(), Only: only})
 }
 
-func red(rep Report) (names []string) {
+func failedChecks(rep Report) (names []string) {
 	for _, v := range rep.Verdicts {
 		if v.Result != Valid {
 			names = append(names, v.Name)
@@ -29,7 +29,7 @@ func red(rep Report) (names []string) {
 	return names
 }
 
-func show(t *testing.T, rep Report) {
+func logVerdicts(t *testing.T, rep Report) {
 	t.Helper()
 	for _, v := range rep.Verdicts {
 		if v.Result == Valid {
@@ -52,7 +52,7 @@ func TestCorrectRunPassesAllChecks(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			_, rep := validate(t, newMini(seed))
 			if rep.Exit() != ExitValid {
-				show(t, rep)
+				logVerdicts(t, rep)
 				t.Errorf("exit %d", rep.Exit())
 			}
 		})
@@ -64,8 +64,8 @@ func TestCorrectRunPassesAllChecks(t *testing.T) {
 func TestEarlyExpiryIsToleratedDuringAClockFault(t *testing.T) {
 	for seed := range uint64(6) {
 		_, rep := validate(t, newMini(seed, "fast", "clock fault"))
-		if bad := red(rep); len(bad) > 0 {
-			show(t, rep)
+		if bad := failedChecks(rep); len(bad) > 0 {
+			logVerdicts(t, rep)
 			t.Errorf("seed %d: %v", seed, bad)
 		}
 	}
@@ -103,7 +103,7 @@ func TestCorrectRunPassesWithIncompleteAuditLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if rep := Judge(r, Options{}); rep.Exit() != ExitValid {
-			show(t, rep)
+			logVerdicts(t, rep)
 			t.Errorf("seed %d: exit %d", 20+seed, rep.Exit())
 		}
 	}
@@ -112,34 +112,34 @@ func TestCorrectRunPassesWithIncompleteAuditLogs(t *testing.T) {
 func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		empty func(tp *tape)
+		empty func(tp *recordedRun)
 	}{
-		{"no operation at all", func(tp *tape) { tp.ops, tp.audits = nil, nil }},
-		{"no fault was injected", func(tp *tape) {
+		{"no operation at all", func(tp *recordedRun) { tp.ops, tp.audits = nil, nil }},
+		{"no fault was injected", func(tp *recordedRun) {
 			for i := range tp.ops { // the faults stay in the history as plain notes
 				if _, ok := tp.ops[i].Value.(*history.Fault); ok {
 					tp.ops[i].F, tp.ops[i].Value = "note", nil
 				}
 			}
 		}},
-		{"no fault took effect", func(tp *tape) {
+		{"no fault took effect", func(tp *recordedRun) {
 			for i := range tp.ops {
 				if v, ok := tp.ops[i].Value.(*history.Fault); ok {
 					v.Bit = false
 				}
 			}
 		}},
-		{"the workload was throttled to nothing", func(tp *tape) { tp.test, tp.ops, tp.audits = newMini(3, "throttled").run() }},
-		{"too few operations during the fault", func(tp *tape) { tp.test.Require.PerFault = 100000 }},
-		{"the nodes' logs are missing", func(tp *tape) { tp.audits = nil }},
-		{"one node's log is missing", func(tp *tape) { tp.audits = tp.audits[:2] }},
-		{"every node's log begins in a snapshot", func(tp *tape) {
+		{"the workload was throttled to nothing", func(tp *recordedRun) { tp.test, tp.ops, tp.audits = newMini(3, "throttled").run() }},
+		{"too few operations during the fault", func(tp *recordedRun) { tp.test.Require.PerFault = 100000 }},
+		{"the nodes' logs are missing", func(tp *recordedRun) { tp.audits = nil }},
+		{"one node's log is missing", func(tp *recordedRun) { tp.audits = tp.audits[:2] }},
+		{"every node's log begins in a snapshot", func(tp *recordedRun) {
 			for _, a := range tp.audits {
 				a.Entries = a.Entries[100:]
 				a.Entries[0].Snapshot = true
 			}
 		}},
-		{"the run stopped before any fault was healed", func(tp *tape) {
+		{"the run stopped before any fault was healed", func(tp *recordedRun) {
 			tp.ops = slices.DeleteFunc(tp.ops, func(op history.Op) bool { return op.Time > 39*sec })
 			for _, a := range tp.audits {
 				a.Entries = slices.DeleteFunc(a.Entries, func(e history.Entry) bool { return e.NowNS > 39*sec })
@@ -147,7 +147,7 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var tp tape
+			var tp recordedRun
 			tp.test, tp.ops, tp.audits = newMini(3).run()
 			c.empty(&tp)
 			r, err := NewRun(tp.test, tp.ops, tp.audits)
@@ -155,7 +155,7 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 				t.Fatal(err)
 			}
 			if rep := Judge(r, Options{}); rep.Exit() != ExitNotConclusive {
-				show(t, rep)
+				logVerdicts(t, rep)
 				t.Errorf("exit %d, want %d", rep.Exit(), ExitNotConclusive)
 			}
 		})
@@ -198,7 +198,7 @@ func TestVerdictsAreDeterministic(t *testing.T) {
 func TestStoredRunGetsTheSameReport(t *testing.T) {
 	test, ops, audits := newMini(4).run()
 	var file bytes.Buffer
-	w := history.NewWriter(&file, timesOf(ops))
+	w := history.NewWriter(&file, replayClock(ops))
 	for _, op := range ops {
 		w.Append(op)
 	}
@@ -243,7 +243,7 @@ func TestStoredRunGetsTheSameReport(t *testing.T) {
 }
 
 // replayClock returns a clock that yields the existing timestamps of the operations, one per call.
-func timesOf(ops []history.Op) func() time.Duration {
+func replayClock(ops []history.Op) func() time.Duration {
 	next := 0
 	return func() time.Duration { next++; return time.Duration(ops[next-1].Time) }
 }

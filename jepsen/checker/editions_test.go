@@ -7,37 +7,37 @@ import (
 )
 
 // installEditionsCmd licenses the editions of cad. The versions of basic end in .1, and those of pro in .2.
-func renewsEditions(major string, basic, pro int) history.Command {
+func installEditionsCmd(major string, basic, pro int) history.Command {
 	return history.Command{Kind: history.KindInstall, License: &history.LicenseFile{Entitlements: []history.Entitlement{
 		{Feature: "cad", Version: major + ".1", Serial: "basic", Count: basic},
 		{Feature: "cad", Version: major + ".2", Serial: "pro", Count: pro},
 	}}}
 }
 
-func tookVersion(id uint64, user, version string) history.Command {
-	c := took(id, user, int(id))
+func checkoutVersionCmd(id uint64, user, version string) history.Command {
+	c := checkoutCmd(id, user, int(id))
 	c.Result.Leases[0].Version = version
 	return c
 }
 
-func deniedEdition(name string) history.Command {
+func deniedEditionCmd(name string) history.Command {
 	return history.Command{Kind: history.KindCheckout, Items: []history.Item{{Feature: "cad", Variant: name, Count: 1}}, Result: history.CommandResult{Reason: "no_seats"}}
 }
 
 func TestEditionsAreCountedAcrossRenewals(t *testing.T) {
-	downgrade := renewsEditions("2", 1, 1)
+	downgrade := installEditionsCmd("2", 1, 1)
 	for name, c := range map[string]struct {
 		then []any
 		want Result
 	}{
-		"the excess drains":           {[]any{downgrade, deniedEdition("pro"), tookVersion(3, "cy", "2.1"), back(1, "ann"), back(2, "bob"), tookVersion(4, "di", "2.2")}, Valid},
-		"the new version is granted":  {[]any{downgrade, back(1, "ann"), tookVersion(3, "cy", "2.2")}, Invalid},
-		"the other edition is denied": {[]any{downgrade, deniedEdition("basic")}, Invalid},
-		"no renewal has fewer seats":  {[]any{renewsEditions("2", 1, 2), deniedEdition("pro")}, Unknown},
+		"the excess drains":           {[]any{downgrade, deniedEditionCmd("pro"), checkoutVersionCmd(3, "cy", "2.1"), checkinCmd(1, "ann"), checkinCmd(2, "bob"), checkoutVersionCmd(4, "di", "2.2")}, Valid},
+		"the new version is granted":  {[]any{downgrade, checkinCmd(1, "ann"), checkoutVersionCmd(3, "cy", "2.2")}, Invalid},
+		"the other edition is denied": {[]any{downgrade, deniedEditionCmd("basic")}, Invalid},
+		"no renewal has fewer seats":  {[]any{installEditionsCmd("2", 1, 2), deniedEditionCmd("pro")}, Unknown},
 	} {
 		t.Run(name, func(t *testing.T) {
-			start := []any{renewsEditions("1", 1, 2), tookVersion(1, "ann", "1.2"), tookVersion(2, "bob", "1.2")}
-			r := ruledRun(t, nil, append(start, c.then...)...)
+			start := []any{installEditionsCmd("1", 1, 2), checkoutVersionCmd(1, "ann", "1.2"), checkoutVersionCmd(2, "bob", "1.2")}
+			r := rulesRun(t, nil, append(start, c.then...)...)
 			r.Editions = "cad"
 			if got := CheckEditions(r); got.Result != c.want {
 				t.Errorf("got %+v, want %v", got, c.want)

@@ -50,17 +50,17 @@ type miniSession struct {
 	rev, seq               uint64
 	last                   *history.Command
 	closed                 bool
-	news                   []history.AuditEnded
+	lostLeases             []history.AuditEnded
 }
 
 type miniLease struct {
-	id, token uint64
-	feature   string
-	count     int
-	seats     []int
-	s         *miniSession
-	instead   *miniLease // the lease that this one replaces on a shared seat
-	over      int64      // when the lease expires if another one has replaced it, or 0
+	id, token     uint64
+	feature       string
+	count         int
+	seats         []int
+	s             *miniSession
+	replaces      *miniLease // the lease that this one replaces on a shared seat
+	replacedUntil int64      // when the lease expires if another one has replaced it, or 0
 }
 
 const sec = int64(1e9)
@@ -98,25 +98,25 @@ func (m *mini) at(t int64, do func(t int64)) {
 	m.queue = slices.Insert(m.queue, i, e)
 }
 
-func (m *mini) note(op history.Op, t int64) history.Op {
+func (m *mini) record(op history.Op, t int64) history.Op {
 	op.Index, op.Time = int64(len(m.ops)), t
 	m.ops = append(m.ops, op)
 	return op
 }
 
-func (m *mini) fact(t int64, f history.F, client, session string, v any) {
+func (m *mini) recordInfo(t int64, f history.F, client, session string, v any) {
 	p := history.Observer
 	if f == history.FStart || f == history.FStop || f == history.FPhase {
 		p = history.Nemesis
 	}
-	m.note(history.Op{Process: p, Type: history.Info, F: f, Client: client, Session: session, Value: v}, t)
+	m.record(history.Op{Process: p, Type: history.Info, F: f, Client: client, Session: session, Value: v}, t)
 }
 
 // run simulates 40 s of load, a leader change and another 40 s of load, and then closes all sessions.
 func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 	m.at(0, func(t int64) { m.phase(t, history.PhaseWarm); m.lead(t); m.install(t) })
 	for i := range 7 {
-		c := &miniClient{m: m, name: fmt.Sprintf("c%d", i), user: fmt.Sprintf("u%d", i/2), feature: miniPools[i%2].Feature, process: m.fresh()}
+		c := &miniClient{m: m, name: fmt.Sprintf("c%d", i), user: fmt.Sprintf("u%d", i/2), feature: miniPools[i%2].Feature, process: m.newProcess()}
 		if m.bugs["throttled"] && i > 0 {
 			break
 		}
@@ -125,10 +125,10 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 	if m.bugs["dedupe"] || m.bugs["new request"] {
 		// These bugs appear only in a retry, so one client starts first, loses its response and asks again. Its feature is
 		// shared between the sessions of a user, so a seat is available for the second attempt.
-		c := &miniClient{m: m, name: "retry", user: "retry", feature: "solver", process: m.fresh(), loses: 1}
+		c := &miniClient{m: m, name: "retry", user: "retry", feature: "solver", process: m.newProcess(), responsesToLose: 1}
 		m.at(sec/50, c.begin)
 	}
-	w := &miniClient{m: m, name: "watch", process: m.fresh()}
+	w := &miniClient{m: m, name: "watch", process: m.newProcess()}
 	m.at(sec/3, w.watch)
 	m.at(sec, m.tick)
 	m.at(40*sec, func(t int64) {
@@ -137,7 +137,7 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 		if m.bugs["outage"] {
 			m.downUntil = t + 12*sec + 2
 		}
-		m.fact(t, history.FStart, "", "", &history.Fault{ID: "f1", Family: "kill", Nodes: []string{"n1"}})
+		m.recordInfo(t, history.FStart, "", "", &history.Fault{ID: "f1", Family: "kill", Nodes: []string{"n1"}})
 	})
 	m.at(42*sec+1, func(t int64) {
 		if m.bugs["outage"] {
@@ -147,13 +147,13 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 		m.lead(t)
 	})
 	m.at(46*sec, func(t int64) {
-		m.fact(t, history.FStop, "", "", &history.Fault{ID: "f1", Family: "kill", Nodes: []string{"n1"}, Bit: true, Proof: "term 2"})
+		m.recordInfo(t, history.FStop, "", "", &history.Fault{ID: "f1", Family: "kill", Nodes: []string{"n1"}, Bit: true, Proof: "term 2"})
 		m.phase(t, history.PhaseHealed)
 	})
 	if m.bugs["clock fault"] {
 		clock := history.Fault{ID: "f2", Family: "clock-rate", Nodes: []string{"n1"}, BreaksClock: true, Bit: true}
-		m.at(54*sec, func(t int64) { m.fact(t, history.FStart, "", "", &clock) })
-		m.at(79*sec, func(t int64) { m.fact(t, history.FStop, "", "", &clock) })
+		m.at(54*sec, func(t int64) { m.recordInfo(t, history.FStart, "", "", &clock) })
+		m.at(79*sec, func(t int64) { m.recordInfo(t, history.FStop, "", "", &clock) })
 	}
 	m.at(80*sec, func(t int64) { m.phase(t, history.PhaseClosed) })
 	for len(m.queue) > 0 {
@@ -177,10 +177,10 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 }
 
 func (m *mini) phase(t int64, name string) {
-	m.fact(t, history.FPhase, "", "", &history.Phase{Name: name})
+	m.recordInfo(t, history.FPhase, "", "", &history.Phase{Name: name})
 }
 
-func (m *mini) fresh() history.Process { m.process++; return m.process - 1 }
+func (m *mini) newProcess() history.Process { m.process++; return m.process - 1 }
 
 // clock returns the cluster time at real time t.
 func (m *mini) clock(t int64) int64 {
@@ -263,13 +263,13 @@ func (m *mini) pool(feature string) *Pool {
 }
 
 func (m *mini) due(l *miniLease) int64 {
-	if l.over != 0 {
-		return l.over
+	if l.replacedUntil != 0 {
+		return l.replacedUntil
 	}
 	return l.s.renewed + m.pool(l.feature).term()
 }
 
-func (m *mini) show(l *miniLease) history.AuditLease {
+func (m *mini) auditLease(l *miniLease) history.AuditLease {
 	p := m.pool(l.feature)
 	return history.AuditLease{ID: l.id, Handle: l.id, Token: l.token, Feature: l.feature, Version: p.Version, Count: l.count, Seats: l.seats,
 		DeadlineNS: l.s.renewed + p.LifespanNS, GraceNS: p.GraceNS, Rev: l.s.rev}
@@ -278,8 +278,8 @@ func (m *mini) show(l *miniLease) history.AuditLease {
 func (m *mini) end(l *miniLease, why string) history.AuditEnded {
 	m.leases = slices.DeleteFunc(m.leases, func(x *miniLease) bool { return x == l })
 	x := history.AuditEnded{ID: l.id, Token: l.token, Feature: l.feature, Reason: why}
-	if why != "normal" && l.over == 0 {
-		l.s.news = append(l.s.news, x)
+	if why != "normal" && l.replacedUntil == 0 {
+		l.s.lostLeases = append(l.s.lostLeases, x)
 	}
 	return x
 }
@@ -302,11 +302,11 @@ func (m *mini) apply(index uint64, c *history.Command) (ended []history.AuditEnd
 			s.rev++
 		}
 		for _, l := range m.leases {
-			if l.s == s && l.over == 0 {
-				c.Result.Leases = append(c.Result.Leases, m.show(l))
+			if l.s == s && l.replacedUntil == 0 {
+				c.Result.Leases = append(c.Result.Leases, m.auditLease(l))
 			}
 		}
-		c.Result.Lost, s.news = s.news, nil
+		c.Result.Lost, s.lostLeases = s.lostLeases, nil
 	case history.KindCheckin:
 		s := m.sessions[c.Session]
 		if s == nil || s.closed {
@@ -319,8 +319,8 @@ func (m *mini) apply(index uint64, c *history.Command) (ended []history.AuditEnd
 			return nil
 		}
 		for _, l := range slices.Clone(m.leases) {
-			if l.s == s && l.over == 0 {
-				x := m.show(l)
+			if l.s == s && l.replacedUntil == 0 {
+				x := m.auditLease(l)
 				c.Result.Released = append(c.Result.Released, history.AuditEnded{ID: x.ID, Token: x.Token, Feature: x.Feature, Reason: "normal"})
 				if !m.bugs["forget"] || m.rnd.IntN(4) > 0 {
 					ended = append(ended, m.end(l, "normal"))
@@ -361,8 +361,8 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 		c.Result.Leases = nil
 		for _, x := range s.last.Result.Leases {
 			for _, l := range m.leases {
-				if l.id == x.ID && l.over == 0 {
-					c.Result.Leases = append(c.Result.Leases, m.show(l))
+				if l.id == x.ID && l.replacedUntil == 0 {
+					c.Result.Leases = append(c.Result.Leases, m.auditLease(l))
 				}
 			}
 			if len(c.Result.Leases) == 0 {
@@ -377,7 +377,7 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 	}
 	it := c.Items[0]
 	p := m.pool(it.Feature)
-	l := m.place(p, s, it.Count)
+	l := m.findSeats(p, s, it.Count)
 	for l == nil {
 		var oldest *miniLease
 		for _, x := range m.leases {
@@ -389,7 +389,7 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 			break
 		}
 		ended = append(ended, m.end(oldest, missed))
-		l = m.place(p, s, it.Count)
+		l = m.findSeats(p, s, it.Count)
 	}
 	m.sessions[s.id] = s
 	if l == nil {
@@ -412,9 +412,9 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 		m.lastTok[k] = l.token
 	}
 	m.leases = append(m.leases, l)
-	c.Result.Leases = []history.AuditLease{m.show(l)}
-	if l.instead != nil {
-		ended = append(ended, m.replace(l.instead)...)
+	c.Result.Leases = []history.AuditLease{m.auditLease(l)}
+	if l.replaces != nil {
+		ended = append(ended, m.replace(l.replaces)...)
 	}
 	s.seq, s.last = c.Seq, c
 	return ended
@@ -422,7 +422,7 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 
 // findSeats returns a lease with seats for a session, or nil if no seats are available. In a shared pool, the session joins
 // a seat of its group that has capacity, or else replaces the session whose heartbeat is most overdue.
-func (m *mini) place(p *Pool, s *miniSession, count int) *miniLease {
+func (m *mini) findSeats(p *Pool, s *miniSession, count int) *miniLease {
 	total := p.Total
 	if m.bugs["capacity"] {
 		total++
@@ -439,7 +439,7 @@ func (m *mini) place(p *Pool, s *miniSession, count int) *miniLease {
 		if p.ShareBy == "" || m.group(p, l.s) != m.group(p, s) {
 			continue
 		}
-		if on[l.seats[0]] += 0; l.over != 0 {
+		if on[l.seats[0]] += 0; l.replacedUntil != 0 {
 			continue
 		}
 		on[l.seats[0]]++
@@ -453,7 +453,7 @@ func (m *mini) place(p *Pool, s *miniSession, count int) *miniLease {
 		}
 	}
 	if silent != nil {
-		return &miniLease{feature: p.Feature, count: count, seats: silent.seats, s: s, instead: silent}
+		return &miniLease{feature: p.Feature, count: count, seats: silent.seats, s: s, replaces: silent}
 	}
 	var seats []int
 	for n := 1; n <= total && len(seats) < count; n++ {
@@ -472,13 +472,13 @@ func (m *mini) place(p *Pool, s *miniSession, count int) *miniLease {
 func (m *mini) replace(l *miniLease) (ended []history.AuditEnded) {
 	end := m.due(l)
 	for _, x := range m.leases {
-		if x.over != 0 && x.feature == l.feature && x.seats[0] == l.seats[0] {
-			x.over = max(x.over, end)
+		if x.replacedUntil != 0 && x.feature == l.feature && x.seats[0] == l.seats[0] {
+			x.replacedUntil = max(x.replacedUntil, end)
 			return []history.AuditEnded{m.end(l, missed)}
 		}
 	}
-	l.s.news = append(l.s.news, history.AuditEnded{ID: l.id, Token: l.token, Feature: l.feature, Reason: missed})
-	l.over = end
+	l.s.lostLeases = append(l.s.lostLeases, history.AuditEnded{ID: l.id, Token: l.token, Feature: l.feature, Reason: missed})
+	l.replacedUntil = end
 	return nil
 }
 

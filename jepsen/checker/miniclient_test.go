@@ -17,11 +17,11 @@ type miniClient struct {
 	runs                int
 	requests            int
 	seq                 uint64
-	beats               int
+	renewalsLeft        int
 	held                *history.Lease
 	believed            []uint64 // IDs of the leases that the client believes it holds
 	// responsesToLose is the number of checkouts that are applied, but whose response is lost.
-	loses int
+	responsesToLose int
 }
 
 // call simulates one operation. The request is applied shortly after it is sent, and the response arrives shortly after
@@ -29,13 +29,13 @@ type miniClient struct {
 func (c *miniClient) call(t int64, op history.Op, carry func(t int64, done *history.Op) (ok bool), then func(t int64, done *history.Op)) {
 	m := c.m
 	op.Process, op.Type, op.Client, op.Node = c.process, history.Invoke, c.name, "n1"
-	m.note(op, t)
+	m.record(op, t)
 	done := op
 	done.Type = history.OK
 	travel := func() int64 { return int64(m.rnd.IntN(30)+1) * 1e6 }
 	lost := t > 39*sec && t < 42*sec && m.rnd.IntN(2) == 0
-	if c.loses > 0 && op.F == history.FCheckout {
-		c.loses, lost = c.loses-1, true
+	if c.responsesToLose > 0 && op.F == history.FCheckout {
+		c.responsesToLose, lost = c.responsesToLose-1, true
 	}
 	m.at(t+travel(), func(at int64) {
 		if at < m.downUntil {
@@ -50,7 +50,7 @@ func (c *miniClient) call(t int64, op history.Op, carry func(t int64, done *hist
 			m.at(t+3*sec, func(at int64) { c.gaveUp(at, done, then) })
 			return
 		}
-		m.at(at+travel(), func(at int64) { m.note(done, at); then(at, &done) })
+		m.at(at+travel(), func(at int64) { m.record(done, at); then(at, &done) })
 	})
 }
 
@@ -71,8 +71,8 @@ func (c *miniClient) gaveUp(t int64, done history.Op, then func(t int64, done *h
 	case *history.Verify:
 		done.Value = &history.Verify{ID: v.ID, Token: v.Token}
 	}
-	c.m.note(done, t)
-	c.process = c.m.fresh()
+	c.m.record(done, t)
+	c.process = c.m.newProcess()
 	then(t, nil)
 }
 
@@ -83,7 +83,7 @@ func (c *miniClient) begin(t int64) {
 	c.runs++
 	c.requests++
 	c.session = fmt.Sprintf("%s-%d", c.name, c.runs)
-	c.seq, c.beats, c.held = 1, 3+c.m.rnd.IntN(4), nil
+	c.seq, c.renewalsLeft, c.held = 1, 3+c.m.rnd.IntN(4), nil
 	c.checkout(t)
 }
 
@@ -101,7 +101,7 @@ func (c *miniClient) checkout(t int64) {
 		if r.Reason != "" {
 			v.Result = history.Result(r.Reason)
 		}
-		v.Leases = c.answer(r.Leases, e.NowNS)
+		v.Leases = c.responseLeases(r.Leases, e.NowNS)
 		done.Value, done.RaftIndex = v, e.Index
 		return true
 	}, func(at int64, done *history.Op) {
@@ -123,7 +123,7 @@ func (c *miniClient) checkout(t int64) {
 	})
 }
 
-func (c *miniClient) answer(leases []history.AuditLease, now int64) (out []history.Lease) {
+func (c *miniClient) responseLeases(leases []history.AuditLease, now int64) (out []history.Lease) {
 	for _, x := range leases {
 		out = append(out, history.Lease{ID: x.ID, Token: x.Token, Feature: x.Feature, Version: x.Version, Count: x.Count, Seats: x.Seats,
 			State: "active", RemainingMS: (x.DeadlineNS - now) / 1e6, GraceMS: x.GraceNS / 1e6})
@@ -143,19 +143,19 @@ func (c *miniClient) believe(sent, at int64, leases []history.Lease) {
 		if c.m.bugs["late deadline"] {
 			until = at + (x.RemainingMS+x.GraceMS)*1e6 + 2*sec
 		}
-		c.m.fact(at, history.FBelieve, c.name, c.session, &history.Believe{Lease: x, At: at, Until: until})
+		c.m.recordInfo(at, history.FBelieve, c.name, c.session, &history.Believe{Lease: x, At: at, Until: until})
 	}
 }
 
 func (c *miniClient) lose(t int64, why string) {
 	for _, id := range c.believed {
-		c.m.fact(t, history.FLost, c.name, c.session, &history.Lost{ID: id, At: t, Cause: why})
+		c.m.recordInfo(t, history.FLost, c.name, c.session, &history.Lost{ID: id, At: t, Cause: why})
 	}
 	c.held, c.believed = nil, nil
 }
 
 func (c *miniClient) renew(t int64) {
-	c.beats--
+	c.renewalsLeft--
 	crash := c.m.rnd.IntN(12) == 0 && t < 70*sec
 	if c.m.bugs["late deadline"] || c.m.bugs["stuck"] || c.m.bugs["fast"] {
 		// These bugs appear only when a client crashes, so all clients crash once no new sessions start.
@@ -169,7 +169,7 @@ func (c *miniClient) renew(t int64) {
 		c.held, c.believed = nil, nil
 		c.m.at(t+sec, c.begin)
 		return
-	case c.beats <= 0 || t > 78*sec:
+	case c.renewalsLeft <= 0 || t > 78*sec:
 		c.checkin(t)
 		return
 	}
@@ -180,7 +180,7 @@ func (c *miniClient) renew(t int64) {
 	c.call(t, history.Op{F: history.FRenew, Value: &history.Renew{}, Session: session, Incarnation: 1}, func(at int64, done *history.Op) bool {
 		e := c.m.commit(at, history.Command{Kind: history.KindRenew, Session: session, Digest: "d", Incarnation: 1})
 		r := e.Commands[0].Result
-		v := &history.Renew{Result: history.Done, Leases: c.answer(r.Leases, e.NowNS)}
+		v := &history.Renew{Result: history.Done, Leases: c.responseLeases(r.Leases, e.NowNS)}
 		if r.Reason != "" {
 			v.Result = history.Result(r.Reason)
 		}
@@ -230,7 +230,7 @@ func (c *miniClient) write(t int64) {
 	m, x := c.m, c.held
 	v := &history.Write{Resource: "plotter", ID: x.ID, Token: x.Token}
 	op := history.Op{Process: c.process, Type: history.Invoke, F: history.FWrite, Client: c.name, Value: v}
-	m.note(op, t)
+	m.record(op, t)
 	m.writes++
 	done := *v
 	done.Order, done.Result, done.Highest = m.writes, history.Rejected, m.resource
@@ -239,7 +239,7 @@ func (c *miniClient) write(t int64) {
 		done.Result, done.Highest = history.Accepted, m.resource
 	}
 	op.Type, op.Value = history.OK, &done
-	m.note(op, t)
+	m.record(op, t)
 }
 
 // watch reads the pool status, verifies leases, and occasionally kills a lease.
@@ -263,7 +263,7 @@ func (c *miniClient) watch(t int64) {
 		c.call(t, history.Op{F: history.FVerify, Value: &history.Verify{ID: l.id, Token: l.token}}, func(at int64, done *history.Op) bool {
 			live := false
 			for _, x := range m.leases {
-				live = live || x == l && l.over == 0 && m.due(x) > m.now
+				live = live || x == l && l.replacedUntil == 0 && m.due(x) > m.now
 			}
 			done.Value, done.RaftIndex = &history.Verify{ID: l.id, Token: l.token, Result: history.Done, Valid: live}, m.log[len(m.log)-1].Index
 			return true

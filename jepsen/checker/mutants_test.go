@@ -9,14 +9,14 @@ import (
 )
 
 // recordedRun is the record of a run, which a mutation may change.
-type tape struct {
+type recordedRun struct {
 	test   Test
 	ops    []history.Op
 	audits []*history.Audit
 }
 
 // completion returns the first completed operation of a kind, at or after a time, for which pick returns true.
-func (tp *tape) completion(f history.F, from int64, pick func(op *history.Op) bool) *history.Op {
+func (tp *recordedRun) completion(f history.F, from int64, pick func(op *history.Op) bool) *history.Op {
 	for i := range tp.ops {
 		op := &tp.ops[i]
 		if op.F == f && op.Time >= from && (op.Type == history.OK || op.Type == history.Info && op.Process < 0) && pick(op) {
@@ -26,7 +26,7 @@ func (tp *tape) completion(f history.F, from int64, pick func(op *history.Op) bo
 	panic("the recorded run has no such operation")
 }
 
-func (tp *tape) invocation(done *history.Op) *history.Op {
+func (tp *recordedRun) invocation(done *history.Op) *history.Op {
 	for i := int(done.Index) - 1; i >= 0; i-- {
 		if tp.ops[i].Process == done.Process {
 			return &tp.ops[i]
@@ -36,7 +36,7 @@ func (tp *tape) invocation(done *history.Op) *history.Op {
 }
 
 // command finds a command in every node's log.
-func (tp *tape) command(kind string, pick func(e *history.Entry, c *history.Command) bool) (found []*history.Command) {
+func (tp *recordedRun) command(kind string, pick func(e *history.Entry, c *history.Command) bool) (found []*history.Command) {
 	for _, a := range tp.audits {
 		for i := range a.Entries {
 			e := &a.Entries[i]
@@ -50,7 +50,7 @@ func (tp *tape) command(kind string, pick func(e *history.Entry, c *history.Comm
 }
 
 // entry returns the first log entry, at or after an index, for which pick returns true.
-func (tp *tape) entry(from uint64, pick func(e *history.Entry) bool) *history.Entry {
+func (tp *recordedRun) entry(from uint64, pick func(e *history.Entry) bool) *history.Entry {
 	for i := range tp.audits[0].Entries {
 		if e := &tp.audits[0].Entries[i]; e.Index >= from && pick(e) {
 			return e
@@ -60,19 +60,19 @@ func (tp *tape) entry(from uint64, pick func(e *history.Entry) bool) *history.En
 }
 
 // reason returns the reason for which a lease ended.
-func (tp *tape) reason(id uint64) (why string) {
+func (tp *recordedRun) reason(id uint64) (why string) {
 	tp.entry(0, func(e *history.Entry) bool {
 		return slices.ContainsFunc(e.Ended, func(x history.AuditEnded) bool { why = x.Reason; return x.ID == id })
 	})
 	return why
 }
 
-func any1(*history.Op) bool { return true }
+func anyOp(*history.Op) bool { return true }
 
 func isGrant(op *history.Op) bool { return op.Value.(*history.Checkout).Result == history.Granted }
 
 // append adds an operation at the end of the history, where no other operation is in progress.
-func (tp *tape) append(op history.Op) {
+func (tp *recordedRun) append(op history.Op) {
 	last := tp.ops[len(tp.ops)-1]
 	op.Index, op.Time = last.Index+1, last.Time+1e6
 	tp.ops = append(tp.ops, op)
@@ -81,19 +81,19 @@ func (tp *tape) append(op history.Op) {
 var mutations = []struct {
 	name   string
 	bugs   []string // bugs to enable in the toy service or client
-	mutate func(tp *tape)
+	mutate func(tp *recordedRun)
 	red    string // the checks that must fail
 	// may lists the checks that may also fail, depending on the run. All other checks must pass.
 	may string
 }{
-	{"a response has a different fencing token than the log", nil, func(tp *tape) {
+	{"a response has a different fencing token than the log", nil, func(tp *recordedRun) {
 		v := tp.completion(history.FRenew, 5*sec, func(op *history.Op) bool { return len(op.Value.(*history.Renew).Leases) > 0 }).Value.(*history.Renew)
 		v.Leases[0].Token++
 	}, "C1", ""},
-	{"a response is marked as replayed, but the log says that it is not", nil, func(tp *tape) {
+	{"a response is marked as replayed, but the log says that it is not", nil, func(tp *recordedRun) {
 		tp.completion(history.FCheckout, 5*sec, isGrant).Value.(*history.Checkout).Replayed = true
 	}, "C1", "C2"},
-	{"a renewal extends the deadline too far", nil, func(tp *tape) {
+	{"a renewal extends the deadline too far", nil, func(tp *recordedRun) {
 		for _, c := range tp.command(history.KindRenew, func(_ *history.Entry, c *history.Command) bool { return len(c.Result.Leases) > 0 }) {
 			leases := slices.Clone(c.Result.Leases)
 			leases[0].DeadlineNS += sec
@@ -101,7 +101,7 @@ var mutations = []struct {
 		}
 	}, "C1", ""},
 	// C2 also detects this if the lease in that response has ended by the later index.
-	{"the log has an order that real time contradicts", nil, func(tp *tape) {
+	{"the log has an order that real time contradicts", nil, func(tp *recordedRun) {
 		// One response claims the log index of a much later tick. A lease expires between the real index and the claimed one.
 		ranOut := tp.entry(0, func(e *history.Entry) bool {
 			return slices.ContainsFunc(e.Ended, func(x history.AuditEnded) bool { return x.Reason == missed })
@@ -112,11 +112,11 @@ var mutations = []struct {
 		}).Index
 	}, "C1 C10 C11 C12", "C2"},
 
-	{"a status shows one seat too few in use", nil, func(tp *tape) {
+	{"a status shows one seat too few in use", nil, func(tp *recordedRun) {
 		op := tp.completion(history.FStatus, 10*sec, func(op *history.Op) bool { return op.Value.(*history.Status).Pools[0].InUse == 3 })
 		op.Value.(*history.Status).Pools[0].InUse = 2
 	}, "C1 C2", ""},
-	{"a denial while seats are free", nil, func(tp *tape) {
+	{"a denial while seats are free", nil, func(tp *recordedRun) {
 		for _, typ := range []history.Type{history.Invoke, history.OK} { // the run is over, so no seats are in use
 			v := history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}}
 			if typ == history.OK {
@@ -126,7 +126,7 @@ var mutations = []struct {
 		}
 	}, "C2", ""},
 
-	{"a client believes that it holds a seat for too long", nil, func(tp *tape) {
+	{"a client believes that it holds a seat for too long", nil, func(tp *recordedRun) {
 		// The client's release is dropped from the history, and another client gets the seat before the first one's deadline.
 		until := map[uint64]*history.Believe{}
 		lost := tp.completion(history.FLost, 10*sec, func(op *history.Op) bool {
@@ -143,8 +143,8 @@ var mutations = []struct {
 		})
 		lost.Value = &history.Lost{ID: 1, At: lost.Time}
 	}, "C3", ""},
-	{"a client believes that it holds a seat beyond the licensed count", nil, func(tp *tape) {
-		id := tp.completion(history.FBelieve, 10*sec, any1).Value.(*history.Believe).Lease.ID
+	{"a client believes that it holds a seat beyond the licensed count", nil, func(tp *recordedRun) {
+		id := tp.completion(history.FBelieve, 10*sec, anyOp).Value.(*history.Believe).Lease.ID
 		for i := range tp.ops { // change every record that confirms the lease
 			if b, ok := tp.ops[i].Value.(*history.Believe); ok && b.Lease.ID == id {
 				b.Lease.Seats = []int{4}
@@ -153,7 +153,7 @@ var mutations = []struct {
 	}, "C3", ""},
 	{"a client measures its deadline from the response and extends it", []string{"late deadline"}, nil, "C3 C5", ""},
 
-	{"a guarded resource accepts an old token", nil, func(tp *tape) {
+	{"a guarded resource accepts an old token", nil, func(tp *recordedRun) {
 		for _, token := range []uint64{1000, 999} {
 			w := history.Write{Resource: "plotter", Token: token}
 			tp.append(history.Op{Process: 900, Type: history.Invoke, F: history.FWrite, Value: &w})
@@ -162,19 +162,19 @@ var mutations = []struct {
 			tp.append(history.Op{Process: 900, Type: history.OK, F: history.FWrite, Value: &done})
 		}
 	}, "C4", ""},
-	{"a resource rejects the current token", nil, func(tp *tape) {
+	{"a resource rejects the current token", nil, func(tp *recordedRun) {
 		op := tp.completion(history.FWrite, 5*sec, func(op *history.Op) bool { return op.Value.(*history.Write).Result == history.Accepted })
 		op.Value.(*history.Write).Result = history.Rejected
 	}, "C4", ""},
 	// C2 assumes that a seat's higher fencing token is the later one, unless the seat was released in between.
 	{"fencing tokens come from a local counter", []string{"token"}, nil, "C1 C4", "C2"},
 
-	{"a seat that a client holds is not counted as in use", nil, func(tp *tape) {
+	{"a seat that a client holds is not counted as in use", nil, func(tp *recordedRun) {
 		at := tp.ops[len(tp.ops)-1].Time - 2*sec
 		tp.append(history.Op{Process: history.Observer, Type: history.Info, F: history.FBelieve, Client: "x", Session: "x",
 			Value: &history.Believe{Lease: history.Lease{ID: 5000, Feature: "cad", Version: "2.0", Seats: []int{1}}, At: at, Until: at + 10*sec}})
 	}, "C5", ""},
-	{"a seat stays in use after all sessions have closed", nil, func(tp *tape) {
+	{"a seat stays in use after all sessions have closed", nil, func(tp *recordedRun) {
 		for i := range tp.ops {
 			if v, ok := tp.ops[i].Value.(*history.Status); ok && v.Result == history.Done && tp.ops[i].Time > 96*sec {
 				v.Pools[1].InUse = 1
@@ -184,7 +184,7 @@ var mutations = []struct {
 
 	{"a retry has a second effect", []string{"dedupe"}, nil, "C1 C2 C6", ""},
 	{"a retry has a new identity", []string{"new request"}, nil, "C6", ""},
-	{"two responses to one request have different leases", nil, func(tp *tape) {
+	{"two responses to one request have different leases", nil, func(tp *recordedRun) {
 		a := tp.completion(history.FCheckout, 5*sec, func(op *history.Op) bool {
 			return isGrant(op) && tp.reason(op.Value.(*history.Checkout).Leases[0].ID) == "normal" // a normal release does not justify a second lease
 		})
@@ -192,33 +192,33 @@ var mutations = []struct {
 		tp.invocation(b).Request = a.Request
 	}, "C6", ""},
 
-	{"one node has a different state hash", nil, func(tp *tape) { tp.audits[1].Entries[200].Hash = "ffff" }, "C7", ""},
-	{"one node reported a state hash that differs from its log", nil, func(tp *tape) { tp.audits[1].Entries[200].Told = "ffff" }, "C7", ""},
-	{"a status response has a different state hash", nil, func(tp *tape) {
-		tp.completion(history.FStatus, 20*sec, any1).Value.(*history.Status).Nodes[0].Hash = "eeee"
+	{"one node has a different state hash", nil, func(tp *recordedRun) { tp.audits[1].Entries[200].Hash = "ffff" }, "C7", ""},
+	{"one node reported a state hash that differs from its log", nil, func(tp *recordedRun) { tp.audits[1].Entries[200].Told = "ffff" }, "C7", ""},
+	{"a status response has a different state hash", nil, func(tp *recordedRun) {
+		tp.completion(history.FStatus, 20*sec, anyOp).Value.(*history.Status).Nodes[0].Hash = "eeee"
 	}, "C7", ""},
-	{"one node applied a command differently", nil, func(tp *tape) {
+	{"one node applied a command differently", nil, func(tp *recordedRun) {
 		tp.audits[2].Entries[150].Commands = nil
 		tp.audits[2].Entries[150].NowNS += 5
 	}, "C7", ""},
 
-	{"two nodes lost the tail of their logs", nil, func(tp *tape) {
+	{"two nodes lost the tail of their logs", nil, func(tp *recordedRun) {
 		for _, a := range tp.audits[1:] {
 			a.Entries = a.Entries[:len(a.Entries)-60]
 		}
 	}, "C8", ""},
-	{"a response has the wrong Raft term", nil, func(tp *tape) {
-		tp.completion(history.FRenew, 60*sec, any1).Term = 9
+	{"a response has the wrong Raft term", nil, func(tp *recordedRun) {
+		tp.completion(history.FRenew, 60*sec, anyOp).Term = 9
 	}, "C8", ""},
 
 	{"an outage of twelve seconds", []string{"outage"}, nil, "C9", ""},
-	{"an outage exceeds the limit for its fault", nil, func(tp *tape) { tp.test.Limits.GapsNS = map[string]int64{"kill": sec} }, "C9", ""},
+	{"an outage exceeds the limit for its fault", nil, func(tp *recordedRun) { tp.test.Limits.GapsNS = map[string]int64{"kill": sec} }, "C9", ""},
 
 	{"leases are reclaimed early", []string{"early"}, nil, "C1 C2 C10", ""},
-	{"a client is told too early that its lease expired", nil, func(tp *tape) {
+	{"a client is told too early that its lease expired", nil, func(tp *recordedRun) {
 		op := tp.completion(history.FRenew, 5*sec, func(op *history.Op) bool { return len(op.Value.(*history.Renew).Leases) > 0 })
 		id := op.Value.(*history.Renew).Leases[0].ID
-		next := tp.completion(history.FRenew, op.Time+1, any1)
+		next := tp.completion(history.FRenew, op.Time+1, anyOp)
 		v := next.Value.(*history.Renew)
 		v.Lost = append(v.Lost, history.Ended{ID: id, Reason: missed})
 	}, "C10", ""},
@@ -227,11 +227,11 @@ var mutations = []struct {
 	{"time runs backwards with a new leader", []string{"backwards"}, nil, "C1 C11", "C2"},
 	{"cluster time runs fast", []string{"fast"}, nil, "C2 C10 C11", ""},
 	{"cluster time stands still", []string{"stuck"}, nil, "C5 C11", ""},
-	{"a status shows an earlier time", nil, func(tp *tape) {
-		tp.completion(history.FStatus, 30*sec, any1).Value.(*history.Status).ClusterTimeMS -= 2000
+	{"a status shows an earlier time", nil, func(tp *recordedRun) {
+		tp.completion(history.FStatus, 30*sec, anyOp).Value.(*history.Status).ClusterTimeMS -= 2000
 	}, "C11", ""},
 
-	{"a status response is stale", nil, func(tp *tape) {
+	{"a status response is stale", nil, func(tp *recordedRun) {
 		older := func(op *history.Op) *history.Op { // finds an earlier status with the same pools
 			for i := range tp.ops[:op.Index] {
 				o := &tp.ops[i]
@@ -245,7 +245,7 @@ var mutations = []struct {
 		op := tp.completion(history.FStatus, 30*sec, func(op *history.Op) bool { return older(op) != nil })
 		op.RaftIndex, op.Value.(*history.Status).ClusterTimeMS = older(op).RaftIndex, 0
 	}, "C12", ""},
-	{"a verification response is stale", nil, func(tp *tape) {
+	{"a verification response is stale", nil, func(tp *recordedRun) {
 		// Find an earlier operation at which the lease already existed.
 		older := func(op *history.Op) *history.Op {
 			v := op.Value.(*history.Verify)
@@ -278,7 +278,7 @@ func TestEveryMutationFailsTheExpectedChecks(t *testing.T) {
 		t.Run(mu.name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range seeds {
-				var tp tape
+				var tp recordedRun
 				tp.test, tp.ops, tp.audits = newMini(seed, mu.bugs...).run()
 				if mu.mutate != nil {
 					mu.mutate(&tp)
@@ -289,11 +289,11 @@ func TestEveryMutationFailsTheExpectedChecks(t *testing.T) {
 				}
 				rep := Judge(r, Options{Dir: t.TempDir()})
 				must := strings.Fields(mu.red)
-				got := slices.DeleteFunc(red(rep), func(name string) bool {
+				got := slices.DeleteFunc(failedChecks(rep), func(name string) bool {
 					return !slices.Contains(must, name) && slices.Contains(strings.Fields(mu.may), name)
 				})
 				if !slices.Equal(got, must) {
-					show(t, rep)
+					logVerdicts(t, rep)
 					t.Errorf("seed %d: not valid: %v; want %v", seed, got, must)
 				}
 				if rep.Exit() != ExitInvalid {

@@ -8,7 +8,7 @@ import (
 )
 
 // rulesTest returns the parameters of a "rules" workload with three seats of cad, whose leases last seven seconds.
-func ruledTest() Test {
+func rulesTest() Test {
 	t := miniTest()
 	t.Ruled, t.Pools = true, []Pool{{Feature: "cad", Total: 3, LifespanNS: 4 * sec, GraceNS: 3 * sec}}
 	return t
@@ -16,19 +16,19 @@ func ruledTest() Test {
 
 // The following functions build the commands of a small log. Each user has one session, whose ID is the user's name.
 
-func took(id uint64, user string, seats ...int) history.Command {
+func checkoutCmd(id uint64, user string, seats ...int) history.Command {
 	return history.Command{Kind: history.KindCheckout, Session: user, User: user, Items: []history.Item{{Feature: "cad", Count: len(seats)}},
 		Result: history.CommandResult{Leases: []history.AuditLease{{ID: id, Token: id, Feature: "cad", Count: len(seats), Seats: seats}}}}
 }
 
-func waits(ticket uint64, user string, n, priority int) history.Command {
+func queuedCheckoutCmd(ticket uint64, user string, n, priority int) history.Command {
 	return history.Command{Kind: history.KindCheckout, Session: user, User: user, Items: []history.Item{{Feature: "cad", Count: n}}, WaitNS: 60 * sec,
 		Result: history.CommandResult{Reason: "queued", Place: &history.AuditPlace{Ticket: ticket, Position: 1, Priority: priority}},
 		Events: []history.AuditEvent{{Kind: history.EventQueued, Ticket: ticket, Session: user, User: user, Feature: "cad", Count: n}}}
 }
 
 // checkinCmd returns a check-in, together with the events that it causes for waiters.
-func back(id uint64, user string, then ...history.AuditEvent) history.Command {
+func checkinCmd(id uint64, user string, then ...history.AuditEvent) history.Command {
 	c := history.Command{Kind: history.KindCheckin, Session: user, Result: history.CommandResult{Released: []history.AuditEnded{{ID: id, Feature: "cad", Reason: "normal"}}}}
 	if len(then) > 0 {
 		c.Events = append([]history.AuditEvent{{Kind: history.EventEnded, ID: id, Feature: "cad", Reason: "normal"}}, then...)
@@ -36,39 +36,39 @@ func back(id uint64, user string, then ...history.AuditEvent) history.Command {
 	return c
 }
 
-func served(id, ticket uint64, user string, seats ...int) []history.AuditEvent {
+func queueGrantEvents(id, ticket uint64, user string, seats ...int) []history.AuditEvent {
 	return []history.AuditEvent{
 		{Kind: history.EventGranted, ID: id, Token: id, Session: user, User: user, Feature: "cad", Count: len(seats), Seats: seats},
 		{Kind: history.EventDequeued, Ticket: ticket, Session: user},
 	}
 }
 
-func books(id string, n int, of int64) history.Command {
+func bookCmd(id string, n int, of int64) history.Command {
 	return history.Command{Kind: history.KindBook, Booking: id, User: "job", ForNS: of, Items: []history.Item{{Feature: "cad", Count: n}}}
 }
 
 // jobCheckoutCmd returns a job's checkout from a booking. It is denied if a reason is given, and gets the seats otherwise.
-func uses(id uint64, booking, reason string, seats ...int) history.Command {
-	c := took(id, "job", seats...)
+func jobCheckoutCmd(id uint64, booking, reason string, seats ...int) history.Command {
+	c := checkoutCmd(id, "job", seats...)
 	if c.Booking = booking; reason != "" {
 		c.Result = history.CommandResult{Reason: reason}
 	}
 	return c
 }
 
-func borrows(id uint64, user string, end int64, seats ...int) history.Command {
-	c := took(id, user, seats...)
+func borrowCmd(id uint64, user string, end int64, seats ...int) history.Command {
+	c := checkoutCmd(id, user, seats...)
 	c.Kind, c.Result.Leases[0].State, c.Result.Leases[0].DeadlineNS = history.KindBorrow, "borrowed", end
 	return c
 }
 
-func revokes(id uint64) history.Command {
+func revokeCmd(id uint64) history.Command {
 	return history.Command{Kind: history.KindRevoke, Refs: []history.Ref{{ID: id}},
 		Result: history.CommandResult{Leases: []history.AuditLease{{ID: id, Feature: "cad", State: "quarantined"}}}}
 }
 
 // releaseCmd returns a command of the given kind that ends a lease.
-func frees(kind string, id uint64) history.Command {
+func releaseCmd(kind string, id uint64) history.Command {
 	return history.Command{Kind: kind, ID: id, Refs: []history.Ref{{ID: id}},
 		Result: history.CommandResult{Released: []history.AuditEnded{{ID: id, Feature: "cad"}}}}
 }
@@ -83,7 +83,7 @@ func policy(rules ...history.PolicyRule) history.Command {
 }
 
 // rulesRun returns a run whose log has one entry for each command in steps. An integer step advances time by that many seconds.
-func ruledRun(t *testing.T, ops []history.Op, steps ...any) *Run {
+func rulesRun(t *testing.T, ops []history.Op, steps ...any) *Run {
 	t.Helper()
 	a := &history.Audit{Node: "n1"}
 	now := sec
@@ -98,7 +98,7 @@ func ruledRun(t *testing.T, ops []history.Op, steps ...any) *Run {
 	for i := range ops {
 		ops[i].Index = int64(i)
 	}
-	r, err := NewRun(ruledTest(), ops, []*history.Audit{a})
+	r, err := NewRun(rulesTest(), ops, []*history.Audit{a})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,73 +112,73 @@ func TestRuleCheckersDetectViolationsInSmallLogs(t *testing.T) {
 		check     Checker
 		violation bool
 	}{
-		{"all seats are taken", []any{took(1, "ann", 1, 2), took(2, "bob", 3)}, CheckPromised, false},
-		{"one seat too many is granted", []any{took(1, "ann", 1, 2), took(2, "bob", 3), took(3, "cid", 4)}, CheckPromised, true},
-		{"a lease fits next to a booking", []any{books("j", 2, 9*sec), took(1, "ann", 1)}, CheckPromised, false},
-		{"a lease takes booked seats", []any{books("j", 2, 9*sec), took(1, "ann", 1, 2)}, CheckPromised, true},
-		{"a job takes its own booked seats", []any{books("j", 2, 9*sec), took(1, "ann", 1), uses(2, "j", "", 2, 3)}, CheckPromised, false},
-		{"a lease takes the seats of an expired booking", []any{books("j", 2, 2*sec), 3, took(1, "ann", 1, 2, 3)}, CheckPromised, false},
-		{"a booking takes seats that are in use", []any{took(1, "ann", 1, 2), books("j", 2, 9*sec)}, CheckPromised, true},
-		{"a booking takes the seats of a canceled booking", []any{books("i", 2, 9*sec), history.Command{Kind: history.KindCancel, Booking: "i"}, books("j", 2, 9*sec)}, CheckPromised, false},
-		{"a lease takes seats that a job returned to its booking", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2), back(2, "job"), took(1, "ann", 1, 2)}, CheckPromised, true},
-		{"a lease fits next to a reservation", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1)}, CheckPromised, false},
-		{"a reserved seat goes to another user", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1, 2)}, CheckPromised, true},
-		{"a reserved seat goes to its owner", []any{policy(rule("reserve", "vip", 2)), took(1, "ann", 1), took(2, "vip", 2, 3)}, CheckPromised, false},
-		{"a reservation is added after the seats were taken", []any{took(1, "ann", 1, 2), policy(rule("reserve", "vip", 2)), took(2, "vip", 3)}, CheckPromised, false},
-		{"the seats of a canceled booking go to a waiter", []any{books("j", 3, 9*sec), waits(1, "bob", 1, 0),
-			history.Command{Kind: history.KindCancel, Booking: "j", Events: served(2, 1, "bob", 1)}}, CheckPromised, false},
-		{"the seats of a removed reservation go to a waiter", []any{policy(rule("reserve", "vip", 3)), waits(1, "bob", 1, 0), func() history.Command {
+		{"all seats are taken", []any{checkoutCmd(1, "ann", 1, 2), checkoutCmd(2, "bob", 3)}, CheckPromised, false},
+		{"one seat too many is granted", []any{checkoutCmd(1, "ann", 1, 2), checkoutCmd(2, "bob", 3), checkoutCmd(3, "cid", 4)}, CheckPromised, true},
+		{"a lease fits next to a booking", []any{bookCmd("j", 2, 9*sec), checkoutCmd(1, "ann", 1)}, CheckPromised, false},
+		{"a lease takes booked seats", []any{bookCmd("j", 2, 9*sec), checkoutCmd(1, "ann", 1, 2)}, CheckPromised, true},
+		{"a job takes its own booked seats", []any{bookCmd("j", 2, 9*sec), checkoutCmd(1, "ann", 1), jobCheckoutCmd(2, "j", "", 2, 3)}, CheckPromised, false},
+		{"a lease takes the seats of an expired booking", []any{bookCmd("j", 2, 2*sec), 3, checkoutCmd(1, "ann", 1, 2, 3)}, CheckPromised, false},
+		{"a booking takes seats that are in use", []any{checkoutCmd(1, "ann", 1, 2), bookCmd("j", 2, 9*sec)}, CheckPromised, true},
+		{"a booking takes the seats of a canceled booking", []any{bookCmd("i", 2, 9*sec), history.Command{Kind: history.KindCancel, Booking: "i"}, bookCmd("j", 2, 9*sec)}, CheckPromised, false},
+		{"a lease takes seats that a job returned to its booking", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "", 1, 2), checkinCmd(2, "job"), checkoutCmd(1, "ann", 1, 2)}, CheckPromised, true},
+		{"a lease fits next to a reservation", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1)}, CheckPromised, false},
+		{"a reserved seat goes to another user", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1, 2)}, CheckPromised, true},
+		{"a reserved seat goes to its owner", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1), checkoutCmd(2, "vip", 2, 3)}, CheckPromised, false},
+		{"a reservation is added after the seats were taken", []any{checkoutCmd(1, "ann", 1, 2), policy(rule("reserve", "vip", 2)), checkoutCmd(2, "vip", 3)}, CheckPromised, false},
+		{"the seats of a canceled booking go to a waiter", []any{bookCmd("j", 3, 9*sec), queuedCheckoutCmd(1, "bob", 1, 0),
+			history.Command{Kind: history.KindCancel, Booking: "j", Events: queueGrantEvents(2, 1, "bob", 1)}}, CheckPromised, false},
+		{"the seats of a removed reservation go to a waiter", []any{policy(rule("reserve", "vip", 3)), queuedCheckoutCmd(1, "bob", 1, 0), func() history.Command {
 			c := policy()
-			c.Events = served(2, 1, "bob", 1)
+			c.Events = queueGrantEvents(2, 1, "bob", 1)
 			return c
 		}()}, CheckPromised, false},
-		{"borrowed seats count as in use", []any{borrows(1, "ann", 99*sec, 1, 2), took(2, "bob", 3), took(3, "cid", 1)}, CheckPromised, true},
+		{"borrowed seats count as in use", []any{borrowCmd(1, "ann", 99*sec, 1, 2), checkoutCmd(2, "bob", 3), checkoutCmd(3, "cid", 1)}, CheckPromised, true},
 
-		{"served in order", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), waits(2, "cid", 1, 0), back(1, "ann", slices.Concat(served(2, 1, "bob", 1), served(3, 2, "cid", 2))...)}, CheckQueue, false},
-		{"served out of order", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 2, 0), waits(2, "cid", 2, 0), back(1, "ann", served(3, 2, "cid", 1, 2)...)}, CheckQueue, true},
-		{"a new request takes seats that a waiter needs", []any{took(1, "ann", 1, 2), took(4, "dan", 3), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...), back(4, "dan"),
-			waits(2, "eve", 2, 0), took(5, "cid", 3)}, CheckQueue, true},
-		{"a new request takes seats that no waiter needs", []any{took(1, "ann", 1, 2), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...), took(5, "cid", 3)}, CheckQueue, false},
-		{"a small request overtakes a large one", []any{took(1, "ann", 1, 2), waits(1, "bob", 3, 0), took(2, "cid", 3)}, CheckQueue, true},
-		{"a large request waits until enough seats are free", []any{took(1, "ann", 1, 2), waits(1, "bob", 3, 0), back(1, "ann", served(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, false},
-		{"nobody is served although seats came free", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), back(1, "ann")}, CheckQueue, true},
-		{"the freed seats are reserved for another user", []any{took(1, "ann", 1, 2, 3), policy(rule("reserve", "vip", 3)), waits(1, "bob", 1, 0), back(1, "ann")}, CheckQueue, false},
-		{"a higher priority goes first", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), waits(2, "fay", 3, 5), back(1, "ann", served(2, 2, "fay", 1, 2, 3)...)}, CheckQueue, false},
-		{"a waiter with a higher priority is overtaken", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), waits(2, "fay", 3, 5), back(1, "ann", served(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, true},
-		{"a waiter has a priority that the policy does not give it", []any{policy(), took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 5)}, CheckQueue, true},
-		{"a waiter that stopped polling is overtaken", []any{took(1, "ann", 1, 2, 3), waits(1, "bob", 3, 0), 8, waits(2, "cid", 1, 0), back(1, "ann", served(2, 2, "cid", 1)...)}, CheckQueue, false},
-		{"a waiter with a cap is overtaken", []any{policy(rule("max", "bob", 1)), took(1, "ann", 1, 2, 3), waits(1, "bob", 1, 0), waits(2, "cid", 3, 0), back(1, "ann", served(2, 2, "cid", 1, 2, 3)...)}, CheckQueue, false},
-		{"a booking takes seats that a waiter needs", []any{took(1, "ann", 1, 2), waits(1, "bob", 2, 0), books("j", 1, 9*sec)}, CheckQueue, true},
+		{"served in order", []any{checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 1, 0), queuedCheckoutCmd(2, "cid", 1, 0), checkinCmd(1, "ann", slices.Concat(queueGrantEvents(2, 1, "bob", 1), queueGrantEvents(3, 2, "cid", 2))...)}, CheckQueue, false},
+		{"served out of order", []any{checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 2, 0), queuedCheckoutCmd(2, "cid", 2, 0), checkinCmd(1, "ann", queueGrantEvents(3, 2, "cid", 1, 2)...)}, CheckQueue, true},
+		{"a new request takes seats that a waiter needs", []any{checkoutCmd(1, "ann", 1, 2), checkoutCmd(4, "dan", 3), queuedCheckoutCmd(1, "bob", 2, 0), checkinCmd(1, "ann", queueGrantEvents(2, 1, "bob", 1, 2)...), checkinCmd(4, "dan"),
+			queuedCheckoutCmd(2, "eve", 2, 0), checkoutCmd(5, "cid", 3)}, CheckQueue, true},
+		{"a new request takes seats that no waiter needs", []any{checkoutCmd(1, "ann", 1, 2), queuedCheckoutCmd(1, "bob", 2, 0), checkinCmd(1, "ann", queueGrantEvents(2, 1, "bob", 1, 2)...), checkoutCmd(5, "cid", 3)}, CheckQueue, false},
+		{"a small request overtakes a large one", []any{checkoutCmd(1, "ann", 1, 2), queuedCheckoutCmd(1, "bob", 3, 0), checkoutCmd(2, "cid", 3)}, CheckQueue, true},
+		{"a large request waits until enough seats are free", []any{checkoutCmd(1, "ann", 1, 2), queuedCheckoutCmd(1, "bob", 3, 0), checkinCmd(1, "ann", queueGrantEvents(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, false},
+		{"nobody is served although seats came free", []any{checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 1, 0), checkinCmd(1, "ann")}, CheckQueue, true},
+		{"the freed seats are reserved for another user", []any{checkoutCmd(1, "ann", 1, 2, 3), policy(rule("reserve", "vip", 3)), queuedCheckoutCmd(1, "bob", 1, 0), checkinCmd(1, "ann")}, CheckQueue, false},
+		{"a higher priority goes first", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 0), queuedCheckoutCmd(2, "fay", 3, 5), checkinCmd(1, "ann", queueGrantEvents(2, 2, "fay", 1, 2, 3)...)}, CheckQueue, false},
+		{"a waiter with a higher priority is overtaken", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 0), queuedCheckoutCmd(2, "fay", 3, 5), checkinCmd(1, "ann", queueGrantEvents(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, true},
+		{"a waiter has a priority that the policy does not give it", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 5)}, CheckQueue, true},
+		{"a waiter that stopped polling is overtaken", []any{checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 0), 8, queuedCheckoutCmd(2, "cid", 1, 0), checkinCmd(1, "ann", queueGrantEvents(2, 2, "cid", 1)...)}, CheckQueue, false},
+		{"a waiter with a cap is overtaken", []any{policy(rule("max", "bob", 1)), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 1, 0), queuedCheckoutCmd(2, "cid", 3, 0), checkinCmd(1, "ann", queueGrantEvents(2, 2, "cid", 1, 2, 3)...)}, CheckQueue, false},
+		{"a booking takes seats that a waiter needs", []any{checkoutCmd(1, "ann", 1, 2), queuedCheckoutCmd(1, "bob", 2, 0), bookCmd("j", 1, 9*sec)}, CheckQueue, true},
 
-		{"a borrowed seat expires", []any{borrows(1, "ann", 5*sec, 1), 9, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, false},
-		{"a borrowed seat is reclaimed early", []any{borrows(1, "ann", 5*sec, 1), 1, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, true},
-		{"a borrowed seat is returned", []any{borrows(1, "ann", 5*sec, 1), frees(history.KindReturn, 1), took(2, "bob", 1)}, CheckBorrowed, false},
-		{"a session's check-in releases a borrowed seat", []any{borrows(1, "ann", 5*sec, 1), back(1, "ann")}, CheckBorrowed, true},
-		{"a borrowed seat is granted to another user", []any{borrows(1, "ann", 5*sec, 1), took(2, "bob", 1)}, CheckBorrowed, true},
-		{"a revoked seat stays in use until it expires", []any{borrows(1, "ann", 5*sec, 1), revokes(1), 9, frees(history.KindExpire, 1), took(2, "bob", 1)}, CheckBorrowed, false},
-		{"a revoked seat is freed immediately", []any{borrows(1, "ann", 5*sec, 1), frees(history.KindRevoke, 1), took(2, "bob", 1)}, CheckBorrowed, true},
-		{"a revoked seat is freed before it expires", []any{borrows(1, "ann", 5*sec, 1), revokes(1), 1, frees(history.KindExpire, 1)}, CheckBorrowed, true},
+		{"a borrowed seat expires", []any{borrowCmd(1, "ann", 5*sec, 1), 9, releaseCmd(history.KindExpire, 1), checkoutCmd(2, "bob", 1)}, CheckBorrowed, false},
+		{"a borrowed seat is reclaimed early", []any{borrowCmd(1, "ann", 5*sec, 1), 1, releaseCmd(history.KindExpire, 1), checkoutCmd(2, "bob", 1)}, CheckBorrowed, true},
+		{"a borrowed seat is returned", []any{borrowCmd(1, "ann", 5*sec, 1), releaseCmd(history.KindReturn, 1), checkoutCmd(2, "bob", 1)}, CheckBorrowed, false},
+		{"a session's check-in releases a borrowed seat", []any{borrowCmd(1, "ann", 5*sec, 1), checkinCmd(1, "ann")}, CheckBorrowed, true},
+		{"a borrowed seat is granted to another user", []any{borrowCmd(1, "ann", 5*sec, 1), checkoutCmd(2, "bob", 1)}, CheckBorrowed, true},
+		{"a revoked seat stays in use until it expires", []any{borrowCmd(1, "ann", 5*sec, 1), revokeCmd(1), 9, releaseCmd(history.KindExpire, 1), checkoutCmd(2, "bob", 1)}, CheckBorrowed, false},
+		{"a revoked seat is freed immediately", []any{borrowCmd(1, "ann", 5*sec, 1), releaseCmd(history.KindRevoke, 1), checkoutCmd(2, "bob", 1)}, CheckBorrowed, true},
+		{"a revoked seat is freed before it expires", []any{borrowCmd(1, "ann", 5*sec, 1), revokeCmd(1), 1, releaseCmd(history.KindExpire, 1)}, CheckBorrowed, true},
 
-		{"a job gets its booked seats", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2)}, CheckBooked, false},
-		{"a job is denied its booked seats", []any{books("j", 2, 9*sec), uses(2, "j", "no_seats", 1, 2)}, CheckBooked, true},
-		{"a job has to wait for its booked seats", []any{books("j", 2, 9*sec), uses(2, "j", "queued", 1, 2)}, CheckBooked, true},
-		{"a booking is forgotten", []any{books("j", 2, 9*sec), uses(2, "j", "booking_unknown", 1, 2)}, CheckBooked, true},
-		{"a job starts after its booking expired", []any{books("j", 2, 2*sec), 3, uses(2, "j", "booking_unknown", 1, 2)}, CheckBooked, false},
-		{"a job wants more than is booked", []any{books("j", 1, 9*sec), uses(2, "j", "no_seats", 1, 2)}, CheckBooked, false},
-		{"a job is denied seats that it returned to its booking", []any{books("j", 2, 9*sec), uses(2, "j", "", 1, 2), back(2, "job"), uses(3, "j", "no_seats", 1)}, CheckBooked, true},
+		{"a job gets its booked seats", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "", 1, 2)}, CheckBooked, false},
+		{"a job is denied its booked seats", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "no_seats", 1, 2)}, CheckBooked, true},
+		{"a job has to wait for its booked seats", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "queued", 1, 2)}, CheckBooked, true},
+		{"a booking is forgotten", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "booking_unknown", 1, 2)}, CheckBooked, true},
+		{"a job starts after its booking expired", []any{bookCmd("j", 2, 2*sec), 3, jobCheckoutCmd(2, "j", "booking_unknown", 1, 2)}, CheckBooked, false},
+		{"a job wants more than is booked", []any{bookCmd("j", 1, 9*sec), jobCheckoutCmd(2, "j", "no_seats", 1, 2)}, CheckBooked, false},
+		{"a job is denied seats that it returned to its booking", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "", 1, 2), checkinCmd(2, "job"), jobCheckoutCmd(3, "j", "no_seats", 1)}, CheckBooked, true},
 
-		{"a cap is filled", []any{policy(rule("max", "ann", 2)), took(1, "ann", 1, 2)}, CheckPolicy, false},
-		{"a cap is exceeded", []any{policy(rule("max", "ann", 1)), took(1, "ann", 1, 2)}, CheckPolicy, true},
-		{"a grant from the queue exceeds a cap", []any{policy(rule("max", "bob", 1)), took(1, "ann", 1, 2), waits(1, "bob", 2, 0), back(1, "ann", served(2, 1, "bob", 1, 2)...)}, CheckPolicy, true},
-		{"a cap is added after the grant", []any{took(1, "ann", 1, 2), policy(rule("max", "ann", 1))}, CheckPolicy, false},
-		{"a cap is removed before the grant", []any{policy(rule("max", "ann", 1)), policy(), took(1, "ann", 1, 2)}, CheckPolicy, false},
-		{"a cap does not limit reserved seats", []any{policy(rule("max", "ann", 1), rule("reserve", "ann", 2)), took(1, "ann", 1, 2)}, CheckPolicy, false},
-		{"somebody excluded is served", []any{policy(rule("exclude", "ann", 0)), took(1, "ann", 1)}, CheckPolicy, true},
-		{"somebody else is excluded", []any{policy(rule("exclude", "bob", 0)), took(1, "ann", 1)}, CheckPolicy, false},
-		{"somebody not included is served", []any{policy(rule("include", "bob", 0)), took(1, "ann", 1)}, CheckPolicy, true},
+		{"a cap is filled", []any{policy(rule("max", "ann", 2)), checkoutCmd(1, "ann", 1, 2)}, CheckPolicy, false},
+		{"a cap is exceeded", []any{policy(rule("max", "ann", 1)), checkoutCmd(1, "ann", 1, 2)}, CheckPolicy, true},
+		{"a grant from the queue exceeds a cap", []any{policy(rule("max", "bob", 1)), checkoutCmd(1, "ann", 1, 2), queuedCheckoutCmd(1, "bob", 2, 0), checkinCmd(1, "ann", queueGrantEvents(2, 1, "bob", 1, 2)...)}, CheckPolicy, true},
+		{"a cap is added after the grant", []any{checkoutCmd(1, "ann", 1, 2), policy(rule("max", "ann", 1))}, CheckPolicy, false},
+		{"a cap is removed before the grant", []any{policy(rule("max", "ann", 1)), policy(), checkoutCmd(1, "ann", 1, 2)}, CheckPolicy, false},
+		{"a cap does not limit reserved seats", []any{policy(rule("max", "ann", 1), rule("reserve", "ann", 2)), checkoutCmd(1, "ann", 1, 2)}, CheckPolicy, false},
+		{"somebody excluded is served", []any{policy(rule("exclude", "ann", 0)), checkoutCmd(1, "ann", 1)}, CheckPolicy, true},
+		{"somebody else is excluded", []any{policy(rule("exclude", "bob", 0)), checkoutCmd(1, "ann", 1)}, CheckPolicy, false},
+		{"somebody not included is served", []any{policy(rule("include", "bob", 0)), checkoutCmd(1, "ann", 1)}, CheckPolicy, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if v := c.check(ruledRun(t, nil, c.steps...)); (v.Result == Invalid) != c.violation {
+			if v := c.check(rulesRun(t, nil, c.steps...)); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
 		})
@@ -241,7 +241,7 @@ func TestUnfairQueueIsDetectedFromClientResponses(t *testing.T) {
 		{"a user with a reserved seat overtakes the waiter", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "vip", "granted"), ask(5, 6, 0, "ann", "queued")}, []any{policy(rule("reserve", "vip", 1))}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := ruledRun(t, slices.Concat(c.ops...), c.steps...)
+			r := rulesRun(t, slices.Concat(c.ops...), c.steps...)
 			r.Pools[0].LifespanNS = 6 * sec // room for what happens in one
 			if v := CheckQueue(r); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
@@ -277,7 +277,7 @@ func TestUnhonoredBookingIsDetectedFromClientResponses(t *testing.T) {
 		{"already used", [][]history.Op{booked, use(3, history.Granted), use(5, "no_seats")}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if v := CheckBooked(ruledRun(t, slices.Concat(c.ops...))); (v.Result == Invalid) != c.violation {
+			if v := CheckBooked(rulesRun(t, slices.Concat(c.ops...))); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
 		})

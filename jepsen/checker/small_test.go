@@ -164,7 +164,7 @@ func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 }
 
 // completedOp returns an operation's invocation and completion. The completion time is also used as the Raft index.
-func answeredOp(at, done int64, p history.Process, f history.F, session string, v any) []history.Op {
+func completedOp(at, done int64, p history.Process, f history.F, session string, v any) []history.Op {
 	x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: session, Value: v}
 	y := x
 	y.Time, y.Type, y.RaftIndex = done, history.OK, uint64(done)
@@ -172,7 +172,7 @@ func answeredOp(at, done int64, p history.Process, f history.F, session string, 
 }
 
 // grantOfSeatOne returns a checkout response that grants a long-lived lease on seat 1.
-func seatOne(id uint64) *history.Checkout {
+func grantOfSeatOne(id uint64) *history.Checkout {
 	return &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, Result: history.Granted,
 		Leases: []history.Lease{{ID: id, Token: id, Feature: "cad", Count: 1, Seats: []int{1}, RemainingMS: 60_000}}}
 }
@@ -199,11 +199,11 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 
 // A check-in whose response arrives late may have freed its seat before the window that contains the response.
 func TestSlowCheckinMayTakeEffectBeforeItsWindow(t *testing.T) {
-	back := answeredOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
+	back := completedOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
 	for used, want := range map[int]Result{1: Valid, 2: Invalid} {
 		look := &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3, InUse: used}}}
-		ops := slices.Concat(answeredOp(0, 3, 0, history.FCheckout, "a", seatOne(1)), back[:1], answeredOp(20, 30, 1, history.FCheckout, "b", seatOne(2)),
-			answeredOp(90, 95, 2, history.FStatus, "", look), back[1:])
+		ops := slices.Concat(completedOp(0, 3, 0, history.FCheckout, "a", grantOfSeatOne(1)), back[:1], completedOp(20, 30, 1, history.FCheckout, "b", grantOfSeatOne(2)),
+			completedOp(90, 95, 2, history.FStatus, "", look), back[1:])
 		if got := searchWindow(t, ops, 3, 1); got != want {
 			t.Errorf("%d in use: %s, want %s", used, got, want)
 		}
@@ -213,19 +213,19 @@ func TestSlowCheckinMayTakeEffectBeforeItsWindow(t *testing.T) {
 // If the first response to a check-in is lost, the check-in has taken effect once its retry gets a response. From then on,
 // other clients may get the seat.
 func TestReplayedCheckinFreesItsSeat(t *testing.T) {
-	lost := answeredOp(10, 20, 0, history.FCheckin, "a", &history.Checkin{})
+	lost := completedOp(10, 20, 0, history.FCheckin, "a", &history.Checkin{})
 	lost[1].Type, lost[1].RaftIndex = history.Info, 0
 	for _, replayed := range []bool{true, false} {
-		ops := slices.Concat(answeredOp(0, 3, 0, history.FCheckout, "a", seatOne(1)), lost)
+		ops := slices.Concat(completedOp(0, 3, 0, history.FCheckout, "a", grantOfSeatOne(1)), lost)
 		want := Invalid
 		if replayed {
 			want = Valid
-			ops = append(ops, answeredOp(25, 30, 3, history.FCheckin, "a", &history.Checkin{Result: history.Done, Replayed: true, Released: []history.Ended{{ID: 1, Feature: "cad"}}})...)
+			ops = append(ops, completedOp(25, 30, 3, history.FCheckin, "a", &history.Checkin{Result: history.Done, Replayed: true, Released: []history.Ended{{ID: 1, Feature: "cad"}}})...)
 		} else {
 			ops = ops[:2] // the seat was never checked in
 		}
 		at := len(ops) / 2
-		ops = append(ops, answeredOp(40, 50, 1, history.FCheckout, "b", seatOne(2))...)
+		ops = append(ops, completedOp(40, 50, 1, history.FCheckout, "b", grantOfSeatOne(2))...)
 		if got := searchWindow(t, ops, at, 1); got != want {
 			t.Errorf("replayed %t: %s, want %s", replayed, got, want)
 		}
@@ -235,7 +235,7 @@ func TestReplayedCheckinFreesItsSeat(t *testing.T) {
 // A killed lease is gone once the kill gets a response. That also holds if an earlier attempt revoked the lease, so that
 // the response does not list it, and if the holder learns of its grant only after the kill.
 func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
-	next := answeredOp(40, 50, 1, history.FCheckout, "b", seatOne(2))
+	next := completedOp(40, 50, 1, history.FCheckout, "b", grantOfSeatOne(2))
 	for _, c := range []struct {
 		name string
 		told int64        // when the first holder receives its grant
@@ -252,7 +252,7 @@ func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 		{"the kill named another lease", 3, history.Kill{IDs: []uint64{7}, Result: history.Done}, Invalid},
 		{"the holder received its grant after the kill", 60, history.Kill{IDs: []uint64{1}, Result: history.Done, Killed: []history.Lease{{ID: 1, Feature: "cad"}}}, Valid},
 	} {
-		first, kill := answeredOp(0, c.told, 0, history.FCheckout, "a", seatOne(1)), answeredOp(10, 20, 5, history.FKill, "", &c.kill)
+		first, kill := completedOp(0, c.told, 0, history.FCheckout, "a", grantOfSeatOne(1)), completedOp(10, 20, 5, history.FKill, "", &c.kill)
 		if c.kill.Result == "" {
 			kill[1].Type = history.Info
 		}
@@ -346,13 +346,13 @@ func TestHeartbeatMayRevealALeaseBeforeTheCheckoutResponse(t *testing.T) {
 func TestReplayedDenialIsValidEvenIfSeatsAreFree(t *testing.T) {
 	for first, want := range map[uint64]Result{2: Valid, 1: Invalid} {
 		refused := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}
-		lost := answeredOp(0, 5, 0, history.FCheckout, "b", &history.Checkout{Items: refused.Items})
+		lost := completedOp(0, 5, 0, history.FCheckout, "b", &history.Checkout{Items: refused.Items})
 		lost[1].Type, lost[1].RaftIndex = history.Info, 0
-		again := answeredOp(20, 22, 1, history.FCheckout, "b", refused)
+		again := completedOp(20, 22, 1, history.FCheckout, "b", refused)
 		for i := range lost {
 			lost[i].Seq, again[i].Seq = first, 2
 		}
-		ops := slices.Concat(lost, answeredOp(10, 12, 2, history.FStatus, "", &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3}}}), again)
+		ops := slices.Concat(lost, completedOp(10, 12, 2, history.FStatus, "", &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3}}}), again)
 		if got := searchWindow(t, ops, 0, 0); got != want {
 			t.Errorf("after a lost response to request %d: %s, want %s", first, got, want)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // mountDisk returns a mounted disk. If it cannot mount one, it skips the test and reports what was not tested.
-func mounted(t *testing.T) *Disk {
+func mountDisk(t *testing.T) *Disk {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount a file system: power failures under bolt, slow, hung, lying, failing and full disks were NOT tested")
@@ -56,7 +56,7 @@ func TestBoltKeepsSyncedCommitsAfterAPowerFailure(t *testing.T) {
 	// thread that waits for a page cannot be stopped for a collection, and the page cannot be served while all other
 	// threads are stopped.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	d := mounted(t)
+	d := mountDisk(t)
 	path := filepath.Join(d.Mountpoint, "db")
 	open := func() *bbolt.DB {
 		t.Helper()
@@ -110,7 +110,7 @@ func TestBoltKeepsSyncedCommitsAfterAPowerFailure(t *testing.T) {
 }
 
 func TestDiskFaultsReachTheProgramAndAreCounted(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	f, err := os.Create(filepath.Join(d.Mountpoint, "file"))
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestDiskFaultsReachTheProgramAndAreCounted(t *testing.T) {
 }
 
 func TestHungSyncCompletesWhenTheFaultIsCleared(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	f, err := os.Create(filepath.Join(d.Mountpoint, "file"))
 	if err != nil {
 		t.Fatal(err)
@@ -168,7 +168,7 @@ func TestHungSyncCompletesWhenTheFaultIsCleared(t *testing.T) {
 }
 
 func TestMountPointIsNotWritableWhileUnmounted(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	if err := d.Unmount(); err != nil {
 		t.Fatal(err)
 	}

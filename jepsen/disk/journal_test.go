@@ -66,20 +66,20 @@ func (b *backing) put(f *os.File, text string, off int64) {
 
 func (b *backing) sync(f *os.File) { b.syncFile(ino(f)) }
 
-func (b *backing) syncFolder(name string) {
+func (b *backing) syncDirectory(name string) {
 	d := b.dir(name)
 	b.syncDir(d.ino)
 	d.f.Close()
 }
 
-func (b *backing) lose(m Mode) Loss {
+func (b *backing) powerFailure(m Mode) Loss {
 	b.t.Helper()
 	loss, err := b.fail(m, rand.New(rand.NewPCG(1, 2)))
 	b.check(err)
 	return loss
 }
 
-func (b *backing) holds(name, want string) {
+func (b *backing) wantContent(name, want string) {
 	b.t.Helper()
 	got, err := os.ReadFile(b.path(name))
 	if err != nil {
@@ -106,7 +106,7 @@ func (b *backing) durable(name, text string) *os.File {
 	f := b.create(name)
 	b.put(f, text, 0)
 	b.sync(f)
-	b.syncFolder(filepath.Dir(name))
+	b.syncDirectory(filepath.Dir(name))
 	return f
 }
 
@@ -115,10 +115,10 @@ func TestPowerFailureLosesOnlyUnsyncedWrites(t *testing.T) {
 	f := b.durable("log", "abcdef")
 	b.put(f, "XY", 1)
 	b.put(f, "beyond", 6)
-	if loss := b.lose(All); loss.Records != 2 || loss.Bytes != 8 {
+	if loss := b.powerFailure(All); loss.Records != 2 || loss.Bytes != 8 {
 		t.Errorf("lost %+v, want 2 records of 8 bytes", loss)
 	}
-	b.holds("log", "abcdef")
+	b.wantContent("log", "abcdef")
 }
 
 func TestFileSyncDoesNotPersistTheDirectoryEntry(t *testing.T) {
@@ -126,7 +126,7 @@ func TestFileSyncDoesNotPersistTheDirectoryEntry(t *testing.T) {
 	f := b.create("log")
 	b.put(f, "abc", 0)
 	b.sync(f)
-	b.lose(All)
+	b.powerFailure(All)
 	if got := b.names(); len(got) > 0 {
 		t.Errorf("%v survived", got)
 	}
@@ -136,9 +136,9 @@ func TestDirectorySyncDoesNotPersistFileContents(t *testing.T) {
 	b := newBacking(t)
 	f := b.create("log")
 	b.put(f, "abc", 0)
-	b.syncFolder(".")
-	b.lose(All)
-	b.holds("log", "")
+	b.syncDirectory(".")
+	b.powerFailure(All)
+	b.wantContent("log", "")
 }
 
 // A directory is emptied and removed, and its parent is synced. The removal of its contents is then permanent too, although
@@ -148,16 +148,16 @@ func TestSyncedDirectoryRemovalAlsoPersistsRemovalOfItsFiles(t *testing.T) {
 	b.check(os.Mkdir(b.path("snapshot"), 0o700))
 	b.made(b.dir("."), "snapshot")
 	b.durable("snapshot/state", "state")
-	b.syncFolder(".")
+	b.syncDirectory(".")
 	b.check(b.remove(b.dir("snapshot"), "state"))
 	b.check(b.remove(b.dir("."), "snapshot"))
 	b.durable("log", "abc")
 	b.put(b.durable("late", "x"), "yz", 0)
-	if loss := b.lose(All); loss.Records != 1 {
+	if loss := b.powerFailure(All); loss.Records != 1 {
 		t.Errorf("lost %+v, want only the last write", loss)
 	}
-	b.holds("log", "abc")
-	b.holds("late", "x")
+	b.wantContent("log", "abc")
+	b.wantContent("late", "x")
 }
 
 func TestPowerFailureUndoesUnsyncedRenamesRemovalsAndTruncations(t *testing.T) {
@@ -169,27 +169,27 @@ func TestPowerFailureUndoesUnsyncedRenamesRemovalsAndTruncations(t *testing.T) {
 	b.check(b.remove(b.dir("."), "gone"))
 	b.check(b.truncate(long, ino(long), 3))
 	b.put(long, "zzz", 0) // under its new name
-	b.lose(All)
+	b.powerFailure(All)
 	if got := b.names(); !slices.Equal(got, []string{"gone", "long", "old"}) {
 		t.Errorf("names are %v", got)
 	}
-	b.holds("old", "old")
-	b.holds("gone", "gone")
-	b.holds("long", "0123456789")
+	b.wantContent("old", "old")
+	b.wantContent("gone", "gone")
+	b.wantContent("long", "0123456789")
 }
 
 func TestUndoneDirectoryRenameKeepsSyncedContents(t *testing.T) {
 	b := newBacking(t)
 	b.check(os.Mkdir(b.path("snap.tmp"), 0o700))
 	b.made(b.dir("."), "snap.tmp")
-	b.syncFolder(".")
+	b.syncDirectory(".")
 	f := b.create("snap.tmp/state")
 	b.put(f, "state", 0)
 	b.sync(f)
-	b.syncFolder("snap.tmp")
+	b.syncDirectory("snap.tmp")
 	b.check(b.rename(b.dir("."), "snap.tmp", b.dir("."), "snap"))
-	b.lose(All)
-	b.holds("snap.tmp/state", "state")
+	b.powerFailure(All)
+	b.wantContent("snap.tmp/state", "state")
 }
 
 func TestPrefixPowerFailureKeepsTheOldestWrites(t *testing.T) {
@@ -199,7 +199,7 @@ func TestPrefixPowerFailureKeepsTheOldestWrites(t *testing.T) {
 	for i := range n {
 		b.put(f, string(rune('a'+i%26)), int64(i))
 	}
-	loss := b.lose(Prefix)
+	loss := b.powerFailure(Prefix)
 	got, err := os.ReadFile(b.path("log"))
 	b.check(err)
 	if len(got) != n-loss.Records || loss.Records == 0 || loss.Records == n {
@@ -213,7 +213,7 @@ func TestATornWriteLeavesWholeSectors(t *testing.T) {
 	old := bytes.Repeat([]byte("o"), sectors*sector)
 	f := b.durable("log", string(old))
 	b.put(f, string(bytes.Repeat([]byte("n"), sectors*sector)), 0)
-	loss := b.lose(Torn)
+	loss := b.powerFailure(Torn)
 	got, err := os.ReadFile(b.path("log"))
 	b.check(err)
 	fresh := bytes.Count(got, []byte("n"))

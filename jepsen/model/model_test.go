@@ -14,7 +14,7 @@ import (
 //	3  ann takes seat 1  6  carl is refused      10  bob's lease expires
 //	4  ann renews        7  ann's retry of 3     11  a deposed leader's entry
 //	                     8  ann checks in        12  a new leader, 13 a tick
-func story() []history.Entry {
+func baseLog() []history.Entry {
 	const s = second
 	entry := func(index uint64, now int64, c history.Command) history.Entry {
 		return history.Entry{Index: index, Term: 1, Epoch: 1, StampNS: now, NowNS: now, CalendarMS: 1000, Hash: fmt.Sprint("h", index), HasEnded: true, Commands: []history.Command{c}}
@@ -92,7 +92,7 @@ func TestModelDetectsIncorrectResults(t *testing.T) {
 		{"an index appears twice", func(e []history.Entry) { e[5].Index = 5 }, "out of order after entry 5"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			entries := story()
+			entries := baseLog()
 			c.change(entries)
 			h := New()
 			var found []string

@@ -19,7 +19,7 @@ func TestACheckoutReclaimsAnyOfTheLeasesThatExpiredFirst(t *testing.T) {
 		{"the second of a tie", true, 12, 2, false},
 		{"the lease that expired later", false, 12, 2, true},
 	} {
-		all := story()
+		all := baseLog()
 		entries := append(all[:3:3], all[4])
 		if c.annRenews {
 			entries = all[:5:5]

@@ -9,7 +9,7 @@ import (
 
 // logWithRestore extends baseLog with entry 14, which restores the state of entry 6. Ann has checked in since then and
 // Bob's lease has expired, so neither lease returns. Carl's lease is dropped. Checkouts are refused for the next 7 s.
-func restoredStory() []history.Entry {
+func logWithRestore() []history.Entry {
 	const s = second
 	next := func(index uint64, now int64, c history.Command) history.Entry {
 		return history.Entry{Index: index, Term: 2, Epoch: 14, StampNS: now, NowNS: now, CalendarMS: 1000, Hash: "r", Commands: []history.Command{c}}
@@ -17,7 +17,7 @@ func restoredStory() []history.Entry {
 	take := func(seq uint64, r history.CommandResult) history.Command {
 		return history.Command{Kind: history.KindCheckout, Session: "eve", Digest: "deve", Incarnation: 1, Seq: seq, Items: []history.Item{{Feature: "cad", Count: 1}}, Result: r}
 	}
-	list := append(story(),
+	list := append(baseLog(),
 		next(14, 12*s, history.Command{Kind: history.KindRestore, Restore: &history.AuditRestore{Sum: "x", Index: 6, Hash: "h6"}}),
 		next(15, 13*s, history.Command{Kind: history.KindRenew, Session: "carl", Digest: "dcarl", Incarnation: 1}),
 		next(16, 18*s, take(1, history.CommandResult{Reason: "overloaded"})),
@@ -48,7 +48,7 @@ func TestModelDetectsIncorrectRestores(t *testing.T) {
 		{"an entry from the previous epoch is applied", func(e []history.Entry) { e[14].Epoch = 12 }, "was applied although it is from epoch 12"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			entries := restoredStory()
+			entries := logWithRestore()
 			c.change(entries)
 			h := New()
 			var found []string
@@ -66,7 +66,7 @@ func TestModelDetectsIncorrectRestores(t *testing.T) {
 
 // logWithRecovery extends baseLog with the recovery of the only node that is left after entry 13. Current holders get a
 // full TTL plus grace period, and other checkouts are refused until the longest such period has passed.
-func recoveredStory() []history.Entry {
+func logWithRecovery() []history.Entry {
 	const s, at = second, 1<<32 + 13
 	entry := func(index uint64, now int64, c history.Command) history.Entry {
 		return history.Entry{Index: index, Term: 4, Epoch: at + 1, StampNS: now, NowNS: now, CalendarMS: 1000, Hash: "r", Commands: []history.Command{c}}
@@ -74,7 +74,7 @@ func recoveredStory() []history.Entry {
 	take := func(seq uint64, r history.CommandResult) history.Command {
 		return history.Command{Kind: history.KindCheckout, Session: "eve", Digest: "deve", Incarnation: 1, Seq: seq, Items: []history.Item{{Feature: "cad", Count: 1}}, Result: r}
 	}
-	list := story()
+	list := baseLog()
 	now := list[len(list)-1].NowNS
 	return append(list,
 		history.Entry{Index: at, Term: 3, NowNS: now, CalendarMS: 1000, Hash: "r", Recovered: true},
@@ -98,7 +98,7 @@ func TestModelDetectsIncorrectRecoveries(t *testing.T) {
 		{"an entry from the previous epoch is applied", func(e []history.Entry) { e[2].Epoch, e[2].Term = 12, 4 }, "was applied although it is from epoch 12"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			entries := recoveredStory()
+			entries := logWithRecovery()
 			c.change(entries[len(entries)-4:])
 			h := New()
 			var found []string

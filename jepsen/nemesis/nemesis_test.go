@@ -49,7 +49,7 @@ func claimed(n *Nemesis, a *active) (f history.Fault) {
 }
 
 // reachableCounts returns for each node the number of other nodes that it can still reach.
-func sees(r rules, nodes []*node.Node) map[string]int {
+func reachableCounts(r rules, nodes []*node.Node) map[string]int {
 	left := map[string]int{}
 	for _, x := range nodes {
 		for _, y := range nodes {
@@ -71,7 +71,7 @@ func TestRingPartitionLetsEveryNodeReachAQuorumButNotAllNodes(t *testing.T) {
 	for _, n := range []int{5, 7} {
 		for seed := range uint64(20) {
 			a := attemptOn(t, n, seed)
-			for name, k := range sees(ringOf(a), a.Cluster.Nodes) {
+			for name, k := range reachableCounts(ringOf(a), a.Cluster.Nodes) {
 				if k+1 < n/2+1 || k+1 == n {
 					t.Errorf("%d nodes, seed %d: %s sees %d others", n, seed, name, k)
 				}

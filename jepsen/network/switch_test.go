@@ -48,7 +48,7 @@ func packet(from, to netip.Addr, content byte) []byte {
 }
 
 // waitTimeout limits every wait. It is long because its only purpose is to stop a test that hangs.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 var addrA, addrB = netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("10.77.0.2")
 
@@ -69,20 +69,20 @@ func twoPorts(t *testing.T) (*Switch, *wire, *wire) {
 	return s, a, b
 }
 
-func arrives(t *testing.T, w *wire) byte {
+func receive(t *testing.T, w *wire) byte {
 	t.Helper()
 	select {
 	case p := <-w.in:
 		return p[ipv4HeaderLen]
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("no packet arrived")
 		return 0
 	}
 }
 
-func until(t *testing.T, what string, ok func() bool) {
+func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); runtime.Gosched() {
+	for end := time.Now().Add(waitTimeout); !ok(); runtime.Gosched() {
 		if time.Now().After(end) {
 			t.Fatalf("%s did not happen", what)
 		}
@@ -93,14 +93,14 @@ func TestPacketsReachTheirAddress(t *testing.T) {
 	s, a, b := twoPorts(t)
 	a.out <- packet(addrA, addrB, 1)
 	b.out <- packet(addrB, addrA, 2)
-	if got := arrives(t, b); got != 1 {
+	if got := receive(t, b); got != 1 {
 		t.Errorf("b got %d", got)
 	}
-	if got := arrives(t, a); got != 2 {
+	if got := receive(t, a); got != 2 {
 		t.Errorf("a got %d", got)
 	}
 	// The switch counts a packet after writing it, so the count may lag behind the delivery.
-	until(t, "counting the packet from a to b", func() bool { return s.Links()[Link{"a", "b"}].Passed > 0 })
+	waitUntil(t, "counting the packet from a to b", func() bool { return s.Links()[Link{"a", "b"}].Passed > 0 })
 	if got := s.Links()[Link{"a", "b"}].Passed; got != 1 {
 		t.Errorf("%d packets counted from a to b, want 1", got)
 	}
@@ -111,7 +111,7 @@ func TestSpoofedUnroutableAndMalformedPacketsAreDropped(t *testing.T) {
 	a.out <- packet(addrB, addrA, 1)
 	a.out <- packet(addrA, netip.MustParseAddr("10.77.0.9"), 1)
 	a.out <- []byte{0x60, 1, 2}
-	until(t, "counting", func() bool { c := s.Total(); return c.Malformed == 2 && c.Unroutable == 1 })
+	waitUntil(t, "counting", func() bool { c := s.Total(); return c.Malformed == 2 && c.Unroutable == 1 })
 	if s.Total().Passed != 0 {
 		t.Error("a packet was forwarded")
 	}
@@ -122,13 +122,13 @@ func TestCutLinkDropsPacketsInOneDirectionUntilRemoved(t *testing.T) {
 	s.Apply("cut", map[Link]Rule{{"a", "b"}: {Cut: true}})
 	a.out <- packet(addrA, addrB, 1)
 	b.out <- packet(addrB, addrA, 2)
-	arrives(t, a)
-	until(t, "counting", func() bool { return s.Fault("cut").Cut == 1 })
+	receive(t, a)
+	waitUntil(t, "counting", func() bool { return s.Fault("cut").Cut == 1 })
 	if c := s.Remove("cut"); c.Touched() != 1 {
 		t.Errorf("the fault says it touched %d packets", c.Touched())
 	}
 	a.out <- packet(addrA, addrB, 3)
-	if got := arrives(t, b); got != 3 {
+	if got := receive(t, b); got != 3 {
 		t.Errorf("b got %d after healing", got)
 	}
 }
@@ -141,7 +141,7 @@ func TestDelaysOfTwoFaultsAddUp(t *testing.T) {
 	s.Apply("two", map[Link]Rule{link: {Delay: each}})
 	began := time.Now()
 	a.out <- packet(addrA, addrB, 1)
-	arrives(t, b)
+	receive(t, b)
 	if took := time.Since(began); took < 2*each {
 		t.Errorf("took %v, want at least %v", took, 2*each)
 	}
@@ -158,7 +158,7 @@ func TestConstantDelayPreservesPacketOrder(t *testing.T) {
 		a.out <- packet(addrA, addrB, byte(i))
 	}
 	for i := range n {
-		if got := arrives(t, b); got != byte(i) {
+		if got := receive(t, b); got != byte(i) {
 			t.Fatalf("packet %d is number %d", got, i)
 		}
 	}
@@ -174,7 +174,7 @@ func TestLossAndDuplicationFollowTheirProbabilities(t *testing.T) {
 		}
 	}()
 	var c Counts
-	until(t, "processing all packets", func() bool {
+	waitUntil(t, "processing all packets", func() bool {
 		for len(b.in) > 0 {
 			<-b.in
 		}
@@ -197,7 +197,7 @@ func TestLinksOnOneLineShareItsBandwidth(t *testing.T) {
 		a.out <- p
 		b.out <- packet(addrB, addrA, 2)
 	}
-	until(t, "all packets", func() bool { c := s.Total(); return c.Passed+c.Lost == sent })
+	waitUntil(t, "all packets", func() bool { c := s.Total(); return c.Passed+c.Lost == sent })
 	c := s.Fault("slow")
 	if least := time.Duration(c.Delayed) * 10 * time.Millisecond; time.Since(began) < least {
 		t.Errorf("%d packets in %v, want %v at least", c.Delayed, time.Since(began), least)
@@ -212,7 +212,7 @@ func TestABlockedLinkStaysBlockedWhenFaultsAreRemoved(t *testing.T) {
 	s.Block(Link{"a", "b"})
 	s.RemoveAll()
 	a.out <- packet(addrA, addrB, 1)
-	until(t, "forwarding", func() bool { return s.Total().Cut+s.Total().Passed > 0 })
+	waitUntil(t, "forwarding", func() bool { return s.Total().Cut+s.Total().Passed > 0 })
 	if total := s.Total(); total.Cut != 1 {
 		t.Errorf("the packet was not dropped: %+v", total)
 	}

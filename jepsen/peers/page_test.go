@@ -71,7 +71,7 @@ func TestPageReportsWhereSeatkeeperIsSlower(t *testing.T) {
 
 func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200)}, Commands: []string{"seatkeeper bench cycle"}, Single: map[string][]*load.Report{
-		"surge": {surged(1, 0), surged(9, 2), surged(2, 0)},
+		"surge": {surgeReport(1, 0), surgeReport(9, 2), surgeReport(2, 0)},
 	}}
 	text := string(page(saved{"throughput": r, "failover": r, "fairness": r, "leases": r}, "", "docs/bench"))
 	for _, want := range []string{"retry immediately | 2.00 (1.00..9.00) |", "refused or failed, in the worst run | 2.00 |", "](docs/bench/surge.svg)", "seatkeeper bench cycle"} {
@@ -99,7 +99,7 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 
 // surgeReport returns the report of a surge benchmark with the given latency ratio and number of failed requests for the
 // quiet tenant.
-func surged(ratio, failed float64) *load.Report {
+func surgeReport(ratio, failed float64) *load.Report {
 	return &load.Report{Rows: []load.Row{{Name: "quiet tenant alone", Clients: 4, Latency: load.Latency{P50: 1, P90: 2, P95: 2, P99: 3, Max: 4}}},
 		Values: []load.Value{{Name: "p99, quiet tenant beside rude ones / alone", Value: ratio}, {Name: "refused or failed, quiet tenant beside rude ones", Value: failed}}}
 }
@@ -188,7 +188,7 @@ func TestSectionsThatWereNotMeasuredKeepTheirText(t *testing.T) {
 	throughput := func(rate float64) *results {
 		return &results{Rounds: []map[string]*load.Report{round(rate, 100, 200)}}
 	}
-	fairness := &results{Single: map[string][]*load.Report{"surge": {surged(7, 0)}}}
+	fairness := &results{Single: map[string][]*load.Report{"surge": {surgeReport(7, 0)}}}
 	old := page(saved{"throughput": throughput(1000), "fairness": fairness}, "", "bench")
 	got := page(saved{"throughput": throughput(2000)}, string(old), "bench")
 	want := page(saved{"throughput": throughput(2000), "fairness": fairness}, "", "bench")

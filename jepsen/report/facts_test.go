@@ -27,7 +27,7 @@ func TestSeriesKeepsAValueUntilItIsSetAgain(t *testing.T) {
 }
 
 func TestEntryTimesAreEstimatedFromResponses(t *testing.T) {
-	m := &tape{}
+	m := &runBuilder{}
 	m.lead(1, 2, 0, "n1")
 	m.entry(2, 2, 1*second)
 	m.entry(4, 2, 2*second) // no response; lies between two entries that have one
@@ -54,7 +54,7 @@ func TestEntryTimesAreEstimatedFromResponses(t *testing.T) {
 	}
 }
 
-func seats(t *testing.T, m *tape) *usage {
+func seats(t *testing.T, m *runBuilder) *usage {
 	t.Helper()
 	r := m.run(t)
 	log := placeEntries(r)
@@ -63,7 +63,7 @@ func seats(t *testing.T, m *tape) *usage {
 }
 
 func TestSeatChartTracksCommittedBelievedAndLicensedSeats(t *testing.T) {
-	u := seats(t, small(""))
+	u := seats(t, smallRun(""))
 	at := func(s *series, sec float64) float64 { return s.mean[s.bucket(int64(sec*1e9))] }
 	for _, x := range []struct {
 		sec                           float64
@@ -80,7 +80,7 @@ func TestSeatChartTracksCommittedBelievedAndLicensedSeats(t *testing.T) {
 
 func TestSeatChartWarnsOfOveruseUnlessTheSeatIsShared(t *testing.T) {
 	for share, over := range map[string]bool{"": true, "u": false} {
-		m := small("")
+		m := smallRun("")
 		m.test.Pools[0].Total, m.test.Pools[0].ShareBy = 1, share
 		m.audit.Entries[1].Commands[0].License.Entitlements[0].Count = 1
 		if f := drawSeats(seats(t, m), nil); f.Over != over {
@@ -90,7 +90,7 @@ func TestSeatChartWarnsOfOveruseUnlessTheSeatIsShared(t *testing.T) {
 }
 
 func TestSeatChartDropsAReclaimedLeaseThatNoResultLists(t *testing.T) {
-	m := &tape{test: checker.Test{Pools: []checker.Pool{{Feature: "cad", Total: 1}}}}
+	m := &runBuilder{test: checker.Test{Pools: []checker.Pool{{Feature: "cad", Total: 1}}}}
 	m.lead(3, 2, 0, "n1")
 	m.entry(4, 2, 1, history.Command{Kind: history.KindInstall, Tenant: "default", License: &history.LicenseFile{ID: "L", Tenant: "default",
 		Entitlements: []history.Entitlement{{Feature: "cad", Count: 1, LifespanNS: second, GraceNS: second}}}})
@@ -108,7 +108,7 @@ func TestSeatChartDropsAReclaimedLeaseThatNoResultLists(t *testing.T) {
 }
 
 func TestSeatChartStopsCountingAKilledLeaseAsHeld(t *testing.T) {
-	m := small("")
+	m := smallRun("")
 	kill := &history.Kill{IDs: []uint64{12}}
 	done := *kill
 	done.Result, done.Killed = history.Done, []history.Lease{{ID: 12}}
@@ -123,7 +123,7 @@ func TestSeatChartStopsCountingAKilledLeaseAsHeld(t *testing.T) {
 }
 
 func TestSeatChartUsesStatusResponsesIfThereIsNoLog(t *testing.T) {
-	m := small("")
+	m := smallRun("")
 	m.audit.Entries = nil
 	for i := range m.ops {
 		if v, ok := m.ops[i].Value.(*history.Status); ok && v.Result == history.Done {
@@ -149,7 +149,7 @@ func TestHistogramQuantilesAreAccurate(t *testing.T) {
 }
 
 func TestLagIsMeasuredFromTheMostAdvancedNode(t *testing.T) {
-	f := raftOf(small("").run(t), nil, nil)
+	f := raftOf(smallRun("").run(t), nil, nil)
 	b := newSpan(10*second, lagBuckets).bucket(6*second + 2e6)
 	if f.lags["n1"][b] != 3 || f.lags["n2"][b] != 0 {
 		t.Errorf("n1 %v, n2 %v behind; must be 3 and 0", f.lags["n1"][b], f.lags["n2"][b])
@@ -166,7 +166,7 @@ func TestFaultFamiliesMapToColorClasses(t *testing.T) {
 }
 
 func TestOutageAboveItsLimitIsMarked(t *testing.T) {
-	m := small("")
+	m := smallRun("")
 	m.test.Limits.GapsNS = map[string]int64{"partition-one": second}
 	r := m.run(t)
 	list := familiesOf(r, checker.Gaps(r))
@@ -176,7 +176,7 @@ func TestOutageAboveItsLimitIsMarked(t *testing.T) {
 }
 
 func TestGuessRepeatReturnsTheCommandThatRepeatsTheRun(t *testing.T) {
-	m := small("")
+	m := smallRun("")
 	if got := guessRepeat(m.run(t)); got != "make jepsen SEED=7" {
 		t.Error(got)
 	}

@@ -33,20 +33,20 @@ func page(t testing.TB, r *checker.Run, rep *checker.Report, x Extra) string {
 }
 
 var (
-	silent = regexp.MustCompile(`(?s)<style>.*?</style>|<script.*?</script>`)
-	tags   = regexp.MustCompile(`(?s)<[^>]*>`)
-	blank  = regexp.MustCompile(`[ \t]*\n\s*`)
+	invisibleElements = regexp.MustCompile(`(?s)<style>.*?</style>|<script.*?</script>`)
+	tags              = regexp.MustCompile(`(?s)<[^>]*>`)
+	blank             = regexp.MustCompile(`[ \t]*\n\s*`)
 )
 
 // visibleText returns the text that a reader sees, with one line for each element.
-func words(page string) string {
-	s := tags.ReplaceAllString(silent.ReplaceAllString(page, ""), "\n")
+func visibleText(page string) string {
+	s := tags.ReplaceAllString(invisibleElements.ReplaceAllString(page, ""), "\n")
 	return strings.TrimSpace(blank.ReplaceAllString(html.UnescapeString(s), "\n")) + "\n"
 }
 
 func TestPageTextMatchesTheGoldenFile(t *testing.T) {
-	m := small("")
-	got := words(page(t, m.run(t), &m.report, Extra{Parameters: []Parameter{{"rate", "4/s"}}}))
+	m := smallRun("")
+	got := visibleText(page(t, m.run(t), &m.report, Extra{Parameters: []Parameter{{"rate", "4/s"}}}))
 	golden := filepath.Join("testdata", "small.golden")
 	if *update {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
@@ -98,7 +98,7 @@ func drawings(t *testing.T, page string, look func(xml.StartElement)) int {
 }
 
 func TestDrawingsAreWellFormed(t *testing.T) {
-	m := small("")
+	m := smallRun("")
 	if n := drawings(t, page(t, m.run(t), &m.report, Extra{}), func(xml.StartElement) {}); n < 9 {
 		t.Errorf("%d drawings", n)
 	}
@@ -106,7 +106,7 @@ func TestDrawingsAreWellFormed(t *testing.T) {
 
 func TestUntrustedTextIsEscaped(t *testing.T) {
 	const evil = `</title></text></td></script><script>alert(1)</script><img src=x onerror="alert(1)">'"{{.}} javascript:x`
-	m := small(evil)
+	m := smallRun(evil)
 	dir := t.TempDir()
 	name := `porcupine-"><img src=x onerror=alert(1)>.html`
 	if err := os.WriteFile(filepath.Join(dir, name), nil, 0o644); err != nil {
@@ -143,7 +143,7 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 			}
 		}
 	})
-	if !strings.Contains(words(got), "left out"+evil) {
+	if !strings.Contains(visibleText(got), "left out"+evil) {
 		t.Error("the note is not shown as it is")
 	}
 }
@@ -186,7 +186,7 @@ func TestPageIsRenderedForAnEmptyRun(t *testing.T) {
 }
 
 func TestPageIsRenderedForAMalformedHistory(t *testing.T) {
-	m := small("")
+	m := smallRun("")
 	m.ops = append(m.ops[:0:0], m.ops...)
 	for i := range m.ops {
 		if m.ops[i].Type == history.Invoke {
@@ -197,7 +197,7 @@ func TestPageIsRenderedForAMalformedHistory(t *testing.T) {
 	if err == nil {
 		t.Fatal("the history is well-formed")
 	}
-	got := words(page(t, &checker.Run{Facts: checker.Facts{Test: m.test}, Ops: m.ops}, nil, Extra{Problem: err.Error()}))
+	got := visibleText(page(t, &checker.Run{Facts: checker.Facts{Test: m.test}, Ops: m.ops}, nil, Extra{Problem: err.Error()}))
 	for _, want := range []string{err.Error(), "lasted 10 s", "operations, 83.3% with a response"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing from the page", want)
@@ -215,10 +215,10 @@ func TestPageShowsTheVerdict(t *testing.T) {
 }
 
 // hugeRun returns a run of one hour with the given number of calls, and with many faults, pools and errors.
-func huge(calls int64) (*tape, *checker.Run) {
+func hugeRun(calls int64) (*runBuilder, *checker.Run) {
 	const faults, tenants = 5000, 400
 	long := strings.Repeat("x", 500)
-	t := &tape{test: checker.Test{Seed: 1, Nodes: []string{"n1", "n2", "n3", "n4", "n5"}, Concurrency: 10, Limits: checker.DefaultLimits()}}
+	t := &runBuilder{test: checker.Test{Seed: 1, Nodes: []string{"n1", "n2", "n3", "n4", "n5"}, Concurrency: 10, Limits: checker.DefaultLimits()}}
 	end := 3600 * second
 	for i := range calls {
 		at := end / calls * i
@@ -279,7 +279,7 @@ func TestPageOfAHugeRunIsSmallAndRendersQuickly(t *testing.T) {
 	if testing.Short() { // make test-e2e uses the full size
 		calls /= 10
 	}
-	m, r := huge(int64(calls))
+	m, r := hugeRun(int64(calls))
 	all := r.Faults
 	if len(r.Pairs) < calls*4/5 || len(all) < 5000 {
 		t.Fatalf("%d operations, %d faults", len(r.Pairs), len(all))
@@ -307,7 +307,7 @@ func TestWriteFileWritesACompletePageThatLinksTheRunFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := small("")
+	m := smallRun("")
 	for range 2 {
 		if err := WriteFile(dir, m.run(t), &m.report, Extra{}); err != nil {
 			t.Fatal(err)

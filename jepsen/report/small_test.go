@@ -11,20 +11,20 @@ import (
 const second = int64(1e9)
 
 // runBuilder builds the history, audit log and report of a run.
-type tape struct {
+type runBuilder struct {
 	test   checker.Test
 	ops    []history.Op
 	audit  history.Audit
 	report checker.Report
 }
 
-func (t *tape) op(at int64, op history.Op) {
+func (t *runBuilder) op(at int64, op history.Op) {
 	op.Index, op.Time = int64(len(t.ops)), at
 	t.ops = append(t.ops, op)
 }
 
 // call adds the invocation and the completion of an operation.
-func (t *tape) call(from, to int64, p history.Process, f history.F, ask, answer any, typ history.Type, index uint64) {
+func (t *runBuilder) call(from, to int64, p history.Process, f history.F, ask, answer any, typ history.Type, index uint64) {
 	o := history.Op{Process: p, F: f, Type: history.Invoke, Value: ask, Client: fmt.Sprint("c", p), Session: fmt.Sprint("s", p)}
 	t.op(from, o)
 	o.Type, o.Value, o.RaftIndex, o.Term = typ, answer, index, 2
@@ -34,28 +34,28 @@ func (t *tape) call(from, to int64, p history.Process, f history.F, ask, answer 
 	t.op(to, o)
 }
 
-func (t *tape) fault(at int64, f history.F, v history.Fault) {
+func (t *runBuilder) fault(at int64, f history.F, v history.Fault) {
 	t.op(at, history.Op{Process: history.Nemesis, Type: history.Info, F: f, Value: &v})
 }
 
-func (t *tape) phase(at int64, name string) {
+func (t *runBuilder) phase(at int64, name string) {
 	t.op(at, history.Op{Process: history.Nemesis, Type: history.Info, F: history.FPhase, Value: &history.Phase{Name: name}})
 }
 
-func (t *tape) believe(at, until int64, p history.Process, id uint64, feature string) {
+func (t *runBuilder) believe(at, until int64, p history.Process, id uint64, feature string) {
 	t.op(at, history.Op{Process: history.Observer, Type: history.Info, F: history.FBelieve, Client: fmt.Sprint("c", p), Session: fmt.Sprint("s", p),
 		Value: &history.Believe{Lease: history.Lease{ID: id, Feature: feature, Count: 1, Seats: []int{1}}, At: at, Until: until}})
 }
 
-func (t *tape) entry(index, term uint64, now int64, commands ...history.Command) {
+func (t *runBuilder) entry(index, term uint64, now int64, commands ...history.Command) {
 	t.audit.Entries = append(t.audit.Entries, history.Entry{Index: index, Term: term, Epoch: 3, NowNS: now, StampNS: now, Hash: "h", Commands: commands, HasEnded: true})
 }
 
-func (t *tape) lead(index, term uint64, now int64, node string) {
+func (t *runBuilder) lead(index, term uint64, now int64, node string) {
 	t.audit.Entries = append(t.audit.Entries, history.Entry{Index: index, Term: term, NowNS: now, Hash: "h", Lead: &history.Lead{Node: node}})
 }
 
-func (t *tape) run(tb testing.TB) *checker.Run {
+func (t *runBuilder) run(tb testing.TB) *checker.Run {
 	tb.Helper()
 	r, err := checker.NewRun(t.test, t.ops, []*history.Audit{&t.audit})
 	if err != nil {
@@ -79,9 +79,9 @@ func grant(feature string, id uint64) history.Command {
 // smallRun returns a run of ten seconds. It has two grants from a pool of two seats, a denial, a heartbeat without a
 // response, a partition that changed the leader, and a fault without effect. The mark is appended to every untrusted
 // string.
-func small(mark string) *tape {
+func smallRun(mark string) *runBuilder {
 	cad := "cad" + mark
-	t := &tape{test: checker.Test{Seed: 7, Name: "small" + mark, Started: "2026-01-02T03:04:05Z", Nodes: []string{"n1" + mark, "n2" + mark}, Concurrency: 3,
+	t := &runBuilder{test: checker.Test{Seed: 7, Name: "small" + mark, Started: "2026-01-02T03:04:05Z", Nodes: []string{"n1" + mark, "n2" + mark}, Concurrency: 3,
 		Workload: "seats" + mark, Nemesis: []string{"partition-one" + mark}, Versions: map[string]string{"go" + mark: "go1" + mark},
 		Pools:  []checker.Pool{{Feature: cad, Total: 2, LifespanNS: 4 * second, GraceNS: second}},
 		Limits: checker.DefaultLimits()}}

@@ -93,7 +93,7 @@ func TestRecoveryAddsUnappliedLogEntriesToTheAudit(t *testing.T) {
 }
 
 // storedRun creates the directory of a run with the given history.
-func stored(t *testing.T, ops string) string {
+func storedRun(t *testing.T, ops string) string {
 	t.Helper()
 	dir := t.TempDir()
 	test := checker.Test{Nodes: []string{"n1", "n2", "n3"}, Pools: []checker.Pool{{Feature: "cad", Total: 2, LifespanNS: 4e9, GraceNS: 2e9}},
@@ -115,7 +115,7 @@ func TestStoredRunWithoutActivityIsInconclusive(t *testing.T) {
 {:index 1, :time 2, :process :nemesis, :type :info, :f :stop, :value {:id "f1", :family "kill", :bit false}}
 `,
 	} {
-		report, err := Judge(stored(t, ops))
+		report, err := Judge(storedRun(t, ops))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -127,7 +127,7 @@ func TestStoredRunWithoutActivityIsInconclusive(t *testing.T) {
 }
 
 func TestExistingRunDirectoryIsNotOverwritten(t *testing.T) {
-	if err := freshDir(stored(t, "")); err == nil {
+	if err := freshDir(storedRun(t, "")); err == nil {
 		t.Error("the existing directory was accepted")
 	}
 }

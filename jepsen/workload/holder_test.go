@@ -63,12 +63,12 @@ func TestLeaseIsNotRecordedAsHeldAfterAnUnacknowledgedCheckin(t *testing.T) {
 }
 
 // timeoutThenNotLeader is a mock service. Its first checkout times out, its second fails with NotLeader, and later ones succeed.
-type deafThenNobody struct {
+type timeoutThenNotLeader struct {
 	api
 	asked []uint64
 }
 
-func (s *deafThenNobody) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
+func (s *timeoutThenNotLeader) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
 	switch s.asked = append(s.asked, r.Seq); len(s.asked) {
 	case 1:
 		return nil, context.DeadlineExceeded
@@ -81,7 +81,7 @@ func (s *deafThenNobody) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb
 // If one attempt of a request may have been applied, its sequence number must not be given to another request, even if a
 // later attempt was certainly not applied.
 func TestRetriedCheckoutReusesItsSequenceNumber(t *testing.T) {
-	service := &deafThenNobody{}
+	service := &timeoutThenNotLeader{}
 	recorded(t, 5, func(r *Recorder) {
 		w := &worker{cfg: &Config{}, recording: r.recording("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}
 		h := newHolder(service, w, "")

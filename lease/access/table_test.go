@@ -8,7 +8,7 @@ import (
 )
 
 // newToken returns an access token whose ID and secret are derived from n.
-func mint(n byte, role Role) (string, Token) {
+func newToken(n byte, role Role) (string, Token) {
 	text := Text([IDBytes]byte{n}, [SecretBytes]byte{n})
 	id, digest, ok := Parse(text)
 	if !ok {
@@ -29,8 +29,8 @@ func must(t *testing.T) func(*Table, *lease.Refusal) *Table {
 
 func TestFirstAdminTokenEnablesAuthenticationPermanently(t *testing.T) {
 	var table *Table
-	_, admin := mint(1, Admin)
-	_, viewer := mint(2, Viewer)
+	_, admin := newToken(1, Admin)
+	_, viewer := newToken(2, Viewer)
 	if table.Enforced() {
 		t.Error("an empty table enforces authentication")
 	}
@@ -47,7 +47,7 @@ func TestFirstAdminTokenEnablesAuthenticationPermanently(t *testing.T) {
 	if _, r := table.Create(admin, true, 2); r != nil {
 		t.Errorf("the same request sent twice: %s", r.Message)
 	}
-	_, second := mint(3, Admin)
+	_, second := newToken(3, Admin)
 	if _, r := table.Create(second, true, 1); r == nil || r.Reason != lease.Forbidden {
 		t.Errorf("a second bootstrap: %+v", r)
 	}
@@ -62,8 +62,8 @@ func TestFirstAdminTokenEnablesAuthenticationPermanently(t *testing.T) {
 }
 
 func TestOnlyAnExactUnexpiredTokenIsAccepted(t *testing.T) {
-	text, admin := mint(1, Admin)
-	short, limited := mint(2, Client)
+	text, admin := newToken(1, Admin)
+	short, limited := newToken(2, Client)
 	limited.Expires = 100
 	table := must(t)((*Table)(nil).Create(admin, true, 1))
 	table = must(t)(table.Create(limited, false, 1))
@@ -93,8 +93,8 @@ func TestOnlyAnExactUnexpiredTokenIsAccepted(t *testing.T) {
 }
 
 func TestCreateAndRevokeDoNotModifyTheOriginalTable(t *testing.T) {
-	_, a := mint(1, Admin)
-	_, b := mint(2, Client)
+	_, a := newToken(1, Admin)
+	_, b := newToken(2, Client)
 	first := must(t)((*Table)(nil).Create(a, true, 1))
 	second := must(t)(first.Create(b, false, 1))
 	third := must(t)(second.Revoke(b.ID, 1))
@@ -104,14 +104,14 @@ func TestCreateAndRevokeDoNotModifyTheOriginalTable(t *testing.T) {
 }
 
 func TestABackupDoesNotBringBackARevokedToken(t *testing.T) {
-	_, a := mint(1, Admin)
-	_, leaked := mint(2, Operator)
+	_, a := newToken(1, Admin)
+	_, leaked := newToken(2, Operator)
 	backup := must(t)(must(t)((*Table)(nil).Create(a, true, 1)).Create(leaked, false, 1))
 	now := must(t)(backup.Revoke(leaked.ID, 1))
 	if got := now.After(backup, true).List(); len(got) != 1 {
 		t.Errorf("after the restore there are %d tokens, want only the unrevoked one", len(got))
 	}
-	_, fresh := mint(3, Admin)
+	_, fresh := newToken(3, Admin)
 	empty := must(t)((*Table)(nil).Create(fresh, true, 1))
 	if got := empty.After(backup, false).List(); len(got) != 3 {
 		t.Errorf("a replacement cluster has %d tokens, want those of both", len(got))
@@ -122,7 +122,7 @@ func TestABackupDoesNotBringBackARevokedToken(t *testing.T) {
 }
 
 func TestCreateRefusesInvalidTokens(t *testing.T) {
-	_, admin := mint(1, Admin)
+	_, admin := newToken(1, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 50))
 	for name, spoil := range map[string]func(*Token){
 		"no role":            func(x *Token) { x.Role = 0 },
@@ -134,7 +134,7 @@ func TestCreateRefusesInvalidTokens(t *testing.T) {
 		"short id":           func(x *Token) { x.ID = "1" },
 		"an id in use":       func(x *Token) { x.ID = admin.ID },
 	} {
-		_, x := mint(2, Client)
+		_, x := newToken(2, Client)
 		spoil(&x)
 		if _, r := table.Create(x, false, 50); r == nil {
 			t.Errorf("%s: accepted", name)
@@ -143,8 +143,8 @@ func TestCreateRefusesInvalidTokens(t *testing.T) {
 }
 
 func TestLoadRefusesInvalidTokenLists(t *testing.T) {
-	_, a := mint(1, Admin)
-	_, b := mint(2, Viewer)
+	_, a := newToken(1, Admin)
+	_, b := newToken(2, Viewer)
 	for name, list := range map[string][]Token{"twice": {a, a}, "no admin": {b}, "invalid token": {a, {ID: "x"}}} {
 		if _, err := Load(list); err == nil {
 			t.Errorf("%s: loaded", name)
@@ -156,8 +156,8 @@ func TestLoadRefusesInvalidTokenLists(t *testing.T) {
 }
 
 func TestResetAddsOnlyAnUnrestrictedAdminToken(t *testing.T) {
-	_, admin := mint(1, Admin)
-	_, fresh := mint(2, Admin)
+	_, admin := newToken(1, Admin)
+	_, fresh := newToken(2, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 1))
 	for what, change := range map[string]func(*Token){
 		"a viewer token":              func(x *Token) { x.Role = Viewer },
@@ -201,9 +201,9 @@ func TestResetAddsOnlyAnUnrestrictedAdminToken(t *testing.T) {
 // All replicas must refuse a command with the same message, even if several of its fields are invalid.
 func TestRefusalMessageIsDeterministic(t *testing.T) {
 	long := strings.Repeat("x", lease.MaxNameLen+1)
-	_, admin := mint(1, Admin)
+	_, admin := newToken(1, Admin)
 	table, _ := (*Table)(nil).Create(admin, true, 1)
-	_, bad := mint(2, Client)
+	_, bad := newToken(2, Client)
 	bad.Tenant, bad.User, bad.Description = long, long, long
 	_, first := table.Create(bad, false, 1)
 	for range 100 {

@@ -34,7 +34,7 @@ func TestValuesInBracesAreOneWord(t *testing.T) {
 		{"not closed", tower + "4 AUTH={ acme=( SIGN=00 ) START=1-jan-2040\n" + crane, 7, "this brace is not closed"},
 	} {
 		s := newSite(t, c.text, nil)
-		if report := accountText(s.imported); s.seats() != c.seats || !strings.Contains(report, c.note) || (s.imported.Summary()[NotTaken] > 0) != (c.note != "") {
+		if report := importReport(s.imported); s.seats() != c.seats || !strings.Contains(report, c.note) || (s.imported.Summary()[NotTaken] > 0) != (c.note != "") {
 			t.Errorf("%s: %d seats, want %d and %q:\n%s", c.name, s.seats(), c.seats, c.note, report)
 		}
 	}

@@ -43,7 +43,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-func accountText(m Import) string {
+func importReport(m Import) string {
 	var b strings.Builder
 	for _, a := range m.Account {
 		fmt.Fprintf(&b, "%s:%d:%d %s %s: %s, %s\n", a.File, a.Line, a.Column, a.Keyword, a.Name, a.Outcome, a.Became)
@@ -57,7 +57,7 @@ func accountText(m Import) string {
 // The sample file uses every construct of the FlexNet format. The golden files record the result of importing each line.
 func TestImportReportCoversEveryLineOfAFlexNetFile(t *testing.T) {
 	m := importSample(t)
-	golden(t, "account.golden", accountText(m))
+	golden(t, "account.golden", importReport(m))
 	for _, d := range m.Documents {
 		golden(t, d.Vendor+".golden", string(d.Text))
 		l, err := Parse(d.Text)
@@ -218,7 +218,7 @@ func TestImportResolvesOverlappingFlexNetLines(t *testing.T) {
 	} {
 		m, err := ImportFlexNet([]Source{{Name: "x.lic", Data: []byte(c.file)}}, ImportOptions{ID: "L", Tenant: "default", Issued: today})
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", c.name, err, accountText(m))
+			t.Fatalf("%s: %v\n%s", c.name, err, importReport(m))
 		}
 		b := lease.NewLedger()
 		b.Advance(0, today)
@@ -226,7 +226,7 @@ func TestImportResolvesOverlappingFlexNetLines(t *testing.T) {
 			t.Fatalf("%s: %v", c.name, r.Refusal)
 		}
 		if got := poolsText(b); got != c.pools {
-			t.Errorf("%s: %s, want %s\n%s", c.name, got, c.pools, accountText(m))
+			t.Errorf("%s: %s, want %s\n%s", c.name, got, c.pools, importReport(m))
 		}
 		b.Advance(b.Now().Add(42*24*time.Hour), day(2027, 2, 1))
 		if got := poolsText(b); got != c.later {
@@ -258,6 +258,6 @@ func TestImportedSuiteGetsItsShareRuleFromSuiteDupGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	if share := m.Documents[0].Licence.Entitlements[0].Share; share.By != lease.MaskUser|lease.MaskHost {
-		t.Errorf("shared by %v\n%s", share, accountText(m))
+		t.Errorf("shared by %v\n%s", share, importReport(m))
 	}
 }

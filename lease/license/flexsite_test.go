@@ -64,7 +64,7 @@ func policyOf(t *testing.T, text string) lease.Policy {
 	t.Helper()
 	o, err := ParseOptions([]byte(text))
 	if err != nil || o.Count(Malformed)+o.Count(Unknown) > 0 {
-		t.Fatalf("%v\n%s", err, account(o))
+		t.Fatalf("%v\n%s", err, optionsReport(o))
 	}
 	return o.Policy
 }
@@ -101,7 +101,7 @@ func TestFlexNetLineIsImportedCompletelyOrRejected(t *testing.T) {
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r", "\n\n"} {
 			s := newSite(t, strings.ReplaceAll(c.file, "\n", end), nil)
-			said := accountText(s.imported)
+			said := importReport(s.imported)
 			if got := poolsText(s.ledger); got != c.pools || (s.imported.Summary()[NotTaken] > 0) != (c.rejection != "") || end != "\n\n" && !strings.Contains(said, c.rejection) {
 				t.Errorf("%s, with %q: pools %q\n%s", name, end, got, said)
 			}
@@ -183,7 +183,7 @@ func TestInvalidOptionThatMayRestrictAccessIsAnError(t *testing.T) {
 		"EXCLUDE a USER ALL_USERS", "EXCLUDE a:VERSION=R1 USER eve", "EXCLUDE a:EXPDATE=soon USER eve", "EXCLUDE a,b USER eve", "FQDN_MATCHING lax",
 	} {
 		if o, err := ParseOptions([]byte("TIMEOUTALL 900\n" + text)); err != nil || o.Count(Malformed) != 1 {
-			t.Errorf("%q: %v\n%s", text, err, account(o))
+			t.Errorf("%q: %v\n%s", text, err, optionsReport(o))
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestFlexNetFilesAreReadInAnyCommonEncodingAndLineEnding(t *testing.T) {
 	}
 	for how, file := range savedAs(license) {
 		if got, err := ImportFlexNet([]Source{{Data: file}}, o); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("a license file with %s: %v\n%s", how, err, accountText(got))
+			t.Errorf("a license file with %s: %v\n%s", how, err, importReport(got))
 		}
 	}
 	rules, err := ParseOptions([]byte(options))
@@ -60,6 +60,6 @@ func TestLinesThatDifferOnlyInLegacyEncodedTextAreBothImported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := m.Summary()[Imported]; n != 4 {
-		t.Errorf("%d of 4 lines are imported:\n%s", n, accountText(m))
+		t.Errorf("%d of 4 lines are imported:\n%s", n, importReport(m))
 	}
 }

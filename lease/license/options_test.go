@@ -12,10 +12,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var updateAccount = flag.Bool("update-account", false, "rewrite the import report of testdata/options.opt")
+var updateOptionsReport = flag.Bool("update-account", false, "rewrite the import report of testdata/options.opt")
 
 // optionsReport returns the import report of an options file, with the information that "policy check" prints.
-func account(o *Options) string {
+func optionsReport(o *Options) string {
 	var b strings.Builder
 	for _, l := range o.Lines {
 		fmt.Fprintf(&b, "%d:%d\t%s\t%s\n\t%s\n", l.Line, l.Column, l.Fate, l.Text, l.Becomes)
@@ -36,9 +36,9 @@ func TestImportReportCoversEveryLineOfAnOptionsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := []byte(account(o))
+	got := []byte(optionsReport(o))
 	const golden = "testdata/options.account"
-	if *updateAccount {
+	if *updateOptionsReport {
 		if err := os.WriteFile(golden, got, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +102,7 @@ func TestOptionThatWouldChangeItsMeaningIsMalformed(t *testing.T) {
 	} {
 		o, err := ParseOptions([]byte(text))
 		if err != nil || o.Count(Malformed) == 0 {
-			t.Errorf("%q: %v, %s", text, err, account(o))
+			t.Errorf("%q: %v, %s", text, err, optionsReport(o))
 			continue
 		}
 		if l := o.Lines[0]; fmt.Sprintf("%d:%d %s", l.Line, l.Column, l.Becomes) != want {
@@ -127,7 +127,7 @@ func TestFileWithoutOptionsOrCommentsIsMalformed(t *testing.T) {
 		"": 1, " \n\t\n": 1, "SERVER n1 ANY\nFEATURE cad acme 1.0 permanent 5\n": 1, "# none just now\n": 0, "DEBUGLOG +x.log\n": 0, "MIX 1\nTIMEOUTALL 900\n": 0,
 	} {
 		if o, err := ParseOptions([]byte(text)); err != nil || o.Count(Malformed) != wrong {
-			t.Errorf("%q: %v, %s", text, err, account(o))
+			t.Errorf("%q: %v, %s", text, err, optionsReport(o))
 		}
 	}
 }

@@ -32,10 +32,10 @@ const (
 
 var monday = lease.DateOf(time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC))
 
-type temper int
+type reaction int
 
 const (
-	quits temper = iota
+	quits reaction = iota
 	retries
 	queues
 )
@@ -43,7 +43,7 @@ const (
 type task struct {
 	owner                 int
 	due, length, patience date
-	temper                temper
+	reaction              reaction
 	pause                 date // before the first retry; later ones are longer
 	session               lease.SessionID
 	refused               bool
@@ -63,10 +63,10 @@ func tasksOf(seed uint64, days int) (tasks []task) {
 				if d%7 >= 5 || rnd.Float64() > diligence {
 					continue
 				}
-				t := task{owner: owner, length: around(length, 0.7), patience: around(patience, 0.6), pause: around(2*minute, 0.5), temper: temper(owner % 3),
+				t := task{owner: owner, length: around(length, 0.7), patience: around(patience, 0.6), pause: around(2*minute, 0.5), reaction: reaction(owner % 3),
 					due: monday + d*day + 10*hour + date(rnd.IntN(2))*5*hour + date(1.4*rnd.NormFloat64()*float64(hour))}
 				if rnd.IntN(5) == 0 {
-					t.temper = temper(rnd.IntN(3))
+					t.reaction = reaction(rnd.IntN(3))
 				}
 				tasks = append(tasks, t)
 			}
@@ -78,14 +78,14 @@ func tasksOf(seed uint64, days int) (tasks []task) {
 
 type timer struct {
 	at   date
-	ring func()
+	fire func()
 }
 
-type world struct {
+type office struct {
 	now      date
 	timers   []timer
 	free     int
-	line     []*task
+	queue    []*task
 	busy     map[int]bool
 	sessions uint64
 	requests int
@@ -93,13 +93,13 @@ type world struct {
 	records  input
 }
 
-func live(tasks []task, seats int) *world {
-	w := &world{now: tasks[0].due, free: seats, busy: map[int]bool{}, records: inputOf(seats)}
+func simulateOffice(tasks []task, seats int) *office {
+	w := &office{now: tasks[0].due, free: seats, busy: map[int]bool{}, records: inputOf(seats)}
 	for _, t := range tasks {
 		if w.runUntil(t.due); !w.busy[t.owner] {
 			w.busy[t.owner] = true
 			w.requests++
-			w.ask(&t)
+			w.requestSeat(&t)
 		}
 	}
 	w.runUntil(w.now + day)
@@ -107,12 +107,12 @@ func live(tasks []task, seats int) *world {
 	return w
 }
 
-func (w *world) after(span date, ring func()) {
+func (w *office) after(span date, ring func()) {
 	at := sort.Search(len(w.timers), func(i int) bool { return w.timers[i].at > w.now+span })
 	w.timers = slices.Insert(w.timers, at, timer{w.now + span, ring})
 }
 
-func (w *world) runUntil(end date) {
+func (w *office) runUntil(end date) {
 	pass := func(to date) {
 		w.truth.SeatHoursUnused += float64(w.free) * float64(to-w.now) / float64(hour)
 		w.now = to
@@ -121,12 +121,12 @@ func (w *world) runUntil(end date) {
 		next := w.timers[0]
 		w.timers = w.timers[1:]
 		pass(next.at)
-		next.ring()
+		next.fire()
 	}
 	pass(end)
 }
 
-func (w *world) ask(t *task) {
+func (w *office) requestSeat(t *task) {
 	w.sessions++ // each attempt starts the program again, with a new session
 	binary.BigEndian.PutUint64(t.session[:], w.sessions)
 	if w.free > 0 {
@@ -138,48 +138,48 @@ func (w *world) ask(t *task) {
 		w.truth.Refused++
 	}
 	switch {
-	case t.temper == queues:
-		w.line = append(w.line, t)
+	case t.reaction == queues:
+		w.queue = append(w.queue, t)
 		w.after(t.patience, func() {
-			if at := slices.Index(w.line, t); at >= 0 {
-				w.line = slices.Delete(w.line, at, at+1)
+			if at := slices.Index(w.queue, t); at >= 0 {
+				w.queue = slices.Delete(w.queue, at, at+1)
 				w.record(t, lease.NoSeats, t.due)
 				w.giveUp(t)
 			}
 		})
-	case t.temper == retries && w.now+t.pause < t.due+t.patience:
+	case t.reaction == retries && w.now+t.pause < t.due+t.patience:
 		w.record(t, lease.NoSeats, 0)
-		w.after(t.pause, func() { w.ask(t) })
+		w.after(t.pause, func() { w.requestSeat(t) })
 		t.pause += t.pause / 3
 	default:
 		w.giveUp(t)
 	}
 }
 
-func (w *world) giveUp(t *task) {
+func (w *office) giveUp(t *task) {
 	w.record(t, lease.NoSeats, 0)
 	w.busy[t.owner] = false
 	w.truth.GaveUp++
 	w.truth.HoursWaited += float64(w.now-t.due) / float64(hour)
 }
 
-func (w *world) work(t *task) {
+func (w *office) work(t *task) {
 	w.free--
 	w.truth.HoursWaited += float64(w.now-t.due) / float64(hour)
 	w.after(t.length, func() {
 		w.records.Usage = append(w.records.Usage, lease.UsageRecord{Version: "1", Count: 1, Session: t.session, Principal: t.who(),
 			StartDate: w.now - t.length, EndDate: w.now, Reason: lease.ReleasedNormal})
 		w.busy[t.owner] = false
-		if w.free++; len(w.line) > 0 {
-			next := w.line[0]
-			w.line = w.line[1:]
+		if w.free++; len(w.queue) > 0 {
+			next := w.queue[0]
+			w.queue = w.queue[1:]
 			w.record(next, "", next.due)
 			w.work(next)
 		}
 	})
 }
 
-func (w *world) record(t *task, reason lease.Reason, queued date) {
+func (w *office) record(t *task, reason lease.Reason, queued date) {
 	w.records.Denials = append(w.records.Denials, usage.Denial{Date: w.now, Queued: queued, Count: 1, Session: t.session, Principal: t.who(), Reason: reason})
 }
 
@@ -200,7 +200,7 @@ func TestPlanPredictsASimulatedOfficeAtOtherSeatCounts(t *testing.T) {
 	}
 	const bought = 10
 	tasks := tasksOf(*seed, *days)
-	in := live(tasks, bought).records
+	in := simulateOffice(tasks, bought).records
 	if n := len(in.Usage) + len(in.Denials); n > plan.MaxRecords {
 		t.Fatalf("%d records do not fit one plan; use fewer -days", n)
 	}
@@ -208,7 +208,7 @@ func TestPlanPredictsASimulatedOfficeAtOtherSeatCounts(t *testing.T) {
 	result := mustPlan(t, in)
 	t.Logf("seed %d: %d records, %d requests; each figure shows the plan, the simulation and the error", *seed, len(in.Usage)+len(in.Denials), result.Requests)
 	for _, got := range result.Outcomes {
-		w := live(tasks, got.Seats)
+		w := simulateOffice(tasks, got.Seats)
 		want, line := w.truth, fmt.Sprintf("%2d seats:", got.Seats)
 		compare := func(what string, got, want, bound float64) {
 			line += fmt.Sprintf("  %s %.0f %.0f %+.1f%%", what, got, want, 100*(got/want-1))

@@ -39,7 +39,7 @@ func (s *site) borrow(user string, term time.Duration, edit func(*Statement)) le
 }
 
 // asLogVersion4 removes what servers of log version 4 do not state.
-func asReleased(st *Statement) {
+func asLogVersion4(st *Statement) {
 	for i, p := range st.Leases[0].Pools {
 		st.Leases[0].Pools[i] = Pool{Feature: p.Feature, Version: p.Version, Highest: p.Highest, InUse: p.InUse, Lines: p.Lines}
 	}
@@ -53,10 +53,10 @@ func TestBorrowedSeatMustNotOutlastItsLicenseEntries(t *testing.T) {
 		edit           func(*Statement)
 	}{
 		"seats":                   {4, []string{lastingSeat, expiringSeats}, nil, nil},
-		"seats, released server":  {4, []string{lastingSeat, expiringSeats}, nil, asReleased},
+		"seats, released server":  {4, []string{lastingSeat, expiringSeats}, nil, asLogVersion4},
 		"seats, forged extension": {5, []string{lastingSeat, expiringSeats}, []string{"feature: cad; count: 9; borrow: 720h"}, nil},
 		"tokens":                  {4, []string{pricedSeats, "feature: units; count: 5", "feature: units; count: 45; expiry: 2026-06-01"}, nil, nil},
-		"tokens, released server": {4, []string{pricedSeats, "feature: units; count: 5", "feature: units; count: 45; expiry: 2026-06-01"}, nil, asReleased},
+		"tokens, released server": {4, []string{pricedSeats, "feature: units; count: 5", "feature: units; count: 45; expiry: 2026-06-01"}, nil, asLogVersion4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)

@@ -26,7 +26,7 @@ func (s *site) takeAll() (all [][]lease.Lease) {
 }
 
 // countVerified counts the leases with which a program that has the vendor's key would start.
-func (s *site) starts(all [][]lease.Lease) (n int) {
+func (s *site) countVerified(all [][]lease.Lease) (n int) {
 	for _, held := range all {
 		if _, err := s.check(s.prove(held), held[0]); err == nil {
 			n++
@@ -42,7 +42,7 @@ func TestASeatOfARemovedForgedLicenseStartsNoProgram(t *testing.T) {
 	s.apply(lease.Kill{Refs: []lease.Ref{forged[0][0].Ref, forged[1][0].Ref}})
 	s.remove("forged")
 	s.install(vendor, "bought", "feature: cad; count: 2")
-	if n := s.starts(forged[2:]); n != 0 {
+	if n := s.countVerified(forged[2:]); n != 0 {
 		t.Errorf("%d programs start on seats 3 and 4 of a license for 2", n)
 	}
 }
@@ -50,11 +50,11 @@ func TestASeatOfARemovedForgedLicenseStartsNoProgram(t *testing.T) {
 func TestAForgedLicenseCannotTakeOverRunningPrograms(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "bought", "feature: cad; count: 2")
-	running := s.starts(s.takeAll())
+	running := s.countVerified(s.takeAll())
 	s.remove("bought")
 	s.install(customer, "forged", "feature: cad; count: 2")
 	s.install(vendor, "bought", "feature: cad; count: 2")
-	if running += s.starts(s.takeAll()); running != 2 {
+	if running += s.countVerified(s.takeAll()); running != 2 {
 		t.Errorf("%d programs run on a license for 2", running)
 	}
 }

@@ -20,22 +20,22 @@ import (
 )
 
 // testGate is a Gate that runs on the virtual clock of a synctest bubble.
-type door struct {
+type testGate struct {
 	*Gate
 	t *testing.T
 }
 
 // sleep advances the virtual clock.
-func (d door) pass(t time.Duration) { time.Sleep(t) }
+func (d testGate) sleep(t time.Duration) { time.Sleep(t) }
 
 // withGate runs a test on a new Gate, and then checks that the gate tracks no more tenants or requests.
-func atDoor(t *testing.T, limits Limits, test func(d door)) {
+func withGate(t *testing.T, limits Limits, test func(d testGate)) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := metrics.NewAPI(prometheus.NewRegistry())
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := door{New(limits, DefaultWait, nearby, m), t}
+		d := testGate{New(limits, DefaultWait, fastCommitTime, m), t}
 		test(d)
 		synctest.Wait()
 		if len(d.tenants) != 0 || d.all != 0 || d.penalties.held+d.unknownPenalties.held != 0 {
@@ -45,16 +45,16 @@ func atDoor(t *testing.T, limits Limits, test func(d door)) {
 }
 
 // fastCommitTime returns the Raft commit time of a cluster whose nodes are close together.
-func nearby() time.Duration { return time.Millisecond }
+func fastCommitTime() time.Duration { return time.Millisecond }
 
-var someLimits = Limits{InFlight: 60, InFlightShared: 16, InFlightBesideQuiet: 4, InFlightStrangers: 8, ClientInFlight: 30, MaxInFlight: 4096}
+var testLimits = Limits{InFlight: 60, InFlightShared: 16, InFlightBesideQuiet: 4, InFlightStrangers: 8, ClientInFlight: 30, MaxInFlight: 4096}
 
-func (d door) ticket(tenant string, c wire.Class, who string) *Ticket {
+func (d testGate) ticket(tenant string, c wire.Class, who string) *Ticket {
 	return &Ticket{gate: d.Gate, Tenant: tenant, Class: c, client: Client{name: who}}
 }
 
 // admit admits n requests one after another, each from a different client. The test fails if one is refused.
-func (d door) inside(tenant string, c wire.Class, n int) (list []*Ticket) {
+func (d testGate) admit(tenant string, c wire.Class, n int) (list []*Ticket) {
 	d.t.Helper()
 	for i := range n {
 		tk := d.ticket(tenant, c, fmt.Sprint("in-", i))
@@ -67,12 +67,12 @@ func (d door) inside(tenant string, c wire.Class, n int) (list []*Ticket) {
 }
 
 // admitConcurrently admits n simultaneous checkouts of a tenant, each from a different client.
-func (d door) together(tenant string, n int) (list []*Ticket) {
+func (d testGate) admitConcurrently(tenant string, n int) (list []*Ticket) {
 	d.t.Helper()
 	var known []<-chan error
 	for i := range n {
 		tk := d.ticket(tenant, wire.Asking, fmt.Sprint("in-", i))
-		list, known = append(list, tk), append(known, d.queued(tk))
+		list, known = append(list, tk), append(known, d.enterAsync(tk))
 	}
 	for i, err := range known {
 		if err := <-err; err != nil {
@@ -91,7 +91,7 @@ func leaveAll(list []*Ticket) {
 
 // enterAsync calls Enter in a goroutine, and returns once that call has finished or is waiting in the queue. The channel
 // receives the result.
-func (d door) queued(tk *Ticket) chan error {
+func (d testGate) enterAsync(tk *Ticket) chan error {
 	done := make(chan error, 1)
 	go func() { done <- tk.Enter(d.t.Context()) }()
 	synctest.Wait()
@@ -104,9 +104,9 @@ func isOverloaded(err error) bool {
 }
 
 func TestTenantIsLimitedToSixtyRequestsInFlight(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", wire.Asking, 60)
-		late := d.queued(d.ticket("a", wire.Asking, "late"))
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 60)
+		late := d.enterAsync(d.ticket("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
 			t.Errorf("the 61st request returned %v, want an overloaded refusal", err)
@@ -116,8 +116,8 @@ func TestTenantIsLimitedToSixtyRequestsInFlight(t *testing.T) {
 }
 
 func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", wire.Asking, 60) // these checkouts keep their slots until the end of the test
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 60) // these checkouts keep their slots until the end of the test
 		for i := range queueFactor * 60 {
 			go func() { _ = d.ticket("a", wire.Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
 		}
@@ -125,7 +125,7 @@ func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 		if err := d.ticket("a", wire.Asking, "late").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a checkout that finds the queue full returned %v, want an overloaded refusal", err)
 		}
-		keep := d.inside("a", wire.Keeping, 60)
+		keep := d.admit("a", wire.Keeping, 60)
 		leaveAll(keep)
 		time.Sleep(2 * DefaultWait)
 		leaveAll(in)
@@ -133,8 +133,8 @@ func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 }
 
 func TestQueuedCheckoutsGoFirstButDoNotStarveReads(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", wire.Asking, 60)
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 60)
 		var order []string
 		var all sync.WaitGroup
 		for i := range 20 {
@@ -168,8 +168,8 @@ func TestQueuedCheckoutsGoFirstButDoNotStarveReads(t *testing.T) {
 
 // A client with many queued requests is not served again until each of the other clients has been served once.
 func TestQueueServesClientsOfATenantRoundRobin(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", wire.Asking, 60)
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 60)
 		var order []string
 		var all sync.WaitGroup
 		send := func(who string) {
@@ -202,13 +202,13 @@ func TestQueueServesClientsOfATenantRoundRobin(t *testing.T) {
 }
 
 func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
-	limits := someLimits
+	limits := testLimits
 	limits.InFlight, limits.InFlightShared, limits.ClientInFlight = 3, 3, 5
-	atDoor(t, limits, func(d door) {
-		in := d.inside("a", wire.Asking, 3)
+	withGate(t, limits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 3)
 		send := func(who string) (*Ticket, chan error) {
 			tk := d.ticket("a", wire.Asking, who)
-			return tk, d.queued(tk)
+			return tk, d.enterAsync(tk)
 		}
 		var greedy []chan error
 		var first *Ticket
@@ -244,18 +244,18 @@ func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
 }
 
 func TestTenantGetsFewerSlotsWhileAnotherTenantIsActive(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.inside("a", wire.Asking, 60)
-		leaveAll(d.together("b", maxQuietRequests+1)) // tenant b is admitted immediately, although tenant a is at its limit
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 60)
+		leaveAll(d.admitConcurrently("b", maxQuietRequests+1)) // tenant b is admitted immediately, although tenant a is at its limit
 		leaveAll(in[10:])
-		more := d.inside("a", wire.Asking, someLimits.InFlightShared-10)
-		late := d.queued(d.ticket("a", wire.Asking, "late"))
+		more := d.admit("a", wire.Asking, testLimits.InFlightShared-10)
+		late := d.enterAsync(d.ticket("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
 			t.Errorf("a request beyond InFlightShared returned %v, want an overloaded refusal", err)
 		}
 		time.Sleep(3 * activeFor) // tenant b no longer counts as active
-		rest := d.inside("a", wire.Asking, 60-someLimits.InFlightShared)
+		rest := d.admit("a", wire.Asking, 60-testLimits.InFlightShared)
 		leaveAll(append(append(in, more...), rest...))
 	})
 }
@@ -263,7 +263,7 @@ func TestTenantGetsFewerSlotsWhileAnotherTenantIsActive(t *testing.T) {
 // A quiet tenant has only a few checkouts and reads in flight. A busy tenant would delay it, so the busy tenant is limited
 // to InFlightBesideQuiet slots while the quiet tenant is active.
 func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
+	withGate(t, testLimits, func(d testGate) {
 		has := func(want int, c wire.Class, why string) {
 			t.Helper()
 			ctx, cancel := context.WithCancel(d.t.Context())
@@ -284,9 +284,9 @@ func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 			cancel()
 			all.Wait()
 		}
-		ask := func(tenant string, n int) { leaveAll(d.together(tenant, n)) }
+		ask := func(tenant string, n int) { leaveAll(d.admitConcurrently(tenant, n)) }
 
-		leaveAll(d.inside("b", wire.Keeping, 1))
+		leaveAll(d.admit("b", wire.Keeping, 1))
 		has(16, wire.Asking, "next to a tenant that sends only heartbeats")
 		time.Sleep(3 * activeFor)
 		ask("b", 1)
@@ -296,7 +296,7 @@ func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 			d.entryTime = func() time.Duration { return took }
 			has(want, wire.Asking, fmt.Sprint("next to a quiet tenant, with commits that take ", took))
 		}
-		d.entryTime = nearby
+		d.entryTime = fastCommitTime
 		ask("b", maxQuietRequests+1)
 		has(16, wire.Asking, "next to a busy tenant")
 		// A tenant still counts as busy for a while after its load has dropped.
@@ -312,7 +312,7 @@ func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 
 // A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
 func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
+	withGate(t, testLimits, func(d testGate) {
 		const work = 2 * time.Millisecond // short enough that the gate does not throttle the slots
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
 			in = new(atomic.Int32)
@@ -348,11 +348,11 @@ func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
 		}
 		served(asked)
 
-		colleagues := d.inside("a", wire.Asking, 30)
+		colleagues := d.admit("a", wire.Asking, 30)
 		asked, in = greedy(n)
 		begun := time.Now()
 		for in.Load() > 0 {
-			most := someLimits.InFlightBesideQuiet
+			most := testLimits.InFlightBesideQuiet
 			if time.Since(begun) <= work {
 				most = maxQuietRequests + 1 // the gate recognizes a client as busy only at its ninth request
 			}
@@ -397,33 +397,33 @@ func TestBusySlotsAreThrottledWhileAQuietCallerIsActive(t *testing.T) {
 		asks       int    // the number of competing requests in flight
 		work, rest time.Duration
 		places     int
-		change     func(d door) // may be nil
+		change     func(d testGate) // may be nil
 	}{
-		"tenant with slow requests":          {"another", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
-		"tenant with very slow requests":     {"another", 1, 30 * entry, maxThrottle, someLimits.InFlightBesideQuiet, nil},
-		"tenant with fast requests":          {"another", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
-		"tenant next to another busy tenant": {"another", maxQuietRequests + 1, 3 * entry, 0, someLimits.InFlightShared, nil},
-		"tenant in a cluster with slow commits": {"another", 1, 20 * entry, 0, 3 * someLimits.InFlightBesideQuiet,
-			func(d door) { d.entryTime = func() time.Duration { return 3 * localCommitTime } }},
-		"InFlightBesideQuiet equals InFlightShared": {"another", 1, 3 * entry, 0, someLimits.InFlightShared, func(d door) {
-			limits := someLimits
+		"tenant with slow requests":          {"another", 1, 3 * entry, 8 * entry, testLimits.InFlightBesideQuiet, nil},
+		"tenant with very slow requests":     {"another", 1, 30 * entry, maxThrottle, testLimits.InFlightBesideQuiet, nil},
+		"tenant with fast requests":          {"another", 1, 2 * entry, 0, testLimits.InFlightBesideQuiet, nil},
+		"tenant next to another busy tenant": {"another", maxQuietRequests + 1, 3 * entry, 0, testLimits.InFlightShared, nil},
+		"tenant in a cluster with slow commits": {"another", 1, 20 * entry, 0, 3 * testLimits.InFlightBesideQuiet,
+			func(d testGate) { d.entryTime = func() time.Duration { return 3 * localCommitTime } }},
+		"InFlightBesideQuiet equals InFlightShared": {"another", 1, 3 * entry, 0, testLimits.InFlightShared, func(d testGate) {
+			limits := testLimits
 			limits.InFlightBesideQuiet = limits.InFlightShared
 			d.SetLimits(limits)
 		}},
-		"client with slow requests": {"loud", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
-		"client with fast requests": {"loud", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
+		"client with slow requests": {"loud", 1, 3 * entry, 8 * entry, testLimits.InFlightBesideQuiet, nil},
+		"client with fast requests": {"loud", 1, 2 * entry, 0, testLimits.InFlightBesideQuiet, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atDoor(t, someLimits, func(d door) {
+			withGate(t, testLimits, func(d testGate) {
 				if c.change != nil {
 					c.change(d)
 				}
-				others := d.together(c.other, c.asks)
+				others := d.admitConcurrently(c.other, c.asks)
 				var all sync.WaitGroup
 				var mu sync.Mutex
 				came := make(map[time.Duration]int)
 				begun := time.Now()
-				for i := range someLimits.ClientInFlight {
+				for i := range testLimits.ClientInFlight {
 					all.Go(func() {
 						who := fmt.Sprint("c", i)
 						if c.other == "loud" {
@@ -452,27 +452,27 @@ func TestBusySlotsAreThrottledWhileAQuietCallerIsActive(t *testing.T) {
 }
 
 func TestNodeLimitReservesCapacityForHeartbeats(t *testing.T) {
-	limits := someLimits
+	limits := testLimits
 	limits.MaxInFlight = 4
-	atDoor(t, limits, func(d door) {
+	withGate(t, limits, func(d testGate) {
 		var in []*Ticket
 		for i := range 3 {
-			in = append(in, d.inside(fmt.Sprint("t", i), wire.Asking, 1)...)
+			in = append(in, d.admit(fmt.Sprint("t", i), wire.Asking, 1)...)
 		}
 		if err := d.ticket("t9", wire.Asking, "x").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("checkouts may use only three of the node's four slots, but the fourth returned %v", err)
 		}
-		in = append(in, d.inside("t9", wire.Keeping, 1)...)
+		in = append(in, d.admit("t9", wire.Keeping, 1)...)
 		leaveAll(in)
 	})
 }
 
 // A client gains nothing by ignoring Retry-After.
 func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
-	limits := someLimits
+	limits := testLimits
 	limits.InFlight, limits.InFlightShared = 1, 1
-	atDoor(t, limits, func(d door) {
-		in := d.inside("a", wire.Asking, 1)
+	withGate(t, limits, func(d testGate) {
+		in := d.admit("a", wire.Asking, 1)
 		err := d.ticket("a", wire.Asking, "hasty").Enter(d.t.Context())
 		var refusal *lease.Refusal
 		if !errors.As(err, &refusal) {
@@ -481,7 +481,7 @@ func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 		leaveAll(in)
 		begin := time.Now()
 		tk := d.ticket("a", wire.Asking, "hasty")
-		other := d.inside("a", wire.Asking, 1) // other clients are not delayed
+		other := d.admit("a", wire.Asking, 1) // other clients are not delayed
 		leaveAll(other)
 		if err := tk.Enter(d.t.Context()); err != nil {
 			t.Error(err)
@@ -506,8 +506,8 @@ func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 // If a refused client retries many requests at once, the gate resumes them at different times. Otherwise they would all be
 // refused again at the same moment, which would take CPU time from all other clients.
 func TestEarlyRetriesOfOneClientAreSpreadOverTime(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		held := d.inside("a", wire.Asking, someLimits.InFlight)
+	withGate(t, testLimits, func(d testGate) {
+		held := d.admit("a", wire.Asking, testLimits.InFlight)
 		greedy := func() *Ticket { return d.ticket("a", wire.Asking, "greedy") }
 		var refusal *lease.Refusal
 		if err := greedy().Enter(d.t.Context()); !errors.As(err, &refusal) {
@@ -554,7 +554,7 @@ func TestEarlyRetriesOfOneClientAreSpreadOverTime(t *testing.T) {
 func TestFiveHundredClientsAreServedWithoutDelayingAnotherTenant(t *testing.T) {
 	for name, heed := range map[string]bool{"that heed Retry-After": true, "that ignore Retry-After": false} {
 		t.Run(name, func(t *testing.T) {
-			atDoor(t, someLimits, func(d door) {
+			withGate(t, testLimits, func(d testGate) {
 				// The test runs long enough for randomness to even out. With only one minute, the least served client would
 				// get just a fifth of its share in about one run of a hundred.
 				const clients, work, seconds = 500, 3 * time.Millisecond, 180

@@ -8,7 +8,7 @@ import (
 )
 
 // admitHeartbeats admits as many heartbeats of a tenant as can run immediately.
-func (d door) heartbeats(tenant string) (running []*Ticket) {
+func (d testGate) admitHeartbeats(tenant string) (running []*Ticket) {
 	for {
 		tk := d.ticket(tenant, wire.Keeping, "program")
 		tk.Slotless = true
@@ -21,11 +21,11 @@ func (d door) heartbeats(tenant string) (running []*Ticket) {
 
 // A tenant can run 64 times its limit of heartbeats without a concurrency slot. Further heartbeats need a slot.
 func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
-	limits := someLimits
+	limits := testLimits
 	limits.InFlightOf = map[string]int{"small": 2}
 	for tenant, want := range map[string]int{"usual": 64*60 + 60, "small": 64*2 + 2, UnknownTenants: limits.InFlightStrangers} {
-		atDoor(t, limits, func(d door) {
-			running := d.heartbeats(tenant)
+		withGate(t, limits, func(d testGate) {
+			running := d.admitHeartbeats(tenant)
 			if len(running) != want || int(d.Traffic(tenant).InFlightKeep) != want {
 				t.Errorf("tenant %q runs %d heartbeats and reports %d, want %d", tenant, len(running), d.Traffic(tenant).InFlightKeep, want)
 			}
@@ -40,25 +40,25 @@ func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 // A node can run twice MaxInFlight heartbeats without a concurrency slot. If one tenant uses all of that allowance, the
 // other tenants can still use their own slots.
 func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
-	limits := someLimits
+	limits := testLimits
 	limits.MaxInFlight = 200
-	atDoor(t, limits, func(d door) {
-		flood := d.heartbeats("flood")
+	withGate(t, limits, func(d testGate) {
+		flood := d.admitHeartbeats("flood")
 		defer leaveAll(flood)
 		if want := 2*200 + 60; len(flood) != want {
 			t.Errorf("%d heartbeats run, want %d", len(flood), want)
 		}
-		other := d.heartbeats("other")
+		other := d.admitHeartbeats("other")
 		defer leaveAll(other)
 		if len(other) != limits.InFlightShared {
 			t.Errorf("another tenant runs %d heartbeats, want %d", len(other), limits.InFlightShared)
 		}
-		leaveAll(d.inside("other", wire.Asking, 1))
+		leaveAll(d.admit("other", wire.Asking, 1))
 	})
 }
 
 func TestHeartbeatsDoNotReduceTheSlotsOfAnotherTenant(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
+	withGate(t, testLimits, func(d testGate) {
 		heartbeat := d.ticket("fleet", wire.Keeping, "program")
 		heartbeat.Slotless = true
 		if !heartbeat.TryEnter() {

@@ -15,7 +15,7 @@ import (
 
 // runClients runs n clients of a tenant that each send one request after another until ctx is done. Each request takes the
 // duration work. The results say how often each client was served and refused.
-func (d door) clients(ctx context.Context, tenant string, n int, work, pause time.Duration) (served, refused []int) {
+func (d testGate) runClients(ctx context.Context, tenant string, n int, work, pause time.Duration) (served, refused []int) {
 	served, refused = make([]int, n), make([]int, n)
 	var all sync.WaitGroup
 	for i := range n {
@@ -24,13 +24,13 @@ func (d door) clients(ctx context.Context, tenant string, n int, work, pause tim
 				tk := d.ticket(tenant, wire.Asking, fmt.Sprint("c", i))
 				switch err := tk.Enter(ctx); {
 				case err == nil:
-					d.pass(work)
+					d.sleep(work)
 					tk.Leave()
 					served[i]++
 				case !errors.Is(err, context.DeadlineExceeded):
 					refused[i]++
 				}
-				d.pass(pause)
+				d.sleep(pause)
 			}
 		})
 	}
@@ -42,17 +42,17 @@ func (d door) clients(ctx context.Context, tenant string, n int, work, pause tim
 func TestRequestsWithinTheTenantLimitAreNeverRefused(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"four seats a second": 250 * time.Millisecond, "a hundred seats a second": 10 * time.Millisecond} {
 		t.Run("beside a tenant that takes "+name, func(t *testing.T) {
-			atDoor(t, someLimits, func(d door) {
+			withGate(t, testLimits, func(d testGate) {
 				const clients, work, seconds = 50, 3 * time.Millisecond, 10
 				ctx, cancel := context.WithTimeout(d.t.Context(), seconds*time.Second)
 				defer cancel()
 				var all sync.WaitGroup
 				all.Go(func() {
-					if _, refused := d.clients(ctx, "quiet", 1, work, pause); refused[0] > 0 {
+					if _, refused := d.runClients(ctx, "quiet", 1, work, pause); refused[0] > 0 {
 						t.Errorf("the quiet tenant is refused %d times", refused[0])
 					}
 				})
-				served, refused := d.clients(ctx, "busy", clients, work, 0)
+				served, refused := d.runClients(ctx, "busy", clients, work, 0)
 				all.Wait()
 				for i := range clients {
 					if served[i] < 3*seconds || refused[i] > 0 {
@@ -66,8 +66,8 @@ func TestRequestsWithinTheTenantLimitAreNeverRefused(t *testing.T) {
 
 // A burst of 100 requests exceeds the tenant's limit of 60. At least 60 of them must be served.
 func TestBurstIsServedAtLeastUpToTheTenantLimit(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		leaveAll(d.inside("quiet", wire.Asking, 1))
+	withGate(t, testLimits, func(d testGate) {
+		leaveAll(d.admit("quiet", wire.Asking, 1))
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		served := 0
@@ -77,7 +77,7 @@ func TestBurstIsServedAtLeastUpToTheTenantLimit(t *testing.T) {
 				if err := tk.Enter(d.t.Context()); err != nil {
 					return
 				}
-				d.pass(5 * time.Millisecond)
+				d.sleep(5 * time.Millisecond)
 				tk.Leave()
 				mu.Lock()
 				served++
@@ -85,17 +85,17 @@ func TestBurstIsServedAtLeastUpToTheTenantLimit(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if served < someLimits.InFlight {
-			t.Errorf("%d of a hundred are served, want %d at least", served, someLimits.InFlight)
+		if served < testLimits.InFlight {
+			t.Errorf("%d of a hundred are served, want %d at least", served, testLimits.InFlight)
 		}
 	})
 }
 
 // The per-client limit applies only while the whole tenant is at its limit.
 func TestOneClientCanUseAllSlotsOfItsTenant(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
+	withGate(t, testLimits, func(d testGate) {
 		var in []*Ticket
-		for i := range someLimits.InFlight {
+		for i := range testLimits.InFlight {
 			tk := d.ticket("a", wire.Asking, "ci")
 			if err := tk.Enter(d.t.Context()); err != nil {
 				d.t.Fatalf("request %d is refused: %v", i+1, err)
@@ -112,9 +112,9 @@ func TestOneClientCanUseAllSlotsOfItsTenant(t *testing.T) {
 // If a tenant has more clients than slots, some requests are refused. Each client must still be served regularly, even if
 // requests are slow.
 func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
+	withGate(t, testLimits, func(d testGate) {
 		const clients, work = 1000, 200 * time.Millisecond
-		turn := clients * work / time.Duration(someLimits.InFlight)
+		turn := clients * work / time.Duration(testLimits.InFlight)
 		ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 		defer cancel()
 		var all sync.WaitGroup
@@ -126,14 +126,14 @@ func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 					err := tk.Enter(ctx)
 					var refusal *lease.Refusal
 					if errors.As(err, &refusal) {
-						d.pass(refusal.RetryAfter)
+						d.sleep(refusal.RetryAfter)
 						continue
 					}
 					if waited := time.Since(begin); waited > 3*turn {
 						t.Errorf("client %d waited for %v, but a round of all clients takes %v", i, waited, turn)
 					}
 					if err == nil {
-						d.pass(work)
+						d.sleep(work)
 						tk.Leave()
 					}
 					begin = time.Now()
@@ -145,21 +145,21 @@ func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 }
 
 func TestRaisingATenantsLimitAdmitsItsQueuedRequests(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.inside("acme", wire.Asking, someLimits.InFlight)
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admit("acme", wire.Asking, testLimits.InFlight)
 		next := d.ticket("acme", wire.Asking, "next")
-		known := d.queued(next)
-		more := someLimits
+		known := d.enterAsync(next)
+		more := testLimits
 		more.InFlightOf = map[string]int{"acme": 100}
 		d.SetLimits(more)
 		begin := time.Now()
 		if err := <-known; err != nil || time.Since(begin) > 0 {
 			t.Errorf("after the limit was raised, the queued request waited for %v: %v", time.Since(begin), err)
 		}
-		leaveAll(append(append(in, next), d.inside("acme", wire.Asking, 39)...))
-		d.pass(2 * activeFor)
-		in = d.inside("other", wire.Asking, someLimits.InFlight)
-		known = d.queued(d.ticket("other", wire.Asking, "next"))
+		leaveAll(append(append(in, next), d.admit("acme", wire.Asking, 39)...))
+		d.sleep(2 * activeFor)
+		in = d.admit("other", wire.Asking, testLimits.InFlight)
+		known = d.enterAsync(d.ticket("other", wire.Asking, "next"))
 		if err := <-known; !isOverloaded(err) {
 			t.Errorf("the higher limit also applies to another tenant: %v", err)
 		}
@@ -169,23 +169,23 @@ func TestRaisingATenantsLimitAdmitsItsQueuedRequests(t *testing.T) {
 
 // Tenants do not sign off. A tenant stops counting as active shortly after its last request has finished.
 func TestBusyTenantRegainsItsSlotsAfterAQuietTenantGoesIdle(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		in := d.together("busy", 30)
-		quiet := d.inside("quiet", wire.Asking, 1)
-		d.pass(time.Second) // a tenant stays active for as long as it has a request in flight
+	withGate(t, testLimits, func(d testGate) {
+		in := d.admitConcurrently("busy", 30)
+		quiet := d.admit("quiet", wire.Asking, 1)
+		d.sleep(time.Second) // a tenant stays active for as long as it has a request in flight
 		late := d.ticket("busy", wire.Asking, "late")
-		known := d.queued(late)
+		known := d.enterAsync(late)
 		if d.tenants["busy"].waiting(0) != 1 {
 			t.Error("a busy tenant has more than its share beside a quiet one")
 		}
 		leaveAll(quiet)
-		d.pass(2 * activeFor)
+		d.sleep(2 * activeFor)
 		begin := time.Now()
 		leaveAll(in[:1])
 		if err := <-known; err != nil || time.Since(begin) > 0 {
 			t.Errorf("after the quiet tenant went idle, the busy tenant still waited for %v: %v", time.Since(begin), err)
 		}
-		leaveAll(append(in[1:], d.inside("busy", wire.Asking, someLimits.InFlight-30)...))
+		leaveAll(append(in[1:], d.admit("busy", wire.Asking, testLimits.InFlight-30)...))
 		late.Leave()
 	})
 }
@@ -193,13 +193,13 @@ func TestBusyTenantRegainsItsSlotsAfterAQuietTenantGoesIdle(t *testing.T) {
 // All unknown tenants share a few slots, however many tenant names a caller invents. A known tenant keeps all of its slots,
 // is never refused and never waits.
 func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
-	limits := someLimits
+	limits := testLimits
 	limits.InFlightStrangers = DefaultInFlightStrangers
 	lasts := 3 * time.Second // on virtual time
 	if testing.Short() {
 		lasts = time.Second
 	}
-	atDoor(t, limits, func(d door) {
+	withGate(t, limits, func(d testGate) {
 		ctx, cancel := context.WithTimeout(d.t.Context(), lasts)
 		defer cancel()
 		var all sync.WaitGroup
@@ -221,7 +221,7 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		in := d.inside("known", wire.Asking, limits.InFlight) // all slots are available, because unknown tenants do not count as active
+		in := d.admit("known", wire.Asking, limits.InFlight) // all slots are available, because unknown tenants do not count as active
 		leaveAll(in)
 		for ctx.Err() == nil {
 			tk := d.ticket("known", wire.Asking, "k")
@@ -249,11 +249,11 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 // A tenant with 16 clients that check seats out and in sometimes has fewer than nine checkouts in flight. If the gate then
 // classified the tenant as lightly loaded ("quiet"), it would limit all other tenants to a few throttled slots.
 func TestBriefDropInLoadDoesNotMarkABusyTenantAsQuiet(t *testing.T) {
-	atDoor(t, someLimits, func(d door) {
-		leaveAll(d.together("busy", 2*maxQuietRequests))
+	withGate(t, testLimits, func(d testGate) {
+		leaveAll(d.admitConcurrently("busy", 2*maxQuietRequests))
 		asksLittleFor := func(span time.Duration) {
-			for end := time.Now().Add(span); time.Now().Before(end); d.pass(10 * time.Millisecond) {
-				leaveAll(d.together("busy", 1))
+			for end := time.Now().Add(span); time.Now().Before(end); d.sleep(10 * time.Millisecond) {
+				leaveAll(d.admitConcurrently("busy", 1))
 			}
 		}
 		if asksLittleFor(500 * time.Millisecond); d.active.isQuiet("busy") {

@@ -26,7 +26,7 @@ import (
 )
 
 // startAgent starts an agent on a Unix socket that all users can access. The agent's cluster is unreachable.
-func servedAgent(t *testing.T, b bounds, set Settings) (*Agent, string) {
+func startAgent(t *testing.T, b bounds, set Settings) (*Agent, string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "skagent") // a socket's path must be short
 	if err != nil {
@@ -68,7 +68,7 @@ func servedAgent(t *testing.T, b bounds, set Settings) (*Agent, string) {
 	return a, socket
 }
 
-var unhurried = bounds{time.Minute, time.Minute, time.Minute}
+var longTimeouts = bounds{time.Minute, time.Minute, time.Minute}
 
 // dialAs connects as the given user. The kernel records the user ID of the connecting thread, so that thread switches to the
 // user's ID. The thread stays locked, so it is never reused.
@@ -94,9 +94,9 @@ func dialAs(socket string, uid int) (net.Conn, error) {
 }
 
 // getStatusAs requests /v1/status as the given user on a new connection.
-func askAs(t *testing.T, socket string, uid int) (int, problem) {
+func getStatusAs(t *testing.T, socket string, uid int) (int, problem) {
 	t.Helper()
-	c := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true,
+	c := &http.Client{Timeout: testTimeout, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return dialAs(socket, uid) }}}
 	resp, err := c.Get("http://agent/v1/status")
 	if err != nil {
@@ -111,12 +111,12 @@ func askAs(t *testing.T, socket string, uid int) (int, problem) {
 }
 
 // testTimeout limits every wait in these tests. It is long because it only has to detect a hang, even on a busy machine.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // eventually polls a condition until it is true. The test fails after testTimeout.
-func until(t *testing.T, what string, ok func() bool) {
+func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); {
+	for end := time.Now().Add(testTimeout); !ok(); {
 		if time.Now().After(end) {
 			t.Fatalf("timed out waiting for: %s", what)
 		}
@@ -125,7 +125,7 @@ func until(t *testing.T, what string, ok func() bool) {
 }
 
 func TestConnectionBeyondTheLimitGetsAnOverloadedResponse(t *testing.T) {
-	a, socket := servedAgent(t, unhurried, Settings{Connections: 2})
+	a, socket := startAgent(t, longTimeouts, Settings{Connections: 2})
 	var idle []net.Conn
 	for range 2 {
 		conn, err := dialAs(socket, os.Getuid())
@@ -135,13 +135,13 @@ func TestConnectionBeyondTheLimitGetsAnOverloadedResponse(t *testing.T) {
 		defer conn.Close()
 		idle = append(idle, conn)
 	}
-	until(t, "two connections", func() bool { return a.conns.count() == 2 })
-	if status, p := askAs(t, socket, os.Getuid()); status != http.StatusTooManyRequests || p.Reason != "overloaded" || p.RetryAfterMS == 0 || p.Message == "" {
+	eventually(t, "two connections", func() bool { return a.conns.count() == 2 })
+	if status, p := getStatusAs(t, socket, os.Getuid()); status != http.StatusTooManyRequests || p.Reason != "overloaded" || p.RetryAfterMS == 0 || p.Message == "" {
 		t.Errorf("the connection beyond the limit got %d %+v", status, p)
 	}
 	idle[0].Close()
-	until(t, "one connection is closed", func() bool { return a.conns.count() == 1 })
-	if status, p := askAs(t, socket, os.Getuid()); status != http.StatusOK {
+	eventually(t, "one connection is closed", func() bool { return a.conns.count() == 1 })
+	if status, p := getStatusAs(t, socket, os.Getuid()); status != http.StatusOK {
 		t.Errorf("after a connection was closed: %d %+v", status, p)
 	}
 }
@@ -150,7 +150,7 @@ func TestConnectionAndWaitLimitsApplyPerUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to connect as two different users")
 	}
-	a, socket := servedAgent(t, unhurried, Settings{UserConnections: 2, UserWaiting: 1})
+	a, socket := startAgent(t, longTimeouts, Settings{UserConnections: 2, UserWaiting: 1})
 	const ann, bob = 54321, 54322
 	for range 2 {
 		conn, err := dialAs(socket, bob)
@@ -159,12 +159,12 @@ func TestConnectionAndWaitLimitsApplyPerUser(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	until(t, "two connections", func() bool { return a.conns.count() == 2 })
-	if status, _ := askAs(t, socket, bob); status != http.StatusTooManyRequests {
+	eventually(t, "two connections", func() bool { return a.conns.count() == 2 })
+	if status, _ := getStatusAs(t, socket, bob); status != http.StatusTooManyRequests {
 		t.Errorf("the third connection of one user got status %d", status)
 	}
 	for _, uid := range []int{ann, 0} {
-		if status, p := askAs(t, socket, uid); status != http.StatusOK {
+		if status, p := getStatusAs(t, socket, uid); status != http.StatusOK {
 			t.Errorf("user %d got %d %+v", uid, status, p)
 		}
 	}
@@ -185,7 +185,7 @@ func TestConnectionAndWaitLimitsApplyPerUser(t *testing.T) {
 
 // The agent disconnects a caller that sends nothing, sends only part of a request, or does not read its responses.
 func TestSlowCallersAreDisconnected(t *testing.T) {
-	a, socket := servedAgent(t, bounds{100 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}, Settings{})
+	a, socket := startAgent(t, bounds{100 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}, Settings{})
 	for name, request := range map[string]string{
 		"nothing":        "",
 		"half a header":  "GET /livez HTTP/1.1\r\nHost: a",
@@ -195,7 +195,7 @@ func TestSlowCallersAreDisconnected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(testTimeout))
 		if _, err := io.WriteString(conn, request); err != nil {
 			t.Fatal(err)
 		}
@@ -209,18 +209,18 @@ func TestSlowCallersAreDisconnected(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	for err == nil { // keep sending requests without reading any response
 		_, err = fmt.Fprint(conn, "GET /v1/status HTTP/1.1\r\nHost: agent\r\n\r\n")
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("a caller that reads no responses was not disconnected")
 	}
-	until(t, "all connections and calls are gone", func() bool { return a.conns.count() == 0 && a.calls.count() == 0 })
+	eventually(t, "all connections and calls are gone", func() bool { return a.conns.count() == 0 && a.calls.count() == 0 })
 }
 
 func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
-	a, _ := servedAgent(t, unhurried, Settings{})
+	a, _ := startAgent(t, longTimeouts, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byTTL, TTLMillis: time.Hour.Milliseconds()})
 	armed := func() bool {
 		h.mu.Lock()
@@ -247,7 +247,7 @@ func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
 
 // After the agent restarts, a caller may reconnect before the agent starts the timer that waits for that caller.
 func TestNoReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
-	a, _ := servedAgent(t, unhurried, Settings{})
+	a, _ := startAgent(t, longTimeouts, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
 	h.attach()
 	if h.resetTimer(); h.timer != nil {
@@ -258,7 +258,7 @@ func TestNoReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
 // An agent that is stopping suspends its sessions, so that it can resume them after a restart. Their seats are not lost, so
 // callers must get a retryable error instead of a loss report. The same applies to a session that is still being released.
 func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
-	a, _ := servedAgent(t, unhurried, Settings{})
+	a, _ := startAgent(t, longTimeouts, Settings{})
 	me := caller{uid: os.Getuid(), user: "me"}
 	h, made, err := a.claim(me, byTTL, &checkoutRequest{SessionID: strings.Repeat("a", 32)})
 	if err != nil || !made {
@@ -300,7 +300,7 @@ func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
 
 // If the disk is temporarily full, running programs must still keep their seats.
 func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
-	a, _ := servedAgent(t, unhurried, Settings{})
+	a, _ := startAgent(t, longTimeouts, Settings{})
 	rec := sampleRecord()
 	rec.Kind, rec.Process = byTTL, process{}
 	if err := a.store.save(rec); err != nil {
@@ -315,7 +315,7 @@ func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the first attempt to resume", func() bool {
+	eventually(t, "the first attempt to resume", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return h.rec.Session.Incarnation != rec.Session.Incarnation
@@ -323,7 +323,7 @@ func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 	if err := os.Rename(away, a.store.dir); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a later attempt is saved", func() bool {
+	eventually(t, "a later attempt is saved", func() bool {
 		now, err := readRecord(a.store.path(rec.ID))
 		return err == nil && now.Session.Incarnation != rec.Session.Incarnation
 	})
@@ -336,7 +336,7 @@ func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 }
 
 func TestProcessSessionHasOneUserAndSurvivesAChangeOfUID(t *testing.T) {
-	a, _ := servedAgent(t, unhurried, Settings{})
+	a, _ := startAgent(t, longTimeouts, Settings{})
 	me, _, err := identify(os.Getpid())
 	if err != nil {
 		t.Fatal(err)

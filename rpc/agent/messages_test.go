@@ -27,7 +27,7 @@ func TestMalformedRequestErrorsUseJSONTerms(t *testing.T) {
 }
 
 func TestCallOnAClosedSessionTellsTheCallerToCheckOutAgain(t *testing.T) {
-	a, _ := servedAgent(t, unhurried, Settings{})
+	a, _ := startAgent(t, longTimeouts, Settings{})
 	h, _, err := a.claim(caller{uid: os.Getuid(), user: "me"}, byTTL, &checkoutRequest{})
 	if err != nil {
 		t.Fatal(err)

@@ -45,7 +45,7 @@ func TestProcessExitIsDetected(t *testing.T) {
 				if err != nil || p.alive() {
 					t.Errorf("after the exit: %v, alive %v", err, p.alive())
 				}
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Fatal("the exit was not detected")
 			}
 		})
@@ -77,7 +77,7 @@ func TestProcessCountsAsAliveAfterItsMainThreadExits(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = in.Close(); _ = cmd.Wait() }()
-	until(t, "the main thread has exited", func() bool {
+	eventually(t, "the main thread has exited", func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", cmd.Process.Pid))
 		return err == nil && strings.Contains(string(stat), ") Z ")
 	})

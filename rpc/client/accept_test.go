@@ -19,7 +19,7 @@ func TestCheckoutAndRetakeUseOnlyTheRequestedVariant(t *testing.T) {
 		licenseEdition(c, "basic")
 		licenseEdition(c, "pro")
 		c.Borrow("cad", time.Hour) // a basic seat, which the program must not use
-		lic := granted(t, c.Option(), client.WithVariant("pro"))
+		lic := mustCheckoutCAD(t, c.Option(), client.WithVariant("pro"))
 		c.License("cad", 5, "license: basic", "serial: basic", "variant: basic")
 		c.Disconnect()
 		c.Advance(10 * time.Minute)
@@ -34,17 +34,17 @@ func TestCheckoutFailsIfTheServerIgnoresTheRequestedVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		r, relayed := startRelay(t, c)
-		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil }
+		r.editRequest = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil }
 		if _, err := client.Checkout(t.Context(), "cad", withoutKeys(c), relayed, client.WithVariant("pro")); client.ReasonOf(err) != client.NotUpgraded {
 			t.Error(err)
 		}
-		r.change(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
+		r.setEditResponse(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
 			for _, l := range leases { // a heartbeat response may list no leases
 				l.Variant = "pro"
 			}
 			return p
 		})
-		refused(t, client.ErrNotGenuine, c.Option(), relayed, client.WithVariant("pro"))
+		wantCheckoutError(t, client.ErrNotGenuine, c.Option(), relayed, client.WithVariant("pro"))
 		wantInUse(t, c, 0)
 	})
 }
@@ -52,7 +52,7 @@ func TestCheckoutFailsIfTheServerIgnoresTheRequestedVariant(t *testing.T) {
 func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: 2101-06-30", "#@attribute: CORES=8")
-		lic := granted(t, c.Option())
+		lic := mustCheckoutCAD(t, c.Option())
 		c.License("cad", 1, "expiry: 2102-06-30", "version: 9999.5", "#@attribute: CORES=16")
 		if err := lic.Session().Renew(t.Context()); err != nil || lic.License().Expires.Year() != 2102 || lic.License().Attributes.Get("cores") != "16" {
 			t.Errorf("%v: %+v", err, lic.License())
@@ -63,7 +63,7 @@ func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
 func TestLeaseIsLostWhenAnEndAtExpiryLicenseExpires(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: "+time.Now().UTC().Format(time.DateOnly), "end-at-expiry: yes")
-		lic := granted(t, c.Option())
+		lic := mustCheckoutCAD(t, c.Option())
 		if c.Advance(time.Until(lic.License().Expires) - time.Minute); !lic.Valid() {
 			t.Fatal("lost before the expiry:", lic.Reason())
 		}
@@ -80,7 +80,7 @@ func TestCheckoutRequiringABoundLicenseSkipsAnUnboundBorrowedSeat(t *testing.T) 
 		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
 		c.Borrow("cad", time.Hour)
 		c.License("cad", 1)
-		session := granted(t, withoutKeys(c)).Session() // like the agent, which verifies nothing
+		session := mustCheckoutCAD(t, withoutKeys(c)).Session() // like the agent, which verifies nothing
 		if err := session.Leases()[0].Borrowed().Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -97,14 +97,14 @@ func TestCrashedSessionIsResumedOnlyByTheSameJob(t *testing.T) {
 		job := func(id string) client.Option {
 			return client.WithSession(client.SessionConfig{Principal: lease.Principal{VendorDefined: id}})
 		}
-		crashed := granted(t, c.Option(), job("A"))
+		crashed := mustCheckoutCAD(t, c.Option(), job("A"))
 		crashed.Session().Suspend()
-		again := granted(t, c.Option(), job("A"))
+		again := mustCheckoutCAD(t, c.Option(), job("A"))
 		if again.Ref() != crashed.Ref() {
 			t.Error("the same job did not get its seat back")
 		}
 		again.Session().Suspend()
-		granted(t, c.Option(), job("B"))
-		granted(t, c.Option(), job("B"))
+		mustCheckoutCAD(t, c.Option(), job("B"))
+		mustCheckoutCAD(t, c.Option(), job("B"))
 	})
 }

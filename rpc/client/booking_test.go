@@ -16,12 +16,12 @@ import (
 )
 
 // lossyQueueServer cancels a booking, but loses the response.
-type forgetfulQueue struct {
+type lossyQueueServer struct {
 	pb.UnimplementedQueueServer
 	canceled atomic.Bool
 }
 
-func (q *forgetfulQueue) BookingCancel(context.Context, *pb.BookingCancelRequest) (*pb.BookingCancelResponse, error) {
+func (q *lossyQueueServer) BookingCancel(context.Context, *pb.BookingCancelRequest) (*pb.BookingCancelResponse, error) {
 	if !q.canceled.Swap(true) {
 		return nil, status.Error(codes.Unavailable, "connection reset")
 	}
@@ -30,7 +30,7 @@ func (q *forgetfulQueue) BookingCancel(context.Context, *pb.BookingCancelRequest
 
 func TestCancelingABookingSucceedsIfOnlyTheResponseWasLost(t *testing.T) {
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
-	pb.RegisterQueueServer(server, &forgetfulQueue{})
+	pb.RegisterQueueServer(server, &lossyQueueServer{})
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
 	c, err := New(Config{Addresses: []string{"a:1"}, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }})

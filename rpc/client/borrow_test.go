@@ -32,20 +32,20 @@ type lender struct {
 	pb.UnimplementedSeatsServer
 	private ed25519.PrivateKey
 
-	mu       sync.Mutex
-	down     bool
-	lose     bool // apply each borrow or return, but fail as if its response were lost
-	refuse   error
-	unknown  bool              // Verify reports every lease as invalid
-	given    map[string]uint64 // maps a session ID to its lease ID
-	renewed  int
-	returned []uint64
-	released map[uint64]bool
+	mu             sync.Mutex
+	down           bool
+	dropResponses  bool // apply each borrow or return, but fail as if its response were lost
+	rejectWith     error
+	leasesUnknown  bool              // Verify reports every lease as invalid
+	leaseBySession map[string]uint64 // maps a session ID to its lease ID
+	renewed        int
+	returned       []uint64
+	released       map[uint64]bool
 }
 
 func newLender(t *testing.T) (*lender, *Client) {
 	t.Helper()
-	l := &lender{private: ed25519.NewKeyFromSeed(make([]byte, 32)), given: map[string]uint64{}, released: map[uint64]bool{}}
+	l := &lender{private: ed25519.NewKeyFromSeed(make([]byte, 32)), leaseBySession: map[string]uint64{}, released: map[uint64]bool{}}
 	lis := bufconn.Listen(1 << 16)
 	srv := grpc.NewServer()
 	pb.RegisterBorrowingServer(srv, l)
@@ -85,15 +85,15 @@ func (l *lender) token(id uint64, r *pb.BorrowRequest, term time.Duration) strin
 func (l *lender) Borrow(_ context.Context, r *pb.BorrowRequest) (*pb.BorrowResponse, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.refuse != nil {
-		return nil, l.refuse
+	if l.rejectWith != nil {
+		return nil, l.rejectWith
 	}
-	id := l.given[r.SessionId]
+	id := l.leaseBySession[r.SessionId]
 	if id == 0 {
-		id = uint64(len(l.given) + 1)
-		l.given[r.SessionId] = id
+		id = uint64(len(l.leaseBySession) + 1)
+		l.leaseBySession[r.SessionId] = id
 	}
-	if l.lose {
+	if l.dropResponses {
 		return nil, status.Error(codes.Unavailable, "the connection broke")
 	}
 	term := time.Duration(r.TermMs) * time.Millisecond
@@ -104,8 +104,8 @@ func (l *lender) RenewBorrow(_ context.Context, r *pb.RenewBorrowRequest) (*pb.R
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c, ok := offline.Peek(r.Token)
-	if !ok || l.refuse != nil {
-		return nil, errors.Join(l.refuse)
+	if !ok || l.rejectWith != nil {
+		return nil, errors.Join(l.rejectWith)
 	}
 	l.renewed++
 	ask := &pb.BorrowRequest{Feature: c.Feature, Count: int32(c.Count), User: c.User, Host: c.Host, InstanceId: c.InstanceID}
@@ -118,11 +118,11 @@ func (l *lender) ReturnBorrow(_ context.Context, r *pb.ReturnBorrowRequest) (*pb
 	defer l.mu.Unlock()
 	c, _ := offline.Peek(r.Token)
 	if l.released[uint64(c.LeaseID)] {
-		return nil, refusalOf(lease.Fenced)
+		return nil, finalError(lease.Fenced)
 	}
 	l.released[uint64(c.LeaseID)] = true
 	l.returned = append(l.returned, uint64(c.LeaseID))
-	if l.lose {
+	if l.dropResponses {
 		return nil, status.Error(codes.Unavailable, "the connection broke")
 	}
 	return &pb.ReturnBorrowResponse{Released: &pb.ReleasedLease{Id: uint64(c.LeaseID)}}, nil
@@ -131,7 +131,7 @@ func (l *lender) ReturnBorrow(_ context.Context, r *pb.ReturnBorrowRequest) (*pb
 func (l *lender) Verify(context.Context, *pb.VerifyRequest) (*pb.VerifyResponse, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &pb.VerifyResponse{Valid: !l.unknown}, nil
+	return &pb.VerifyResponse{Valid: !l.leasesUnknown}, nil
 }
 
 func (l *lender) set(change func()) {
@@ -140,12 +140,12 @@ func (l *lender) set(change func()) {
 	change()
 }
 
-func refusalOf(reason lease.Reason) error {
+func finalError(reason lease.Reason) error {
 	st, _ := status.New(codes.Aborted, string(reason)).WithDetails(&pb.Problem{Reason: string(reason), Final: true, Message: string(reason)})
 	return st.Err()
 }
 
-func borrowed(t *testing.T, c *Client, dir string) *BorrowedSeat {
+func mustBorrow(t *testing.T, c *Client, dir string) *BorrowedSeat {
 	t.Helper()
 	s, err := c.Borrow(context.Background(), BorrowConfig{Item: Item{Feature: "cad"}, For: time.Hour, Folder: dir})
 	if err != nil {
@@ -157,7 +157,7 @@ func borrowed(t *testing.T, c *Client, dir string) *BorrowedSeat {
 func cad() Item { return Item{Feature: "cad", Version: "2025", Count: 1} }
 
 // loadSeatAt loads the only borrowed seat in dir, as a separate process would whose wall clock shows the time now.
-func at(t *testing.T, dir string, now time.Time) *BorrowedSeat {
+func loadSeatAt(t *testing.T, dir string, now time.Time) *BorrowedSeat {
 	t.Helper()
 	seats, err := BorrowedSeats(dir)
 	if err != nil || len(seats) != 1 {
@@ -170,7 +170,7 @@ func at(t *testing.T, dir string, now time.Time) *BorrowedSeat {
 func TestBorrowedSeatIsUsedOffline(t *testing.T) {
 	l, c := newLender(t)
 	dir := filepath.Join(t.TempDir(), "a[b]")
-	borrowed(t, c, dir).Release()
+	mustBorrow(t, c, dir).Release()
 	l.set(func() { l.down = true })
 	s, err := FindBorrowed(dir, cad(), Here(""))
 	if err != nil {
@@ -272,8 +272,8 @@ func TestOfflineVerificationRejectsInvalidBorrowedSeats(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			_, c := newLender(t)
 			dir := t.TempDir()
-			borrowed(t, c, dir)
-			s := at(t, dir, x.now)
+			mustBorrow(t, c, dir)
+			s := loadSeatAt(t, dir, x.now)
 			if x.change != nil {
 				x.change(s)
 			}
@@ -289,15 +289,15 @@ func TestOfflineVerificationRejectsInvalidBorrowedSeats(t *testing.T) {
 func TestBorrowedSeatIsRejectedWhileTheClockIsSetBack(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
-	borrowed(t, c, dir)
+	mustBorrow(t, c, dir)
 	now := time.Now()
-	if err := at(t, dir, now.Add(50*time.Minute)).Verify(Here("")); err != nil {
+	if err := loadSeatAt(t, dir, now.Add(50*time.Minute)).Verify(Here("")); err != nil {
 		t.Fatal(err)
 	}
-	if err := at(t, dir, now.Add(10*time.Minute)).Verify(Here("")); offline.CodeOf(err) != offline.ClockBack {
+	if err := loadSeatAt(t, dir, now.Add(10*time.Minute)).Verify(Here("")); offline.CodeOf(err) != offline.ClockBack {
 		t.Errorf("after the clock went back: %v", err)
 	}
-	if err := at(t, dir, now.Add(55*time.Minute)).Verify(Here("")); err != nil {
+	if err := loadSeatAt(t, dir, now.Add(55*time.Minute)).Verify(Here("")); err != nil {
 		t.Errorf("after the clock was corrected: %v", err)
 	}
 }
@@ -306,8 +306,8 @@ func TestBorrowedSeatIsRejectedWhileTheClockIsSetBack(t *testing.T) {
 func TestBorrowedSeatExpiresWhileTheProcessRuns(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
-	borrowed(t, c, dir)
-	s := at(t, dir, time.Now())
+	mustBorrow(t, c, dir)
+	s := loadSeatAt(t, dir, time.Now())
 	clock := Instant(5)
 	s.clock = func() Instant { return clock }
 	if err := s.Verify(Here("")); err != nil || !s.Valid() {
@@ -321,7 +321,7 @@ func TestBorrowedSeatExpiresWhileTheProcessRuns(t *testing.T) {
 
 func TestBorrowedSeatIsValidImmediatelyAndRenewalExtendsIt(t *testing.T) {
 	_, c := newLender(t)
-	s := borrowed(t, c, t.TempDir())
+	s := mustBorrow(t, c, t.TempDir())
 	if !s.Valid() {
 		t.Fatal("not valid although it was just borrowed")
 	}
@@ -339,7 +339,7 @@ func TestBorrowedSeatIsValidImmediatelyAndRenewalExtendsIt(t *testing.T) {
 func TestBorrowRetriedAfterALostResponseTakesOnlyOneSeat(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
-	l.set(func() { l.lose = true })
+	l.set(func() { l.dropResponses = true })
 	cfg := BorrowConfig{Item: cad(), For: time.Hour, Folder: dir}
 	if _, err := c.Borrow(context.Background(), cfg); ReasonOf(err) != UnknownOutcome {
 		t.Fatal(err)
@@ -347,15 +347,15 @@ func TestBorrowRetriedAfterALostResponseTakesOnlyOneSeat(t *testing.T) {
 	if seats, err := BorrowedSeats(dir); err != nil || len(seats) != 0 {
 		t.Errorf("%d usable seats, want none: %v", len(seats), err)
 	}
-	l.set(func() { l.lose = false })
+	l.set(func() { l.dropResponses = false })
 	if _, err := c.Borrow(context.Background(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if l.set(func() {}); len(l.given) != 1 {
-		t.Errorf("%d seats were taken", len(l.given))
+	if l.set(func() {}); len(l.leaseBySession) != 1 {
+		t.Errorf("%d seats were taken", len(l.leaseBySession))
 	}
-	if _, err := c.Borrow(context.Background(), cfg); err != nil || len(l.given) != 2 {
-		t.Errorf("after a further borrow: %d seats, want 2: %v", len(l.given), err)
+	if _, err := c.Borrow(context.Background(), cfg); err != nil || len(l.leaseBySession) != 2 {
+		t.Errorf("after a further borrow: %d seats, want 2: %v", len(l.leaseBySession), err)
 	}
 }
 
@@ -364,11 +364,11 @@ func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
 	dir := t.TempDir()
 	unanswered := func() []*BorrowedSeat {
 		t.Helper()
-		l.set(func() { l.lose = true })
+		l.set(func() { l.dropResponses = true })
 		if _, err := c.Borrow(t.Context(), BorrowConfig{Item: cad(), For: time.Hour, Folder: dir}); ReasonOf(err) != UnknownOutcome {
 			t.Fatal(err)
 		}
-		l.set(func() { l.lose = false })
+		l.set(func() { l.dropResponses = false })
 		open, err := UnansweredBorrows(dir)
 		if err != nil || len(open) != 1 || open[0].Claims.Feature != "cad" || offline.CodeOf(open[0].Verify(Here(""))) != offline.Unanswered {
 			t.Fatalf("%d requests without a response, %v", len(open), err)
@@ -379,15 +379,15 @@ func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
 	if lent, err := c.FinishBorrow(t.Context(), s); err != nil || !lent {
 		t.Fatal(lent, err)
 	}
-	if err := c.ReturnBorrowed(t.Context(), s); err != nil || len(l.given) != 1 || len(l.returned) != 1 {
-		t.Fatalf("%v: %v were lent, %v returned", err, l.given, l.returned)
+	if err := c.ReturnBorrowed(t.Context(), s); err != nil || len(l.leaseBySession) != 1 || len(l.returned) != 1 {
+		t.Fatalf("%v: %v were lent, %v returned", err, l.leaseBySession, l.returned)
 	}
 
 	// A new request with a different borrow period first returns the seat of the unfinished request.
 	unanswered()
 	longer, err := c.Borrow(t.Context(), BorrowConfig{Item: cad(), For: 2 * time.Hour, Folder: dir})
-	if err != nil || longer.Claims.Term() < 2*time.Hour || len(l.given) != 3 || len(l.returned) != 2 {
-		t.Errorf("%v: %v were lent, %v returned", err, l.given, l.returned)
+	if err != nil || longer.Claims.Term() < 2*time.Hour || len(l.leaseBySession) != 3 || len(l.returned) != 2 {
+		t.Errorf("%v: %v were lent, %v returned", err, l.leaseBySession, l.returned)
 	}
 
 	// Two programs must not get the same seat from one request. Here one program receives the response after the other
@@ -403,7 +403,7 @@ func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
 	}
 
 	unanswered()
-	l.set(func() { l.refuse = refusalOf(lease.NoSeats) })
+	l.set(func() { l.rejectWith = finalError(lease.NoSeats) })
 	open, _ := UnansweredBorrows(dir)
 	if lent, err := c.FinishBorrow(t.Context(), open[0]); err != nil || lent {
 		t.Errorf("finishing a request that the server denies: %v %v", lent, err)
@@ -416,7 +416,7 @@ func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
 func TestDeniedBorrowLeavesNoFiles(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
-	l.set(func() { l.refuse = refusalOf(lease.BorrowOff) })
+	l.set(func() { l.rejectWith = finalError(lease.BorrowOff) })
 	if _, err := c.Borrow(context.Background(), BorrowConfig{Item: cad(), For: time.Hour, Folder: dir}); ReasonOf(err) != lease.BorrowOff {
 		t.Fatal(err)
 	}
@@ -428,7 +428,7 @@ func TestDeniedBorrowLeavesNoFiles(t *testing.T) {
 func TestBorrowedSeatIsRenewedHalfwayThroughItsBorrowPeriod(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
-	s := borrowed(t, c, dir)
+	s := mustBorrow(t, c, dir)
 	later := time.Now().Add(31 * time.Minute)
 	s.wall = func() time.Time { return later }
 	if !s.RenewDue() {
@@ -438,7 +438,7 @@ func TestBorrowedSeatIsRenewedHalfwayThroughItsBorrowPeriod(t *testing.T) {
 	defer cancel()
 	kept := make(chan error, 1)
 	go func() { kept <- c.KeepBorrowed(ctx, s) }()
-	deadline := time.After(patience)
+	deadline := time.After(hangTimeout)
 	for {
 		if s.Until(); !s.Valid() || s.Claims.Feature != "cad" { // reads the seat concurrently with the renewal
 			t.Fatal("the seat is invalid while KeepBorrowed runs")
@@ -461,7 +461,7 @@ func TestBorrowedSeatIsRenewedHalfwayThroughItsBorrowPeriod(t *testing.T) {
 	if err := <-kept; err != nil {
 		t.Error(err)
 	}
-	l.set(func() { l.refuse = refusalOf(lease.BorrowOff) })
+	l.set(func() { l.rejectWith = finalError(lease.BorrowOff) })
 	s.wall = func() time.Time { return later.Add(24 * time.Hour) }
 	if err := c.KeepBorrowed(context.Background(), s); ReasonOf(err) != lease.BorrowOff {
 		t.Errorf("after a permanent denial: %v", err)
@@ -473,8 +473,8 @@ func TestBorrowedSeatIsRenewedHalfwayThroughItsBorrowPeriod(t *testing.T) {
 func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
-	s := borrowed(t, c, dir)
-	l.set(func() { l.unknown, l.refuse = true, refusalOf(lease.Forbidden) })
+	s := mustBorrow(t, c, dir)
+	l.set(func() { l.leasesUnknown, l.rejectWith = true, finalError(lease.Forbidden) })
 	if err := c.CheckBorrowed(t.Context(), s); ReasonOf(err) != lease.Forbidden || !s.Valid() {
 		t.Errorf("a cluster that did not lend the seat returned %v; seat valid: %v", err, s.Valid())
 	}
@@ -482,7 +482,7 @@ func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 	if err != nil || os.Remove(s.Path()) != nil {
 		t.Fatal(err)
 	}
-	l.set(func() { l.refuse = refusalOf(lease.Fenced) })
+	l.set(func() { l.rejectWith = finalError(lease.Fenced) })
 	if err := c.CheckBorrowed(t.Context(), s); ReasonOf(err) != lease.Fenced || s.Valid() {
 		t.Errorf("after another program returned the seat: valid %v, error %v", s.Valid(), err)
 	}
@@ -495,7 +495,7 @@ func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 	if err := s.Verify(Here("")); err != nil {
 		t.Fatal(err)
 	}
-	l.set(func() { l.refuse = refusalOf(lease.BorrowOff) })
+	l.set(func() { l.rejectWith = finalError(lease.BorrowOff) })
 	if err := c.KeepBorrowed(t.Context(), s); offline.CodeOf(err) != offline.Revoked || s.Valid() {
 		t.Errorf("KeepBorrowed returned %v; seat valid: %v", err, s.Valid())
 	}
@@ -507,28 +507,28 @@ func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 func TestFailedReturnKeepsTheSeatUsableOnlyIfNothingWasSent(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
-	s := borrowed(t, c, dir)
+	s := mustBorrow(t, c, dir)
 	l.set(func() { l.down = true })
 	c.links.close() // also drop the existing connection
 	if err := c.ReturnBorrowed(context.Background(), s); ReasonOf(err) != Unreachable {
 		t.Fatal(err)
 	}
-	if err := at(t, dir, time.Now()).Verify(Here("")); err != nil {
+	if err := loadSeatAt(t, dir, time.Now()).Verify(Here("")); err != nil {
 		t.Errorf("the return never reached the server, but the seat is unusable: %v", err)
 	}
 
 	l, c = newLender(t)
 	dir = t.TempDir()
-	s = borrowed(t, c, dir)
-	l.set(func() { l.lose = true })
+	s = mustBorrow(t, c, dir)
+	l.set(func() { l.dropResponses = true })
 	if err := c.ReturnBorrowed(context.Background(), s); err != nil && ReasonOf(err) != UnknownOutcome {
 		t.Fatal(err)
 	} else if err != nil {
-		if err := at(t, dir, time.Now()).Verify(Here("")); offline.CodeOf(err) != offline.Expired {
+		if err := loadSeatAt(t, dir, time.Now()).Verify(Here("")); offline.CodeOf(err) != offline.Expired {
 			t.Errorf("the return may have been applied, so the seat must count as expired: %v", err)
 		}
 	}
-	l.set(func() { l.lose = false })
+	l.set(func() { l.dropResponses = false })
 	if seats, _ := BorrowedSeats(dir); len(seats) == 1 {
 		if err := c.ReturnBorrowed(context.Background(), seats[0]); err != nil {
 			t.Fatal(err)
@@ -545,7 +545,7 @@ func TestInFlightHeartbeatDoesNotCheckInANewlyBorrowedSeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		late := make(chan struct{})
 		f.set(func() {
 			f.after = func(method string, _ any) error {

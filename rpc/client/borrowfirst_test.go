@@ -18,7 +18,7 @@ func TestBorrowedSeatIgnoresOnlyAChangeOfTheHostsDNSDomain(t *testing.T) {
 			cfg.Principal.Host = host
 			return client.Options(c.Option(), client.WithSession(cfg))
 		}
-		seat, err := granted(t, on("ann", "laptop.corp.example")).Borrow(t.Context(), time.Hour, c.SessionConfig().BorrowFolder)
+		seat, err := mustCheckoutCAD(t, on("ann", "laptop.corp.example")).Borrow(t.Context(), time.Hour, c.SessionConfig().BorrowFolder)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,11 +30,11 @@ func TestBorrowedSeatIgnoresOnlyAChangeOfTheHostsDNSDomain(t *testing.T) {
 			"belongs to tenant default, not to sales":                       client.Options(on("ann", "laptop"), client.WithConfig(client.Config{Tenant: "sales"})),
 			"comes from another vendor or variant":                          client.Options(on("ann", "laptop"), client.WithVariant("pro")),
 		} {
-			if message := refused(t, client.ErrUnreachable, option); !strings.Contains(message, "the borrowed seat of cad "+want) {
+			if message := wantCheckoutError(t, client.ErrUnreachable, option); !strings.Contains(message, "the borrowed seat of cad "+want) {
 				t.Errorf("%q does not say %q", message, want)
 			}
 		}
-		if granted(t, on("ann", "laptop.local")).Borrowed() == nil {
+		if mustCheckoutCAD(t, on("ann", "laptop.local")).Borrowed() == nil {
 			t.Error("the seat is not the borrowed one")
 		}
 	})

@@ -36,11 +36,11 @@ func TestCheckoutRetriedAfterALostResponseReusesItsSequenceNumber(t *testing.T) 
 			}
 			return nil
 		}
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		if f.seatsInUse() != 1 || !slices.Equal(seqs, []uint64{1, 1, 1}) {
 			t.Errorf("%d seats, seqs %v; want 1 seat by seq 1 three times", f.seatsInUse(), seqs)
 		}
-		take(t, s, "mesh")
+		mustCheckout(t, s, "mesh")
 		if seqs[3] != 2 {
 			t.Errorf("the next request has seq %d, want 2", seqs[3])
 		}
@@ -102,7 +102,7 @@ func TestDeniedCheckoutSucceedsOnceASeatIsFree(t *testing.T) {
 			}
 		}
 		f.set(func() { f.total = 1 })
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 	})
 }
 
@@ -114,7 +114,7 @@ func TestUnknownSessionThatNeverHeldALeaseIsReopenedWithItsID(t *testing.T) {
 		_, _ = s.Checkout(t.Context(), Item{Feature: "cad", Count: 1})
 		id := s.ID()
 		f.set(func() { f.total = 1; clear(f.sessions) })
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		if s.ID() != id {
 			t.Error("the session changed its ID although it never held a lease")
 		}
@@ -164,7 +164,7 @@ func TestRetryAfterIsHonoredWithJitter(t *testing.T) {
 			cfg.Jitter = func() float64 { return c.random }
 			_, s := f.open(t, cfg, SessionConfig{})
 			start := time.Now()
-			take(t, s, "cad")
+			mustCheckout(t, s, "cad")
 			if d := time.Since(start); d < c.min || d > c.max {
 				t.Errorf("random %v: retried after %v, want %v to %v", c.random, d, c.min, c.max)
 			}
@@ -191,7 +191,7 @@ func TestCallFailsImmediatelyIfRetryAfterExceedsItsDeadline(t *testing.T) {
 
 // loseGrantThenOverload makes the cluster grant the first checkout but lose the response. It then rejects the given
 // number of checkouts as overloaded, without processing them.
-func (f *fakeCluster) busyAfterAGrant(refusals int) (tries *int) {
+func (f *fakeCluster) loseGrantThenOverload(refusals int) (tries *int) {
 	tries = new(int)
 	f.before = func(method string, _ any) error {
 		if method != "checkout" {
@@ -216,9 +216,9 @@ func (f *fakeCluster) busyAfterAGrant(refusals int) (tries *int) {
 func TestLeaseFromALostResponseIsKeptWhileTheCheckoutRetries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
-		f.busyAfterAGrant(2)
+		f.loseGrantThenOverload(2)
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		if n := f.count("checkin"); n != 0 || f.count("renew") == 0 || !l.Valid() {
 			t.Errorf("%d check-ins and %d heartbeats during the checkout", n, f.count("renew"))
 		}
@@ -230,7 +230,7 @@ func TestLeaseFromALostResponseIsKeptWhileTheCheckoutRetries(t *testing.T) {
 func TestOverloadAfterALostResponseIsReportedAsUnknownOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
-		tries := f.busyAfterAGrant(100)
+		tries := f.loseGrantThenOverload(100)
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -266,7 +266,7 @@ func TestRedirectIsFollowedToANodeFromTheMemberList(t *testing.T) {
 		f.leader = "c:1"
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		start := time.Now()
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		if f.count("peers") != 1 || f.nodes["b:1"].dials != 0 || time.Since(start) > 50*time.Millisecond {
 			t.Errorf("%d member lists, %d dials of b, %v", f.count("peers"), f.nodes["b:1"].dials, time.Since(start))
 		}
@@ -277,7 +277,7 @@ func TestRedirectToAnUnknownAddressIsNotFollowed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
 		evil := f.addNode(t, "evil:1")
-		f.hint, f.leader = "evil:1", "evil:1"
+		f.leaderHint, f.leader = "evil:1", "evil:1"
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -295,7 +295,7 @@ func TestLeaseStaysActiveWhileEveryNodeIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		machines := []string{"a:1", "b:1", "c:1", "d:1", "e:1", "f:1", "g:1"}
 		for i, fresh := range machines[3:] {
 			f.addNode(t, fresh)
@@ -312,7 +312,7 @@ func TestLeaseStaysActiveAcrossLeaderChanges(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		for i := range 30 {
 			f.set(func() { f.leader = []string{"b:1", "c:1", "a:1"}[i%3] })
 			time.Sleep(50 * time.Second)
@@ -325,7 +325,7 @@ func TestClientWithOneAddressSurvivesTheLossOfThatNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		time.Sleep(time.Second)
 		f.set(func() { f.nodes["a:1"].down, f.leader = true, "b:1" })
 		f.nodes["a:1"].srv.Stop()
@@ -340,13 +340,13 @@ func TestBlackHoledFirstAddressCostsOneAttempt(t *testing.T) {
 		f.nodes["a:1"].blackhole, f.leader = true, "c:1"
 		_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
 		start := time.Now()
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		if d := time.Since(start); d > DefaultAttemptTimeout+100*time.Millisecond {
 			t.Errorf("took %v", d)
 		}
 		start = time.Now()
 		f.set(func() { f.leader = "b:1" })
-		take(t, s, "mesh")
+		mustCheckout(t, s, "mesh")
 		if d := time.Since(start); d > 100*time.Millisecond {
 			t.Errorf("the black hole was tried again: %v", d)
 		}
@@ -394,14 +394,14 @@ func TestHangingNodesBarelyDelayConnectingToTheLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1", "b:1", "c:1", "d:1")
-				f.nodes["a:1"].blackhole, f.nodes["b:1"].mute, f.nodes["d:1"].late = true, true, test.late
+				f.nodes["a:1"].blackhole, f.nodes["b:1"].mute, f.nodes["d:1"].acceptDelay = true, true, test.late
 				f.leader = "d:1"
 				c, s := f.open(t, f.config(test.known...), SessionConfig{})
 				start := time.Now()
 				if _, err := c.Cluster().Status(t.Context(), &pb.StatusRequest{}); err != nil {
 					t.Error(err)
 				}
-				take(t, s, "cad")
+				mustCheckout(t, s, "cad")
 				if d := time.Since(start); d > test.most {
 					t.Errorf("took %v", d)
 				}
@@ -440,12 +440,12 @@ func TestBlackHoledFormerLeaderIsTriedOnlyOnceDuringAnElection(t *testing.T) {
 		cfg := f.config("a:1", "b:1", "c:1")
 		cfg.Jitter = func() float64 { return 0.1 }
 		_, s := f.open(t, cfg, SessionConfig{})
-		take(t, s, "cad")
-		time.Sleep(10 * time.Second)                   // the client no longer avoids node a
-		f.set(func() { f.leader, f.hint = "", "a:1" }) // the followers still report a as the leader
+		mustCheckout(t, s, "cad")
+		time.Sleep(10 * time.Second)                         // the client no longer avoids node a
+		f.set(func() { f.leader, f.leaderHint = "", "a:1" }) // the followers still report a as the leader
 		start := time.Now()
 		time.AfterFunc(DefaultAttemptTimeout+time.Second/2, func() { f.set(func() { f.leader = "b:1" }) })
-		take(t, s, "mesh")
+		mustCheckout(t, s, "mesh")
 		// The client should try node a once, and skip it in later rounds.
 		if d := time.Since(start); d > DefaultAttemptTimeout+time.Second {
 			t.Errorf("took %v: the dead node was tried in every round", d)
@@ -463,7 +463,7 @@ func TestUnresponsiveNodeIsRetriedSoonIfReportedAsLeader(t *testing.T) {
 		_, s := f.open(t, cfg, SessionConfig{})
 		start := time.Now()
 		time.AfterFunc(DefaultAttemptTimeout, func() { f.set(func() { f.nodes["a:1"].blackhole = false }) })
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		if d := time.Since(start); d > DefaultAttemptTimeout+route.NamedRest+time.Second/2 {
 			t.Errorf("took %v", d)
 		}
@@ -474,7 +474,7 @@ func TestUnresponsiveConnectionIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		time.Sleep(time.Second) // lets the client fetch the member list
 		var hang atomic.Bool
 		hang.Store(true)
@@ -487,7 +487,7 @@ func TestUnresponsiveConnectionIsReplaced(t *testing.T) {
 			}
 		})
 		start := time.Now()
-		take(t, s, "mesh")
+		mustCheckout(t, s, "mesh")
 		if d := time.Since(start); d > 3*time.Second || f.nodes["a:1"].dials != 2 {
 			t.Errorf("%v and %d connections, want a second one after 2 s", d, f.nodes["a:1"].dials)
 		}
@@ -594,7 +594,7 @@ func TestASlowHandshakeEventuallyGetsTimeToFinish(t *testing.T) {
 			return &slowToStart{Conn: conn, ready: time.Now().Add(3 * DefaultAttemptTimeout)}, err
 		}
 		_, s := f.open(t, cfg, SessionConfig{})
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		if f.set(func() {}); dials > 3 {
 			t.Errorf("%d connections", dials)
 		}

@@ -42,7 +42,7 @@ func TestCertificateErrorsFailTheCallWithoutRetries(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close(context.Background())
-			limit := patience
+			limit := hangTimeout
 			if !atOnce {
 				limit = 2 * time.Second // otherwise the call would retry for the whole hour
 			}

@@ -44,9 +44,9 @@ func TestLeaseSurvivesASessionUnknownErrorFromAnotherCluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b, cfg := twoClusters(t, "a:1", "b:1")
 		_, s := a.open(t, cfg, SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		a.set(func() { a.leader = "" })
-		time.Sleep(a.lifespan)
+		time.Sleep(a.ttl)
 		wantState(t, l, Expiring)
 		a.set(func() { a.leader = "a:2" })
 		time.Sleep(beatBudget)
@@ -76,12 +76,12 @@ func TestBookingFromTheEnvironmentIsUsedOnlyWhereItExists(t *testing.T) {
 			return onlyMesh(addr, req)
 		}
 		_, s := a.open(t, cfg, SessionConfig{})
-		take(t, s, "mesh")
+		mustCheckout(t, s, "mesh")
 		if named != "job" {
 			t.Errorf("the cluster that has the booking was asked for %q", named)
 		}
 		_, s = a.open(t, cfg, SessionConfig{})
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 	})
 }
 
@@ -96,15 +96,15 @@ func TestCheckoutTriesEachClusterUntilOneHasTheFeature(t *testing.T) {
 		}
 		a.set(func() { a.leader = "" })
 		time.AfterFunc(5*time.Second, func() { a.set(func() { a.leader = "a:1" }) })
-		leases := []*Lease{take(t, s, "cad")}
+		leases := []*Lease{mustCheckout(t, s, "cad")}
 		for _, feature := range []string{"mesh", "cad", "mesh"} {
 			s, err := c.OpenSession(t.Context(), SessionConfig{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			leases = append(leases, take(t, s, feature))
+			leases = append(leases, mustCheckout(t, s, feature))
 		}
-		time.Sleep(10 * a.lifespan)
+		time.Sleep(10 * a.ttl)
 		for _, l := range leases {
 			wantState(t, l, Active)
 		}
@@ -119,10 +119,10 @@ func TestASessionIsResumedAtTheClusterThatKnowsIt(t *testing.T) {
 		a, _, cfg := twoClusters(t, "b:1", "a:1")
 		state := SessionConfig{StateFile: filepath.Join(t.TempDir(), "state")}
 		_, s := a.open(t, cfg, state)
-		first := take(t, s, "cad").Ref()
+		first := mustCheckout(t, s, "cad").Ref()
 		s.Suspend()
 		_, s = a.open(t, cfg, state)
-		if again := take(t, s, "cad").Ref(); again != first {
+		if again := mustCheckout(t, s, "cad").Ref(); again != first {
 			t.Errorf("got %v, want %v", again, first)
 		}
 	})
@@ -132,14 +132,14 @@ func TestLeaseIsLostWhenItsClusterIsBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, _, cfg := twoClusters(t, "a:1", "a:2")
 		_, s := a.open(t, cfg, SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		synctest.Wait()
 		a.set(func() { a.id = "new"; clear(a.sessions) })
-		time.Sleep(a.lifespan / 2)
+		time.Sleep(a.ttl / 2)
 		if l.Reason() != lease.SessionUnknown {
 			t.Errorf("the reason is %q", l.Reason())
 		}
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 	})
 }
 

@@ -40,7 +40,7 @@ func TestWatchDeadlineFollowsRenewalLossAndRetake(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		m := mirrorDeadline(l)
 		for range 30 {
 			m.want(t, true)
@@ -62,7 +62,7 @@ func TestWatchDeadlineIgnoresTheCloseOfAnotherHandleToTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		first, second := mirrorDeadline(take(t, s, "cad")), mirrorDeadline(take(t, s, "cad"))
+		first, second := mirrorDeadline(mustCheckout(t, s, "cad")), mirrorDeadline(mustCheckout(t, s, "cad"))
 		_ = first.l.Close()
 		time.Sleep(time.Hour)
 		first.want(t, false)
@@ -79,7 +79,7 @@ func TestWatchDeadlineReportsExpiryBeforeTheCheckInIsSent(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1")
 				_, s := f.open(t, f.config("a:1"), SessionConfig{})
-				m := mirrorDeadline(take(t, s, "cad"))
+				m := mirrorDeadline(mustCheckout(t, s, "cad"))
 				f.set(func() {
 					f.before = func(method string, _ any) error {
 						if left := m.remaining(); method == "checkin" && left > 0 {
@@ -101,12 +101,12 @@ func TestWatchDeadlineFollowsABorrowedSeat(t *testing.T) {
 		lender, c := newLender(t)
 		start, dir := time.Now(), t.TempDir()
 		c.now = func() Instant { return Instant(time.Since(start)) }
-		borrowed(t, c, dir).Release()
+		mustBorrow(t, c, dir).Release()
 		s, err := c.OpenSession(t.Context(), SessionConfig{BorrowFolder: dir})
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := mirrorDeadline(take(t, s, "cad"))
+		m := mirrorDeadline(mustCheckout(t, s, "cad"))
 		m.want(t, true)
 		if err := c.RenewBorrowed(t.Context(), m.l.Borrowed(), 2*time.Hour); err != nil {
 			t.Fatal(err)

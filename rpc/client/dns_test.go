@@ -43,7 +43,7 @@ func TestClientTriesEveryIPAddressOfADNSName(t *testing.T) {
 				records.Store(&[]string{"10.0.0.1", "10.0.0.2"})
 				began := time.Now()
 				_, s := f.open(t, f.behindName(&records), SessionConfig{})
-				l := take(t, s, "cad")
+				l := mustCheckout(t, s, "cad")
 				if took := time.Since(began); took >= DefaultAttemptTimeout {
 					t.Errorf("the checkout took %v of simulated time", took)
 				}

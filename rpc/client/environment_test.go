@@ -17,7 +17,7 @@ import (
 )
 
 // connectionStringFor returns a connection string whose address, token and tenant all have the given name.
-func stringOf(name string) string {
+func connectionStringFor(name string) string {
 	return connection.String{Addresses: []string{name}, Token: name, Tenant: name}.Encode()
 }
 
@@ -35,8 +35,8 @@ func saveFile(t *testing.T, path, content string) string {
 func TestOptionsAndVariablesTakePrecedenceOverSavedConnections(t *testing.T) {
 	dir := t.TempDir()
 	home := map[string]string{"HOME": dir, "APPDATA": dir}
-	saveFile(t, connection.UserFile(lookupIn(home)), stringOf("user"))
-	vendorFile := saveFile(t, filepath.Join(dir, "vendor.txt"), stringOf("vendor"))
+	saveFile(t, connection.UserFile(lookupIn(home)), connectionStringFor("user"))
+	vendorFile := saveFile(t, filepath.Join(dir, "vendor.txt"), connectionStringFor("vendor"))
 	tokenFile := saveFile(t, filepath.Join(dir, "token"), "\ufefffile\r\n")
 	for name, c := range map[string]struct {
 		cfg  Config
@@ -49,9 +49,9 @@ func TestOptionsAndVariablesTakePrecedenceOverSavedConnections(t *testing.T) {
 		"another address":            {env: map[string]string{EnvAddr: "other"}, want: "other  "},
 		"a token in the environment": {env: map[string]string{EnvToken: "env", EnvTokenFile: tokenFile}, want: "user env user"},
 		"a token file":               {env: map[string]string{EnvTokenFile: tokenFile}, want: "user file user"},
-		"a string in a variable":     {env: map[string]string{EnvAddr: stringOf("env"), EnvTenant: "lab"}, want: "env env lab"},
-		"the vendor's variable":      {cfg: Config{EnvPrefix: "ACME"}, env: map[string]string{"ACME_LICENSE_SERVERS": stringOf("acme"), EnvToken: "env"}, want: "acme acme acme"},
-		"a string in an option":      {cfg: Config{Addresses: []string{stringOf("option")}}, env: map[string]string{EnvToken: "env", EnvTenant: "lab"}, want: "option option option"},
+		"a string in a variable":     {env: map[string]string{EnvAddr: connectionStringFor("env"), EnvTenant: "lab"}, want: "env env lab"},
+		"the vendor's variable":      {cfg: Config{EnvPrefix: "ACME"}, env: map[string]string{"ACME_LICENSE_SERVERS": connectionStringFor("acme"), EnvToken: "env"}, want: "acme acme acme"},
+		"a string in an option":      {cfg: Config{Addresses: []string{connectionStringFor("option")}}, env: map[string]string{EnvToken: "env", EnvTenant: "lab"}, want: "option option option"},
 	} {
 		env := maps.Clone(home)
 		maps.Copy(env, c.env)
@@ -64,7 +64,7 @@ func TestOptionsAndVariablesTakePrecedenceOverSavedConnections(t *testing.T) {
 		}
 	}
 
-	if _, err := (Config{}).withEnv(lookupIn(map[string]string{EnvAddr: "a", EnvTokenFile: stringOf("misplaced")})); err == nil || connection.In(err.Error()) {
+	if _, err := (Config{}).withEnv(lookupIn(map[string]string{EnvAddr: "a", EnvTokenFile: connectionStringFor("misplaced")})); err == nil || connection.In(err.Error()) {
 		t.Errorf("a string in place of a path: %v", err)
 	}
 	cfg, _ := Config{}.withEnv(lookupIn(home))

@@ -32,7 +32,7 @@ type fakeCluster struct {
 	mu       sync.Mutex
 	id       string // the cluster ID that the nodes report; empty simulates older nodes that report none
 	total    int
-	lifespan time.Duration
+	ttl      time.Duration
 	grace    time.Duration
 	nodes    map[string]*fakeNode
 	leader   string // address
@@ -45,25 +45,25 @@ type fakeCluster struct {
 	peers         []string
 	streams       streams
 	forwards      int    // calls that ask to be forwarded
-	hint          string // if set, followers redirect to this address instead of the leader's
+	leaderHint    string // if set, followers redirect to this address instead of the leader's
 	// omitBatchLosses makes RenewBatch stop reporting lost leases. omitBatchChecksums makes it leave out the checksums
 	// of the sessions' leases.
-	forgetful, sumless bool
-	lent               map[uint64]bool // leases that are borrowed
+	omitBatchLosses, omitBatchChecksums bool
+	lent                                map[uint64]bool // leases that are borrowed
 }
 
 type fakeNode struct {
 	pb.UnimplementedSeatsServer
 	pb.UnimplementedClusterServer
-	f         *fakeCluster
-	addr      string
-	lis       *bufconn.Listener
-	srv       *grpc.Server
-	blackhole bool
-	mute      bool          // accepts connections but never responds
-	late      time.Duration // how long the node takes to accept a connection
-	down      bool
-	dials     int
+	f           *fakeCluster
+	addr        string
+	lis         *bufconn.Listener
+	srv         *grpc.Server
+	blackhole   bool
+	mute        bool          // accepts connections but never responds
+	acceptDelay time.Duration // how long the node takes to accept a connection
+	down        bool
+	dials       int
 }
 
 type fakeSession struct {
@@ -78,7 +78,7 @@ type fakeSession struct {
 }
 
 func newFake(t *testing.T, addrs ...string) *fakeCluster {
-	f := &fakeCluster{total: 2, lifespan: 120 * time.Second, grace: 60 * time.Second, nodes: map[string]*fakeNode{}, lent: map[uint64]bool{},
+	f := &fakeCluster{total: 2, ttl: 120 * time.Second, grace: 60 * time.Second, nodes: map[string]*fakeNode{}, lent: map[uint64]bool{},
 		sessions: map[string]*fakeSession{}, leader: addrs[0], peers: addrs}
 	for _, a := range addrs {
 		f.addNode(t, a)
@@ -87,7 +87,7 @@ func newFake(t *testing.T, addrs ...string) *fakeCluster {
 }
 
 func (f *fakeCluster) addNode(t *testing.T, addr string) *fakeNode {
-	n := &fakeNode{f: f, addr: addr, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnaryInterceptor(f.nameCluster),
+	n := &fakeNode{f: f, addr: addr, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnaryInterceptor(f.addClusterIDHeader),
 		// Real nodes use the same keepalive policy.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))}
 	pb.RegisterSeatsServer(n.srv, n)
@@ -99,7 +99,7 @@ func (f *fakeCluster) addNode(t *testing.T, addr string) *fakeNode {
 	return n
 }
 
-func (f *fakeCluster) nameCluster(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+func (f *fakeCluster) addClusterIDHeader(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	f.set(func() {
 		if f.id != "" && len(metadata.ValueFromIncomingContext(ctx, clusterKey)) > 0 {
 			_ = grpc.SetHeader(ctx, metadata.Pairs(clusterKey, f.id))
@@ -115,7 +115,7 @@ func (f *fakeCluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	var late time.Duration
 	if n != nil {
 		n.dials++
-		down, hole, mute, late = n.down, n.blackhole, n.mute, n.late
+		down, hole, mute, late = n.down, n.blackhole, n.mute, n.acceptDelay
 	}
 	f.mu.Unlock()
 	switch {
@@ -168,7 +168,7 @@ func (f *fakeCluster) used() int {
 }
 
 // revokeAll revokes all leases, as an operator would.
-func (f *fakeCluster) kill() {
+func (f *fakeCluster) revokeAll() {
 	for _, s := range f.sessions {
 		for _, l := range s.leases {
 			s.lost = append(s.lost, &pb.LostLease{Id: l.Id, FencingToken: l.FencingToken, Feature: l.Feature, Reason: "removed_by_admin"})
@@ -196,8 +196,8 @@ func serve[T any](n *fakeNode, ctx context.Context, method string, req any, do f
 		f.forwards++
 	}
 	leading, hint := f.leader == n.addr, f.leader
-	if f.hint != "" {
-		hint = f.hint
+	if f.leaderHint != "" {
+		hint = f.leaderHint
 	}
 	before, after := f.before, f.after
 	f.mu.Unlock()
@@ -224,7 +224,7 @@ func serve[T any](n *fakeNode, ctx context.Context, method string, req any, do f
 
 func (f *fakeCluster) expire() {
 	for id, s := range f.sessions {
-		if !s.closed && time.Since(s.renewed) >= f.lifespan+f.grace {
+		if !s.closed && time.Since(s.renewed) >= f.ttl+f.grace {
 			delete(f.sessions, id)
 		}
 	}
@@ -245,10 +245,10 @@ func (f *fakeCluster) find(id, secret string, incarnation uint64) (*fakeSession,
 	return s, nil
 }
 
-func (f *fakeCluster) shown(s *fakeSession) []*pb.Lease {
+func (f *fakeCluster) leaseMessages(s *fakeSession) []*pb.Lease {
 	var list []*pb.Lease
 	for _, l := range s.leases {
-		left := f.lifespan - time.Since(s.renewed)
+		left := f.ttl - time.Since(s.renewed)
 		state := "active"
 		if left <= 0 {
 			left, state = 0, "expiring"
@@ -263,7 +263,7 @@ func (f *fakeCluster) shown(s *fakeSession) []*pb.Lease {
 }
 
 func (f *fakeCluster) info(id string, s *fakeSession) *pb.Session {
-	return &pb.Session{Id: id, Incarnation: s.incarnation, HeartbeatMs: uint32(f.lifespan.Milliseconds() / 3)}
+	return &pb.Session{Id: id, Incarnation: s.incarnation, HeartbeatMs: uint32(f.ttl.Milliseconds() / 3)}
 }
 
 func (n *fakeNode) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
@@ -286,7 +286,7 @@ func (n *fakeNode) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.Che
 			return nil, problem(codes.Aborted, lease.StaleRequest, true, 0)
 		}
 		if r.Seq == s.seq && r.Seq != 0 {
-			return &pb.CheckoutResponse{Session: f.info(r.SessionId, s), Leases: f.shown(s), Replayed: true}, s.refused
+			return &pb.CheckoutResponse{Session: f.info(r.SessionId, s), Leases: f.leaseMessages(s), Replayed: true}, s.refused
 		}
 		s.seq, s.refused = max(r.Seq, s.seq), nil
 		var got []*pb.Lease
@@ -305,7 +305,7 @@ func (n *fakeNode) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.Che
 			}
 		}
 		s.renewed = time.Now()
-		for _, l := range f.shown(s) {
+		for _, l := range f.leaseMessages(s) {
 			if slices.ContainsFunc(r.Items, func(it *pb.Item) bool { return it.Feature == l.Feature }) {
 				got = append(got, l)
 			}
@@ -321,7 +321,7 @@ func (n *fakeNode) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResp
 			return nil, err
 		}
 		s.renewed = time.Now()
-		return &pb.RenewResponse{Session: n.f.info(r.SessionId, s), Leases: n.f.shown(s), Lost: s.lost}, nil
+		return &pb.RenewResponse{Session: n.f.info(r.SessionId, s), Leases: n.f.leaseMessages(s), Lost: s.lost}, nil
 	})
 }
 
@@ -387,7 +387,7 @@ func (n *fakeNode) TransferLeadership(ctx context.Context, r *pb.TransferLeaders
 
 // hangTimeout limits waits in real time. It is generous because it only has to detect a hang, and a busy machine must
 // not fail a test.
-const patience = 2 * time.Minute
+const hangTimeout = 2 * time.Minute
 
 func (n *fakeNode) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
 	return serve(n, ctx, "remove", r, func() (*pb.RemovePeerResponse, error) { return &pb.RemovePeerResponse{}, nil })
@@ -439,7 +439,7 @@ func closeNow(c *Client) {
 	_ = c.Close(ctx)
 }
 
-func take(t *testing.T, s *Session, features ...string) *Lease {
+func mustCheckout(t *testing.T, s *Session, features ...string) *Lease {
 	t.Helper()
 	var items []Item
 	for _, f := range features {

@@ -21,7 +21,7 @@ func TestClientInForwardModeUsesOnlyItsConfiguredAddress(t *testing.T) {
 		cfg.Forward = true
 		_, s := f.open(t, cfg, SessionConfig{})
 		for _, feature := range []string{"cad", "mesh"} {
-			take(t, s, feature)
+			mustCheckout(t, s, feature)
 		}
 		// Wait long enough for heartbeats, and for a client that is not in forward mode to fetch the member list.
 		time.Sleep(5 * time.Minute)
@@ -82,11 +82,11 @@ func TestAConnectionThatKeepsReportingNoLeaderIsReplaced(t *testing.T) {
 				return f.dial(ctx, "node-1:7800")
 			}
 			_, s := f.open(t, cfg, SessionConfig{})
-			take(t, s, "cad")
+			mustCheckout(t, s, "cad")
 			time.Sleep(2 * pipelineAfter)
 			f.set(func() { cutOff = true })
 			defer time.AfterFunc(outage, func() { f.set(func() { cutOff = false }) }).Stop()
-			take(t, s, "mesh")
+			mustCheckout(t, s, "mesh")
 			if f.set(func() {}); dials != wantDials {
 				t.Errorf("without a leader for %v: %d connections, want %d", outage, dials, wantDials)
 			}
@@ -118,12 +118,12 @@ func TestTheOnlyReachableAddressIsRetriedSoonAfterATimeout(t *testing.T) {
 				return nil, net.ErrClosed
 			}
 			c, s := f.open(t, cfg, SessionConfig{})
-			take(t, s, "cad")
+			mustCheckout(t, s, "cad")
 			time.Sleep(2 * pipelineAfter)
 			c.routes.Learn(c.routes.ClusterAt("balancer:7800"), []string{"node-1:7800", "node-2:7800"})
 			f.set(func() { stall = true })
 			began := time.Now()
-			take(t, s, "mesh")
+			mustCheckout(t, s, "mesh")
 			if pause := time.Since(began) - DefaultAttemptTimeout; pause < 0 || pause > time.Second {
 				t.Errorf("a firewall that %s packets: the retry came %v after the timeout", firewall, pause)
 			}
@@ -151,10 +151,10 @@ func TestAHeartbeatReconnectsToOneSlowNodeAtATime(t *testing.T) {
 			return conn, err
 		}
 		_, s := f.open(t, cfg, SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		time.Sleep(time.Second)
 		f.set(func() { f.nodes["node-1:7800"].down, f.leader = true, "node-2:7800"; first.Close() })
-		time.Sleep(f.lifespan + f.grace)
+		time.Sleep(f.ttl + f.grace)
 		wantState(t, l, Active)
 		if f.set(func() {}); reconnects != 1 {
 			t.Errorf("%d new connections, want 1", reconnects)

@@ -28,7 +28,7 @@ func (n *fakeNode) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb
 				result = pb.RenewResult_RENEW_RESULT_SESSION_UNKNOWN
 			} else {
 				s.renewed = time.Now()
-				if len(s.lost) > 0 && !f.forgetful {
+				if len(s.lost) > 0 && !f.omitBatchLosses {
 					result = pb.RenewResult_RENEW_RESULT_RENEWED_WITH_NEWS
 				}
 				sum = lease.SumRefs(func(yield func(lease.Ref) bool) {
@@ -40,11 +40,11 @@ func (n *fakeNode) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb
 				})
 			}
 			resp.Results = append(resp.Results, result)
-			resp.RemainingMs = append(resp.RemainingMs, uint32(f.lifespan.Milliseconds()))
+			resp.RemainingMs = append(resp.RemainingMs, uint32(f.ttl.Milliseconds()))
 			resp.GraceMs = append(resp.GraceMs, uint32(f.grace.Milliseconds()))
 			resp.HeldSums = append(resp.HeldSums, sum)
 		}
-		if f.sumless {
+		if f.omitBatchChecksums {
 			resp.HeldSums = nil
 		}
 		return resp, nil
@@ -68,7 +68,7 @@ func (f *fakeCluster) openMany(t *testing.T, n int) []*Lease {
 		if err != nil {
 			t.Fatal(err)
 		}
-		leases = append(leases, take(t, s, "cad"))
+		leases = append(leases, mustCheckout(t, s, "cad"))
 		time.Sleep(40 * time.Second / time.Duration(n))
 	}
 	return leases
@@ -123,7 +123,7 @@ func TestBatchResponseWithAWrongChecksumDoesNotRenewTheLease(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 3)
 		f.set(func() {
-			f.forgetful = true
+			f.omitBatchLosses = true
 			l := f.sessions[leases[1].Session().ID().String()].leases[0]
 			l.Id, l.FencingToken = 9999, 9999
 		})
@@ -146,7 +146,7 @@ func TestHeartbeatsAreSentSinglyIfNodesLackBatchSupport(t *testing.T) {
 				return nil
 			}
 		},
-		"responses have no checksums": func(f *fakeCluster) { f.sumless = true },
+		"responses have no checksums": func(f *fakeCluster) { f.omitBatchChecksums = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -192,7 +192,7 @@ func TestSuspendedSessionIsResumedFromItsSavedState(t *testing.T) {
 		var kept SavedSession
 		remember := func(s SavedSession) error { kept = s; return nil }
 		_, first := f.open(t, f.config("a:1"), SessionConfig{Remember: remember})
-		l := take(t, first, "cad")
+		l := mustCheckout(t, first, "cad")
 		first.Suspend()
 		if l.Valid() || f.seatsInUse() != 1 || f.count("checkin") != 0 {
 			t.Fatalf("after a suspend: valid %v, %d seats in use, %d check-ins", l.Valid(), f.seatsInUse(), f.count("checkin"))
@@ -230,7 +230,7 @@ func TestSessionThatReportsIdleTimeIsNotBatched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		time.Sleep(2 * time.Minute)
 		if n := told.Load(); n < 3 {
 			t.Errorf("Idle was called %d times in three heartbeat intervals", n)

@@ -17,7 +17,7 @@ func TestHeartbeatEveryThirdOfTheTTLKeepsLeasesActive(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		a, b := take(t, s, "cad"), take(t, s, "mesh")
+		a, b := mustCheckout(t, s, "cad"), mustCheckout(t, s, "mesh")
 		start := time.Now()
 		for time.Since(start) < 20*time.Minute {
 			time.Sleep(7 * time.Second)
@@ -41,7 +41,7 @@ func TestHeartbeatJitterIsEarlyAndNeverLate(t *testing.T) {
 			cfg := f.config("a:1")
 			cfg.Jitter = func() float64 { return c.random }
 			_, s := f.open(t, cfg, SessionConfig{})
-			take(t, s, "cad")
+			mustCheckout(t, s, "cad")
 			time.Sleep(c.want - time.Millisecond)
 			synctest.Wait()
 			if n := f.count("renew"); n != 0 {
@@ -62,7 +62,7 @@ func TestCheckIntervalShortensTheHeartbeatIntervalDownToAMinimum(t *testing.T) {
 		cfg := f.config("a:1")
 		cfg.CheckInterval, cfg.Jitter = time.Second, func() float64 { return 0 }
 		_, s := f.open(t, cfg, SessionConfig{})
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		time.Sleep(61 * time.Second)
 		if n := f.count("renew"); n != 6 {
 			t.Errorf("%d heartbeats in a minute, want 6: every 10 s", n)
@@ -75,7 +75,7 @@ func TestFrequentCheckoutsDoNotPostponeTheHeartbeat(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		for range 20 {
-			take(t, s, "cad")
+			mustCheckout(t, s, "cad")
 			time.Sleep(10 * time.Second)
 		}
 		if n := f.count("renew"); n < 4 {
@@ -87,7 +87,7 @@ func TestFrequentCheckoutsDoNotPostponeTheHeartbeat(t *testing.T) {
 func TestLeaseDeadlineIsMeasuredFromWhenTheRequestWasSent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
-		f.lifespan, f.grace = 30*time.Second, 10*time.Second
+		f.ttl, f.grace = 30*time.Second, 10*time.Second
 		cfg := f.config("a:1")
 		cfg.AttemptTimeout = time.Minute
 		_, s := f.open(t, cfg, SessionConfig{})
@@ -96,7 +96,7 @@ func TestLeaseDeadlineIsMeasuredFromWhenTheRequestWasSent(t *testing.T) {
 			return nil
 		}
 		sent := time.Now()
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		f.set(func() { f.nodes["a:1"].blackhole, f.leader = true, "" })
 		time.Sleep(time.Until(sent.Add(29939 * time.Millisecond)))
 		wantState(t, l, Active)
@@ -125,7 +125,7 @@ func TestLostChannelClosesOnExpiryWithoutPolling(t *testing.T) {
 				t.Errorf("change to %v, want %v", c.To, want)
 			}
 		}})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		lost := l.Lost()
 		f.set(func() { f.leader = "" })
 		start := time.Now()
@@ -144,7 +144,7 @@ func TestLeaseLostInAnOutageRecoversIfTheClusterStillHoldsIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		token := l.Token()
 		f.set(func() { f.leader = "" })
 		<-l.Lost()
@@ -170,7 +170,7 @@ func TestFirstValidityCheckAfterSystemSuspendDetectsExpiry(t *testing.T) {
 		cfg := f.config("a:1")
 		cfg.Clock = clock.now
 		_, s := f.open(t, cfg, SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		clock.suspend(3 * time.Minute) // timers do not advance during a suspend
 		if l.Valid() {
 			t.Error("valid after sleeping past the deadline")
@@ -189,7 +189,7 @@ func TestLeaseRecoversWithOneHeartbeatAfterTheClockJumpsForward(t *testing.T) {
 		cfg := f.config("a:1")
 		cfg.Clock = clock.now
 		_, s := f.open(t, cfg, SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		token := l.Token()
 		clock.suspend(24 * time.Hour) // only the client's clock jumps
 		if l.Valid() {
@@ -210,7 +210,7 @@ func TestSystemSuspendTriggersAHeartbeatWithoutAValidityCheck(t *testing.T) {
 		cfg := f.config("a:1")
 		cfg.Clock = clock.now
 		_, s := f.open(t, cfg, SessionConfig{})
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		time.Sleep(time.Second)
 		clock.suspend(time.Minute)
 		time.Sleep(6 * time.Second)
@@ -225,8 +225,8 @@ func TestRevokedLeaseIsLostAtTheNextHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
-		f.set(f.kill)
+		l := mustCheckout(t, s, "cad")
+		f.set(f.revokeAll)
 		<-l.Lost()
 		if l.Reason() != "removed_by_admin" || l.Valid() {
 			t.Errorf("reason %q, valid %v", l.Reason(), l.Valid())
@@ -241,13 +241,13 @@ func TestUnknownSessionLosesItsLeasesAndGetsANewID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l, id := take(t, s, "cad"), s.ID()
+		l, id := mustCheckout(t, s, "cad"), s.ID()
 		f.set(func() { clear(f.sessions) })
 		<-l.Lost()
 		if l.Reason() != lease.SessionUnknown || s.ID() == id {
 			t.Errorf("reason %q, id changed: %v", l.Reason(), s.ID() != id)
 		}
-		if again := take(t, s, "cad"); !again.Valid() {
+		if again := mustCheckout(t, s, "cad"); !again.Valid() {
 			t.Error("the new session gets no seat")
 		}
 	})
@@ -257,9 +257,9 @@ func TestCheckoutOnAnUnknownSessionRetriesWithANewOne(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		old := take(t, s, "cad")
+		old := mustCheckout(t, s, "cad")
 		f.set(func() { clear(f.sessions) })
-		if !take(t, s, "mesh").Valid() || old.Valid() {
+		if !mustCheckout(t, s, "mesh").Valid() || old.Valid() {
 			t.Error("want the new lease valid and the old one lost")
 		}
 	})
@@ -269,7 +269,7 @@ func TestNewerIncarnationFencesTheSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		f.set(func() { f.sessions[s.ID().String()].incarnation = 9 })
 		<-l.Lost()
 		if l.Reason() != lease.Fenced {
@@ -288,7 +288,7 @@ func TestHeartbeatsContinueAfterTheAccessTokenIsRejected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		f.set(func() {
 			f.before = func(string, any) error { return problem(codes.PermissionDenied, lease.Forbidden, true, 0) }
 		})
@@ -307,7 +307,7 @@ func TestFailedHeartbeatIsRetriedWellBeforeTheDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		var failing atomic.Int32
 		f.set(func() {
 			f.before = func(method string, _ any) error {
@@ -330,7 +330,7 @@ func TestLeaseOfAnAbandonedCheckoutIsCheckedIn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		keep := take(t, s, "mesh")
+		keep := mustCheckout(t, s, "mesh")
 		var applied atomic.Bool
 		f.set(func() {
 			f.after = func(method string, _ any) error {
@@ -365,14 +365,14 @@ func TestLeaseThatIsAlreadyExpiringWhenGrantedIsRenewedImmediately(t *testing.T)
 				f.set(func() {
 					f.after = nil
 					for _, x := range f.sessions {
-						x.renewed = x.renewed.Add(-f.lifespan - f.grace/2)
+						x.renewed = x.renewed.Add(-f.ttl - f.grace/2)
 					}
 				})
 				return problem(codes.Unavailable, UnknownOutcome, false, 0)
 			}
 			return nil
 		}
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		wantState(t, l, Active)
 		if f.count("renew") != 1 {
 			t.Errorf("%d renewals, want one at once", f.count("renew"))
@@ -394,9 +394,9 @@ func TestHangingCallsDoNotDelayTheHeartbeat(t *testing.T) {
 	t.Run("a checkout hangs while a check-in is pending", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			f := newFake(t, "a:1")
-			f.lifespan, f.grace = 3*time.Second, 2*time.Second
+			f.ttl, f.grace = 3*time.Second, 2*time.Second
 			_, s := f.open(t, f.config("a:1"), SessionConfig{})
-			kept, back := take(t, s, "cad"), take(t, s, "mesh")
+			kept, back := mustCheckout(t, s, "cad"), mustCheckout(t, s, "mesh")
 			f.before = func(_ string, req any) error {
 				if _, ok := req.(*pb.CheckoutRequest); ok {
 					time.Sleep(5 * time.Second)
@@ -416,10 +416,10 @@ func TestHangingCallsDoNotDelayTheHeartbeat(t *testing.T) {
 	t.Run("a node does not respond to the request for the member list", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			f := newFake(t, "a:1", "b:1")
-			f.lifespan, f.grace = time.Second, time.Second
+			f.ttl, f.grace = time.Second, time.Second
 			f.nodes["a:1"].blackhole, f.leader = true, "b:1"
 			_, s := f.open(t, f.config("a:1", "b:1"), SessionConfig{})
-			stays(t, take(t, s, "cad"))
+			stays(t, mustCheckout(t, s, "cad"))
 		})
 	})
 }

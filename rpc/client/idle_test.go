@@ -32,12 +32,12 @@ func TestHeartbeatReportsTheIdleTime(t *testing.T) {
 			return nil
 		}
 		_, quiet := f.open(t, f.config("a:1"), SessionConfig{})
-		take(t, quiet, "mesh")
+		mustCheckout(t, quiet, "mesh")
 		if err := quiet.Renew(t.Context()); err != nil || told.Load() != -1 {
 			t.Errorf("%v; without an Idle callback, the heartbeat reported %d", err, told.Load())
 		}
 		_, s := f.open(t, f.config("a:1"), SessionConfig{Idle: func() time.Duration { return time.Duration(idle.Load()) }})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		idle.Store(int64(20 * time.Minute))
 		if err := s.Renew(t.Context()); err != nil || told.Load() != (20*time.Minute).Milliseconds() {
 			t.Errorf("%v; the heartbeat reported %d ms", err, told.Load())
@@ -134,7 +134,7 @@ func TestWaitingCheckoutDoesNotBlockOtherCallsOfTheSession(t *testing.T) {
 		free := make(chan struct{})
 		waiting := f.queue(free)
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		cad := take(t, s, "cad")
+		cad := mustCheckout(t, s, "cad")
 		got := make(chan error, 2)
 		for range cap(got) {
 			go func() {
@@ -149,7 +149,7 @@ func TestWaitingCheckoutDoesNotBlockOtherCallsOfTheSession(t *testing.T) {
 		if err := cad.Close(); err != nil || waiting.Load() != 2 {
 			t.Errorf("%v, %d wait, want both still at the node", err, waiting.Load())
 		}
-		take(t, s, "solver")
+		mustCheckout(t, s, "solver")
 		if waiting.Load() != 2 {
 			t.Errorf("%d wait, want both still at the node", waiting.Load())
 		}

@@ -14,7 +14,7 @@ func TestLostLeaseErrorSaysWhyItsHeartbeatsWereRejected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{Reacquire: true})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		f.set(func() {
 			f.before = func(string, any) error { return problem(codes.Unauthenticated, Unauthenticated, true, 0) }
 		})
@@ -40,11 +40,11 @@ func TestReacquireChecksForRevocationAfterSystemSuspend(t *testing.T) {
 			cfg := f.config("a:1")
 			cfg.Clock = clock.now
 			_, s := f.open(t, cfg, SessionConfig{Reacquire: true})
-			l := take(t, s, "cad")
+			l := mustCheckout(t, s, "cad")
 			before := l.Ref()
 			synctest.Wait()
 			if revoked {
-				f.set(f.kill)
+				f.set(f.revokeAll)
 			}
 			clock.suspend(time.Hour)
 			err := l.WaitValid(t.Context())

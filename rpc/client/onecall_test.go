@@ -14,7 +14,7 @@ import (
 )
 
 // mustCheckoutCAD checks out a seat of "cad" and holds it until the test ends.
-func granted(t *testing.T, options ...client.Option) *client.Lease {
+func mustCheckoutCAD(t *testing.T, options ...client.Option) *client.Lease {
 	t.Helper()
 	lic, err := client.Checkout(t.Context(), "cad", options...)
 	if err != nil {
@@ -25,7 +25,7 @@ func granted(t *testing.T, options ...client.Option) *client.Lease {
 }
 
 // wantCheckoutError checks that a checkout of "cad" fails with the given error, and returns the error's message.
-func refused(t *testing.T, want error, options ...client.Option) string {
+func wantCheckoutError(t *testing.T, want error, options ...client.Option) string {
 	t.Helper()
 	lic, err := client.Checkout(t.Context(), "cad", options...)
 	if err == nil {
@@ -60,26 +60,26 @@ func withoutKeys(c *clienttest.Cluster) client.Option {
 
 func TestCheckoutFailuresMatchTheirSentinelErrors(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
-		refused(t, client.ErrNoFeature, c.Option())
+		wantCheckoutError(t, client.ErrNoFeature, c.Option())
 		c.License("cad", 1)
 		c.Refuse(lease.Excluded)
-		refused(t, client.ErrExcluded, c.Option())
+		wantCheckoutError(t, client.ErrExcluded, c.Option())
 		c.Refuse("")
-		granted(t, c.Option())
-		refused(t, client.ErrNoSeats, c.Option())
-		refused(t, client.ErrInvalid, c.Option(), client.WithConfig(client.Config{Addresses: []string{"a:x"}}))
-		refused(t, client.ErrInvalid, c.Option(), client.WithVendorKeys(""))
-		refused(t, client.ErrInvalid, withoutKeys(c), client.WithConfig(client.Config{RequireBound: true}))
+		mustCheckoutCAD(t, c.Option())
+		wantCheckoutError(t, client.ErrNoSeats, c.Option())
+		wantCheckoutError(t, client.ErrInvalid, c.Option(), client.WithConfig(client.Config{Addresses: []string{"a:x"}}))
+		wantCheckoutError(t, client.ErrInvalid, c.Option(), client.WithVendorKeys(""))
+		wantCheckoutError(t, client.ErrInvalid, withoutKeys(c), client.WithConfig(client.Config{RequireBound: true}))
 	})
 }
 
 func TestCheckoutAndCloseFailFastWithoutAServer(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
-		lic := granted(t, c.Option())
+		lic := mustCheckoutCAD(t, c.Option())
 		c.Disconnect()
 		began := time.Now()
-		message := refused(t, client.ErrUnreachable, c.Option())
+		message := wantCheckoutError(t, client.ErrUnreachable, c.Option())
 		if took := time.Since(began); took > 2*time.Second || message != "cannot connect to the license server at clienttest.invalid:7800 (connection refused)" {
 			t.Errorf("after %v: %s", took, message)
 		}
@@ -99,7 +99,7 @@ func TestWaitingCheckoutAndOpenSessionSurviveAServerRestart(t *testing.T) {
 			time.AfterFunc(15*time.Second, c.Reconnect)
 		}
 		restart()
-		lic := granted(t, c.Option(), client.WithWait(time.Minute))
+		lic := mustCheckoutCAD(t, c.Option(), client.WithWait(time.Minute))
 		restart()
 		if _, err := lic.Session().Checkout(t.Context(), client.Item{Feature: "mesh"}); err != nil || !lic.Valid() {
 			t.Error(err, lic.Reason())
@@ -110,7 +110,7 @@ func TestWaitingCheckoutAndOpenSessionSurviveAServerRestart(t *testing.T) {
 func TestRetakeRecoversAnExpiredLeaseButNotARevokedOne(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
-		lic := granted(t, c.Option())
+		lic := mustCheckoutCAD(t, c.Option())
 		before := lic.Token()
 		c.Disconnect()
 		c.Advance(10 * time.Minute)
@@ -135,7 +135,7 @@ func TestOnlineAndBorrowedLeasesReportTheirLicense(t *testing.T) {
 		c.Borrow("cad", time.Hour)
 		want := client.License{ID: "test-cad", Customer: clienttest.Customer, Vendor: clienttest.Vendor, Variant: "pro", Expires: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)}
 		for i, way := range []client.Option{c.Option(), withoutKeys(c), c.Option(), withoutKeys(c)} {
-			if lic := granted(t, way); lic.License() != want || (lic.Borrowed() != nil) != (i < 2) {
+			if lic := mustCheckoutCAD(t, way); lic.License() != want || (lic.Borrowed() != nil) != (i < 2) {
 				t.Errorf("seat %d: %+v, borrowed: %v", i, lic.License(), lic.Borrowed() != nil)
 			}
 		}
@@ -146,9 +146,9 @@ func TestCheckoutPrefersABorrowedSeatAndSendsNoRequest(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 2)
 		c.Borrow("cad", time.Hour)
-		_ = granted(t, c.Option()).Close()
+		_ = mustCheckoutCAD(t, c.Option()).Close()
 		wantInUse(t, c, 1)
-		granted(t, c.Option(), client.WithConfig(client.Config{Dial: func(context.Context, string) (net.Conn, error) {
+		mustCheckoutCAD(t, c.Option(), client.WithConfig(client.Config{Dial: func(context.Context, string) (net.Conn, error) {
 			t.Error("the client dialed the cluster")
 			return nil, net.ErrClosed
 		}}))
@@ -159,7 +159,7 @@ func TestLeaseIsLostWhenItsBorrowedSeatExpiresOrIsRevoked(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.Borrow("cad", 20*time.Minute)
-		lic := granted(t, c.Option())
+		lic := mustCheckoutCAD(t, c.Option())
 		c.Advance(time.Hour) // the session renews the borrowed seat during this time
 		c.Disconnect()
 		began, left := time.Now(), lic.Remaining()
@@ -168,7 +168,7 @@ func TestLeaseIsLostWhenItsBorrowedSeatExpiresOrIsRevoked(t *testing.T) {
 			t.Errorf("lost after %v with %v left", time.Since(began), left)
 		}
 		wantLost(t, lic, "expired")
-		if message := refused(t, client.ErrUnreachable, c.Option()); !strings.Contains(message, "the borrowed seat of cad expired at") {
+		if message := wantCheckoutError(t, client.ErrUnreachable, c.Option()); !strings.Contains(message, "the borrowed seat of cad expired at") {
 			t.Error(message)
 		}
 		c.Reconnect()
@@ -188,8 +188,8 @@ func TestABorrowedSeatIsFoundOfflineAfterACrash(t *testing.T) {
 		c.License("cad", 1)
 		c.Borrow("cad", time.Hour)
 		c.Disconnect()
-		granted(t, c.Option()).Session().Suspend()
-		granted(t, c.Option())
+		mustCheckoutCAD(t, c.Option()).Session().Suspend()
+		mustCheckoutCAD(t, c.Option())
 	})
 }
 
@@ -198,7 +198,7 @@ func TestCheckoutOfBorrowedAndOnlineSeatsIsAtomic(t *testing.T) {
 		c.License("cad", 1)
 		c.License("mesh", 1)
 		c.Borrow("mesh", time.Hour)
-		s := granted(t, c.Option()).Session()
+		s := mustCheckoutCAD(t, c.Option()).Session()
 		if _, err := s.Checkout(t.Context(), client.Item{Feature: "mesh"}, client.Item{Feature: "none"}); !errors.Is(err, client.ErrNoFeature) || len(s.Leases()) != 1 {
 			t.Errorf("%v, with %d leases", err, len(s.Leases()))
 		}
@@ -215,7 +215,7 @@ func TestBorrowingABorrowedSeatExtendsItsBorrowPeriod(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		for _, term := range []time.Duration{time.Hour, 5 * time.Hour} {
-			lic := granted(t, c.Option())
+			lic := mustCheckoutCAD(t, c.Option())
 			seat, err := lic.Borrow(t.Context(), term, c.SessionConfig().BorrowFolder)
 			_ = lic.Close()
 			if err != nil || seat.Remaining() < term-time.Minute {
@@ -230,10 +230,10 @@ func TestCheckoutDetectsThatItsBorrowedSeatWasRevoked(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.Borrow("cad", time.Hour)
-		_ = granted(t, c.Option()).Close()
+		_ = mustCheckoutCAD(t, c.Option()).Close()
 		c.TakeBack("cad")
 		c.Advance(10 * time.Minute)
-		if message := refused(t, client.ErrNoSeats, c.Option()); !strings.Contains(message, "revoked") {
+		if message := wantCheckoutError(t, client.ErrNoSeats, c.Option()); !strings.Contains(message, "revoked") {
 			t.Error(message)
 		}
 	})

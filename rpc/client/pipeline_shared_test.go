@@ -71,7 +71,7 @@ func (n *fakeNode) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, 
 		f.set(func() { f.streams.messages++; f.streams.carried += len(r.Calls) })
 		answers := &pb.PipelineResponse{}
 		for _, call := range r.Calls {
-			a, method := n.answer(stream.Context(), call)
+			a, method := n.handlePipelineCall(stream.Context(), call)
 			f.mu.Lock()
 			lost, held := f.streams.lost != nil && f.streams.lost(method), f.streams.held
 			leading, leader := f.leader == n.addr, f.leader
@@ -97,7 +97,7 @@ func (n *fakeNode) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, 
 }
 
 // handlePipelineCall handles one call from a stream by passing it to the unary handler.
-func (n *fakeNode) answer(ctx context.Context, call *pb.PipelineCall) (a *pb.PipelineAnswer, method string) {
+func (n *fakeNode) handlePipelineCall(ctx context.Context, call *pb.PipelineCall) (a *pb.PipelineAnswer, method string) {
 	a = &pb.PipelineAnswer{Number: call.Number}
 	var err error
 	switch of := call.Of.(type) {
@@ -132,7 +132,7 @@ func (n *fakeNode) answer(ctx context.Context, call *pb.PipelineCall) (a *pb.Pip
 
 // newStreamingClient returns a fake cluster, a client that already sends its calls over a stream, and the given number
 // of sessions of that client.
-func streaming(t *testing.T, sessions int, addrs ...string) (*fakeCluster, *Client, []*Session) {
+func newStreamingClient(t *testing.T, sessions int, addrs ...string) (*fakeCluster, *Client, []*Session) {
 	t.Helper()
 	f := newFake(t, addrs...)
 	f.total, f.streams.offered = math.MaxInt32, true
@@ -146,17 +146,17 @@ func streaming(t *testing.T, sessions int, addrs ...string) (*fakeCluster, *Clie
 		list = append(list, more)
 	}
 	for range 2 {
-		if err := take(t, list[0], "warm").Close(); err != nil {
+		if err := mustCheckout(t, list[0], "warm").Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := f.announce(func(s streams) int { return s.open }); n != 1 {
+	if n := f.streamStat(func(s streams) int { return s.open }); n != 1 {
 		t.Fatalf("%d streams are open, want one", n)
 	}
 	return f, c, list
 }
 
-func (f *fakeCluster) announce(at func(streams) int) int {
+func (f *fakeCluster) streamStat(at func(streams) int) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return at(f.streams)
@@ -164,8 +164,8 @@ func (f *fakeCluster) announce(at func(streams) int) int {
 
 func TestManySessionsShareOneStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, _, list := streaming(t, 50, "a:1", "b:1")
-		before := f.announce(func(s streams) int { return s.carried })
+		f, _, list := newStreamingClient(t, 50, "a:1", "b:1")
+		before := f.streamStat(func(s streams) int { return s.carried })
 		leases := make([]*Lease, len(list))
 		var all sync.WaitGroup
 		for i, s := range list {
@@ -189,8 +189,8 @@ func TestManySessionsShareOneStream(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		carried := f.announce(func(s streams) int { return s.carried }) - before
-		if tried := f.announce(func(s streams) int { return s.tried }); carried != 3*len(list) || tried != 1 {
+		carried := f.streamStat(func(s streams) int { return s.carried }) - before
+		if tried := f.streamStat(func(s streams) int { return s.tried }); carried != 3*len(list) || tried != 1 {
 			t.Errorf("%d calls over %d streams, want %d over one", carried, tried, 3*len(list))
 		}
 		if n := f.seatsInUse(); n != 0 {
@@ -203,7 +203,7 @@ func TestCallOnABrokenStreamIsRetriedWithTheSameSequenceNumber(t *testing.T) {
 	for _, method := range []string{"checkout", "checkin", "renew"} {
 		t.Run(method, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				f, _, list := streaming(t, 1, "a:1")
+				f, _, list := newStreamingClient(t, 1, "a:1")
 				s := list[0]
 				var seqs []uint64
 				losses := 0
@@ -221,7 +221,7 @@ func TestCallOnABrokenStreamIsRetriedWithTheSameSequenceNumber(t *testing.T) {
 						return nil
 					}
 				})
-				l := take(t, s, "cad")
+				l := mustCheckout(t, s, "cad")
 				if err := s.Renew(t.Context()); err != nil {
 					t.Error(err)
 				}
@@ -242,7 +242,7 @@ func TestCallOnABrokenStreamIsRetriedWithTheSameSequenceNumber(t *testing.T) {
 // The error that ends a stream names the new leader, but does not say whether the call in flight was applied.
 func TestLeaderChangeDuringAStreamedCheckoutTakesOnlyOneSeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, _, list := streaming(t, 1, "a:1", "b:1")
+		f, _, list := newStreamingClient(t, 1, "a:1", "b:1")
 		f.set(func() {
 			f.streams.lost = func(string) bool {
 				moved := f.leader == "b:1"
@@ -250,17 +250,17 @@ func TestLeaderChangeDuringAStreamedCheckoutTakesOnlyOneSeat(t *testing.T) {
 				return !moved
 			}
 		})
-		l := take(t, list[0], "cad")
+		l := mustCheckout(t, list[0], "cad")
 		if n := f.seatsInUse(); n != 1 || !l.Valid() {
 			t.Errorf("%d seats in use, the lease is %v", n, l.State())
 		}
 		for range 2 {
-			if err := take(t, list[0], "more").Close(); err != nil {
+			if err := mustCheckout(t, list[0], "more").Close(); err != nil {
 				t.Error(err)
 			}
 		}
 		synctest.Wait()
-		if open, tried := f.announce(func(s streams) int { return s.open }), f.announce(func(s streams) int { return s.tried }); open != 1 || tried < 2 {
+		if open, tried := f.streamStat(func(s streams) int { return s.open }), f.streamStat(func(s streams) int { return s.tried }); open != 1 || tried < 2 {
 			t.Errorf("%d streams open of %d, want one at the new leader", open, tried)
 		}
 	})
@@ -269,10 +269,10 @@ func TestLeaderChangeDuringAStreamedCheckoutTakesOnlyOneSeat(t *testing.T) {
 // If a stream ends with "not the leader", the client must not assume that the calls it had sent were not applied.
 func TestCallInFlightWhenLeadershipIsLostHasAnUnknownOutcome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, _, list := streaming(t, 1, "a:1", "b:1")
+		f, _, list := newStreamingClient(t, 1, "a:1", "b:1")
 		f.set(func() {
 			f.streams.lost = func(string) bool {
-				f.leader, f.hint = "nobody", ""
+				f.leader, f.leaderHint = "nobody", ""
 				return true
 			}
 		})
@@ -286,7 +286,7 @@ func TestCallInFlightWhenLeadershipIsLostHasAnUnknownOutcome(t *testing.T) {
 
 func TestCanceledCallLeavesTheStreamUsable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, c, list := streaming(t, 2, "a:1")
+		f, c, list := newStreamingClient(t, 2, "a:1")
 		held := make(chan struct{})
 		f.set(func() { f.streams.held = held })
 		ctx, cancel := context.WithCancel(t.Context())
@@ -310,9 +310,9 @@ func TestCanceledCallLeavesTheStreamUsable(t *testing.T) {
 		p.mu.Unlock()
 		f.set(func() { f.streams.held = nil })
 		close(held)
-		take(t, list[1], "cad")
+		mustCheckout(t, list[1], "cad")
 		synctest.Wait()
-		if tried := f.announce(func(s streams) int { return s.tried }); tried != 1 {
+		if tried := f.streamStat(func(s streams) int { return s.tried }); tried != 1 {
 			t.Errorf("%d streams, want the same one", tried)
 		}
 		time.Sleep(time.Minute) // a heartbeat finds the abandoned lease and checks it in
@@ -324,7 +324,7 @@ func TestCanceledCallLeavesTheStreamUsable(t *testing.T) {
 
 func TestStreamedErrorsAreHandledLikeUnaryErrors(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, _, list := streaming(t, 1, "a:1")
+		f, _, list := newStreamingClient(t, 1, "a:1")
 		f.set(func() { f.total = 0 })
 		if _, err := list[0].Checkout(t.Context(), Item{Feature: "cad"}); !reasonIs(err, lease.NoSeats) {
 			t.Errorf("%v, want no seats", err)
@@ -340,7 +340,7 @@ func TestStreamedErrorsAreHandledLikeUnaryErrors(t *testing.T) {
 			}
 		})
 		began := time.Now()
-		take(t, list[0], "cad")
+		mustCheckout(t, list[0], "cad")
 		if took := time.Since(began); took < 6*time.Second {
 			t.Errorf("succeeded after %v, although the server twice asked for a wait of 3 s", took)
 		}
@@ -359,19 +359,19 @@ func TestCallsFallBackToUnaryIfNoStreamIsAvailable(t *testing.T) {
 				set(&f.streams)
 				_, s := f.open(t, f.config("a:1"), SessionConfig{})
 				for range 10 {
-					if err := take(t, s, "cad").Close(); err != nil {
+					if err := mustCheckout(t, s, "cad").Close(); err != nil {
 						t.Fatal(err)
 					}
 				}
-				if n := f.announce(func(s streams) int { return s.tried }); n != 1 || f.count("checkout") != 10 {
+				if n := f.streamStat(func(s streams) int { return s.tried }); n != 1 || f.count("checkout") != 10 {
 					t.Errorf("a stream was tried %d times in %d checkouts, want once in 10", n, f.count("checkout"))
 				}
 				f.set(func() { f.streams = streams{offered: true, tried: 1} })
 				time.Sleep(unaryAfterNone)
 				for range 2 {
-					take(t, s, "cad")
+					mustCheckout(t, s, "cad")
 				}
-				if n := f.announce(func(s streams) int { return s.open }); n != 1 {
+				if n := f.streamStat(func(s streams) int { return s.open }); n != 1 {
 					t.Errorf("%d streams after a while, want one", n)
 				}
 			})
@@ -382,11 +382,11 @@ func TestCallsFallBackToUnaryIfNoStreamIsAvailable(t *testing.T) {
 // The heartbeats of a single session are not enough traffic to keep a stream open.
 func TestIdleClientClosesItsStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, _, list := streaming(t, 1, "a:1")
-		take(t, list[0], "cad")
+		f, _, list := newStreamingClient(t, 1, "a:1")
+		mustCheckout(t, list[0], "cad")
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
-		if n := f.announce(func(s streams) int { return s.open }); n != 0 {
+		if n := f.streamStat(func(s streams) int { return s.open }); n != 0 {
 			t.Errorf("%d streams are open after minutes of heartbeats alone", n)
 		}
 		if f.count("renew") < 5 || f.seatsInUse() != 1 {
@@ -420,7 +420,7 @@ func TestPipelineBatchesConcurrentCalls(t *testing.T) {
 		}
 		p.mu.Unlock()
 		all.Wait()
-		if n, carried := f.announce(func(s streams) int { return s.messages }), f.announce(func(s streams) int { return s.carried }); carried != calls || n > calls/2 {
+		if n, carried := f.streamStat(func(s streams) int { return s.messages }), f.streamStat(func(s streams) int { return s.carried }); carried != calls || n > calls/2 {
 			t.Errorf("%d calls in %d messages", carried, n)
 		}
 		if _, err := p.Renew(t.Context(), &pb.RenewRequest{SessionSecret: strings.Repeat("x", maxRequest)}); status.Code(err) != codes.InvalidArgument {

@@ -27,12 +27,12 @@ type relay struct {
 	pb.UnimplementedSeatsServer
 	to pb.SeatsClient
 
-	mu     sync.Mutex
-	nonces int
-	first  *pb.Proof
+	mu         sync.Mutex
+	proofCount int
+	first      *pb.Proof
 	// editRequest and editResponse may be nil. editResponse returns the proof to send to the client.
-	request func(*pb.CheckoutRequest)
-	answer  func([]*pb.Lease, *pb.Proof) *pb.Proof
+	editRequest  func(*pb.CheckoutRequest)
+	editResponse func([]*pb.Lease, *pb.Proof) *pb.Proof
 	// heartbeat, if set, replaces the interval that the cluster asks for.
 	heartbeat time.Duration
 }
@@ -49,27 +49,27 @@ func startRelay(t *testing.T, c *clienttest.Cluster) (*relay, client.Option) {
 	return r, client.WithConfig(client.Config{Dial: func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }})
 }
 
-func (r *relay) change(answer func([]*pb.Lease, *pb.Proof) *pb.Proof) {
+func (r *relay) setEditResponse(answer func([]*pb.Lease, *pb.Proof) *pb.Proof) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.answer = answer
+	r.editResponse = answer
 }
 
 func (r *relay) pass(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p != nil {
-		r.nonces++
+		r.proofCount++
 	}
-	if r.first = cmp.Or(r.first, p); r.answer == nil {
+	if r.first = cmp.Or(r.first, p); r.editResponse == nil {
 		return p
 	}
-	return r.answer(leases, p)
+	return r.editResponse(leases, p)
 }
 
 func (r *relay) Checkout(ctx context.Context, req *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
-	if r.request != nil {
-		r.request(req)
+	if r.editRequest != nil {
+		r.editRequest(req)
 	}
 	a, err := r.to.Checkout(ctx, req)
 	if err == nil {
@@ -101,9 +101,9 @@ func TestReplayedOrMissingProofIsRejectedAsNotGenuine(t *testing.T) {
 			clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 				c.License("cad", 2)
 				r, relayed := startRelay(t, c)
-				running := granted(t, c.Option(), relayed)
-				r.change(func([]*pb.Lease, *pb.Proof) *pb.Proof { return instead(r) })
-				refused(t, client.ErrNotGenuine, c.Option(), relayed)
+				running := mustCheckoutCAD(t, c.Option(), relayed)
+				r.setEditResponse(func([]*pb.Lease, *pb.Proof) *pb.Proof { return instead(r) })
+				wantCheckoutError(t, client.ErrNotGenuine, c.Option(), relayed)
 				wantInUse(t, c, 1)
 				c.Advance(66 * time.Minute)
 				wantLost(t, running, client.NotGenuine)
@@ -117,13 +117,13 @@ func TestProofsAreRequestedHourlyAndOnlyWithVendorKeys(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 2)
 		plain, relayed := startRelay(t, c)
-		granted(t, withoutKeys(c), relayed)
+		mustCheckoutCAD(t, withoutKeys(c), relayed)
 		keyed, relayed := startRelay(t, c)
-		lic := granted(t, c.Option(), relayed)
+		lic := mustCheckoutCAD(t, c.Option(), relayed)
 		c.License("cad", 1) // reducing the count does not revoke existing leases
 		c.Advance(150 * time.Minute)
-		if plain.nonces != 0 || keyed.nonces != 3 || !lic.Valid() {
-			t.Errorf("%d proofs without keys, %d with; %s", plain.nonces, keyed.nonces, lic.Reason())
+		if plain.proofCount != 0 || keyed.proofCount != 3 || !lic.Valid() {
+			t.Errorf("%d proofs without keys, %d with; %s", plain.proofCount, keyed.proofCount, lic.Reason())
 		}
 	})
 }
@@ -133,19 +133,19 @@ func TestClientTrustsOnlyTheSignedDetailsOfALease(t *testing.T) {
 		c.License("cad", 1)
 		c.License("viewer", 1)
 		r, relayed := startRelay(t, c)
-		r.change(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
+		r.setEditResponse(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
 			for _, l := range leases {
 				l.Feature, l.Count, l.Variant, l.RemainingMs = "cad", 9, "pro", math.MaxUint32
 			}
 			return p
 		})
-		lic := granted(t, c.Option(), relayed)
+		lic := mustCheckoutCAD(t, c.Option(), relayed)
 		c.Advance(time.Minute)
 		if lic.Count() != 1 || lic.License().Variant != "" || lic.Remaining() > 75*time.Minute {
 			t.Error(lic.Count(), lic.License(), lic.Remaining())
 		}
-		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Feature = "viewer" }
-		refused(t, client.ErrNotGenuine, c.Option(), relayed)
+		r.editRequest = func(req *pb.CheckoutRequest) { req.Items[0].Feature = "viewer" }
+		wantCheckoutError(t, client.ErrNotGenuine, c.Option(), relayed)
 	})
 }
 
@@ -153,17 +153,17 @@ func TestProofIsVerifiedForASeatGrantedFromTheQueue(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		wait := client.WithWait(time.Minute)
 		holdBriefly := func() {
-			other := granted(t, withoutKeys(c))
+			other := mustCheckoutCAD(t, withoutKeys(c))
 			time.AfterFunc(10*time.Second, func() { _ = other.Close() })
 		}
 		c.Forge("cad", 1)
 		holdBriefly()
 		r, relayed := startRelay(t, c)
-		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil } // otherwise the request would not be queued
-		refused(t, client.ErrNotGenuine, c.Option(), relayed, wait)
+		r.editRequest = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil } // otherwise the request would not be queued
+		wantCheckoutError(t, client.ErrNotGenuine, c.Option(), relayed, wait)
 		c.License("cad", 1)
 		holdBriefly()
-		granted(t, c.Option(), wait)
+		mustCheckoutCAD(t, c.Option(), wait)
 	})
 }
 
@@ -171,7 +171,7 @@ func TestResumedSessionAdoptsOnlyLeasesWithAValidProof(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.Forge("cad", 1)
 		c.License("mesh", 1)
-		crashed := granted(t, withoutKeys(c)).Session()
+		crashed := mustCheckoutCAD(t, withoutKeys(c)).Session()
 		mesh, err := crashed.Checkout(t.Context(), client.Item{Feature: "mesh"})
 		if err != nil {
 			t.Fatal(err)
@@ -203,10 +203,10 @@ func TestRequireBoundRejectsALicenseNotBoundToTheCluster(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		insist := client.WithConfig(client.Config{RequireBound: true})
 		c.License("cad", 2, "cluster: any")
-		granted(t, c.Option())
-		refused(t, client.ErrNotGenuine, c.Option(), insist)
+		mustCheckoutCAD(t, c.Option())
+		wantCheckoutError(t, client.ErrNotGenuine, c.Option(), insist)
 		c.License("cad", 2)
-		granted(t, c.Option(), insist)
+		mustCheckoutCAD(t, c.Option(), insist)
 	})
 }
 
@@ -227,14 +227,14 @@ func TestBorrowedSeatIsVerifiedOnlyByItsOwnProofFile(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(folder, "jwks.json"), []byte("damaged"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_ = granted(t, c.Option()).Close()
+		_ = mustCheckoutCAD(t, c.Option()).Close()
 		if err := os.Remove(ofCad); err != nil {
 			t.Fatal(err)
 		}
-		refused(t, client.ErrNotGenuine, c.Option())
+		wantCheckoutError(t, client.ErrNotGenuine, c.Option())
 		if err := os.Rename(ofViewer, ofCad); err != nil {
 			t.Fatal(err)
 		}
-		refused(t, client.ErrNotGenuine, c.Option())
+		wantCheckoutError(t, client.ErrNotGenuine, c.Option())
 	})
 }

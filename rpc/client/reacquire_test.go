@@ -92,7 +92,7 @@ func TestReacquireGetsOneSeatAfterEachOutage(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 5)
 		var log changeLog
-		lic := granted(t, c.Option(), client.WithReacquire(), log.option())
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire(), log.option())
 		for range 2 {
 			before := lic.Token()
 			goOffline(t, c)
@@ -115,7 +115,7 @@ func TestReacquireGetsOneSeatAfterEachOutage(t *testing.T) {
 func TestWithoutReacquireASeatStaysLost(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
-		lic := granted(t, c.Option())
+		lic := mustCheckoutCAD(t, c.Option())
 		goOffline(t, c)
 		c.Reconnect()
 		c.Advance(10 * time.Minute)
@@ -129,14 +129,14 @@ func loseSeatToAnother(t *testing.T, c *clienttest.Cluster) (other *client.Lease
 	t.Helper()
 	goOffline(t, c)
 	c.Reconnect()
-	return granted(t, c.Option())
+	return mustCheckoutCAD(t, c.Option())
 }
 
 func TestReacquireWaitsInTheQueueOfAFullPool(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		position := make(chan int, 1)
-		lic := granted(t, c.Option(), client.WithReacquire(), client.WithSession(client.SessionConfig{OnQueued: func(n int) {
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire(), client.WithSession(client.SessionConfig{OnQueued: func(n int) {
 			select {
 			case position <- n:
 			default:
@@ -157,7 +157,7 @@ func TestLeasesThatShareASeatAreReacquiredTogether(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		var log changeLog
-		first := granted(t, c.Option(), client.WithReacquire(), log.option())
+		first := mustCheckoutCAD(t, c.Option(), client.WithReacquire(), log.option())
 		more, err := first.Session().Checkout(t.Context(), client.Item{Feature: "cad"})
 		if err != nil {
 			t.Fatal(err)
@@ -206,7 +206,7 @@ func TestReacquireLeavesARevokedSeatLost(t *testing.T) {
 			if borrowed {
 				c.Borrow("cad", time.Hour)
 			}
-			lic := granted(t, c.Option(), client.WithReacquire())
+			lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire())
 			before := lic.Token()
 			c.TakeBack("cad")
 			c.Advance(10 * time.Minute)
@@ -222,7 +222,7 @@ func TestReacquireReplacesAnExpiredBorrowedSeat(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.Borrow("cad", 20*time.Minute)
-		lic := granted(t, c.Option(), client.WithReacquire())
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire())
 		c.Disconnect()
 		c.Advance(time.Hour)
 		wantReacquiring(t, lic)
@@ -236,7 +236,7 @@ func TestReacquireStopsAtAFinalDenial(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		var log changeLog
-		lic := granted(t, c.Option(), client.WithReacquire(), log.option())
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire(), log.option())
 		goOffline(t, c)
 		c.License("cad", 1, "expiry: 2000-01-01")
 		c.Reconnect()
@@ -253,7 +253,7 @@ func TestLostLeaseErrorDistinguishesExpiredFromReducedLicenses(t *testing.T) {
 		lastDay := evening.Format(time.DateOnly)
 		terms := []string{"expiry: " + lastDay, "end-at-expiry: yes", "profile: lifespan 1h grace 1h"}
 		c.License("cad", 2, terms...)
-		kept, excess := granted(t, c.Option()), granted(t, c.Option())
+		kept, excess := mustCheckoutCAD(t, c.Option()), mustCheckoutCAD(t, c.Option())
 		c.License("cad", 1, terms...)
 		c.Advance(time.Hour)
 		if !kept.Valid() {

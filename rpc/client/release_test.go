@@ -10,7 +10,7 @@ func TestALeaseIsInvalidBeforeItsCheckInArrives(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		var valid []bool
 		f.set(func() {
 			f.before = func(string, any) error {

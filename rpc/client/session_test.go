@@ -42,7 +42,7 @@ func TestRestartedProcessAdoptsTheLeasesOfTheCrashedOne(t *testing.T) {
 		if readState(t, path).Incarnation != 1 {
 			t.Error("not stored before use")
 		}
-		first, ref := s.ID(), take(t, s, "cad").Ref()
+		first, ref := s.ID(), mustCheckout(t, s, "cad").Ref()
 		f.set(func() { f.nodes["a:1"].down = true })
 		closeNow(c) // simulates a crash, so nothing is checked in
 
@@ -63,7 +63,7 @@ func TestRestartedProcessAdoptsTheLeasesOfTheCrashedOne(t *testing.T) {
 		if len(adopted) != 1 || adopted[0].Ref() != ref || !adopted[0].Valid() {
 			t.Fatalf("adopted %v", adopted)
 		}
-		again := take(t, s, "cad")
+		again := mustCheckout(t, s, "cad")
 		if again.Ref() != ref || f.seatsInUse() != 1 {
 			t.Errorf("repeated checkout: %v, %d seats in use", again.Ref(), f.seatsInUse())
 		}
@@ -90,7 +90,7 @@ func TestResumedSessionReleasesLeasesThatAreNotRequestedAgain(t *testing.T) {
 				f := newFake(t, "a:1")
 				f.total = 3
 				_, s := f.open(t, f.config("a:1"), SessionConfig{StateFile: path})
-				take(t, s, "cad", "mesh")
+				mustCheckout(t, s, "cad", "mesh")
 				s.Suspend()
 				_, s = f.open(t, f.config("a:1"), SessionConfig{StateFile: path})
 				leases, err := s.Checkout(t.Context(), c.ask)
@@ -116,7 +116,7 @@ func TestProcessesWithCopiesOfOneStateFileGetSeparateSessions(t *testing.T) {
 			return SessionConfig{StateFile: filepath.Join(dir, name), FreshIfInUse: true}
 		}
 		_, template := f.open(t, f.config("a:1"), config("template"))
-		take(t, template, "solver")
+		mustCheckout(t, template, "solver")
 		template.Suspend()
 		state, err := os.ReadFile(filepath.Join(dir, "template"))
 		if err != nil {
@@ -130,7 +130,7 @@ func TestProcessesWithCopiesOfOneStateFileGetSeparateSessions(t *testing.T) {
 			_, s := f.open(t, f.config("a:1"), config(name))
 			runs = append(runs, s)
 		}
-		mesh, cad := take(t, runs[1], "mesh"), take(t, runs[0], "cad")
+		mesh, cad := mustCheckout(t, runs[1], "mesh"), mustCheckout(t, runs[0], "cad")
 		time.Sleep(time.Hour)
 		if mesh.Feature() != "mesh" || cad.Feature() != "cad" || !mesh.Valid() || !cad.Valid() || runs[0].ID() == runs[1].ID() {
 			t.Errorf("they got %s (valid %v) and %s (valid %v)", mesh.Feature(), mesh.Valid(), cad.Feature(), cad.Valid())
@@ -144,7 +144,7 @@ func TestRestartAfterExpiryCreatesANewSession(t *testing.T) {
 		f := newFake(t, "a:1")
 		c, s := f.open(t, f.config("a:1"), SessionConfig{StateFile: path})
 		old := s.ID()
-		take(t, s, "cad")
+		mustCheckout(t, s, "cad")
 		f.set(func() { f.nodes["a:1"].down = true })
 		closeNow(c)
 		time.Sleep(10 * time.Minute)
@@ -161,7 +161,7 @@ func TestSessionNeverTouchesItsStateFileAfterDiscardingIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, first := f.open(t, f.config("a:1"), cfg)
-		l := take(t, first, "cad")
+		l := mustCheckout(t, first, "cad")
 		if err := first.DiscardStateFile(); err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestSessionNeverTouchesItsStateFileAfterDiscardingIt(t *testing.T) {
 		}
 		f.set(func() { clear(f.sessions) }) // makes the first session generate and save new credentials
 		time.Sleep(time.Hour)
-		take(t, first, "cad")
+		mustCheckout(t, first, "cad")
 		if err := first.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestSessionCloseReleasesAllLeasesAndDeletesTheStateFile(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{StateFile: path})
-		a, b := take(t, s, "cad"), take(t, s, "mesh")
+		a, b := mustCheckout(t, s, "cad"), mustCheckout(t, s, "mesh")
 		f.before = func(string, any) error {
 			if a.Valid() || b.Valid() {
 				t.Error("a lease is still valid when the check-in reaches the cluster")
@@ -221,7 +221,7 @@ func TestSecondCloseWaitsUntilTheSeatIsReleased(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1")
 				_, s := f.open(t, f.config("a:1"), SessionConfig{})
-				l := take(t, s, "cad")
+				l := mustCheckout(t, s, "cad")
 				f.before = func(string, any) error {
 					time.Sleep(time.Second)
 					return nil
@@ -258,9 +258,9 @@ func TestValidDoesNotBlockWhileTheSessionStateIsSaved(t *testing.T) {
 		}
 		return nil
 	}})
-	l = take(t, s, "cad")
+	l = mustCheckout(t, s, "cad")
 	f.set(func() { clear(f.sessions) })
-	take(t, s, "mesh")
+	mustCheckout(t, s, "mesh")
 	if len(kept) != 2 || kept[1].ID != s.ID() {
 		t.Errorf("saved %d sessions, want the new one too", len(kept))
 	}
@@ -282,7 +282,7 @@ func TestCloseReportsAnUnreachableClusterAndStopsHeartbeats(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{StateFile: path})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		f.set(func() { f.leader = "" })
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -371,9 +371,9 @@ func TestCheckoutSucceedsWithoutAWritableStateFile(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(dir, "folder")); err != nil {
 			t.Fatal(err)
 		}
-		_ = take(t, s, "cad")
+		_ = mustCheckout(t, s, "cad")
 		f.set(func() { clear(f.sessions) }) // forces a new session ID, which the client tries to save
-		_ = take(t, s, "mesh")
+		_ = mustCheckout(t, s, "mesh")
 		if err := s.Close(t.Context()); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -411,7 +411,7 @@ func TestTwoCheckoutsShareALeaseUntilTheLastIsClosed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		a, b := take(t, s, "cad"), take(t, s, "cad")
+		a, b := mustCheckout(t, s, "cad"), mustCheckout(t, s, "cad")
 		for range 2 { // closing the same handle again has no effect
 			if err := a.Close(); err != nil || f.seatsInUse() != 1 || !b.Valid() || a.Valid() {
 				t.Fatalf("%v, %d seats, a %v, b %v", err, f.seatsInUse(), a.Valid(), b.Valid())
@@ -441,7 +441,7 @@ func TestFailedCheckInIsRetriedByTheHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := take(t, s, "cad")
+		l := mustCheckout(t, s, "cad")
 		f.set(func() { f.leader = "" })
 		if err := l.Close(); ReasonOf(err) != Unreachable || l.Valid() {
 			t.Errorf("%v, valid %v", err, l.Valid())
@@ -512,7 +512,7 @@ func TestCloseRemovesTheQueueEntryEvenIfTheLastAttemptFailed(t *testing.T) {
 // client then switched to a new session ID, the first request would take a seat that no client knows about.
 func TestNoSeatLeaksIfTheRequestThatOpensASessionIsOvertaken(t *testing.T) {
 	for name, next := range map[string]func(*testing.T, *Session){
-		"by another checkout": func(t *testing.T, s *Session) { take(t, s, "solver") },
+		"by another checkout": func(t *testing.T, s *Session) { mustCheckout(t, s, "solver") },
 		"by Close":            func(*testing.T, *Session) {},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -569,7 +569,7 @@ func TestStaleSessionUnknownResponseToAHeartbeatIsIgnored(t *testing.T) {
 		if _, err := s.Checkout(ctx, Item{Feature: "cad"}); err == nil {
 			t.Fatal("the first checkout did not time out")
 		}
-		solver := take(t, s, "solver")
+		solver := mustCheckout(t, s, "solver")
 		close(granted)
 		time.Sleep(time.Second)
 		if !solver.Valid() {
@@ -602,7 +602,7 @@ func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
 		if _, err := s.Checkout(ctx, Item{Feature: "cad"}); err == nil {
 			t.Fatal("the first checkout did not time out")
 		}
-		take(t, s, "solver")
+		mustCheckout(t, s, "solver")
 		if n := openings.Load(); n != 1 {
 			t.Errorf("the SDK opened %d sessions, want 1", n)
 		}

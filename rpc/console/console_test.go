@@ -70,7 +70,7 @@ func TestManualIsServedWithTheDashboardsContentSecurityPolicy(t *testing.T) {
 }
 
 // forEachAsset calls the function each for every embedded file.
-func assets(t *testing.T, each func(name, text string)) {
+func forEachAsset(t *testing.T, each func(name, text string)) {
 	t.Helper()
 	n := 0
 	err := fs.WalkDir(embedded, "assets", func(name string, d fs.DirEntry, err error) error {
@@ -92,7 +92,7 @@ func assets(t *testing.T, each func(name, text string)) {
 var markup = regexp.MustCompile(`(?i)innerHTML|outerHTML|insertAdjacentHTML|document\.write|DOMParser|createContextualFragment|setHTML|\beval\(|new Function|srcdoc|javascript:|\son[a-z]+="|\sstyle="|<style|<script>`)
 
 func TestNoAssetTurnsStringsIntoHTMLOrCode(t *testing.T) {
-	assets(t, func(name, text string) {
+	forEachAsset(t, func(name, text string) {
 		if at := markup.FindStringIndex(text); at != nil {
 			t.Errorf("%s: %q: build elements and set textContent", name, text[max(0, at[0]-20):min(len(text), at[1]+20)])
 		}
@@ -101,7 +101,7 @@ func TestNoAssetTurnsStringsIntoHTMLOrCode(t *testing.T) {
 
 func TestAssetsReferenceNoExternalURLs(t *testing.T) {
 	foreign := regexp.MustCompile(`(?i)(https?:)?//[a-z0-9-]+\.[a-z]`)
-	assets(t, func(name, text string) {
+	forEachAsset(t, func(name, text string) {
 		for _, found := range foreign.FindAllString(text, -1) {
 			if found != "http://www.w" { // the SVG namespace, which is never loaded
 				t.Errorf("%s names %s", name, found)

@@ -16,18 +16,18 @@ import (
 
 // fakeAPI is a mock of a node's JSON API.
 type fakeAPI struct {
-	mu     sync.Mutex
-	index  int    // raft_index of the status
-	leader bool   // if false, only stale reads of the status succeed, and others get 503
-	token  string // the required access token, if not empty
-	looks  int    // successful reads of the status
-	asked  []*http.Request
+	mu          sync.Mutex
+	index       int    // raft_index of the status
+	leader      bool   // if false, only stale reads of the status succeed, and others get 503
+	token       string // the required access token, if not empty
+	statusReads int    // successful reads of the status
+	requests    []*http.Request
 }
 
 func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked = append(f.asked, r)
+	f.requests = append(f.requests, r)
 	stale := r.URL.Query().Get("stale") == "true"
 	switch {
 	case f.token != "" && r.Header.Get("Authorization") != "Bearer "+f.token:
@@ -36,7 +36,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/v1/status" && !f.leader && !stale:
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path == "/v1/status":
-		f.looks++
+		f.statusReads++
 		fmt.Fprintf(w, `{"raft_index":"%d"}`+"\n", f.index)
 	case r.URL.Path == "/v1/status/peers":
 		fmt.Fprint(w, `{"peers":[]}`)
@@ -55,14 +55,14 @@ func (f *fakeAPI) set(change func()) {
 	change()
 }
 
-func (f *fakeAPI) lookCount() int {
+func (f *fakeAPI) statusReadCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.looks
+	return f.statusReads
 }
 
 // streamRecorder is a ResponseWriter whose body the test can read while the handler is still writing.
-type pipe struct {
+type streamRecorder struct {
 	header http.Header
 	code   int
 	begun  chan struct{}
@@ -70,25 +70,25 @@ type pipe struct {
 	once   sync.Once
 }
 
-func (p *pipe) Header() http.Header { return p.header }
-func (p *pipe) WriteHeader(code int) {
+func (p *streamRecorder) Header() http.Header { return p.header }
+func (p *streamRecorder) WriteHeader(code int) {
 	p.once.Do(func() { p.code = code; close(p.begun) })
 }
-func (p *pipe) Write(b []byte) (int, error) {
+func (p *streamRecorder) Write(b []byte) (int, error) {
 	p.WriteHeader(http.StatusOK)
 	p.chunks <- string(b)
 	return len(b), nil
 }
-func (p *pipe) Flush() {}
+func (p *streamRecorder) Flush() {}
 
-func watch(t *testing.T, c *Console, headers ...string) (*pipe, context.CancelFunc) {
+func watch(t *testing.T, c *Console, headers ...string) (*streamRecorder, context.CancelFunc) {
 	t.Helper()
 	ctx, leave := context.WithCancel(context.Background())
 	r := httptest.NewRequest(http.MethodGet, "/ui/events", nil).WithContext(ctx)
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
-	p := &pipe{header: http.Header{}, begun: make(chan struct{}), chunks: make(chan string, 1000)}
+	p := &streamRecorder{header: http.Header{}, begun: make(chan struct{}), chunks: make(chan string, 1000)}
 	go func() {
 		c.ServeHTTP(p, r)
 		p.WriteHeader(http.StatusOK)
@@ -99,7 +99,7 @@ func watch(t *testing.T, c *Console, headers ...string) (*pipe, context.CancelFu
 }
 
 // next waits for the next frame. ok is false if the stream has closed.
-func (p *pipe) next(t *testing.T) (f frame, ok bool) {
+func (p *streamRecorder) next(t *testing.T) (f frame, ok bool) {
 	t.Helper()
 	for chunk := range p.chunks {
 		data, is := strings.CutPrefix(chunk, "event: frame\ndata: ")
@@ -115,7 +115,7 @@ func (p *pipe) next(t *testing.T) (f frame, ok bool) {
 }
 
 // drain discards everything that has been sent so far, and returns the number of frames in it.
-func (p *pipe) drain() (frames int) {
+func (p *streamRecorder) drain() (frames int) {
 	for synctest.Wait(); len(p.chunks) > 0; {
 		if strings.HasPrefix(<-p.chunks, "event: frame") {
 			frames++
@@ -199,18 +199,18 @@ func TestViewersShareOnePollerThatStopsWithTheLastViewer(t *testing.T) {
 		} else {
 			leave()
 		}
-		before := api.lookCount()
+		before := api.statusReadCount()
 		time.Sleep(10*pollInterval + pollInterval/2)
-		if n := api.lookCount() - before; n > 10 {
+		if n := api.statusReadCount() - before; n > 10 {
 			t.Errorf("%d polls in ten seconds for %d viewers, want one a second", n, maxViewers)
 		}
 		for _, leave := range leaves {
 			leave()
 		}
 		synctest.Wait()
-		before = api.lookCount()
+		before = api.statusReadCount()
 		time.Sleep(10 * pollInterval)
-		if n := api.lookCount() - before; n != 0 {
+		if n := api.statusReadCount() - before; n != 0 {
 			t.Errorf("%d polls although there are no viewers", n)
 		}
 		if p, leave := watch(t, c); !strings.HasPrefix(<-p.chunks, "event: frame") {
@@ -255,7 +255,7 @@ func TestEachViewerIsAuthorizedWithItsOwnToken(t *testing.T) {
 			}
 		}
 		api.set(func() {
-			for _, r := range api.asked {
+			for _, r := range api.requests {
 				if r.Header.Get("X-Seatkeeper-Forward") != "1" {
 					t.Errorf("the request for %s does not ask for forwarding", r.URL)
 				}

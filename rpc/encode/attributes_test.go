@@ -109,7 +109,7 @@ func TestEveryEntitlementFieldIsHandledInEveryLayer(t *testing.T) {
 			}
 			other := plain
 			other.Serial = "2"
-			if !maps.Equal(chargedBy(t, "cad", e, other), chargedBy(t, "cad", other, e)) {
+			if !maps.Equal(seatsUsedByCheckout(t, "cad", e, other), seatsUsedByCheckout(t, "cad", other, e)) {
 				t.Error("the chosen pool depends on the order of the entries, so replicas would diverge: see compareTerms and PoolKey.compare in lease")
 			}
 			if e.Draw.Of != "" || e.Uncounted { // a suite costs no license tokens, and its components are always uncounted
@@ -146,7 +146,7 @@ func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger)
 }
 
 // seatsUsedByCheckout returns how many seats one checkout uses in each pool.
-func chargedBy(t *testing.T, feature string, lines ...lease.Entitlement) map[lease.PoolKey]uint32 {
+func seatsUsedByCheckout(t *testing.T, feature string, lines ...lease.Entitlement) map[lease.PoolKey]uint32 {
 	t.Helper()
 	b, charged := ledgerWith(t, lines...), map[lease.PoolKey]uint32{}
 	if r := b.Apply(2, lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: []lease.Item{{Feature: feature, Count: 1}}}).Refusal; r != nil {

@@ -15,7 +15,7 @@ func bookingOf(id string, seats int, job lease.Principal) lease.MakeBooking {
 }
 
 // usageBy groups the usage by the given field. It returns each group's key, checkouts, peak and charged hours.
-func (s *site) charged(by string) (list []any) {
+func (s *site) usageBy(by string) (list []any) {
 	for _, x := range must(s.api.UsageSums(s.t.Context(), &pb.UsageSumsRequest{By: by, To: s.Now().Format(time.RFC3339)})).Sums {
 		list = append(list, []any{x.Key, x.Checkouts, x.Peak, x.ChargedSeconds / 3600})
 	}
@@ -30,12 +30,12 @@ func TestBookedSeatsAreChargedToTheJob(t *testing.T) {
 	step.Booking = "job"
 	s.apply(step)
 	s.pass(time.Hour)
-	s.want("[[bridge 1 4 8]]", s.charged("project"))
+	s.want("[[bridge 1 4 8]]", s.usageBy("project"))
 	s.apply(simulated.CheckIn(step))
 	s.pass(time.Hour)
 	s.apply(lease.CancelBooking{ID: "job"})
 	s.pass(time.Hour)
-	s.want("[[bridge 1 4 12]] [[ann 1 4 12]]", s.charged("project"), s.charged("user"))
+	s.want("[[bridge 1 4 12]] [[ann 1 4 12]]", s.usageBy("project"), s.usageBy("user"))
 
 	records := must(s.api.Usage(t.Context(), &pb.UsageRequest{})).Records
 	s.want("1 3 node1 3600000", len(records), records[0].Count, records[0].Host, records[0].DurationMs)
@@ -43,7 +43,7 @@ func TestBookedSeatsAreChargedToTheJob(t *testing.T) {
 
 func TestRefusedBookingIsRecordedAsADenialOfItsJob(t *testing.T) {
 	s := newSite(t, 1)
-	s.ask("bob", "", 0)
+	s.requestSeat("bob", "", 0)
 	farm := lease.Principal{User: "farm", Host: "head"}
 	for _, cmd := range []lease.Command{
 		bookingOf("a", 1, farm), bookingOf("b", 1, farm), bookingOf("a", 1, farm),

@@ -72,11 +72,11 @@ func newMixedSite(t *testing.T) *site {
 }
 
 func newEmptySite(t *testing.T) *site {
-	return (&site{Site: simulated.NewSite("c1", sunday), t: t}).node(history.Retention{})
+	return (&site{Site: simulated.NewSite("c1", sunday), t: t}).addNode(history.Retention{})
 }
 
 // addNode adds a node to the site. The new node records only the log entries from now on.
-func (s *site) node(keep history.Retention) *site {
+func (s *site) addNode(keep history.Retention) *site {
 	n := &site{Site: s.Site, t: s.t, store: s.Open(history.Config{Dir: s.t.TempDir(), Retention: keep})}
 	s.t.Cleanup(n.store.Close)
 	n.api = New(n)
@@ -111,7 +111,7 @@ type observed struct {
 }
 
 // runRandomWorkload runs random requests, policy changes and outages for some days, and returns what the ledger counted.
-func (s *site) workRandomly(random *rand.Rand, steps int, each func()) (truth []observed) {
+func (s *site) runRandomWorkload(random *rand.Rand, steps int, each func()) (truth []observed) {
 	var held []lease.Checkout
 	features := []string{"cad", "sim", "cfd", "draw", "paint"}
 	for range steps {
@@ -151,7 +151,7 @@ func (s *site) workRandomly(random *rand.Rand, steps int, each func()) (truth []
 }
 
 // expectedUsage returns the seat-seconds and the peak of each feature in a period, according to the ledger's counts.
-func expected(truth []observed, from, to time.Time) (seconds map[string]float64, peaks map[string]int) {
+func expectedUsage(truth []observed, from, to time.Time) (seconds map[string]float64, peaks map[string]int) {
 	seconds, peaks = map[string]float64{}, map[string]int{}
 	for _, o := range truth {
 		length := min(o.to.UnixMilli(), to.UnixMilli()) - max(o.from.UnixMilli(), from.UnixMilli())
@@ -171,7 +171,7 @@ func (s *site) sums(by string, from, to time.Time) *pb.UsageSumsResponse {
 
 func (s *site) checkSums(truth []observed, from, to time.Time) {
 	s.t.Helper()
-	want, peaks := expected(truth, from, to)
+	want, peaks := expectedUsage(truth, from, to)
 	for _, by := range []string{"feature", "version", "user", "host", "project", "group"} {
 		got, answer := map[string]float64{}, s.sums(by, from, to)
 		for _, sum := range answer.Sums {
@@ -194,7 +194,7 @@ func TestReportsAgreeWithTheLedger(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			s, random := newMixedSite(t), rand.New(rand.NewPCG(seed, 1))
-			truth := s.workRandomly(random, 500, func() {})
+			truth := s.runRandomWorkload(random, 500, func() {})
 			s.Pass(time.Second)
 			end := truth[len(truth)-1].to
 			for range 2 {
@@ -233,7 +233,7 @@ func (s *site) checkChart(truth []observed, request *pb.ConcurrencyRequest, end 
 		for _, o := range truth {
 			served += float64(max(min(o.to.UnixMilli(), start(i+1).UnixMilli())-max(o.from.UnixMilli(), start(i).UnixMilli()), 0)) / 1000
 		}
-		seconds, peaks := expected(truth, start(i), start(i+1))
+		seconds, peaks := expectedUsage(truth, start(i), start(i+1))
 		if p.NoData != (served == 0) || int(p.Peak) < peaks["units"] || served > 0 && (math.Abs(p.Mean-seconds["units"]/served) > 1e-6 || p.GetCapacity() != 100) {
 			s.t.Errorf("%v: step %d is %v, but the ledger counted a peak of %d and %.0f seat seconds in %.0f s", request, i, p, peaks["units"], seconds["units"], served)
 		}
@@ -253,7 +253,7 @@ func TestUsageOfAPastPeriodNeverChanges(t *testing.T) {
 		return answer
 	}
 	first := map[time.Time]*pb.UsageSumsResponse{}
-	s.workRandomly(random, 400, func() {
+	s.runRandomWorkload(random, 400, func() {
 		if random.IntN(20) == 0 {
 			first[s.Now()] = usage(s.Now())
 		}
@@ -298,9 +298,9 @@ func (s *site) wantSameReports(other *site) {
 
 func TestLateJoiningNodeReportsItsHistoryGapAndThenFillsIt(t *testing.T) {
 	old, random := newMixedSite(t), rand.New(rand.NewPCG(6, 1))
-	old.workRandomly(random, 300, func() {})
-	late, joined := old.node(history.Retention{}), old.Now()
-	old.workRandomly(random, 200, func() {})
+	old.runRandomWorkload(random, 300, func() {})
+	late, joined := old.addNode(history.Retention{}), old.Now()
+	old.runRandomWorkload(random, 200, func() {})
 	old.maintain()
 	late.maintain()
 	answer := late.sums("user", sunday, old.Now())
@@ -316,12 +316,12 @@ func TestLateJoiningNodeReportsItsHistoryGapAndThenFillsIt(t *testing.T) {
 
 func TestSummariesStillServeReportsAfterRecordsExpire(t *testing.T) {
 	full := newMixedSite(t)
-	short := full.node(history.Retention{RecordDays: 2})
+	short := full.addNode(history.Retention{RecordDays: 2})
 	short.fetch(full)
-	full.workRandomly(rand.New(rand.NewPCG(7, 1)), 700, func() {})
+	full.runRandomWorkload(rand.New(rand.NewPCG(7, 1)), 700, func() {})
 	full.maintain()
 	short.maintain()
-	heir := full.node(history.Retention{})
+	heir := full.addNode(history.Retention{})
 	heir.fetch(short)
 	ctx, day := t.Context(), 24*time.Hour
 	for _, s := range []*site{short, heir} {

@@ -33,7 +33,7 @@ func TestPlanReproducesTheRecordedHistory(t *testing.T) {
 		}
 		delete(leaving, i)
 		s.pass(time.Minute)
-		leave, granted := s.ask(fmt.Sprint("user", i%200), "", time.Duration(i%2)*time.Hour)
+		leave, granted := s.requestSeat(fmt.Sprint("user", i%200), "", time.Duration(i%2)*time.Hour)
 		if !granted {
 			refused++
 		}

@@ -167,7 +167,7 @@ func TestTimeWithoutRecordsDoesNotCountAsObservedDays(t *testing.T) {
 	s.Pass(5 * 24 * time.Hour)
 	s.license("new", "zenith", "fresh", "1.0", 5)
 	s.Pass(7 * 24 * time.Hour)
-	late := s.node(history.Retention{})
+	late := s.addNode(history.Retention{})
 	s.Pass(24 * time.Hour)
 	rows, _ := s.renewal(&pb.RenewalRequest{})
 	s.want("true true", rows["acme/cad/1"].Recommended != nil, rows["zenith/fresh/1.0"].Recommended == nil)
@@ -582,7 +582,7 @@ func TestSummariesOfAnEarlierReleaseStillGiveARecommendation(t *testing.T) {
 	s.Pass(fourWeeks + 2*time.Hour)
 	s.maintain()
 	for withRecords, want := range map[bool]string{false: "3 3 2 4", true: "3 3 2 5"} {
-		upgraded := s.node(history.Retention{})
+		upgraded := s.addNode(history.Retention{})
 		s.Pass(0)
 		for _, part := range must(upgraded.store.Wanted(t.Context(), must(s.store.Inventory(t.Context())))) {
 			in := upgraded.store.NewImport()

@@ -56,7 +56,7 @@ func (s *site) History() *history.Store             { return s.store }
 func (s *site) pass(d time.Duration)                { s.Pass(d) }
 func (s *site) apply(cmd lease.Command) lease.Reply { return s.Apply(cmd) }
 
-func (s *site) ask(user, version string, wait time.Duration) (leave func(), granted bool) {
+func (s *site) requestSeat(user, version string, wait time.Duration) (leave func(), granted bool) {
 	c := s.Checkout("cad", 1, lease.Principal{User: user, Host: "desk"})
 	c.Items[0].Version, c.Wait = version, wait
 	return func() { s.Apply(simulated.CheckIn(c)) }, s.Apply(c).Refusal == nil
@@ -83,7 +83,7 @@ func TestLeasesAreSortedOverAllPages(t *testing.T) {
 	leave := map[string]func(){}
 	for i := range n {
 		user := fmt.Sprintf("u%04d", i*7%n)
-		leave[user], _ = s.ask(user, "", 0)
+		leave[user], _ = s.requestSeat(user, "", 0)
 		s.pass(time.Second)
 	}
 	users, _ := s.leases(&pb.LeasesRequest{Sort: "-since", Offset: n - 2}, 5)
@@ -110,7 +110,7 @@ func TestLeasesAreSortedOverAllPages(t *testing.T) {
 func TestLeaseSearchMatchesAllWordsAndIgnoresAccents(t *testing.T) {
 	s := newSite(t, 9)
 	for _, user := range []string{"Jürgen", "ame\u0301lie", "Łukasz", "İpek", "ann", "ann", "ann"} {
-		s.ask(user, "", 0)
+		s.requestSeat(user, "", 0)
 	}
 	for text, want := range map[string]string{"jurgen": "[Jürgen]", "AMÉLIE": "[ame\u0301lie]", "lukasz": "[Łukasz]", "ipek": "[İpek]",
 		"cad\tann\r\n": "[ann ann ann]", "ann jurgen": "[]", "101": "[Jürgen]", "10": "[]"} {
@@ -125,16 +125,16 @@ func TestLeaseSearchMatchesAllWordsAndIgnoresAccents(t *testing.T) {
 // is held by bob for the first hour, and then by kim, who was denied once. All requests of eve are denied.
 func busySite(t *testing.T) *site {
 	s := newSite(t, 1, 1)
-	s.ask("ann", "1", 0)
-	s.ask("ann", "1", 0)
-	leave, _ := s.ask("bob", "2", 0)
+	s.requestSeat("ann", "1", 0)
+	s.requestSeat("ann", "1", 0)
+	leave, _ := s.requestSeat("bob", "2", 0)
 	s.pass(time.Hour)
-	s.ask("eve", "2", 0)
-	s.ask("eve", "3", 0)
-	s.ask("kim", "2", 0)
+	s.requestSeat("eve", "2", 0)
+	s.requestSeat("eve", "3", 0)
+	s.requestSeat("kim", "2", 0)
 	s.pass(time.Minute)
 	leave()
-	s.ask("kim", "2", 0)
+	s.requestSeat("kim", "2", 0)
 	s.pass(time.Hour - time.Minute)
 	return s
 }

@@ -43,7 +43,7 @@ type task struct {
 }
 
 // simEvent is an event of the simulation: a refusal, the start of a wait, a grant or a release.
-type happening struct {
+type simEvent struct {
 	at   lease.Date
 	kind lease.EventKind
 	task *task
@@ -52,7 +52,7 @@ type happening struct {
 // simulateTasks runs tasks on a pool with the given number of seats. It returns the events and the share of tasks that were
 // refused at their first attempt. That share is computed for all tasks and for interactive tasks alone, and the higher value
 // is returned.
-func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
+func simulateTasks(tasks []task, seats int) (events []simEvent, refusedShare float64) {
 	type timer struct {
 		at   lease.Date
 		ring func()
@@ -67,10 +67,10 @@ func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
 	var start func(*task)
 	start = func(t *task) {
 		seats--
-		events = append(events, happening{now, lease.Granted, t})
+		events = append(events, simEvent{now, lease.Granted, t})
 		after(t.length, func() {
 			seats++
-			events = append(events, happening{now, lease.Ended, t})
+			events = append(events, simEvent{now, lease.Ended, t})
 			if len(queue) > 0 {
 				next := queue[0]
 				queue = queue[1:]
@@ -85,10 +85,10 @@ func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
 			start(t)
 			return true
 		case t.queues:
-			events = append(events, happening{now, lease.Queued, t})
+			events = append(events, simEvent{now, lease.Queued, t})
 			queue = append(queue, t)
 		default:
-			events = append(events, happening{now, lease.Denied, t})
+			events = append(events, simEvent{now, lease.Denied, t})
 			if t.pause > 0 && now+t.pause < t.due+t.patience {
 				after(t.pause, func() { ask(t) })
 			}
@@ -125,7 +125,7 @@ func serve(tasks []task, seats int) (events []happening, refusedShare float64) {
 // trueNeed returns the fewest seats with which less than 1% of the tasks are refused at their first attempt.
 func trueNeed(tasks []task) int {
 	enough := func(seats int) bool {
-		_, refused := serve(tasks, seats)
+		_, refused := simulateTasks(tasks, seats)
 		return refused < 0.01
 	}
 	seats := 128
@@ -199,7 +199,7 @@ func (k demandKind) generate(rnd *rand.Rand, start lease.Date, days int) (tasks 
 }
 
 // importLog imports what happened on a third-party server, as its debug log shows it.
-func (s *site) importLog(source history.Source, feature string, events []happening, from, to lease.Date) {
+func (s *site) importLog(source history.Source, feature string, events []simEvent, from, to lease.Date) {
 	s.t.Helper()
 	var records []lease.Event
 	taken := map[lease.Date]bool{}
@@ -251,7 +251,7 @@ func (s *site) importRecords(source history.Source, records []lease.Event, from,
 }
 
 // replayOnLedger replays the simulated events on the real ledger, which must make the same decisions.
-func (s *site) checkOut(feature string, events []happening) {
+func (s *site) replayOnLedger(feature string, events []simEvent) {
 	checkouts := map[*task]lease.Checkout{}
 	waiting := map[*task]bool{}
 	for _, e := range events {
@@ -303,7 +303,7 @@ func checkGeneratedSite(t *testing.T, seed uint64) {
 		tasks := p.kind.generate(rnd, start, p.days)
 		p.need = trueNeed(tasks)
 		seats := max(1, int(float64(p.need)*(0.6+0.8*rnd.Float64())))
-		events, _ := serve(tasks, seats)
+		events, _ := simulateTasks(tasks, seats)
 		pools[server] = p
 		if server != "" {
 			s.importLog(history.Source{Vendor: "flex", Server: server}, "cad", events, start, start+lease.Date(p.days)*history.Day)
@@ -311,7 +311,7 @@ func checkGeneratedSite(t *testing.T, seed uint64) {
 		}
 		s.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 			{Feature: "cad", Version: "1", Serial: "l", Count: seats, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}})
-		s.checkOut("cad", events)
+		s.replayOnLedger("cad", events)
 		s.Pass(max(0, (start + lease.Date(p.days)*history.Day).Time().Sub(s.Now())))
 	}
 	s.maintain()

@@ -6,7 +6,7 @@ import (
 )
 
 func TestADeniedSignInNamesItsCause(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	overage := claims{"_claim_names": claims{"groups": "src1"}, "_claim_sources": claims{"src1": claims{"endpoint": r.provider.Issuer + "/groups"}}}
 	for _, c := range []struct {
 		rolesClaim string

@@ -29,7 +29,7 @@ func (d slowTokenEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestSimultaneousSignInsWaitInABoundedQueue(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	for _, c := range []struct {
 		delay           time.Duration
 		signIns, served int

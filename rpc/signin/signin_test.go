@@ -59,7 +59,7 @@ func (n *tokenNode) Propose(_ context.Context, cmd lease.Command) (a cluster.App
 
 // testSSO is a sign-in service with a mock identity provider. The provider returns the authorization code as the ID token,
 // so that a test can create invalid tokens. The end-to-end test in cmd/seatkeeper uses a real provider.
-type rig struct {
+type testSSO struct {
 	*Service
 	t    *testing.T
 	node *tokenNode
@@ -73,7 +73,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newRig(t *testing.T) *rig {
+func newTestSSO(t *testing.T) *testSSO {
 	key := must(rsa.GenerateKey(rand.Reader, 2048))
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		self := "https://" + r.Host
@@ -91,11 +91,11 @@ func newRig(t *testing.T) *rig {
 	node, first := &tokenNode{}, access.Token{Role: access.Admin}
 	auth.Mint(&first)
 	must(node.Propose(t.Context(), fsm.CreateToken{Token: first, First: true}))
-	return &rig{New(cfg, node, func(context.Context) auth.Caller { return auth.Caller{Token: &first} }, hclog.NewNullLogger()), t, node, key}
+	return &testSSO{New(cfg, node, func(context.Context) auth.Caller { return auth.Caller{Token: &first} }, hclog.NewNullLogger()), t, node, key}
 }
 
 // signIn runs the sign-in flow as ann. The entries of changed override the default claims, and a nil value removes a claim.
-func (r *rig) signIn(changed claims) (*access.Token, error) {
+func (r *testSSO) signIn(changed claims) (*access.Token, error) {
 	const page = "http://localhost/ui/"
 	start := must(r.SignInStart(r.t.Context(), &pb.SignInStartRequest{RedirectUri: page}))
 	asked := must(url.Parse(start.Url)).Query()
@@ -114,7 +114,7 @@ func (r *rig) signIn(changed claims) (*access.Token, error) {
 }
 
 func TestClaimsDetermineNameRoleAndTenant(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	for want, changed := range map[string]claims{
 		"ann viewer lab":           nil,
 		"ann admin ":               {"realm": roles("staff", 5, "it")},
@@ -129,7 +129,7 @@ func TestClaimsDetermineNameRoleAndTenant(t *testing.T) {
 }
 
 func TestInvalidOrUnauthorizedIDTokenGetsNoAccessToken(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	for _, changed := range []claims{
 		{"iss": "other"}, {"aud": "other"}, {"azp": "other"}, {"exp": 1}, {"nonce": nonceOf("other")}, {"nonce": nil}, {"sub": nil},
 		{"sub": "8", "realm": nil}, {"realm": roles("guests", "IT")}, {"realm": "it"},
@@ -146,7 +146,7 @@ func TestInvalidOrUnauthorizedIDTokenGetsNoAccessToken(t *testing.T) {
 }
 
 func TestSignInRevokesExcessAndExpiredTokens(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	must(r.SignOut(t.Context(), nil)) // has no effect, because the admin's token does not come from a sign-in
 	oldest := must(r.signIn(nil))
 	for range maxPerPerson {
@@ -163,7 +163,7 @@ func TestSignInRevokesExcessAndExpiredTokens(t *testing.T) {
 }
 
 func TestVendorClaimBindsOnlyUsersWithTheVendorRole(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	r.provider.Vendors = []string{"suppliers"}
 	r.provider.VendorClaim = "company"
 	if token, err := r.signIn(claims{"realm": roles("suppliers"), "company": "acme"}); err != nil || token.Vendor != "acme" || token.Tenant != "lab" {
@@ -180,7 +180,7 @@ func TestVendorClaimBindsOnlyUsersWithTheVendorRole(t *testing.T) {
 }
 
 func TestHostedDomainsKeepOutPersonalAccounts(t *testing.T) {
-	r := newRig(t)
+	r := newTestSSO(t)
 	r.provider.HostedDomains = []string{"example.com", "example.org"}
 	for domain, admitted := range map[any]bool{"example.com": true, "Example.ORG": true, nil: false, "": false, "example.net": false} {
 		_, err := r.signIn(claims{"email": "ann@example.com", "email_verified": true, "realm": roles("it"), "hd": domain})

@@ -123,7 +123,7 @@ func childOutlivesParent(m *machine) {
 	eventually(m.t, "the first deadlines have passed", func() bool { return time.Now().After(firstDeadline) })
 	for i, child := range children {
 		child.expect("valid", "true")
-		parents[i].endBy(syscall.SIGKILL)
+		parents[i].killWith(syscall.SIGKILL)
 	}
 	m.awaitLeases(0)
 	for _, child := range children {

@@ -130,7 +130,7 @@ func startHostNode(t *testing.T, dir string) *machine {
 func (c *cluster) removeLeftoverLeases() {
 	for _, l := range c.get("/v1/leases").Leases {
 		cmd := exec.Command(binary, "kill", "--user", l.User)
-		cmd.Env = environment(c.setting())
+		cmd.Env = environment(c.addrEnv())
 		_ = cmd.Run() // the previous round may have removed this user's leases
 	}
 }

@@ -23,7 +23,7 @@ const (
 	customer = "Janée & Söhne 李"
 	// hangTimeout limits each wait. It is far shorter than the grace period of 30 minutes that most features have, so a
 	// seat that becomes free within this time was released and did not expire.
-	patience = 90 * time.Second
+	hangTimeout = 90 * time.Second
 )
 
 // cluster holds the description that "seatkeeper dev" prints for its three server processes.
@@ -44,7 +44,7 @@ func must(t *testing.T, err error) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	over, tick := time.After(patience), time.Tick(50*time.Millisecond)
+	over, tick := time.After(hangTimeout), time.Tick(50*time.Millisecond)
 	for !holds() {
 		select {
 		case <-tick:
@@ -90,19 +90,19 @@ func startCluster(t *testing.T) *cluster {
 	return c
 }
 
-func (c *cluster) setting() string { return "SEATKEEPER_ADDR=" + strings.Join(c.Addresses, ",") }
+func (c *cluster) addrEnv() string { return "SEATKEEPER_ADDR=" + strings.Join(c.Addresses, ",") }
 
 func (c *cluster) command(args ...string) {
 	c.t.Helper()
 	cmd := exec.Command(binary, args...)
-	cmd.Env = environment(c.setting())
+	cmd.Env = environment(c.addrEnv())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		c.t.Fatalf("seatkeeper %v: %v\n%s", args, err, out)
 	}
 }
 
 // apiResponse combines the fields of several API responses.
-type view struct {
+type apiResponse struct {
 	Address string
 	Places  []struct{}
 	Leases  []struct {
@@ -125,7 +125,7 @@ func fetch(address, path string) []byte {
 	return body
 }
 
-func (c *cluster) get(path string) (v view) {
+func (c *cluster) get(path string) (v apiResponse) {
 	c.t.Helper()
 	eventually(c.t, "a node responds to "+path, func() bool {
 		return slices.ContainsFunc(c.Addresses, func(address string) bool {
@@ -156,7 +156,7 @@ func (c *cluster) awaitWaitingRequest() {
 }
 
 // wantShowOutput returns the response that a driver must give to "show", based on the cluster's list of leases.
-func (c *cluster) shown(feature string, borrowed bool) string {
+func (c *cluster) wantShowOutput(feature string, borrowed bool) string {
 	c.t.Helper()
 	leases := c.get("/v1/leases?feature=" + feature).Leases
 	if len(leases) != 1 || leases[0].User != "Zoë 李" {

@@ -19,23 +19,23 @@ const native = runtime.GOOS + "-" + runtime.GOARCH
 var platforms = flag.String("platforms", native, "the platforms whose libraries were built")
 
 type language struct {
-	name, platform string
-	emulator       string   // runs the C driver of another platform
-	holdsNUL       bool     // its strings can contain NUL bytes
-	strained       bool     // its driver implements "strain"
-	interrupts     bool     // its driver implements "interrupt"
-	bundlesLibrary bool     // its package contains and loads libseatkeeper
-	ownTests       []string // language-specific test programs that install.sh builds
+	name, platform      string
+	emulator            string   // runs the C driver of another platform
+	allowsNUL           bool     // its strings can contain NUL bytes
+	hasStrainCommand    bool     // its driver implements "strain"
+	hasInterruptCommand bool     // its driver implements "interrupt"
+	bundlesLibrary      bool     // its package contains and loads libseatkeeper
+	ownTests            []string // language-specific test programs that install.sh builds
 }
 
 var languages = []language{
 	{name: "wine", platform: "windows-amd64", emulator: "wine"},
-	{name: "dotnet", platform: native, holdsNUL: true, strained: true, interrupts: true, bundlesLibrary: true},
-	{name: "java", platform: native, holdsNUL: true, strained: true, interrupts: true, bundlesLibrary: true},
-	{name: "node", platform: native, holdsNUL: true, strained: true, interrupts: true, bundlesLibrary: true},
-	{name: "python", platform: native, holdsNUL: true, interrupts: true, bundlesLibrary: true, ownTests: []string{"test_package"}},
+	{name: "dotnet", platform: native, allowsNUL: true, hasStrainCommand: true, hasInterruptCommand: true, bundlesLibrary: true},
+	{name: "java", platform: native, allowsNUL: true, hasStrainCommand: true, hasInterruptCommand: true, bundlesLibrary: true},
+	{name: "node", platform: native, allowsNUL: true, hasStrainCommand: true, hasInterruptCommand: true, bundlesLibrary: true},
+	{name: "python", platform: native, allowsNUL: true, hasInterruptCommand: true, bundlesLibrary: true, ownTests: []string{"test_package"}},
 	{name: "c", platform: native, ownTests: []string{"library_test", "footprint"}},
-	{name: "cpp", platform: native, holdsNUL: true},
+	{name: "cpp", platform: native, allowsNUL: true},
 	{name: "qemu", platform: "linux-arm64", emulator: "qemu-aarch64"},
 }
 
@@ -57,8 +57,8 @@ var scenarios = []struct {
 	{"a killed process gets the same seat and token", func(m *machine) {
 		d := m.start()
 		d.do("take draw")
-		before := m.shown("draw", false)
-		d.endBy(syscall.SIGKILL)
+		before := m.wantShowOutput("draw", false)
+		d.killWith(syscall.SIGKILL)
 		d = m.start()
 		d.do("take draw")
 		d.expect("show draw", before)
@@ -66,23 +66,23 @@ var scenarios = []struct {
 	}},
 	{"a seat becomes invalid before the cluster frees it, and is recovered", seatsOutlastOutages},
 	{"the proxy option reaches a server that has no direct route", func(m *machine) {
-		away := serverAway(m.t)
+		away := unreachableServerEnv(m.t)
 		routes := map[string]string{strings.TrimPrefix(away, "SEATKEEPER_ADDR="): m.Addresses[0]}
 		for _, address := range m.Addresses {
 			routes[address] = address
 		}
 		d := m.startWith(sessionOptions{key: m.VerifierKey, proxy: proxytest.Start(m.t, routes).Authorized()}, away, "SEATKEEPER_PROXY=none")
 		d.do("take draw")
-		d.expect("show draw", m.shown("draw", false))
+		d.expect("show draw", m.wantShowOutput("draw", false))
 		d.exit()
 	}},
 	{"a borrowed seat works without network", func(m *machine) {
 		d := m.start()
 		d.do("take draw", "borrow draw")
-		borrowed := m.shown("draw", true)
+		borrowed := m.wantShowOutput("draw", true)
 		d.expect("show draw", borrowed)
 		d.exit()
-		d = m.start(serverAway(m.t))
+		d = m.start(unreachableServerEnv(m.t))
 		d.do("take draw")
 		d.expect("show draw", borrowed)
 		d.expect("take plot", "unreachable") // the test log shows how long this took
@@ -106,7 +106,7 @@ var scenarios = []struct {
 		d.do("take draw")
 		d.expect("take single", "no_seats")
 		d.expect("take nothing", "no_feature")
-		if m.holdsNUL {
+		if m.allowsNUL {
 			d.expect("take plot\x00ter", "invalid")
 		}
 		d.send("cancel single")
@@ -116,7 +116,7 @@ var scenarios = []struct {
 		d.send("queue single")
 		m.awaitQueue(1)
 		m.command("checkin", "--state", other)
-		d.answers("ok")
+		d.expectResponse("ok")
 		d.do("checkin single")
 		d.expect("valid single", "false")
 		m.awaitLeases(1)
@@ -136,12 +136,12 @@ var scenarios = []struct {
 	{"the program is notified when its seat is revoked", func(m *machine) {
 		d := m.start()
 		d.do("take draw")
-		if m.strained {
+		if m.hasStrainCommand {
 			d.do("strain draw")
 		}
 		d.send("lose draw")
 		m.command("kill", "--user", "Zoë 李")
-		d.answers("ok")
+		d.expectResponse("ok")
 		d.expect("show draw", "removed_by_admin")
 		d.expect("renew draw", "removed_by_admin")
 		d.exit()
@@ -154,7 +154,7 @@ var scenarios = []struct {
 			d := m.start()
 			d.do("take draw")
 			d.send("lose draw")
-			d.endBy(ending)
+			d.killWith(ending)
 			m.awaitLeases(0)
 		}
 	}},
@@ -166,7 +166,7 @@ var scenarios = []struct {
 	{"two seats survive the loss of the leader", func(m *machine) {
 		d := m.start()
 		d.do("take draw", "take plot")
-		draw, plot := m.shown("draw", false), m.shown("plot", false)
+		draw, plot := m.wantShowOutput("draw", false), m.wantShowOutput("plot", false)
 		m.killLeader()
 		m.awaitLeases(2)
 		d.awaitHeartbeat("draw")

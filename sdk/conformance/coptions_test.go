@@ -12,7 +12,7 @@ func optionsReachTheCluster(m *machine) {
 		cmd := m.program("options")
 		cmd.Args = append(cmd.Args, args...)
 		hosts = append(hosts, m.startHost(cmd))
-		hosts[len(hosts)-1].answers(want)
+		hosts[len(hosts)-1].expectResponse(want)
 	}
 	const plain = " cores="
 	start(plain, "job", "vendor_defined=job-1")

@@ -86,7 +86,7 @@ func signalReachesAllCopies(m *machine) {
 		host.do("start ./a.so") // a second session must not link the copy into the chain again
 		m.awaitLeases(4)
 		host.do("watch ./c.so") // the host must not see a lost seat and exit with its own status
-		host.endBy(ending)
+		host.killWith(ending)
 		m.awaitLeases(0)
 	}
 }

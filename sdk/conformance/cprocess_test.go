@@ -108,7 +108,7 @@ func libraryPrintsNothing(m *machine) {
 
 func hostExitsWithItsLastThread(m *machine) {
 	together(func() *driver { return m.startScenario("ending", "last-thread") }, func(host *driver) {
-		host.answers("finished")
+		host.expectResponse("finished")
 		host.exit()
 	})
 }
@@ -127,10 +127,10 @@ func terminates(scenario string) func(m *machine) {
 	return func(m *machine) {
 		together(func() *driver {
 			host := m.startScenario("ending", scenario)
-			host.answers("ok")
+			host.expectResponse("ok")
 			must(m.t, host.cmd.Process.Signal(syscall.SIGTERM))
 			return host
-		}, func(host *driver) { host.awaitEndBy(syscall.SIGTERM) })
+		}, func(host *driver) { host.awaitKilledBy(syscall.SIGTERM) })
 	}
 }
 

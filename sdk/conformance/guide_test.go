@@ -105,25 +105,25 @@ func (g *guide) exercise(command string) {
 		return cmd
 	}
 	program := g.startHost(run(g.Addresses[0]))
-	program.answers(greeting)
+	program.expectResponse(greeting)
 	g.awaitLeases(1)
-	program.endBy(syscall.SIGTERM)
+	program.killWith(syscall.SIGTERM)
 	if leases := g.get("/v1/leases").Leases; len(leases) > 0 {
 		g.t.Fatalf("the program has not released its seat: %v", leases)
 	}
 
 	program = g.startHost(run(g.Addresses[0]))
-	program.answers(greeting)
+	program.expectResponse(greeting)
 	group := -program.cmd.Process.Pid
 	must(g.t, syscall.Kill(group, syscall.SIGSTOP))
 	g.awaitLeases(0)
 	must(g.t, syscall.Kill(group, syscall.SIGCONT))
-	program.answers("saved your work")
-	program.answers("the seat is back")
+	program.expectResponse("saved your work")
+	program.expectResponse("the seat is back")
 
 	g.command("kill", "--user", g.get("/v1/leases").Leases[0].User)
-	program.answers("saved your work")
-	program.answers("no license")
+	program.expectResponse("saved your work")
+	program.expectResponse("no license")
 	if _ = program.cmd.Wait(); program.cmd.ProcessState.ExitCode() != 1 {
 		g.t.Fatalf("after the loss of its seat: %v", program.cmd.ProcessState)
 	}

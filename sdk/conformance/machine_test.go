@@ -39,11 +39,11 @@ func install(t *testing.T, l language) (folder string) {
 }
 
 func (m *machine) program(name string, settings ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(m.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), 2*hangTimeout)
 	m.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, filepath.Join(m.folder, name))
-	cmd.Env = append(environment(m.setting(), "XDG_CONFIG_HOME="+m.folder), settings...)
-	cmd.Dir, cmd.WaitDelay = m.folder, patience
+	cmd.Env = append(environment(m.addrEnv(), "XDG_CONFIG_HOME="+m.folder), settings...)
+	cmd.Dir, cmd.WaitDelay = m.folder, hangTimeout
 	return cmd
 }
 
@@ -116,7 +116,7 @@ func (d *driver) read() string {
 }
 
 // expectResponse reads one line, which must be either want or the error reason want followed by any message.
-func (d *driver) answers(want string) string {
+func (d *driver) expectResponse(want string) string {
 	d.t.Helper()
 	got := d.read()
 	if got != want && !strings.HasPrefix(got, want+": ") {
@@ -129,7 +129,7 @@ func (d *driver) expect(line, want string) {
 	d.t.Helper()
 	began := time.Now()
 	d.send(line)
-	if got := d.answers(want); got != want {
+	if got := d.expectResponse(want); got != want {
 		d.t.Logf("after %v: %s", time.Since(began).Round(time.Millisecond), got)
 	}
 }
@@ -148,13 +148,13 @@ func (d *driver) exit() {
 }
 
 // killWith sends a signal to the driver, and checks that its exit status reports that signal.
-func (d *driver) endBy(signal syscall.Signal) {
+func (d *driver) killWith(signal syscall.Signal) {
 	d.t.Helper()
 	must(d.t, d.cmd.Process.Signal(signal))
-	d.awaitEndBy(signal)
+	d.awaitKilledBy(signal)
 }
 
-func (d *driver) awaitEndBy(signal syscall.Signal) {
+func (d *driver) awaitKilledBy(signal syscall.Signal) {
 	d.t.Helper()
 	_ = d.cmd.Wait()
 	if status := d.cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != signal && status.ExitStatus() != 128+int(signal) {

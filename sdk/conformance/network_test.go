@@ -9,16 +9,16 @@ import (
 )
 
 // tcpRelay forwards connections to one node. While cut is set, it drops all data but keeps the connections open.
-type cable struct {
+type tcpRelay struct {
 	address string
 	cut     atomic.Bool
 }
 
-func layCable(t *testing.T, node string) *cable {
+func startTCPRelay(t *testing.T, node string) *tcpRelay {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
-	c := &cable{address: listener.Addr().String()}
+	c := &tcpRelay{address: listener.Addr().String()}
 	go func() {
 		for {
 			near, err := listener.Accept()
@@ -37,7 +37,7 @@ func layCable(t *testing.T, node string) *cable {
 	return c
 }
 
-func (c *cable) carry(from, to net.Conn) {
+func (c *tcpRelay) carry(from, to net.Conn) {
 	defer to.Close()
 	buffer, broken := make([]byte, 4096), false
 	for {
@@ -53,7 +53,7 @@ func (c *cable) carry(from, to net.Conn) {
 
 // unreachableServerEnv returns a SEATKEEPER_ADDR setting for a port that refuses connections, because it is bound but
 // not listening.
-func serverAway(t *testing.T) string {
+func unreachableServerEnv(t *testing.T) string {
 	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	must(t, err)
 	t.Cleanup(func() { syscall.Close(socket) })

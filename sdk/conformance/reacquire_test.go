@@ -5,7 +5,7 @@ import "syscall"
 // seatsOutlastOutages makes three programs miss their heartbeats at the same time, so that the test waits for lease
 // expiry only once.
 func seatsOutlastOutages(m *machine) {
-	cable := layCable(m.t, m.Addresses[0])
+	cable := startTCPRelay(m.t, m.Addresses[0])
 	overCable := []string{"SEATKEEPER_ADDR=" + cable.address, "SEATKEEPER_FORWARD=1"}
 	manual, offline, suspended := m.start(overCable...), m.start(overCable...), m.start()
 	manual.do("take brief")
@@ -19,46 +19,46 @@ func seatsOutlastOutages(m *machine) {
 	manual.expect("remaining brief", "0")
 	manual.expect("show brief", "missed_heartbeat")
 	manual.expect("await brief", "false")
-	offline.isReacquiring("away")
-	if m.interrupts {
+	offline.expectReacquiring("away")
+	if m.hasInterruptCommand {
 		offline.do("interrupt away")
 	}
 	cable.cut.Store(false)
 	manual.do("renew brief")
-	manual.expect("show brief", m.shown("brief", false))
+	manual.expect("show brief", m.wantShowOutput("brief", false))
 	manual.exit()
 	offline.expect("await away", "true")
-	offline.hears("away", "valid")
-	offline.expect("show away", m.shown("away", false))
+	offline.awaitNotification("away", "valid")
+	offline.expect("show away", m.wantShowOutput("away", false))
 	offline.exit()
 
 	m.command("booking", "create", "other", "nap", "--for", "1h")
 	must(m.t, suspended.cmd.Process.Signal(syscall.SIGCONT))
 	m.awaitQueue(1)
-	suspended.isReacquiring("nap")
+	suspended.expectReacquiring("nap")
 	suspended.send("await nap")
 	m.command("booking", "cancel", "other")
-	suspended.answers("true")
-	suspended.hears("nap", "valid")
-	suspended.expect("show nap", m.shown("nap", false))
+	suspended.expectResponse("true")
+	suspended.awaitNotification("nap", "valid")
+	suspended.expect("show nap", m.wantShowOutput("nap", false))
 
 	m.awaitLeases(1)
 	m.command("kill", "--user", "Zoë 李")
-	suspended.hears("nap", "lost")
+	suspended.awaitNotification("nap", "lost")
 	suspended.expect("await nap", "false")
 	suspended.expect("reacquiring nap", "false")
 	suspended.expect("show nap", "removed_by_admin")
 	suspended.exit()
 }
 
-func (d *driver) isReacquiring(feature string) {
+func (d *driver) expectReacquiring(feature string) {
 	d.t.Helper()
 	d.expect("valid "+feature, "false")
 	d.expect("reacquiring "+feature, "true")
-	d.hears(feature, "lost")
+	d.awaitNotification(feature, "lost")
 }
 
-func (d *driver) hears(feature, state string) {
+func (d *driver) awaitNotification(feature, state string) {
 	d.t.Helper()
 	eventually(d.t, "the program is notified that its seat is "+state, func() bool {
 		d.send("heard " + feature)

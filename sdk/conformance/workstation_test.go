@@ -59,8 +59,8 @@ func output(t *testing.T, settings []string, args ...string) string {
 func startSecuredCluster(t *testing.T) *securedCluster {
 	c := &securedCluster{t: t, servers: map[string]*exec.Cmd{}}
 	joinToken := regexp.MustCompile(`skj_\S+`).FindString(c.addNode("node-1", "init"))
-	c.addNode("node-2", "join", joinToken, "--timeout", patience.String())
-	c.addNode("node-3", "join", joinToken, "--timeout", patience.String())
+	c.addNode("node-2", "join", joinToken, "--timeout", hangTimeout.String())
+	c.addNode("node-3", "join", joinToken, "--timeout", hangTimeout.String())
 	eventually(t, "the cluster tolerates a failure", func() bool {
 		cmd := exec.Command(binary, "operator", "autopilot", "state", "--config", c.adminConfig)
 		cmd.Env = environment()
@@ -98,7 +98,7 @@ func (c *securedCluster) addNode(name string, setup ...string) string {
 
 func (c *securedCluster) admin(args ...string) string {
 	c.t.Helper()
-	return output(c.t, nil, append(args, "--config", c.adminConfig, "--timeout", patience.String())...)
+	return output(c.t, nil, append(args, "--config", c.adminConfig, "--timeout", hangTimeout.String())...)
 }
 
 func (c *securedCluster) killLeader() {

@@ -20,7 +20,7 @@ import (
 )
 
 // hangTimeout limits each wait. It is generous because these tests run alongside others on small machines.
-const patience = 90 * time.Second
+const hangTimeout = 90 * time.Second
 
 // host simulates a container host. It has a private network with a bridge, and the image that "make image" builds. The
 // test binary runs again in new namespaces, so all ports are free and nothing is left behind.
@@ -43,7 +43,7 @@ type imageConfig struct {
 
 // reexecInNamespaces runs the current test again in new namespaces. It returns true in that child process, and false in
 // the parent after the child has passed.
-func inside(t *testing.T) bool {
+func reexecInNamespaces(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv("INSIDE") != "" {
 		return true
@@ -182,11 +182,11 @@ func (c *container) start() {
 }
 
 // waitHealthy waits until the probe command succeeds.
-func (c *container) healthy(probe []string) {
+func (c *container) waitHealthy(probe []string) {
 	c.h.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(hangTimeout); ; {
 		out, err := c.process(probe...).CombinedOutput()
 		if err == nil {
 			return
@@ -203,12 +203,12 @@ func (c *container) healthy(probe []string) {
 }
 
 // stopGracefully sends SIGTERM and checks that the container exits with status 0.
-func (c *container) ends() {
+func (c *container) stopGracefully() {
 	c.h.t.Helper()
 	_ = c.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-c.exited:
-	case <-time.After(patience):
+	case <-time.After(hangTimeout):
 		c.h.t.Fatalf("%s does not stop", c.name)
 	}
 	if code := c.cmd.ProcessState.ExitCode(); code != 0 {
@@ -276,7 +276,7 @@ func openPage(t *testing.T, title, dir string, moved ...string) *page {
 }
 
 // mockCommand puts a script on the PATH in place of a program that is not available in the test.
-func (p *page) standIn(name, script string) {
+func (p *page) mockCommand(name, script string) {
 	p.t.Helper()
 	if err := os.WriteFile(filepath.Join(p.bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
 		p.t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-const licence = `seatkeeper-license/1
+const licenseText = `seatkeeper-license/1
 license: L-1
 vendor: acme
 tenant: default
@@ -32,11 +32,11 @@ serial: L-1-1
 
 // createVendor uses the image's binary to create a vendor key pair and a signed license in dir. It returns the public
 // key, and a directory that contains the binary for use by the documented commands.
-func vendorOf(t *testing.T, h *host, dir string) (key, bin string) {
+func createVendor(t *testing.T, h *host, dir string) (key, bin string) {
 	t.Helper()
 	bin = t.TempDir()
 	tool := h.container("tool")
-	if err := os.WriteFile(filepath.Join(dir, "floating.txt"), []byte(licence), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "floating.txt"), []byte(licenseText), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	shell(t, `cp "$1/usr/bin/seatkeeper" "$2/" && cd "$3" && PATH=$2:$PATH && seatkeeper license keygen acme >/dev/null && seatkeeper license sign floating.txt --key acme.signer.key --out floating.lic`, tool.root, bin, dir)
@@ -51,16 +51,16 @@ func vendorOf(t *testing.T, h *host, dir string) (key, bin string) {
 // reads the file. Each service runs the image's program in its own root and network namespace, with the service's user,
 // files, variables, ports and probes.
 func TestDocumentedComposeInstallationWorksWithTheImage(t *testing.T) {
-	if !inside(t) {
+	if !reexecInNamespaces(t) {
 		return
 	}
 	h, dir := newHost(t), t.TempDir()
 	shell(t, `cp "$1"/* "$2"`, "../../deploy/compose", dir)
-	key, bin := vendorOf(t, h, dir)
+	key, bin := createVendor(t, h, dir)
 	p := openPage(t, "Docker Compose", dir, "$(hostname -f)", "localhost", "acme+1b2c3d4e+AbCd", key)
 	p.bin = bin
-	p.standIn("sudo", `exec "$@"`)
-	p.standIn("docker", "exit 0")
+	p.mockCommand("sudo", `exec "$@"`)
+	p.mockCommand("docker", "exit 0")
 	p.run(p.blocks[0])
 	p.run(p.blocks[1])
 
@@ -108,14 +108,14 @@ func TestDocumentedComposeInstallationWorksWithTheImage(t *testing.T) {
 		if test[0] != "CMD" {
 			t.Fatalf("health check %v: there is no shell in the image", test)
 		}
-		c.healthy(test[1:])
+		c.waitHealthy(test[1:])
 	}
 	if out := p.run(p.blocks[2]); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
 		t.Errorf("the last documented commands print\n%s", out)
 	}
 	p.run("seatkeeper checkout cad --user ann --host ws1")
 	for _, c := range containers {
-		c.ends()
+		c.stopGracefully()
 	}
 }
 
@@ -128,17 +128,17 @@ func mount(t *testing.T, from, to string) {
 // Secrets that it is asked to create, and Helm's engine renders the chart with the documented values. Each pod of the
 // StatefulSet runs the image's program with the pod's names, files, variables and probes.
 func TestDocumentedKubernetesInstallationWorksWithTheImage(t *testing.T) {
-	if !inside(t) {
+	if !reexecInNamespaces(t) {
 		return
 	}
 	h, dir := newHost(t), t.TempDir()
-	key, bin := vendorOf(t, h, dir)
+	key, bin := createVendor(t, h, dir)
 	p := openPage(t, "Kubernetes", dir, "acme+1b2c3d4e+AbCd", key)
 	p.bin = bin
-	p.standIn("kubectl", `[ "$1 $2 $3 $4 $5" = "-n licenses create secret generic" ] || exit 0
+	p.mockCommand("kubectl", `[ "$1 $2 $3 $4 $5" = "-n licenses create secret generic" ] || exit 0
 name=$6; shift 6
 for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*=}" "cluster/$name/${from%%=*}"; done`)
-	p.standIn("helm", `[ "$1 $2 $3 $4 $5" = "install seatkeeper deploy/helm/seatkeeper --namespace licenses" ] && [ "$6 $7" = "--values values.yaml" ]`)
+	p.mockCommand("helm", `[ "$1 $2 $3 $4 $5" = "install seatkeeper deploy/helm/seatkeeper --namespace licenses" ] && [ "$6 $7" = "--values values.yaml" ]`)
 	p.run(p.blocks[0])
 	p.run(p.blocks[1])
 	values, err := os.ReadFile(filepath.Join(dir, "values.yaml"))
@@ -165,9 +165,9 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 		pod.start()
 	}
 	for _, pod := range pods {
-		pod.healthy(main.StartupProbe.Exec.Command)
-		pod.healthy(main.ReadinessProbe.Exec.Command)
-		pod.healthy(main.LivenessProbe.Exec.Command)
+		pod.waitHealthy(main.StartupProbe.Exec.Command)
+		pod.waitHealthy(main.ReadinessProbe.Exec.Command)
+		pod.waitHealthy(main.LivenessProbe.Exec.Command)
 	}
 	// kubectl port-forward service/seatkeeper 7800:7800
 	forwarded := r.services["seatkeeper"].Spec.Ports[0]
@@ -180,7 +180,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 	}
 	p.run("seatkeeper checkout cad --user ann --host ws1")
 	for _, pod := range pods {
-		pod.ends()
+		pod.stopGracefully()
 	}
 }
 

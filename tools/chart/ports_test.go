@@ -38,8 +38,8 @@ func TestChartPortsAndDNSNamesMatchTheNodeConfig(t *testing.T) {
 			if !slices.Equal(slices.Sorted(maps.Keys(ports)), slices.Sorted(maps.Keys(bound))) {
 				t.Errorf("a node listens on %v, its container has %v", bound, ports)
 			}
-			policyLetsThrough(t, r.policy, ports)
-			advertisesItsName(t, r, config)
+			checkNetworkPolicyPorts(t, r.policy, ports)
+			checkNodeAddressesAndPodSpec(t, r, config)
 		})
 	}
 }
@@ -67,7 +67,7 @@ func portsOf(t *testing.T, r *rendered) map[string]string {
 
 // checkNetworkPolicyPorts checks that all ports are open between nodes in both directions, and that clients can reach
 // only the API port.
-func policyLetsThrough(t *testing.T, policy *networkingv1.NetworkPolicy, ports map[string]string) {
+func checkNetworkPolicyPorts(t *testing.T, policy *networkingv1.NetworkPolicy, ports map[string]string) {
 	t.Helper()
 	if policy == nil {
 		return
@@ -91,7 +91,7 @@ func policyLetsThrough(t *testing.T, policy *networkingv1.NetworkPolicy, ports m
 	}
 }
 
-func advertisesItsName(t *testing.T, r *rendered, config nodeConfig) {
+func checkNodeAddressesAndPodSpec(t *testing.T, r *rendered, config nodeConfig) {
 	t.Helper()
 	domain := r.set.Spec.ServiceName + "." + "licenses.svc.cluster.local"
 	var join []string

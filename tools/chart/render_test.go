@@ -201,9 +201,9 @@ func TestChartRendersValidKubernetesObjects(t *testing.T) {
 			if (r.monitor != nil) != strings.Contains(values, "serviceMonitor: {enabled: true") {
 				t.Errorf("service monitor: %v", r.monitor)
 			}
-			selectsItsPods(t, r)
-			mountsWhatItNames(t, r)
-			mayDoLittle(t, r)
+			checkSelectors(t, r)
+			checkVolumeMounts(t, r)
+			checkPodSecurity(t, r)
 		})
 	}
 }
@@ -222,7 +222,7 @@ func TestServiceMonitorSetsTheClusterLabelAndClientCertificate(t *testing.T) {
 }
 
 // checkSelectors checks that all selectors match the labels of the pods.
-func selectsItsPods(t *testing.T, r *rendered) {
+func checkSelectors(t *testing.T, r *rendered) {
 	t.Helper()
 	selectors := map[string]map[string]string{"stateful set": r.set.Spec.Selector.MatchLabels, "budget": r.budget.Spec.Selector.MatchLabels}
 	for name, s := range r.services {
@@ -263,7 +263,7 @@ func selectsItsPods(t *testing.T, r *rendered) {
 	}
 }
 
-func mountsWhatItNames(t *testing.T, r *rendered) {
+func checkVolumeMounts(t *testing.T, r *rendered) {
 	t.Helper()
 	there := map[string]bool{}
 	for _, v := range r.set.Spec.Template.Spec.Volumes {
@@ -285,7 +285,7 @@ func mountsWhatItNames(t *testing.T, r *rendered) {
 }
 
 // checkPodSecurity checks the requirements of the "restricted" level of the Pod Security Standards.
-func mayDoLittle(t *testing.T, r *rendered) {
+func checkPodSecurity(t *testing.T, r *rendered) {
 	t.Helper()
 	pod := r.set.Spec.Template.Spec
 	c := pod.Containers[0].SecurityContext

@@ -22,7 +22,7 @@ import (
 )
 
 // hangTimeout limits each wait. It is generous because these tests run alongside others on small machines.
-const patience = 60 * time.Second
+const hangTimeout = 60 * time.Second
 
 // program builds the binary as "make image" does, but only for linux/amd64.
 func program(t *testing.T) string {
@@ -62,7 +62,7 @@ func TestImageIsReproducibleAndRunsInAnEmptyRoot(t *testing.T) {
 	if other, err := os.ReadFile(image(t, binary, "v1.2.4")); err != nil || bytes.Equal(a, other) {
 		t.Errorf("another version gives the same image (%v)", err)
 	}
-	t.Run("runs in an empty root", func(t *testing.T) { runFromNothing(t, first) })
+	t.Run("runs in an empty root", func(t *testing.T) { runInEmptyRoot(t, first) })
 }
 
 func TestImageRequiresAStaticBinaryForItsArchitecture(t *testing.T) {
@@ -130,7 +130,7 @@ func unpack(t *testing.T, path string) (root string, c v1.Config) {
 	}
 }
 
-const licence = `seatkeeper-license/1
+const licenseText = `seatkeeper-license/1
 license: L-1
 vendor: acme
 tenant: default
@@ -179,7 +179,7 @@ func freePort(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func runFromNothing(t *testing.T, path string) {
+func runInEmptyRoot(t *testing.T, path string) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can use chroot")
 	}
@@ -203,7 +203,7 @@ func runFromNothing(t *testing.T, path string) {
 	api := freePort(t)
 	settings := fmt.Sprintf("name: node-1\ndata_dir: /var/lib/seatkeeper\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\ntrusted_keys: [%s]\n",
 		api, freePort(t), freePort(t), strings.TrimSpace(string(verifier)))
-	for name, text := range map[string]string{"etc/seatkeeper/seatkeeper.yaml": settings, "tmp/L-1.txt": licence} {
+	for name, text := range map[string]string{"etc/seatkeeper/seatkeeper.yaml": settings, "tmp/L-1.txt": licenseText} {
 		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -233,7 +233,7 @@ func runFromNothing(t *testing.T, path string) {
 	if test[0] != "CMD" {
 		t.Fatalf("health check %v: there is no shell in the image", test)
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(hangTimeout)
 	for {
 		out, err := k.command(test[1:]...).CombinedOutput()
 		if err == nil {
@@ -263,7 +263,7 @@ func runFromNothing(t *testing.T, path string) {
 	select {
 	case err = <-ended:
 		stopped = true
-	case <-time.After(patience):
+	case <-time.After(hangTimeout):
 		t.Fatal("the server does not stop")
 	}
 	if err != nil {

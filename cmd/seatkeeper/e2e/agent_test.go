@@ -32,13 +32,13 @@ type agentProcess struct {
 	*process
 	s           *story
 	dir, socket string
-	extra       []string
+	extraArgs   []string
 	http        *http.Client
 }
 
 // unixSocketClient returns an HTTP client that connects to a Unix socket.
-func overSocket(socket string) *http.Client {
-	return &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+func unixSocketClient(socket string) *http.Client {
+	return &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	}}}
 }
@@ -54,19 +54,19 @@ func (s *story) startAgent(t *testing.T, extra ...string) *agentProcess {
 	if err := os.Chmod(dir, 0o755); err != nil { // other users must be able to reach the socket
 		t.Fatal(err)
 	}
-	a := &agentProcess{s: s, dir: dir, socket: filepath.Join(dir, "a.sock"), extra: extra}
-	a.http = overSocket(a.socket)
-	a.again(t)
+	a := &agentProcess{s: s, dir: dir, socket: filepath.Join(dir, "a.sock"), extraArgs: extra}
+	a.http = unixSocketClient(a.socket)
+	a.launch(t)
 	return a
 }
 
-func (a *agentProcess) borrowFolder() string { return filepath.Join(a.dir, "borrowed") }
+func (a *agentProcess) borrowDir() string { return filepath.Join(a.dir, "borrowed") }
 
 // launch starts the agent and waits until it responds. It can be called again after the agent has exited.
-func (a *agentProcess) again(t *testing.T) {
+func (a *agentProcess) launch(t *testing.T) {
 	t.Helper()
-	args := append([]string{"agent", "--socket", a.socket, "--socket-mode", "0666", "--state-dir", filepath.Join(a.dir, "state"), "--host", "ws1"}, a.extra...)
-	a.process = start(t, []string{"SEATKEEPER_ADDR=" + a.s.Address(), "SEATKEEPER_BORROW_FOLDER=" + a.borrowFolder()}, args...)
+	args := append([]string{"agent", "--socket", a.socket, "--socket-mode", "0666", "--state-dir", filepath.Join(a.dir, "state"), "--host", "ws1"}, a.extraArgs...)
+	a.process = start(t, []string{"SEATKEEPER_ADDR=" + a.s.Address(), "SEATKEEPER_BORROW_FOLDER=" + a.borrowDir()}, args...)
 	eventually(t, "the agent to respond", func() error {
 		resp, err := a.http.Get("http://agent/livez")
 		if err != nil {
@@ -84,7 +84,7 @@ type agentSeat struct {
 	Reason       string
 }
 
-type agentAnswer struct {
+type agentResponse struct {
 	Session struct {
 		ID, Kind, State, User, Host, Revision string
 		PID                                   int
@@ -100,12 +100,12 @@ type agentAnswer struct {
 }
 
 // request sends a POST request to the agent, or a GET request if the body is empty.
-func (a *agentProcess) ask(t *testing.T, path, body string) (int, agentAnswer) {
+func (a *agentProcess) request(t *testing.T, path, body string) (int, agentResponse) {
 	t.Helper()
-	return askOver(t, a.http, path, body)
+	return requestAgent(t, a.http, path, body)
 }
 
-func askOver(t *testing.T, c *http.Client, path, body string) (int, agentAnswer) {
+func requestAgent(t *testing.T, c *http.Client, path, body string) (int, agentResponse) {
 	t.Helper()
 	var resp *http.Response
 	var err error
@@ -122,7 +122,7 @@ func askOver(t *testing.T, c *http.Client, path, body string) (int, agentAnswer)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got agentAnswer
+	var got agentResponse
 	if err := json.Unmarshal(data, &got); err != nil {
 		t.Fatalf("%s returned %s: %v", path, data, err)
 	}
@@ -130,9 +130,9 @@ func askOver(t *testing.T, c *http.Client, path, body string) (int, agentAnswer)
 }
 
 // mustRequest is like request, but fails the test unless the status is 200.
-func (a *agentProcess) must(t *testing.T, path, body string) agentAnswer {
+func (a *agentProcess) mustRequest(t *testing.T, path, body string) agentResponse {
 	t.Helper()
-	status, got := a.ask(t, path, body)
+	status, got := a.request(t, path, body)
 	if status != http.StatusOK {
 		t.Fatalf("%s %s returned %d %s: %s", path, body, status, got.Reason, got.Message)
 	}
@@ -140,7 +140,7 @@ func (a *agentProcess) must(t *testing.T, path, body string) agentAnswer {
 }
 
 // onlySeat returns the lease in a response. It fails the test unless the response is valid and has exactly one lease.
-func (g agentAnswer) seat(t *testing.T) agentSeat {
+func (g agentResponse) onlySeat(t *testing.T) agentSeat {
 	t.Helper()
 	if !g.Valid || len(g.Leases) != 1 || len(g.Lost) != 0 {
 		t.Fatalf("want one valid seat: %+v", g)
@@ -149,7 +149,7 @@ func (g agentAnswer) seat(t *testing.T) agentSeat {
 }
 
 // startSleeper starts a process that does nothing until it is killed.
-func program(t *testing.T) *exec.Cmd {
+func startSleeper(t *testing.T) *exec.Cmd {
 	t.Helper()
 	p := exec.Command("sleep", "600")
 	if err := p.Start(); err != nil {
@@ -159,9 +159,9 @@ func program(t *testing.T) *exec.Cmd {
 	return p
 }
 
-func end(p *exec.Cmd) { _ = p.Process.Kill(); _ = p.Wait() }
+func killAndWait(p *exec.Cmd) { _ = p.Process.Kill(); _ = p.Wait() }
 
-func forPID(feature string, pid int) string {
+func checkoutForPID(feature string, pid int) string {
 	return fmt.Sprintf(`{"feature":%q,"pid":%d}`, feature, pid)
 }
 
@@ -169,35 +169,35 @@ func forPID(feature string, pid int) string {
 // expire. Then the agent, the third program and the leader are killed. The restarted agent must keep the seat of the
 // surviving program with the same fencing token, and release the seat of the third program.
 func TestAgentKeepsSeatsAcrossRestartsAndFreesSeatsOfExitedPrograms(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	slow := lease.Profile{Lifespan: 30 * time.Second, Grace: 60 * time.Second}
-	s := startStory(t, unshared("cad", 5, slow))
+	s := startStory(t, unsharedFeature("cad", 5, slow))
 	a := s.startAgent(t)
-	first, second, third := program(t), program(t), program(t)
-	one := a.must(t, "/v1/checkout", forPID("cad", first.Process.Pid)).seat(t)
-	two := a.must(t, "/v1/checkout", forPID("cad", second.Process.Pid)).seat(t)
-	three := a.must(t, "/v1/checkout", forPID("cad", third.Process.Pid)).seat(t)
+	first, second, third := startSleeper(t), startSleeper(t), startSleeper(t)
+	one := a.mustRequest(t, "/v1/checkout", checkoutForPID("cad", first.Process.Pid)).onlySeat(t)
+	two := a.mustRequest(t, "/v1/checkout", checkoutForPID("cad", second.Process.Pid)).onlySeat(t)
+	three := a.mustRequest(t, "/v1/checkout", checkoutForPID("cad", third.Process.Pid)).onlySeat(t)
 	if one.ID == two.ID || two.ID == three.ID || s.inUse(t, "cad") != 3 {
 		t.Fatalf("three programs have leases %s, %s, %s and %d seats", one.ID, two.ID, three.ID, s.inUse(t, "cad"))
 	}
-	if again := a.must(t, "/v1/checkout", forPID("cad", second.Process.Pid)).seat(t); again != two || s.inUse(t, "cad") != 3 {
+	if again := a.mustRequest(t, "/v1/checkout", checkoutForPID("cad", second.Process.Pid)).onlySeat(t); again != two || s.inUse(t, "cad") != 3 {
 		t.Errorf("a repeated checkout returned %+v, want %+v; %d seats in use", again, two, s.inUse(t, "cad"))
 	}
-	end(first)
+	killAndWait(first)
 	s.waitInUse(t, "cad", 2)
 
 	a.signal(syscall.SIGKILL)
 	<-a.exited
-	end(third)
+	killAndWait(third)
 	s.leader(t).Kill()
-	a.again(t)
-	kept := a.must(t, "/v1/session?pid="+strconv.Itoa(second.Process.Pid), "").seat(t)
+	a.launch(t)
+	kept := a.mustRequest(t, "/v1/session?pid="+strconv.Itoa(second.Process.Pid), "").onlySeat(t)
 	if kept.ID != two.ID || kept.FencingToken != two.FencingToken {
 		t.Errorf("after the agent and the leader were killed, the program has lease %s token %s, want %s %s", kept.ID, kept.FencingToken, two.ID, two.FencingToken)
 	}
 	s.waitInUse(t, "cad", 1)
-	s.givenBack(t, "cad", 2)
+	s.assertReleased(t, "cad", 2)
 	if resp, err := a.http.Get("http://agent/metrics"); err != nil {
 		t.Error(err)
 	} else {
@@ -218,9 +218,9 @@ func TestAgentKeepsSeatsAcrossRestartsAndFreesSeatsOfExitedPrograms(t *testing.T
 	if code := a.exitCode(); code != 0 {
 		t.Fatalf("the agent exited with %d: %s", code, a.stderr.String())
 	}
-	a.extra = []string{"--on-exit", "return"}
-	a.again(t)
-	if kept := a.must(t, "/v1/session?pid="+strconv.Itoa(second.Process.Pid), "").seat(t); kept.FencingToken != two.FencingToken {
+	a.extraArgs = []string{"--on-exit", "return"}
+	a.launch(t)
+	if kept := a.mustRequest(t, "/v1/session?pid="+strconv.Itoa(second.Process.Pid), "").onlySeat(t); kept.FencingToken != two.FencingToken {
 		t.Errorf("after a stop the program has token %s, want %s", kept.FencingToken, two.FencingToken)
 	}
 	a.signal(syscall.SIGTERM)
@@ -236,9 +236,9 @@ func TestAgentKeepsSeatsAcrossRestartsAndFreesSeatsOfExitedPrograms(t *testing.T
 }
 
 // assertReleased checks that exactly want leases of a feature have ended, and that none of them expired.
-func (s *story) givenBack(t *testing.T, feature string, want int) {
+func (s *story) assertReleased(t *testing.T, feature string, want int) {
 	t.Helper()
-	records := s.ended(t, feature)
+	records := s.endedLeases(t, feature)
 	for _, r := range records {
 		if r.Reason == lease.ReleasedMissedHeartbeat.String() {
 			t.Errorf("a seat of %s expired instead of being released", feature)
@@ -250,49 +250,49 @@ func (s *story) givenBack(t *testing.T, feature string, want int) {
 }
 
 func TestAgentAPIServesEachKindOfCaller(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("held", 2, patientProfile), unshared("timed", 2, patientProfile), unshared("told", 2, patientProfile),
-		unshared("mine", 2, patientProfile), unshared("many", 300, patientProfile), unshared("shell", 1, patientProfile))
+	s := startStory(t, unsharedFeature("held", 2, longGraceProfile), unsharedFeature("timed", 2, longGraceProfile), unsharedFeature("told", 2, longGraceProfile),
+		unsharedFeature("mine", 2, longGraceProfile), unsharedFeature("many", 300, longGraceProfile), unsharedFeature("shell", 1, longGraceProfile))
 	a := s.startAgent(t)
-	together(t, map[string]func(*testing.T){
-		"seat held by a connection": func(t *testing.T) { agentHold(t, s, a) },
-		"seat held for a TTL":       func(t *testing.T) { agentTTL(t, s, a) },
-		"lost seat is reported":     func(t *testing.T) { agentTellsLoss(t, s, a) },
-		"users are isolated":        func(t *testing.T) { agentAnotherUser(t, s, a) },
-		"malformed requests":        func(t *testing.T) { agentGarbage(t, a) },
-		"renewals are batched":      func(t *testing.T) { agentMany(t, s, a) },
-		"example shell script":      func(t *testing.T) { agentShell(t, s, a) },
+	runConcurrently(t, map[string]func(*testing.T){
+		"seat held by a connection": func(t *testing.T) { testAgentHold(t, s, a) },
+		"seat held for a TTL":       func(t *testing.T) { testAgentTTL(t, s, a) },
+		"lost seat is reported":     func(t *testing.T) { testAgentReportsLoss(t, s, a) },
+		"users are isolated":        func(t *testing.T) { testAgentIsolatesUsers(t, s, a) },
+		"malformed requests":        func(t *testing.T) { testAgentMalformedRequests(t, a) },
+		"renewals are batched":      func(t *testing.T) { testAgentBatchesRenewals(t, s, a) },
+		"example shell script":      func(t *testing.T) { testAgentShellExample(t, s, a) },
 	})
 }
 
-func agentHold(t *testing.T, s *story, a *agentProcess) {
+func testAgentHold(t *testing.T, s *story, a *agentProcess) {
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent/v1/hold", strings.NewReader(`{"feature":"held"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := overSocket(a.socket).Do(req)
+	resp, err := unixSocketClient(a.socket).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
 	line, err := bufio.NewReader(resp.Body).ReadBytes('\n')
-	var got agentAnswer
+	var got agentResponse
 	if err != nil || json.Unmarshal(line, &got) != nil {
 		t.Fatalf("the first line is %q: %v", line, err)
 	}
-	got.seat(t)
+	got.onlySeat(t)
 	s.waitInUse(t, "held", 1)
 	hangUp()
 	s.waitInUse(t, "held", 0)
-	s.givenBack(t, "held", 1)
+	s.assertReleased(t, "held", 1)
 }
 
-func agentTTL(t *testing.T, s *story, a *agentProcess) {
-	long := a.must(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
-	asked := func() agentAnswer { return a.must(t, "/v1/session?session_id="+long.Session.ID, "") }
+func testAgentTTL(t *testing.T, s *story, a *agentProcess) {
+	long := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
+	asked := func() agentResponse { return a.mustRequest(t, "/v1/session?session_id="+long.Session.ID, "") }
 	eventually(t, "the remaining TTL to decrease", func() error {
 		if left := asked().Session.Left; left > 599_000 {
 			return fmt.Errorf("%d ms are left", left)
@@ -300,23 +300,23 @@ func agentTTL(t *testing.T, s *story, a *agentProcess) {
 		return nil
 	})
 	left := asked().Session.Left
-	if now := a.must(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, long.Session.ID)); now.Session.Left <= left || len(now.Leases) != 1 {
+	if now := a.mustRequest(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, long.Session.ID)); now.Session.Left <= left || len(now.Leases) != 1 {
 		t.Errorf("%d ms were left, and after a renewal %+v", left, now)
 	}
-	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, long.Session.ID))
+	a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, long.Session.ID))
 
-	held := a.must(t, "/v1/checkout", `{"feature":"timed","ttl_ms":1500}`)
+	held := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":1500}`)
 	s.waitInUse(t, "timed", 0) // nobody renews it
-	s.givenBack(t, "timed", 2)
-	if status, got := a.ask(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID)); status != http.StatusNotFound || got.Reason != "session_unknown" {
+	s.assertReleased(t, "timed", 2)
+	if status, got := a.request(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID)); status != http.StatusNotFound || got.Reason != "session_unknown" {
 		t.Errorf("a renewal after the TTL expired returned %d %+v", status, got)
 	}
-	back := a.must(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
+	back := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
 	// A seat that was requested twice needs only one check-in.
-	if got := a.must(t, "/v1/checkout", fmt.Sprintf(`{"feature":"timed","ttl_ms":700000,"session_id":%q}`, back.Session.ID)); got.Session.TTL != 700000 {
+	if got := a.mustRequest(t, "/v1/checkout", fmt.Sprintf(`{"feature":"timed","ttl_ms":700000,"session_id":%q}`, back.Session.ID)); got.Session.TTL != 700000 {
 		t.Errorf("after a repeated checkout with a longer TTL, the TTL is %d ms", got.Session.TTL)
 	}
-	if got := a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"lease_ids":[%q]}`, back.Session.ID, back.seat(t).ID)); len(got.Released) != 1 {
+	if got := a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"lease_ids":[%q]}`, back.Session.ID, back.onlySeat(t).ID)); len(got.Released) != 1 {
 		t.Errorf("the check-in returned %+v", got)
 	}
 	if n := s.inUse(t, "timed"); n != 0 {
@@ -324,13 +324,13 @@ func agentTTL(t *testing.T, s *story, a *agentProcess) {
 	}
 }
 
-func agentTellsLoss(t *testing.T, s *story, a *agentProcess) {
-	p := program(t)
-	held := a.must(t, "/v1/checkout", forPID("told", p.Process.Pid))
-	held.seat(t)
-	told := make(chan agentAnswer, 1)
+func testAgentReportsLoss(t *testing.T, s *story, a *agentProcess) {
+	p := startSleeper(t)
+	held := a.mustRequest(t, "/v1/checkout", checkoutForPID("told", p.Process.Pid))
+	held.onlySeat(t)
+	told := make(chan agentResponse, 1)
 	go func() {
-		_, got := askOver(t, overSocket(a.socket), fmt.Sprintf("/v1/watch?session_id=%s&since=%s&timeout_ms=30000", held.Session.ID, held.Session.Revision), "")
+		_, got := requestAgent(t, unixSocketClient(a.socket), fmt.Sprintf("/v1/watch?session_id=%s&since=%s&timeout_ms=30000", held.Session.ID, held.Session.Revision), "")
 		told <- got
 	}()
 	if code, _, stderr := s.cli(t, "kill", "--feature", "told"); code != 0 {
@@ -341,21 +341,21 @@ func agentTellsLoss(t *testing.T, s *story, a *agentProcess) {
 		if got.Valid || len(got.Lost) != 1 || got.Lost[0].Reason != "removed_by_admin" {
 			t.Errorf("the watch request returned %+v", got)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the watch request did not return")
 	}
-	if got := a.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), ""); got.Valid {
+	if got := a.mustRequest(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), ""); got.Valid {
 		t.Errorf("the response reports a lost seat as valid: %+v", got)
 	}
 	// The program can check out a new seat.
-	a.must(t, "/v1/checkout", forPID("told", p.Process.Pid)).seat(t)
+	a.mustRequest(t, "/v1/checkout", checkoutForPID("told", p.Process.Pid)).onlySeat(t)
 }
 
 // clientAsUser returns a client that connects to the agent as another user. The kernel records the user that opens a
 // connection, so the connecting thread switches to that user ID. The thread stays locked and is never reused.
-func asUser(t *testing.T, socket string, uid int) *http.Client {
+func clientAsUser(t *testing.T, socket string, uid int) *http.Client {
 	t.Helper()
-	return &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+	return &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		type dialled struct {
 			net.Conn
 			error
@@ -375,13 +375,13 @@ func asUser(t *testing.T, socket string, uid int) *http.Client {
 	}}}
 }
 
-func agentAnotherUser(t *testing.T, s *story, a *agentProcess) {
+func testAgentIsolatesUsers(t *testing.T, s *story, a *agentProcess) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to act as two users")
 	}
 	const ann, bob = 54321, 54322
-	annSays, bobSays := asUser(t, a.socket, ann), asUser(t, a.socket, bob)
-	status, held := askOver(t, annSays, "/v1/checkout", `{"feature":"mine","ttl_ms":60000}`)
+	annSays, bobSays := clientAsUser(t, a.socket, ann), clientAsUser(t, a.socket, bob)
+	status, held := requestAgent(t, annSays, "/v1/checkout", `{"feature":"mine","ttl_ms":60000}`)
 	if status != http.StatusOK || held.Session.User != "uid-54321" || held.Session.Host != "ws1" {
 		t.Fatalf("the checkout of a user without a name returned %d %+v", status, held)
 	}
@@ -396,35 +396,35 @@ func agentAnotherUser(t *testing.T, s *story, a *agentProcess) {
 		"/v1/watch?since=0&session_id=" + held.Session.ID:   "",
 		"/v1/watch?timeout_ms=0&since=0&session_id=nosuch1": "",
 	} {
-		if status, got := askOver(t, bobSays, path, body); status != http.StatusNotFound || got.Reason != "session_unknown" {
+		if status, got := requestAgent(t, bobSays, path, body); status != http.StatusNotFound || got.Reason != "session_unknown" {
 			t.Errorf("another user's %s returned %d %+v", path, status, got)
 		}
 	}
 	for body, want := range map[string]string{
 		`{"feature":"mine","user":"root"}`:             "forbidden",
 		`{"feature":"mine","host":"elsewhere"}`:        "forbidden",
-		forPID("mine", os.Getppid()):                   "forbidden",
+		checkoutForPID("mine", os.Getppid()):           "forbidden",
 		`{"feature":"mine","pid":1}`:                   "forbidden",
 		`{"feature":"mine","pid":-1}`:                  "invalid",
 		`{"feature":"mine","pid":4194304}`:             "invalid",
 		`{"feature":"mine","session_id":"short"}`:      "invalid",
 		`{"feature":"mine","pid":1,"ttl_ms":99999999}`: "forbidden",
 	} {
-		if _, got := askOver(t, bobSays, "/v1/checkout", body); got.Reason != want {
+		if _, got := requestAgent(t, bobSays, "/v1/checkout", body); got.Reason != want {
 			t.Errorf("another user's %s returned %+v, want %s", body, got, want)
 		}
 	}
-	if status, got := askOver(t, annSays, "/v1/session?session_id="+held.Session.ID, ""); status != http.StatusOK || !got.Valid {
+	if status, got := requestAgent(t, annSays, "/v1/session?session_id="+held.Session.ID, ""); status != http.StatusOK || !got.Valid {
 		t.Errorf("after the other user's requests, the session's owner got %d %+v", status, got)
 	}
 	// Root may act for others, as a job scheduler does.
-	if got := a.must(t, "/v1/checkout", `{"feature":"mine","user":"ann","host":"ws7"}`); got.Session.User != "ann" || got.Session.Host != "ws7" {
+	if got := a.mustRequest(t, "/v1/checkout", `{"feature":"mine","user":"ann","host":"ws7"}`); got.Session.User != "ann" || got.Session.Host != "ws7" {
 		t.Errorf("root's checkout for ann returned %+v", got)
 	}
-	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID))
+	a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID))
 }
 
-func agentGarbage(t *testing.T, a *agentProcess) {
+func testAgentMalformedRequests(t *testing.T, a *agentProcess) {
 	for name, c := range map[string]struct {
 		path, body string
 		want       int
@@ -445,7 +445,7 @@ func agentGarbage(t *testing.T, a *agentProcess) {
 		"no such path":          {"/v1/nosuch", `{}`, 400},
 		"a watch without since": {"/v1/watch?session_id=x", "", 400},
 	} {
-		if status, got := a.ask(t, c.path, c.body); status != c.want || got.Message == "" || got.Code == "" || strings.Contains(got.Message, "\n") ||
+		if status, got := a.request(t, c.path, c.body); status != c.want || got.Message == "" || got.Code == "" || strings.Contains(got.Message, "\n") ||
 			name == "too large" && !strings.Contains(got.Message, "larger than 65536 bytes") {
 			t.Errorf("%s: got %d %+v, want %d", name, status, got, c.want)
 		}
@@ -459,7 +459,7 @@ func agentGarbage(t *testing.T, a *agentProcess) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 		// The agent may close the connection before the write completes.
 		_, _ = io.WriteString(conn, text)
 		_ = conn.(*net.UnixConn).CloseWrite()
@@ -477,7 +477,7 @@ func agentGarbage(t *testing.T, a *agentProcess) {
 }
 
 // rpcCount returns the number of successful calls of an RPC method, summed over all nodes.
-func (s *story) countOf(t *testing.T, method string) (n int) {
+func (s *story) rpcCount(t *testing.T, method string) (n int) {
 	t.Helper()
 	for _, node := range s.Nodes {
 		resp, err := http.Get("http://" + node.API + "/metrics")
@@ -504,7 +504,7 @@ func (s *story) countOf(t *testing.T, method string) (n int) {
 }
 
 // Each of 100 sessions needs one heartbeat per second. Without batching, the agent would make 100 calls per second.
-func agentMany(t *testing.T, s *story, a *agentProcess) {
+func testAgentBatchesRenewals(t *testing.T, s *story, a *agentProcess) {
 	const sessions = 100
 	ids := make([]string, sessions)
 	var all sync.WaitGroup
@@ -513,7 +513,7 @@ func agentMany(t *testing.T, s *story, a *agentProcess) {
 		all.Go(func() {
 			turns <- struct{}{}
 			defer func() { <-turns }()
-			status, got := askOver(t, a.http, "/v1/checkout", `{"feature":"many","ttl_ms":600000}`)
+			status, got := requestAgent(t, a.http, "/v1/checkout", `{"feature":"many","ttl_ms":600000}`)
 			if status != http.StatusOK || !got.Valid {
 				t.Errorf("the checkout of session %d returned %d %+v", i, status, got)
 			}
@@ -524,21 +524,21 @@ func agentMany(t *testing.T, s *story, a *agentProcess) {
 	if n := s.inUse(t, "many"); n != sessions {
 		t.Fatalf("%d seats in use, want %d", n, sessions)
 	}
-	alone, batches := s.countOf(t, "Renew"), s.countOf(t, "RenewBatch")
+	alone, batches := s.rpcCount(t, "Renew"), s.rpcCount(t, "RenewBatch")
 	began := time.Now()
-	elapse(t, 2*storyLifespan) // the measurement window; a lease that is not renewed expires within it
-	alone, batches = s.countOf(t, "Renew")-alone, s.countOf(t, "RenewBatch")-batches
-	beats := int(time.Since(began)/storyHeartbeat) * sessions
+	elapse(t, 2*shortTTL) // the measurement window; a lease that is not renewed expires within it
+	alone, batches = s.rpcCount(t, "Renew")-alone, s.rpcCount(t, "RenewBatch")-batches
+	beats := int(time.Since(began)/shortHeartbeat) * sessions
 	if batches == 0 || alone+batches > beats/4 {
 		t.Errorf("%d RenewBatch calls and %d Renew calls in %v: want far fewer than %d", batches, alone, time.Since(began), beats)
 	}
 	for _, id := range ids {
-		a.must(t, "/v1/session?session_id="+id, "").seat(t)
+		a.mustRequest(t, "/v1/session?session_id="+id, "").onlySeat(t)
 	}
 }
 
 // testAgentShellExample runs deploy/examples/client.sh unmodified.
-func agentShell(t *testing.T, s *story, a *agentProcess) {
+func testAgentShellExample(t *testing.T, s *story, a *agentProcess) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
 	}
@@ -565,7 +565,7 @@ func TestAgentRejectsInvalidFlagsWithAClearError(t *testing.T) {
 	if err := os.Mkdir(open, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	file := write(t, "file", "x")
+	file := writeTempFile(t, "file", "x")
 	for name, c := range map[string]struct {
 		args []string
 		want string

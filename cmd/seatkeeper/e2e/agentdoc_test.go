@@ -74,7 +74,7 @@ func startShell(t *testing.T, env ...string) *shell {
 }
 
 // execute runs some lines in the shell and returns their output.
-func (s *shell) typed(lines string) string {
+func (s *shell) execute(lines string) string {
 	s.t.Helper()
 	const mark = "<that was it>"
 	if _, err := fmt.Fprintf(s.in, "%s\necho; echo '%s'\n", lines, mark); err != nil {
@@ -94,9 +94,9 @@ func (s *shell) typed(lines string) string {
 }
 
 // executeJSON runs some lines and decodes the agent's JSON response in their output.
-func (s *shell) answer(lines string) (got agentAnswer, keys map[string]any) {
+func (s *shell) executeJSON(lines string) (got agentResponse, keys map[string]any) {
 	s.t.Helper()
-	text := s.typed(lines)
+	text := s.execute(lines)
 	object := regexp.MustCompile(`(?m)^\{"(session|released|code)".*\}$`).FindString(text)
 	if json.Unmarshal([]byte(object), &got) != nil || json.Unmarshal([]byte(object), &keys) != nil {
 		s.t.Fatalf("%s printed no JSON response:\n%s%s", lines, text, s.err.String())
@@ -105,7 +105,7 @@ func (s *shell) answer(lines string) (got agentAnswer, keys map[string]any) {
 }
 
 // indentedBlocks returns the code blocks of a Markdown page that are indented by four spaces, without the indentation.
-func indented(page string) (blocks []string) {
+func indentedBlocks(page string) (blocks []string) {
 	for _, m := range regexp.MustCompile(`(?m)(?:^    .*\n)+`).FindAllString(page, -1) {
 		blocks = append(blocks, regexp.MustCompile(`(?m)^    `).ReplaceAllString(m, ""))
 	}
@@ -114,7 +114,7 @@ func indented(page string) (blocks []string) {
 
 // The test runs the quick start in docs/integrate/agent.md as written, except that it uses its own ports and directories.
 func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	text, err := os.ReadFile("../../../docs/integrate/agent.md")
 	if err != nil {
@@ -122,7 +122,7 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 	}
 	_, page, _ := strings.Cut(string(text), "\n## Quick start\n")
 	page, _, found := strings.Cut(page, "\n## ")
-	blocks := indented(page)
+	blocks := indentedBlocks(page)
 	if !found || len(blocks) != 5 {
 		t.Fatalf("%d blocks, want 5: %q", len(blocks), blocks)
 	}
@@ -149,14 +149,14 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 	answering := func() {
 		t.Helper()
 		eventually(t, "the agent to respond", func() error {
-			_, err := overSocket(socket).Get("http://agent/livez")
+			_, err := unixSocketClient(socket).Get("http://agent/livez")
 			if err != nil {
 				return fmt.Errorf("%w\n%s", err, sh.err.String())
 			}
 			return nil
 		})
 	}
-	sh.typed(blocks[0])
+	sh.execute(blocks[0])
 	answering()
 	cluster := dev.Ready{Addresses: addresses}
 	eventually(t, "the cluster to be ready", func() error {
@@ -167,28 +167,28 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 		return nil
 	})
 
-	taken, keys := sh.answer(blocks[1])
-	one := taken.seat(t)
+	taken, keys := sh.executeJSON(blocks[1])
+	one := taken.onlySeat(t)
 	var shown map[string]any
 	if err := json.Unmarshal([]byte(strings.ReplaceAll(blocks[2], "\n", "")), &shown); err != nil {
 		t.Fatal(err)
 	}
-	sameKeys(t, "", shown, keys)
-	if still, _ := sh.answer(blocks[3]); still.seat(t) != one {
+	assertSameKeys(t, "", shown, keys)
+	if still, _ := sh.executeJSON(blocks[3]); still.onlySeat(t) != one {
 		t.Errorf("the second call returned %+v, want %+v", still, one)
 	}
-	if back, _ := sh.answer(blocks[4]); len(back.Released) != 1 || back.Released[0].ID != one.ID {
+	if back, _ := sh.executeJSON(blocks[4]); len(back.Released) != 1 || back.Released[0].ID != one.ID {
 		t.Errorf("the third call returned %+v", back)
 	}
 	if n := inUse(statusAt(cluster, t), "cad"); n != 0 {
 		t.Errorf("%d seats in use after the three calls", n)
 	}
 	// The page also promises that seats survive a crash of the agent, which is the shell's second job.
-	held, _ := sh.answer(`sleep 600 & curl -s --unix-socket ` + socket + ` -d '{"feature":"cad","pid":'$!'}' http://agent/v1/checkout`)
-	two := held.seat(t)
-	sh.typed("kill -9 %2; seatkeeper agent --state-dir ~/.seatkeeper-agent &")
+	held, _ := sh.executeJSON(`sleep 600 & curl -s --unix-socket ` + socket + ` -d '{"feature":"cad","pid":'$!'}' http://agent/v1/checkout`)
+	two := held.onlySeat(t)
+	sh.execute("kill -9 %2; seatkeeper agent --state-dir ~/.seatkeeper-agent &")
 	answering()
-	if status := sh.typed("sleep 2; seatkeeper agent status"); !strings.Contains(status, two.ID+" ") || !strings.Contains(status, " "+two.FencingToken+" ") {
+	if status := sh.execute("sleep 2; seatkeeper agent status"); !strings.Contains(status, two.ID+" ") || !strings.Contains(status, " "+two.FencingToken+" ") {
 		t.Errorf("after the agent was killed and restarted, its status has no lease %s with token %s:\n%s%s", two.ID, two.FencingToken, status, sh.err.String())
 	}
 	runPythonExample(t, socket)
@@ -198,7 +198,7 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 }
 
 // assertSameKeys recursively checks that two JSON values have the same object keys.
-func sameKeys(t *testing.T, where string, want, got any) {
+func assertSameKeys(t *testing.T, where string, want, got any) {
 	t.Helper()
 	switch want := want.(type) {
 	case map[string]any:
@@ -209,11 +209,11 @@ func sameKeys(t *testing.T, where string, want, got any) {
 			t.Errorf("the page shows %v in %q, but the response has %v", a, where, b)
 		}
 		for k := range want {
-			sameKeys(t, where+"."+k, want[k], got[k])
+			assertSameKeys(t, where+"."+k, want[k], got[k])
 		}
 	case []any:
 		if got, _ := got.([]any); len(want) > 0 && len(got) > 0 {
-			sameKeys(t, where, want[0], got[0])
+			assertSameKeys(t, where, want[0], got[0])
 		}
 	}
 }
@@ -257,7 +257,7 @@ type sidecarPod struct {
 // The test runs the pod's two containers as local processes. The seat must be released when the program's container is
 // killed, and when the agent's container stops because the pod terminates.
 func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
@@ -276,7 +276,7 @@ func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 		"/tmp/seat": dir + "/seat", "/usr/bin/seatkeeper": programUnderTest(t), "/data/input.dat": dir + "/input.dat"})), &pod); err != nil {
 		t.Fatal(err)
 	}
-	s := startStory(t, unshared("solver", 1, patientProfile))
+	s := startStory(t, unsharedFeature("solver", 1, longGraceProfile))
 	sidecar, program := pod.Spec.InitContainers[0], pod.Spec.Containers[0]
 	_, known, _ := run(t, nil, "config", "show", "-o", "json")
 	for _, e := range sidecar.Env {

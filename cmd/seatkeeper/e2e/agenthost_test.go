@@ -27,42 +27,42 @@ import (
 // The subtests cover common ways to run agents on a host: two agents side by side, an agent on a TCP port, an agent
 // that reloads its config, and an agent that restarts while callers query it.
 func TestAgentKeepsSeatsInCommonHostSetups(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("two", 4, patientProfile), unshared("tcp", 2, patientProfile), unshared("few", 9, patientProfile),
-		unshared("kept", 2, patientProfile), unshared("led", 2, patientProfile), unshared("own", 2, patientProfile))
-	together(t, map[string]func(*testing.T){
-		"two agents side by side":     func(t *testing.T) { agentsBesideEachOther(t, s) },
-		"TCP listener":                func(t *testing.T) { agentOnTCP(t, s) },
-		"config reload":               func(t *testing.T) { agentReloads(t, s) },
-		"restart keeps seats":         func(t *testing.T) { agentStopIsNoLoss(t, s) },
-		"caller-generated session ID": func(t *testing.T) { agentSessionOfItsOwn(t, s) },
+	s := startStory(t, unsharedFeature("two", 4, longGraceProfile), unsharedFeature("tcp", 2, longGraceProfile), unsharedFeature("few", 9, longGraceProfile),
+		unsharedFeature("kept", 2, longGraceProfile), unsharedFeature("led", 2, longGraceProfile), unsharedFeature("own", 2, longGraceProfile))
+	runConcurrently(t, map[string]func(*testing.T){
+		"two agents side by side":     func(t *testing.T) { testTwoAgentsAreIndependent(t, s) },
+		"TCP listener":                func(t *testing.T) { testAgentOnTCP(t, s) },
+		"config reload":               func(t *testing.T) { testAgentReloadsConfig(t, s) },
+		"restart keeps seats":         func(t *testing.T) { testAgentRestartKeepsSeats(t, s) },
+		"caller-generated session ID": func(t *testing.T) { testAgentCallerSessionID(t, s) },
 	})
 	// A leader change does not affect the programs.
 	a := s.startAgent(t)
-	p := program(t)
-	before := a.must(t, "/v1/checkout", forPID("led", p.Process.Pid)).seat(t)
+	p := startSleeper(t)
+	before := a.mustRequest(t, "/v1/checkout", checkoutForPID("led", p.Process.Pid)).onlySeat(t)
 	s.leader(t).Kill()
 	eventually(t, "a checkout by the new leader", func() error {
-		if status, got := a.ask(t, "/v1/checkout", `{"feature":"led","ttl_ms":60000}`); status != http.StatusOK {
+		if status, got := a.request(t, "/v1/checkout", `{"feature":"led","ttl_ms":60000}`); status != http.StatusOK {
 			return fmt.Errorf("%d %s", status, got.Message)
 		}
 		return nil
 	})
-	if after := a.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").seat(t); after.FencingToken != before.FencingToken || after.ID != before.ID {
+	if after := a.mustRequest(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").onlySeat(t); after.FencingToken != before.FencingToken || after.ID != before.ID {
 		t.Errorf("after a leader change, the program has %+v, want %+v", after, before)
 	}
 }
 
-func agentsBesideEachOther(t *testing.T, s *story) {
+func testTwoAgentsAreIndependent(t *testing.T, s *story) {
 	first, second := s.startAgent(t), s.startAgent(t)
-	p, q := program(t), program(t)
-	one := first.must(t, "/v1/checkout", forPID("two", p.Process.Pid)).seat(t)
-	two := second.must(t, "/v1/checkout", forPID("two", q.Process.Pid)).seat(t)
+	p, q := startSleeper(t), startSleeper(t)
+	one := first.mustRequest(t, "/v1/checkout", checkoutForPID("two", p.Process.Pid)).onlySeat(t)
+	two := second.mustRequest(t, "/v1/checkout", checkoutForPID("two", q.Process.Pid)).onlySeat(t)
 	if one.ID == two.ID {
 		t.Fatalf("both agents got the same lease: %+v", one)
 	}
-	if status, got := first.ask(t, "/v1/session?pid="+strconv.Itoa(q.Process.Pid), ""); status != http.StatusNotFound {
+	if status, got := first.request(t, "/v1/session?pid="+strconv.Itoa(q.Process.Pid), ""); status != http.StatusNotFound {
 		t.Errorf("the first agent knows a session of the second: %d %+v", status, got)
 	}
 	for want, args := range map[string][]string{
@@ -76,11 +76,11 @@ func agentsBesideEachOther(t *testing.T, s *story) {
 	}
 	second.signal(syscall.SIGKILL)
 	<-second.exited
-	if got := first.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").seat(t); got != one {
+	if got := first.mustRequest(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").onlySeat(t); got != one {
 		t.Errorf("killing one agent changed the other agent's seat: %+v, want %+v", got, one)
 	}
-	second.again(t)
-	if got := second.must(t, "/v1/session?pid="+strconv.Itoa(q.Process.Pid), "").seat(t); got.FencingToken != two.FencingToken {
+	second.launch(t)
+	if got := second.mustRequest(t, "/v1/session?pid="+strconv.Itoa(q.Process.Pid), "").onlySeat(t); got.FencingToken != two.FencingToken {
 		t.Errorf("after its restart, the second agent has fencing token %s, want %s", got.FencingToken, two.FencingToken)
 	}
 	if n := s.inUse(t, "two"); n != 2 {
@@ -88,7 +88,7 @@ func agentsBesideEachOther(t *testing.T, s *story) {
 	}
 }
 
-func freeTCP(t *testing.T) string {
+func freeTCPAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -98,8 +98,8 @@ func freeTCP(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func agentOnTCP(t *testing.T, s *story) {
-	dir, address := t.TempDir(), freeTCP(t)
+func testAgentOnTCP(t *testing.T, s *story) {
+	dir, address := t.TempDir(), freeTCPAddress(t)
 	tokenFile := filepath.Join(dir, "token")
 	args := []string{"--socket", "none", "--listen", address, "--token-file", tokenFile}
 	env := []string{"SEATKEEPER_ADDR=" + s.Address()}
@@ -119,7 +119,7 @@ func agentOnTCP(t *testing.T, s *story) {
 		t.Fatal(err)
 	}
 	token := strings.TrimSpace(string(data))
-	ask := func(path, body string, headers ...string) (int, agentAnswer) {
+	ask := func(path, body string, headers ...string) (int, agentResponse) {
 		req, err := http.NewRequest("POST", "http://"+address+path, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
@@ -132,7 +132,7 @@ func agentOnTCP(t *testing.T, s *story) {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
-		var got agentAnswer
+		var got agentResponse
 		if err := json.NewDecoder(resp.Body).Decode(&got); err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func agentOnTCP(t *testing.T, s *story) {
 	if code != http.StatusOK {
 		t.Fatalf("with the token: %d %+v", code, got)
 	}
-	got.seat(t)
+	got.onlySeat(t)
 	if _, out, _ := status(); !strings.Contains(out, got.Session.ID) || strings.Contains(out+p.stderr.String(), token) {
 		t.Errorf("status says\n%s\nand the log\n%s", out, p.stderr.String())
 	}
@@ -169,7 +169,7 @@ func agentOnTCP(t *testing.T, s *story) {
 	}
 }
 
-func agentReloads(t *testing.T, s *story) {
+func testAgentReloadsConfig(t *testing.T, s *story) {
 	file := filepath.Join(t.TempDir(), "agent.yaml")
 	config := func(text string) {
 		if err := os.WriteFile(file, []byte("agent: {"+text+"}\n"), 0o600); err != nil {
@@ -179,9 +179,9 @@ func agentReloads(t *testing.T, s *story) {
 	config("sessions: 2, on_exit: keep")
 	a := s.startAgent(t, "--config", file)
 	const seat = `{"feature":"few","ttl_ms":600000}`
-	first := a.must(t, "/v1/checkout", seat)
-	a.must(t, "/v1/checkout", seat)
-	status, got := a.ask(t, "/v1/checkout", seat)
+	first := a.mustRequest(t, "/v1/checkout", seat)
+	a.mustRequest(t, "/v1/checkout", seat)
+	status, got := a.request(t, "/v1/checkout", seat)
 	if status != http.StatusTooManyRequests || got.Reason != "overloaded" || got.Final || !strings.Contains(got.Message, "agent.sessions") {
 		t.Errorf("a third session with a limit of two got %d %+v", status, got)
 	}
@@ -198,7 +198,7 @@ func agentReloads(t *testing.T, s *story) {
 	}
 	config("sessions: 3, on_exit: return")
 	reload("config reloaded")
-	a.must(t, "/v1/checkout", seat)
+	a.mustRequest(t, "/v1/checkout", seat)
 	config("sessions: 1, sesions: 2")
 	reload("failed to reload the config file; keeping the old settings")
 	if !strings.Contains(a.stderr.String(), `did you mean \"agent.sessions\"`) && !strings.Contains(a.stderr.String(), "sesions") {
@@ -206,10 +206,10 @@ func agentReloads(t *testing.T, s *story) {
 	}
 	config("sessions: 1, on_exit: return")
 	reload("config reloaded")
-	if again := a.must(t, "/v1/session?session_id="+first.Session.ID, "").seat(t); again.FencingToken != first.Leases[0].FencingToken {
+	if again := a.mustRequest(t, "/v1/session?session_id="+first.Session.ID, "").onlySeat(t); again.FencingToken != first.Leases[0].FencingToken {
 		t.Errorf("lowering the limit changed an existing session: %+v", again)
 	}
-	if _, got := a.ask(t, "/v1/checkout", seat); got.Reason != "overloaded" {
+	if _, got := a.request(t, "/v1/checkout", seat); got.Reason != "overloaded" {
 		t.Errorf("above the lower limit: %+v", got)
 	}
 	a.signal(syscall.SIGTERM)
@@ -221,26 +221,26 @@ func agentReloads(t *testing.T, s *story) {
 
 // While the agent restarts, callers get the correct state, an "unreachable" error or no response. They must never be
 // told that a seat is lost while the agent still holds it.
-func agentStopIsNoLoss(t *testing.T, s *story) {
+func testAgentRestartKeepsSeats(t *testing.T, s *story) {
 	a := s.startAgent(t)
-	p := program(t)
-	before := a.must(t, "/v1/checkout", forPID("kept", p.Process.Pid)).seat(t)
+	p := startSleeper(t)
+	before := a.mustRequest(t, "/v1/checkout", checkoutForPID("kept", p.Process.Pid)).onlySeat(t)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://agent/v1/hold", strings.NewReader(`{"feature":"kept"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	held, err := overSocket(a.socket).Do(req)
+	held, err := unixSocketClient(a.socket).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer held.Body.Close()
 	lines := bufio.NewReader(held.Body)
 	line, err := lines.ReadBytes('\n')
-	var first agentAnswer
+	var first agentResponse
 	if err != nil || json.Unmarshal(line, &first) != nil {
 		t.Fatalf("%q %v", line, err)
 	}
-	first.seat(t)
+	first.onlySeat(t)
 	done := make(chan struct{})
 	var asking sync.WaitGroup
 	for range 4 {
@@ -257,7 +257,7 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 					elapse(t, time.Millisecond)
 					continue
 				}
-				var got agentAnswer
+				var got agentResponse
 				err = json.NewDecoder(resp.Body).Decode(&got)
 				resp.Body.Close()
 				if err == nil && resp.StatusCode == http.StatusOK && !got.Valid || err == nil && resp.StatusCode != http.StatusOK && got.Reason != "unreachable" {
@@ -274,22 +274,22 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 	if rest, _ := io.ReadAll(lines); strings.Contains(string(rest), `"valid":false`) {
 		t.Errorf("the /v1/hold stream reported a lost seat: %s", rest)
 	}
-	a.again(t)
-	after := a.must(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").seat(t)
+	a.launch(t)
+	after := a.mustRequest(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "").onlySeat(t)
 	close(done)
 	asking.Wait()
 	if after.FencingToken != before.FencingToken {
 		t.Errorf("after the restart, the program has fencing token %s, want %s", after.FencingToken, before.FencingToken)
 	}
 	// The /v1/hold caller reconnects with its session ID before the session expires.
-	again, err := overSocket(a.socket).Post("http://agent/v1/hold", "application/json",
+	again, err := unixSocketClient(a.socket).Post("http://agent/v1/hold", "application/json",
 		strings.NewReader(fmt.Sprintf(`{"feature":"kept","session_id":%q}`, first.Session.ID)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	line, _ = bufio.NewReader(again.Body).ReadBytes('\n')
-	var back agentAnswer
-	if err := json.Unmarshal(line, &back); err != nil || back.seat(t).FencingToken != first.Leases[0].FencingToken {
+	var back agentResponse
+	if err := json.Unmarshal(line, &back); err != nil || back.onlySeat(t).FencingToken != first.Leases[0].FencingToken {
 		t.Errorf("after reconnecting, the caller got %s (%v), want token %s", line, err, first.Leases[0].FencingToken)
 	}
 	again.Body.Close()
@@ -297,33 +297,33 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 }
 
 // A caller that generates its own session ID can safely repeat a checkout whose response was lost.
-func agentSessionOfItsOwn(t *testing.T, s *story) {
+func testAgentCallerSessionID(t *testing.T, s *story) {
 	a := s.startAgent(t)
 	own := `{"feature":"own","ttl_ms":60000,"session_id":"` + strings.Repeat("0a", 16) + `"}`
-	one := a.must(t, "/v1/checkout", own)
-	if two := a.must(t, "/v1/checkout", own); two.seat(t) != one.seat(t) {
+	one := a.mustRequest(t, "/v1/checkout", own)
+	if two := a.mustRequest(t, "/v1/checkout", own); two.onlySeat(t) != one.onlySeat(t) {
 		t.Errorf("a repeated checkout returned %+v, want %+v", two, one)
 	}
-	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, one.Session.ID))
-	if three := a.must(t, "/v1/checkout", own); three.seat(t).FencingToken == one.seat(t).FencingToken {
+	a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, one.Session.ID))
+	if three := a.mustRequest(t, "/v1/checkout", own); three.onlySeat(t).FencingToken == one.onlySeat(t).FencingToken {
 		t.Errorf("after the check-in, the same lease was granted again: %+v", three)
 	}
 	if left, _ := filepath.Glob(filepath.Join(a.dir, "state", "*.json")); len(left) != 1 {
 		t.Errorf("the recreated session has the state files %v, want one", left)
 	}
-	a.must(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, one.Session.ID))
+	a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, one.Session.ID))
 }
 
 // The cluster requires TLS and access tokens, and the agent uses the normal client settings. The agent must keep its
 // seats across a crash, return a clear error once its access token is revoked, and never expose its secrets.
 func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
 	secret := s.bootstrap()
-	asAdmin := s.settings("ann", secret)
-	s.ready(asAdmin)
-	s.applyLicense(asAdmin, unshared("cad", 3, patientProfile))
+	asAdmin := s.clientEnv("ann", secret)
+	s.waitForLeader(asAdmin)
+	s.applyLicense(asAdmin, unsharedFeature("cad", 3, longGraceProfile))
 	out, _ := s.cli(0, asAdmin, "token", "create", "--role", "client", "-o", "json")
 	var made tokens.NewToken
 	if err := json.Unmarshal([]byte(out), &made); err != nil {
@@ -335,11 +335,11 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	var env []string
-	for k, v := range s.settings("ann", made.Token) {
+	for k, v := range s.clientEnv("ann", made.Token) {
 		env = append(env, k+"="+v)
 	}
 	socket, state := filepath.Join(dir, "a.sock"), filepath.Join(dir, "state")
-	speak := overSocket(socket)
+	speak := unixSocketClient(socket)
 	begin := func() *process {
 		p := start(t, env, "agent", "--socket", socket, "--state-dir", state, "--host", "ws1")
 		eventually(t, "the agent to respond", func() error {
@@ -349,9 +349,9 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 		return p
 	}
 	agent := begin()
-	p := program(t)
-	_, got := askOver(t, speak, "/v1/checkout", forPID("cad", p.Process.Pid))
-	before := got.seat(t)
+	p := startSleeper(t)
+	_, got := requestAgent(t, speak, "/v1/checkout", checkoutForPID("cad", p.Process.Pid))
+	before := got.onlySeat(t)
 	secrets := map[string]string{"token": made.Token}
 	records, _ := filepath.Glob(filepath.Join(state, "*.json"))
 	for _, file := range records {
@@ -370,12 +370,12 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 	agent.signal(syscall.SIGKILL)
 	<-agent.exited
 	agent = begin()
-	_, got = askOver(t, speak, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "")
-	if after := got.seat(t); after.FencingToken != before.FencingToken {
+	_, got = requestAgent(t, speak, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), "")
+	if after := got.onlySeat(t); after.FencingToken != before.FencingToken {
 		t.Errorf("after the agent was killed and restarted, the fencing token is %s, want %s", after.FencingToken, before.FencingToken)
 	}
 	s.cli(0, asAdmin, "token", "revoke", made.ID)
-	status, got := askOver(t, speak, "/v1/checkout", `{"feature":"cad","ttl_ms":60000}`)
+	status, got := requestAgent(t, speak, "/v1/checkout", `{"feature":"cad","ttl_ms":60000}`)
 	if status != http.StatusUnauthorized || got.Reason != "unauthenticated" || got.Message == "" {
 		t.Errorf("checkout with a revoked access token: %d %+v", status, got)
 	}
@@ -395,7 +395,7 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 func (s *secureStory) bootstrap() (secret string) {
 	s.t.Helper()
 	eventually(s.t, "the first token", func() error {
-		code, out, stderr := run(s.t, s.settings("ann", ""), "acl", "bootstrap")
+		code, out, stderr := run(s.t, s.clientEnv("ann", ""), "acl", "bootstrap")
 		if code != 0 {
 			return errors.New(stderr)
 		}

@@ -27,7 +27,7 @@ import (
 )
 
 // scrapedSeries maps each metric name to its samples, including the target labels that Prometheus would add.
-type series map[string][]sample
+type scrapedSeries map[string][]sample
 
 type sample struct {
 	labels map[string]string
@@ -35,9 +35,9 @@ type sample struct {
 }
 
 // scrape reads the metrics of all nodes. Like Prometheus, it sets "up" to 0 for a node that does not respond.
-func (s *secureStory) scrape() series {
+func (s *secureStory) scrape() scrapedSeries {
 	s.t.Helper()
-	all := series{}
+	all := scrapedSeries{}
 	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.roots()}}}
 	for _, n := range s.Nodes {
 		own := map[string]string{"job": "seatkeeper", "namespace": "licences", "cluster": "production", "instance": n.Name}
@@ -93,29 +93,29 @@ func alertRules(t *testing.T) (rules []alertRule) {
 
 // alertTriggers maps an alert to a function that overrides scraped series so that the alert fires. The function returns
 // values in promtool's notation, or "" to leave a sample unchanged.
-var changed = map[string]func(name string, s sample) string{
-	"SeatkeeperNoLeader":      only("seatkeeper_cluster_is_leader", "0x400"),
-	"SeatkeeperLeaderChanges": only("seatkeeper_cluster_leaderships_total", "0+1x400"),
+var alertTriggers = map[string]func(name string, s sample) string{
+	"SeatkeeperNoLeader":      overrideMetric("seatkeeper_cluster_is_leader", "0x400"),
+	"SeatkeeperLeaderChanges": overrideMetric("seatkeeper_cluster_leaderships_total", "0+1x400"),
 	"SeatkeeperCommitSlow": func(name string, s sample) string {
 		if le, _ := strconv.ParseFloat(s.labels["le"], 64); name == "seatkeeper_cluster_commit_seconds_bucket" && le > 0.25 {
 			return "0+100x400"
 		}
 		return ""
 	},
-	"SeatkeeperTimeLost": only("seatkeeper_cluster_lost_seconds", "12x400"),
+	"SeatkeeperTimeLost": overrideMetric("seatkeeper_cluster_lost_seconds", "12x400"),
 	"SeatkeeperNodeBehind": func(name string, s sample) string {
 		if name == "seatkeeper_applied_index" && s.labels["instance"] == "node-1" {
 			return "1000000x400"
 		}
 		return ""
 	},
-	"SeatkeeperDiskLow":             only("seatkeeper_cluster_disk_alarm", "1x400"),
-	"SeatkeeperLedgersDiffer":       only("seatkeeper_cluster_ledgers_differing", "1x400"),
-	"SeatkeeperPoolOverused":        only("seatkeeper_pool_seats_in_use", "99x400"),
-	"SeatkeeperBackupFails":         only("seatkeeper_backup_failures_total", "0+1x400"),
-	"SeatkeeperBackupOld":           only("seatkeeper_backup_last_timestamp_seconds", "1x400"),
-	"SeatkeeperBug":                 only("seatkeeper_rpc_bugs_total", "0x45 1x75"),
-	"SeatkeeperCertificateEndsSoon": only("seatkeeper_tls_certificate_expiry_timestamp_seconds", "86400x400"),
+	"SeatkeeperDiskLow":             overrideMetric("seatkeeper_cluster_disk_alarm", "1x400"),
+	"SeatkeeperLedgersDiffer":       overrideMetric("seatkeeper_cluster_ledgers_differing", "1x400"),
+	"SeatkeeperPoolOverused":        overrideMetric("seatkeeper_pool_seats_in_use", "99x400"),
+	"SeatkeeperBackupFails":         overrideMetric("seatkeeper_backup_failures_total", "0+1x400"),
+	"SeatkeeperBackupOld":           overrideMetric("seatkeeper_backup_last_timestamp_seconds", "1x400"),
+	"SeatkeeperBug":                 overrideMetric("seatkeeper_rpc_bugs_total", "0x45 1x75"),
+	"SeatkeeperCertificateEndsSoon": overrideMetric("seatkeeper_tls_certificate_expiry_timestamp_seconds", "86400x400"),
 	"SeatkeeperUpgradeUnfinished": func(name string, s sample) string {
 		if name == "seatkeeper_cluster_log_version_understood" && s.labels["instance"] == "node-1" {
 			return "99x400"
@@ -124,7 +124,7 @@ var changed = map[string]func(name string, s sample) string{
 	},
 }
 
-func only(name, values string) func(string, sample) string {
+func overrideMetric(name, values string) func(string, sample) string {
 	return func(of string, _ sample) string {
 		if of == name {
 			return values
@@ -135,13 +135,13 @@ func only(name, values string) func(string, sample) string {
 
 // alertsWithoutSeries are the alerts on metrics that appear only on first use, which does not happen in this test.
 // Their labels are compared with the documented labels instead.
-var unseen = []string{"SeatkeeperOverloaded", "SeatkeeperGateDown", "SeatkeeperGateFailing", "SeatkeeperGateUpdatesRefused"}
+var alertsWithoutSeries = []string{"SeatkeeperOverloaded", "SeatkeeperGateDown", "SeatkeeperGateFailing", "SeatkeeperGateUpdatesRefused"}
 
 // The test evaluates the shipped alert rules with promtool against the metrics of a real cluster. A healthy cluster
 // must raise only the alert about its expiring license. The test causes real faults for some alerts, and overrides the
 // values of scraped series for the others. This proves that every metric name and label in the rules exists.
 func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
@@ -150,25 +150,25 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	s := startSecure(t, func(c *config.Config) {
 		c.TLS.ClientCerts, c.Backups.Dir = config.ClientCertsNone, t.TempDir()
 	})
-	anybody := s.settings("", "")
-	s.ready(anybody)
-	s.applyEndingLicense(anybody)
-	var well series
+	anybody := s.clientEnv("", "")
+	s.waitForLeader(anybody)
+	s.applyExpiringLicense(anybody)
+	var well scrapedSeries
 	eventually(t, "the leader to report a healthy cluster", func() error {
-		if well = s.scrape(); !well.some("seatkeeper_cluster_failure_tolerance", 1) || !well.some("seatkeeper_cluster_healthy", 1) || !well.some("seatkeeper_cluster_voters", 3) {
+		if well = s.scrape(); !well.hasValue("seatkeeper_cluster_failure_tolerance", 1) || !well.hasValue("seatkeeper_cluster_healthy", 1) || !well.hasValue("seatkeeper_cluster_voters", 3) {
 			return errors.New("not yet")
 		}
 		return nil
 	})
 	wait := start(t, environment(anybody), "run", "full", "--", "sleep", "600")
 	eventually(t, "the seat to be taken", func() error {
-		if !s.scrape().some("seatkeeper_pool_seats_in_use", 1) {
+		if !s.scrape().hasValue("seatkeeper_pool_seats_in_use", 1) {
 			return errors.New(wait.stderr.String())
 		}
 		return nil
 	})
 	start(t, environment(anybody), "run", "full", "--wait", "10m", "--", "true")
-	leader := s.ready(anybody)
+	leader := s.waitForLeader(anybody)
 	for _, n := range s.Nodes {
 		if n != leader {
 			n.Kill()
@@ -178,17 +178,17 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	if err := os.Remove(filepath.Join(s.pki, leader.Name+"-key.pem")); err != nil {
 		t.Fatal(err)
 	}
-	var ill series
+	var ill scrapedSeries
 	eventually(t, "the metrics to show the faults", func() error {
-		if ill = s.scrape(); !ill.some("seatkeeper_pool_queued", 1) || ill.some("seatkeeper_cluster_failure_tolerance", 1) || ill.some("seatkeeper_cluster_healthy", 1) ||
-			!ill.some("seatkeeper_cluster_is_leader", 1) || !ill.some("up", 0) || !ill.some("seatkeeper_alarms_raised", 1) {
+		if ill = s.scrape(); !ill.hasValue("seatkeeper_pool_queued", 1) || ill.hasValue("seatkeeper_cluster_failure_tolerance", 1) || ill.hasValue("seatkeeper_cluster_healthy", 1) ||
+			!ill.hasValue("seatkeeper_cluster_is_leader", 1) || !ill.hasValue("up", 0) || !ill.hasValue("seatkeeper_alarms_raised", 1) {
 			return errors.New("not yet")
 		}
 		return nil
 	})
 	ill["seatkeeper_cluster_info"][0].labels["cluster_id"] = "another"
 	rules := alertRules(t)
-	labelled(t, rules, well, ill)
+	checkRuleLabels(t, rules, well, ill)
 	var hour, day []string
 	real := map[string]bool{}
 	for _, a := range []string{"NodeDown", "QuorumAtRisk", "MemberUnhealthy", "PoolFull", "RequestsWait", "LicenceEndsSoon", "Alarm", "ClustersMixed"} {
@@ -196,14 +196,14 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	}
 	for _, r := range rules {
 		tests := &hour
-		if slices.Contains(afterADay, r.Alert) {
+		if slices.Contains(dayLongAlerts, r.Alert) {
 			tests = &day
 		}
 		ends := r.Alert == "SeatkeeperLicenceEndsSoon" // the license expires soon, so this alert fires from the start
 		*tests = append(*tests, promCase("well", well, r, ends, nil))
-		change := changed[r.Alert]
+		change := alertTriggers[r.Alert]
 		switch {
-		case slices.Contains(unseen, r.Alert):
+		case slices.Contains(alertsWithoutSeries, r.Alert):
 		case !real[r.Alert] && change == nil:
 			t.Errorf("%s: the test has no case in which this alert fires", r.Alert)
 		default:
@@ -219,7 +219,7 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for every, tests := range map[string][]string{"1m": hour, "5m": day} {
-		file := write(t, "rules_test.yml", "rule_files: ["+path+"]\nevaluation_interval: "+every+"\ntests:\n"+strings.Join(tests, ""))
+		file := writeTempFile(t, "rules_test.yml", "rule_files: ["+path+"]\nevaluation_interval: "+every+"\ntests:\n"+strings.Join(tests, ""))
 		if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
 			t.Errorf("promtool: %v\n%s", err, out)
 		}
@@ -234,14 +234,14 @@ func environment(settings map[string]string) (env []string) {
 }
 
 // hasValue reports whether any sample of the named metric has the given value.
-func (all series) some(name string, value float64) bool {
+func (all scrapedSeries) hasValue(name string, value float64) bool {
 	return slices.ContainsFunc(all[name], func(s sample) bool { return s.value == value })
 }
 
 // applyExpiringLicense installs a license with one seat of "full", and three seats of "ends" that expire in five days.
-func (s *secureStory) applyEndingLicense(env map[string]string) {
+func (s *secureStory) applyExpiringLicense(env map[string]string) {
 	s.t.Helper()
-	text := string(dev.SampleLicense("L-1", s.Vendor.Name, []dev.SampleFeature{unshared("ends", 3, patientProfile), unshared("full", 1, patientProfile)}, time.Now().AddDate(0, 0, -1)))
+	text := string(dev.SampleLicense("L-1", s.Vendor.Name, []dev.SampleFeature{unsharedFeature("ends", 3, longGraceProfile), unsharedFeature("full", 1, longGraceProfile)}, time.Now().AddDate(0, 0, -1)))
 	text = strings.Replace(text, "expiry: never", "expiry: "+time.Now().AddDate(0, 0, 5).Format(time.DateOnly), 1)
 	document, signed := filepath.Join(s.Dir, "ending.txt"), filepath.Join(s.Dir, "ending.lic")
 	if err := os.WriteFile(document, []byte(text), 0o600); err != nil {
@@ -252,7 +252,7 @@ func (s *secureStory) applyEndingLicense(env map[string]string) {
 }
 
 // checkRuleLabels checks that every metric and label that a rule refers to exists in the scraped series.
-func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
+func checkRuleLabels(t *testing.T, rules []alertRule, scrapes ...scrapedSeries) {
 	t.Helper()
 	doc, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
@@ -273,7 +273,7 @@ func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 					}
 				}
 			}
-			if m := regexp.MustCompile("\\| `" + name + "` \\| [a-z]+ \\| ([a-z, ]*) \\|").FindSubmatch(doc); !found && slices.Contains(unseen, r.Alert) && m != nil {
+			if m := regexp.MustCompile("\\| `" + name + "` \\| [a-z]+ \\| ([a-z, ]*) \\|").FindSubmatch(doc); !found && slices.Contains(alertsWithoutSeries, r.Alert) && m != nil {
 				found = true
 				for l := range strings.SplitSeq("job, namespace, cluster, "+string(m[1]), ", ") {
 					there[l] = true
@@ -306,14 +306,14 @@ func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 }
 
 // dayLongAlerts are the alerts that need a day to fire.
-var afterADay = []string{"SeatkeeperUpgradeUnfinished", "SeatkeeperBackupOld"}
+var dayLongAlerts = []string{"SeatkeeperUpgradeUnfinished", "SeatkeeperBackupOld"}
 
 // promCase returns one promtool test case. It repeats the scraped values for about an hour, or for a day if the alert
 // needs that long, and then checks whether the alert fires.
-func promCase(name string, all series, r alertRule, fires bool, change func(string, sample) string) string {
+func promCase(name string, all scrapedSeries, r alertRule, fires bool, change func(string, sample) string) string {
 	var b strings.Builder
 	step, at := "1m", "50m"
-	if slices.Contains(afterADay, r.Alert) {
+	if slices.Contains(dayLongAlerts, r.Alert) {
 		step, at = "5m", "26h"
 	}
 	fmt.Fprintf(&b, "  - name: %q\n    interval: %s\n    input_series:\n", name+": "+r.Alert, step)

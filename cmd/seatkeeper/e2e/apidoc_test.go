@@ -23,7 +23,7 @@ import (
 
 // Each curl example in the API guide must get the response that the page shows.
 func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
@@ -58,7 +58,7 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 		if err := json.Unmarshal([]byte(example[2]), &shown); err != nil {
 			t.Fatalf("%s%v", command, err)
 		}
-		printed := sh.typed(ours.Replace(command))
+		printed := sh.execute(ours.Replace(command))
 		if err := json.Unmarshal([]byte(printed), &got); err != nil {
 			t.Fatalf("%sprints %s%s", command, printed, sh.err.String())
 		}

@@ -24,17 +24,17 @@ import (
 // keeps it. A client that checked out after the backup loses its seat, but nobody else gets that seat until the lease
 // has expired on that client. After that, checkouts succeed again.
 func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("cad", 2, storyProfile))
-	_, early := s.sdk(t, "early", nil, client.SessionConfig{})
+	s := startStory(t, unsharedFeature("cad", 2, shortProfile))
+	_, early := s.newSDKSession(t, "early", nil, client.SessionConfig{})
 	if _, err := early.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "cluster.backup")
-	save(t, s, file)
+	saveAndCheckBackup(t, s, file)
 
-	_, late := s.sdk(t, "late", nil, client.SessionConfig{})
+	_, late := s.newSDKSession(t, "late", nil, client.SessionConfig{})
 	taken, err := late.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -62,13 +62,13 @@ func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 	if code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
 		t.Errorf("checkout during the restore fence: %d, %s", code, stderr)
 	}
-	_, third := s.sdk(t, "third", nil, client.SessionConfig{})
+	_, third := s.newSDKSession(t, "third", nil, client.SessionConfig{})
 	var got []*client.Lease
 	eventually(t, "the third client to get a seat", func() (err error) {
 		got, err = third.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1})
 		return err
 	})
-	if waited := time.Since(restored); waited < storyLifespan+storyGrace {
+	if waited := time.Since(restored); waited < shortTTL+shortGrace {
 		t.Errorf("a seat was given %v after the restore", waited)
 	}
 	if taken[0].Valid() {
@@ -81,12 +81,12 @@ func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 		t.Errorf("the early client holds %v", held)
 	}
 	s.waitInUse(t, "cad", 2)
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
 // saveAndCheckBackup saves a backup. It also checks the file, "snapshot inspect", the rejection of damaged files, and
 // the download over HTTP.
-func save(t *testing.T, s *story, file string) {
+func saveAndCheckBackup(t *testing.T, s *story, file string) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "snapshot", "save", file)
 	if code != cli.ExitOK || !strings.Contains(stdout, "sha256 ") || strings.Count(stdout, "\n") != 1 {

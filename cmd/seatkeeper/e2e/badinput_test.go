@@ -26,18 +26,18 @@ import (
 
 // The cluster must reject each kind of bad input with a one-line error, and stay available.
 func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 10, patientProfile))
-	_, session := s.sdk(t, "holder", nil, client.SessionConfig{})
-	held := take(t, session, "cad", 1)
+	s := startStory(t, sampleFeature("cad", 10, longGraceProfile))
+	_, session := s.newSDKSession(t, "holder", nil, client.SessionConfig{})
+	held := mustCheckout(t, session, "cad", 1)
 	ref := held.Ref()
 	for _, part := range []struct {
 		name string
 		do   func(*testing.T, *story)
 	}{
-		{"requests", badRequests}, {"commands", badCommands}, {"oversized", oversized}, {"garbage on the API port", garbageAPI},
-		{"garbage on the Raft port", garbageRaft}, {"garbage on the gossip port", garbageGossip}, {"licenses", badLicenses}, {"servers", badServers},
+		{"requests", testBadRequests}, {"commands", testBadCommands}, {"oversized", testOversizedInput}, {"garbage on the API port", testGarbageOnAPIPort},
+		{"garbage on the Raft port", testGarbageOnRaftPort}, {"garbage on the gossip port", testGarbageOnGossipPort}, {"licenses", testBadLicenses}, {"servers", testBadServerConfigs},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			part.do(t, s)
@@ -47,7 +47,7 @@ func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 					t.Fatalf("%s has exited: %s", n.Name, n.LastLog())
 				}
 			}
-			after := s.newWeb(t, "after", nil)
+			after := s.newWebSession(t, "after", nil)
 			after.checkout(t, "cad", 2)
 			after.checkin(t)
 			if err := session.Renew(t.Context()); err != nil || !held.Valid() || held.Ref() != ref {
@@ -58,10 +58,10 @@ func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 			}
 		})
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
-func badRequests(t *testing.T, s *story) {
+func testBadRequests(t *testing.T, s *story) {
 	leader := s.leader(t).API
 	checkout := func(more string) string { return `{"user":"u","host":"h",` + more + `}` }
 	long := strings.Repeat("x", 200)
@@ -110,7 +110,7 @@ func badRequests(t *testing.T, s *story) {
 	}
 }
 
-func badCommands(t *testing.T, s *story) {
+func testBadCommands(t *testing.T, s *story) {
 	for _, c := range []struct {
 		want int
 		args []string
@@ -132,7 +132,7 @@ func badCommands(t *testing.T, s *story) {
 		{cli.ExitUsage, []string{"kill"}},
 		{cli.ExitUsage, []string{"status", "-o", "xml"}},
 		{cli.ExitError1, []string{"renew", "--state", filepath.Join(t.TempDir(), "none")}},
-		{cli.ExitConfig, []string{"status", "--config", write(t, "typo.yaml", "client:\n  adress: x\n")}},
+		{cli.ExitConfig, []string{"status", "--config", writeTempFile(t, "typo.yaml", "client:\n  adress: x\n")}},
 	} {
 		code, out, stderr := s.cli(t, c.args...)
 		line, _, more := strings.Cut(strings.TrimSuffix(stderr, "\n"), "\n")
@@ -143,7 +143,7 @@ func badCommands(t *testing.T, s *story) {
 	}
 }
 
-func oversized(t *testing.T, s *story) {
+func testOversizedInput(t *testing.T, s *story) {
 	leader := s.leader(t).API
 	big := strings.Repeat("x", 3<<20)
 	refusal, err := post(t.Context(), http.DefaultClient, leader, "/v1/checkout", `{"feature":"`+big+`"}`, &pb.CheckoutResponse{})
@@ -157,7 +157,7 @@ func oversized(t *testing.T, s *story) {
 		resp.Body.Close()
 	}
 	for _, size := range []int{600 << 10, 1 << 20, len(big)} {
-		file := write(t, "big.lic", big[:size])
+		file := writeTempFile(t, "big.lic", big[:size])
 		if code, _, stderr := s.cli(t, "license", "apply", file); code != cli.ExitError1 && code != cli.ExitUsage || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("a license of %d KiB: exit code %d, %q", size>>10, code, stderr)
 		}
@@ -165,9 +165,9 @@ func oversized(t *testing.T, s *story) {
 }
 
 // sendRaw connects to an address and writes data. The connection stays open until the caller closes it or the test ends.
-func throw(t *testing.T, network, address string, data []byte) net.Conn {
+func sendRaw(t *testing.T, network, address string, data []byte) net.Conn {
 	t.Helper()
-	c, err := net.DialTimeout(network, address, patience)
+	c, err := net.DialTimeout(network, address, waitTimeout)
 	if err != nil {
 		t.Fatalf("%s: %v", address, err)
 	}
@@ -177,59 +177,59 @@ func throw(t *testing.T, network, address string, data []byte) net.Conn {
 	return c
 }
 
-func noise(n int) []byte {
+func randomBytes(n int) []byte {
 	b := make([]byte, n)
 	rand.Read(b)
 	return b
 }
 
-func garbageAPI(t *testing.T, s *story) {
+func testGarbageOnAPIPort(t *testing.T, s *story) {
 	for _, n := range s.Nodes {
 		for _, data := range [][]byte{
-			noise(64 << 10), bytes.Repeat([]byte{0}, 4096), {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, // TLS
+			randomBytes(64 << 10), bytes.Repeat([]byte{0}, 4096), {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, // TLS
 			[]byte("GET / HTTP/9.9\r\n\r\n"), []byte("POST /v1/checkout HTTP/1.1\r\nHost: x\r\nContent-Length: -5\r\n\r\n"),
 			[]byte("GET / HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("y", 1<<20)),
-			append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), noise(4096)...),
+			append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), randomBytes(4096)...),
 			append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), 0xff, 0xff, 0xff, 4, 0, 0, 0, 0, 0), // a frame of 16 MiB
 		} {
-			throw(t, "tcp", n.API, data).Close()
+			sendRaw(t, "tcp", n.API, data).Close()
 		}
 		for range 50 { // these connections never complete a request
-			throw(t, "tcp", n.API, []byte("P"))
+			sendRaw(t, "tcp", n.API, []byte("P"))
 		}
 	}
 }
 
-func garbageRaft(t *testing.T, s *story) {
+func testGarbageOnRaftPort(t *testing.T, s *story) {
 	for _, n := range s.Nodes {
-		throw(t, "tcp", n.Raft, noise(64<<10)).Close()
-		throw(t, "tcp", n.Raft, []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")).Close()
+		sendRaw(t, "tcp", n.Raft, randomBytes(64<<10)).Close()
+		sendRaw(t, "tcp", n.Raft, []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")).Close()
 		for kind := range byte(8) { // every valid message type, and some invalid ones
-			throw(t, "tcp", n.Raft, append([]byte{kind}, noise(4096)...)).Close()
+			sendRaw(t, "tcp", n.Raft, append([]byte{kind}, randomBytes(4096)...)).Close()
 			// These are the MessagePack headers of a map, an array, a string and a byte array, each with a declared
 			// length of 2^32-1.
 			for _, head := range []byte{0xdf, 0xdd, 0xdb, 0xc6} {
-				throw(t, "tcp", n.Raft, []byte{kind, head, 0xff, 0xff, 0xff, 0xff, 0xa1, 'x'}).Close()
+				sendRaw(t, "tcp", n.Raft, []byte{kind, head, 0xff, 0xff, 0xff, 0xff, 0xa1, 'x'}).Close()
 			}
 		}
 	}
 }
 
-func garbageGossip(t *testing.T, s *story) {
+func testGarbageOnGossipPort(t *testing.T, s *story) {
 	for _, n := range s.Nodes {
 		for _, size := range []int{1, 2, 100, 1400, 65000} {
-			throw(t, "udp", n.Gossip, noise(size)).Close()
-			throw(t, "tcp", n.Gossip, noise(size)).Close()
+			sendRaw(t, "udp", n.Gossip, randomBytes(size)).Close()
+			sendRaw(t, "tcp", n.Gossip, randomBytes(size)).Close()
 		}
 		for kind := range byte(20) { // memberlist's message types and labels, not encrypted
-			throw(t, "udp", n.Gossip, append([]byte{kind}, noise(60)...)).Close()
-			throw(t, "tcp", n.Gossip, append([]byte{kind, 0xff, 0xff, 0xff, 0xff}, noise(60)...)).Close()
+			sendRaw(t, "udp", n.Gossip, append([]byte{kind}, randomBytes(60)...)).Close()
+			sendRaw(t, "tcp", n.Gossip, append([]byte{kind, 0xff, 0xff, 0xff, 0xff}, randomBytes(60)...)).Close()
 		}
-		throw(t, "tcp", n.Gossip, append([]byte{244, 10}, "some-label"...)).Close()
+		sendRaw(t, "tcp", n.Gossip, append([]byte{244, 10}, "some-label"...)).Close()
 	}
 }
 
-func badLicenses(t *testing.T, s *story) {
+func testBadLicenses(t *testing.T, s *story) {
 	good, err := os.ReadFile(s.Vendor.LicenseFile)
 	if err != nil {
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func badLicenses(t *testing.T, s *story) {
 		"without its last line": good[:bytes.LastIndexByte(bytes.TrimSpace(good), '\n')+1],
 		"one digit changed":     bytes.Replace(good, []byte("count: 10"), []byte("count: 90"), 1),
 		"empty":                 {},
-		"noise":                 noise(500),
+		"noise":                 randomBytes(500),
 	} {
 		path := filepath.Join(t.TempDir(), "x.lic")
 		if err := os.WriteFile(path, file, 0o600); err != nil {
@@ -257,7 +257,7 @@ func badLicenses(t *testing.T, s *story) {
 }
 
 // testBadServerConfigs starts additional servers whose configs must be rejected with a one-line error.
-func badServers(t *testing.T, s *story) {
+func testBadServerConfigs(t *testing.T, s *story) {
 	configOf := func(change func(*config.Config)) string {
 		port := takePorts(t)
 		c := config.Default()
@@ -268,7 +268,7 @@ func badServers(t *testing.T, s *story) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return write(t, "node.yaml", string(data))
+		return writeTempFile(t, "node.yaml", string(data))
 	}
 	loop := filepath.Join(t.TempDir(), "loop")
 	if err := os.Symlink(loop, loop); err != nil {
@@ -288,11 +288,11 @@ func badServers(t *testing.T, s *story) {
 		code         int
 		want         string
 	}{
-		{"typo in the config", write(t, "typo.yaml", strings.Replace(string(typo), "data_dir:", "data_dri:", 1)), cli.ExitConfig, `did you mean "data_dir"?`},
+		{"typo in the config", writeTempFile(t, "typo.yaml", strings.Replace(string(typo), "data_dir:", "data_dri:", 1)), cli.ExitConfig, `did you mean "data_dir"?`},
 		{"no config", filepath.Join(t.TempDir(), "none.yaml"), cli.ExitConfig, "no such file"},
 		{"data directory missing", configOf(func(c *config.Config) { c.DataDir = filepath.Join(t.TempDir(), "no", "such", "dir") }), cli.ExitError1, "does not exist"},
 		{"data directory unreadable", configOf(func(c *config.Config) { c.DataDir = loop }), cli.ExitError1, loop},
-		{"data directory is a file", configOf(func(c *config.Config) { c.DataDir = write(t, "file", "x") }), cli.ExitError1, "is not a directory"},
+		{"data directory is a file", configOf(func(c *config.Config) { c.DataDir = writeTempFile(t, "file", "x") }), cli.ExitError1, "is not a directory"},
 		{"API port in use", configOf(func(c *config.Config) { c.API.Bind = member.API }), cli.ExitError1, member.API + " is in use"},
 		{"Raft port in use", configOf(func(c *config.Config) { c.Raft.Bind = member.Raft }), cli.ExitError1, member.Raft + " is in use"},
 		{"gossip port in use", configOf(func(c *config.Config) { c.Gossip.Bind = member.Gossip }), cli.ExitError1, member.Gossip + " is in use"},

@@ -41,7 +41,7 @@ func benchReport(t *testing.T, args ...string) *load.Report {
 
 // The benchmark tests check the contents of the report, and never the measured speed.
 func TestBenchCycleReportsResultsAndCleansUp(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	r := benchReport(t, "cycle", "--nodes", "1", "--clients", "1,4", "--duration", "500ms", "--warmup", "50ms", "--probe", "50ms")
 	if r.Schema != load.Schema || r.Bench != "cycle" || r.System != "seatkeeper" || r.Settings["clients"] != "1,4" || r.Machine.Cores < 1 {
 		t.Errorf("report %+v", r)
@@ -60,7 +60,7 @@ func TestBenchCycleReportsResultsAndCleansUp(t *testing.T) {
 }
 
 func TestBenchFailoverMeasuresRecoveryFromALeaderKill(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	r := benchReport(t, "failover", "--kills", "1", "--clients", "2", "--rest", "10ms")
 	for _, name := range []string{bench.RowFailover, bench.RowFailoverSDK} {
 		if row, ok := r.Row(name, 0); !ok || row.Count != 1 || row.Latency.Min <= 0 {
@@ -70,7 +70,7 @@ func TestBenchFailoverMeasuresRecoveryFromALeaderKill(t *testing.T) {
 }
 
 func TestBenchSurgeReportsEveryStyleOfAggressiveClient(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	r := benchReport(t, "surge", "--nodes", "1", "--aggressive", "10", "--duration", "1s", "--warmup", "50ms")
 	for _, style := range bench.Styles {
 		if row, ok := r.Row(bench.RowAggressors(style), 10); !ok || row.Count < 1 {
@@ -84,7 +84,7 @@ var smallFleet = []string{"--programs", "12", "--idle", "50ms", "--hold", "50ms"
 	"--storm-holders", "3", "--storm-callers", "3", "--storm-duration", "1s"}
 
 func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	r := benchReport(t, append([]string{"fleet", "--phases", strings.Join(bench.Phases, ","), "--profile", "ci", "--server-cpus", firstCPU(t)}, smallFleet...)...)
 	for name, want := range map[string]int64{load.RowHold: 12, bench.RowRenewed: 12, load.RowExit: 12, bench.RowStormExit: 3} {
 		if row, _ := r.Row(name, 0); row.Count != want {
@@ -105,7 +105,7 @@ func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
 }
 
 func TestBenchSiteAddsNetworkLatencyAndServesBothTenants(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	r := benchReport(t, "site", "--sessions", "20", "--rate", "40", "--duration", "1s", "--freeze", "0", "--round-trip", "20ms",
 		"--steps", "20", "--step-duration", "500ms")
 	for name, want := range map[string]int64{bench.RowSiteStep(20): 10, bench.RowSite: 40, bench.RowSecondBeats: 28, bench.RowSecondCycles: 2} {
@@ -130,7 +130,7 @@ func firstCPU(t *testing.T) string {
 }
 
 func TestBenchFleetFailsIfAProgramGetsNoSeat(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	var ready dev.Ready
 	port, err := dev.FreePorts(1)
 	if err != nil {

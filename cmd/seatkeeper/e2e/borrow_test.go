@@ -25,24 +25,24 @@ import (
 )
 
 // borrower is a test cluster together with a client machine's directory of borrowed seats.
-type traveller struct {
+type borrower struct {
 	*story
-	folder string
+	borrowDir string
 }
 
-func newTraveller(t *testing.T, name string, count int) *traveller {
-	f := unshared(name, count, patientProfile)
+func newBorrower(t *testing.T, name string, count int) *borrower {
+	f := unsharedFeature(name, count, longGraceProfile)
 	f.Borrow = "24h"
-	return &traveller{startStory(t, f), t.TempDir()}
+	return &borrower{startStory(t, f), t.TempDir()}
 }
 
-func (v *traveller) cli(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func (v *borrower) cli(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	return run(t, map[string]string{"SEATKEEPER_ADDR": v.Address(), "SEATKEEPER_BORROW_FOLDER": v.folder}, args...)
+	return run(t, map[string]string{"SEATKEEPER_ADDR": v.Address(), "SEATKEEPER_BORROW_FOLDER": v.borrowDir}, args...)
 }
 
 // mustRun runs a command that must succeed, and decodes its JSON output unless into is nil.
-func (v *traveller) does(t *testing.T, into any, args ...string) {
+func (v *borrower) mustRun(t *testing.T, into any, args ...string) {
 	t.Helper()
 	code, stdout, stderr := v.cli(t, append(args, "-o", "json")...)
 	if code != 0 {
@@ -56,7 +56,7 @@ func (v *traveller) does(t *testing.T, into any, args ...string) {
 }
 
 // mustFail runs a command that must exit with the given code and print the given words to stderr.
-func (v *traveller) refused(t *testing.T, code int, words string, args ...string) {
+func (v *borrower) mustFail(t *testing.T, code int, words string, args ...string) {
 	t.Helper()
 	got, _, stderr := v.cli(t, args...)
 	if got != code || !strings.Contains(stderr, words) {
@@ -65,7 +65,7 @@ func (v *traveller) refused(t *testing.T, code int, words string, args ...string
 }
 
 // powerOff kills all servers at once.
-func (v *traveller) powerOff() {
+func (v *borrower) powerOff() {
 	for _, n := range v.Nodes {
 		n.Signal(os.Kill)
 	}
@@ -76,12 +76,12 @@ func (v *traveller) powerOff() {
 
 // A borrowed seat outlives its session and a leader failure, and the new leader keeps the key that signs borrow tokens.
 func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
-	inFull(t)
-	v := newTraveller(t, "van", 2)
+	skipIfShort(t)
+	v := newBorrower(t, "van", 2)
 	var got, renewed seats.Shown
-	v.does(t, &got, "borrow", "van", "--for", "1h")
-	v.does(t, nil, "borrow", "van", "--for", "1h", "--folder", t.TempDir())
-	v.refused(t, cli.ExitNoSeat, "borrow_none_left", "borrow", "van", "--for", "1h")
+	v.mustRun(t, &got, "borrow", "van", "--for", "1h")
+	v.mustRun(t, nil, "borrow", "van", "--for", "1h", "--folder", t.TempDir())
+	v.mustFail(t, cli.ExitNoSeat, "borrow_none_left", "borrow", "van", "--for", "1h")
 	keysOf := func(n *dev.Node) string {
 		r, err := http.Get("http://" + n.API + "/.well-known/jwks.json")
 		if err != nil {
@@ -94,7 +94,7 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 		}
 		return keys.Keys[0].Kid + " " + keys.Keys[0].X
 	}
-	v.allAgree(t)
+	v.waitForSameState(t)
 	want := keysOf(v.Nodes[0])
 	for _, n := range v.Nodes {
 		if got := keysOf(n); got != want {
@@ -117,41 +117,41 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	if !found {
 		t.Errorf("lease %s is not listed as borrowed: %v", got.Lease, v.leases(t, "van"))
 	}
-	v.does(t, nil, "borrow", "verify", "van")
-	v.does(t, &renewed, "borrow", "renew", "van", "--for", "2h")
+	v.mustRun(t, nil, "borrow", "verify", "van")
+	v.mustRun(t, &renewed, "borrow", "renew", "van", "--for", "2h")
 	if renewed.Until <= got.Until || renewed.Lease != got.Lease {
 		t.Errorf("renewed until %s, was %s", renewed.Until, got.Until)
 	}
-	v.does(t, nil, "borrow", "rotate")
-	v.does(t, nil, "borrow", "verify", "van", "--offline") // the token was signed with the previous key
-	v.does(t, nil, "return", "van")
+	v.mustRun(t, nil, "borrow", "rotate")
+	v.mustRun(t, nil, "borrow", "verify", "van", "--offline") // the token was signed with the previous key
+	v.mustRun(t, nil, "return", "van")
 	v.waitInUse(t, "van", 1)
-	v.refused(t, cli.ExitError1, "no seat of van is borrowed", "return", "van")
+	v.mustFail(t, cli.ExitError1, "no seat of van is borrowed", "return", "van")
 
 	var gone seats.Shown
-	v.does(t, &gone, "borrow", "van", "--for", "1h")
-	v.does(t, nil, "borrow", "revoke", "--lease", gone.Lease)
-	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van")
-	v.refused(t, cli.ExitNoSeat, "was revoked or has expired", "run", "van", "--", "true")
-	v.refused(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline") // the client remembers
-	v.does(t, nil, "return", "van")
+	v.mustRun(t, &gone, "borrow", "van", "--for", "1h")
+	v.mustRun(t, nil, "borrow", "revoke", "--lease", gone.Lease)
+	v.mustFail(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van")
+	v.mustFail(t, cli.ExitNoSeat, "was revoked or has expired", "run", "van", "--", "true")
+	v.mustFail(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline") // the client remembers
+	v.mustRun(t, nil, "return", "van")
 
 	// Simulate a borrow whose response was lost, for example because the user pressed Ctrl-C.
-	v.does(t, nil, "borrow", "van", "--for", "1h")
-	v.unanswered(t)
+	v.mustRun(t, nil, "borrow", "van", "--for", "1h")
+	v.dropToken(t)
 	if _, out, _ := v.cli(t, "borrow", "list"); !strings.Contains(out, "unanswered") {
 		t.Errorf("borrow list says %s", out)
 	}
-	v.does(t, nil, "return", "van")
+	v.mustRun(t, nil, "return", "van")
 	v.waitInUse(t, "van", 1)
 
 	// After a revocation, the other borrowed seat stays in use. Only --now frees it.
 	other := v.leases(t, "van")[0]
-	v.does(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id))
+	v.mustRun(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id))
 	if l := v.leases(t, "van"); len(l) != 1 || l[0].State != "quarantined" || v.inUse(t, "van") != 1 {
 		t.Errorf("after the revocation: %v", l)
 	}
-	v.does(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id), "--now")
+	v.mustRun(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id), "--now")
 	v.waitInUse(t, "van", 0)
 	if a := v.status(t).Alarms; len(a) != 1 || !strings.Contains(a[0], "van") {
 		t.Errorf("want one alarm about the overdraft: %q", a)
@@ -159,23 +159,23 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	if err := old.Start(); err != nil {
 		t.Fatal(err)
 	}
-	v.allAgree(t)
+	v.waitForSameState(t)
 }
 
 // The test borrows a seat, runs a program on the borrow token while the cluster is down, lets a borrowed seat expire,
 // and returns seats once the cluster is back.
 func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
-	inFull(t)
-	v := newTraveller(t, "van", 1)
+	skipIfShort(t)
+	v := newBorrower(t, "van", 1)
 	var got seats.Shown
-	v.does(t, &got, "borrow", "van", "--for", "1h")
+	v.mustRun(t, &got, "borrow", "van", "--for", "1h")
 	if code, _, stderr := v.cli(t, "run", "van", "--", "true"); code != 0 || !strings.Contains(stderr, "using seats that are borrowed") {
 		t.Errorf("online, with all seats borrowed by ourselves: %d %s", code, stderr)
 	}
 
-	first := start(t, []string{"SEATKEEPER_ADDR=" + v.Address(), "SEATKEEPER_BORROW_FOLDER=" + v.folder}, "run", "van", "--", "sh", "-c", "echo up; while :; do sleep 0.02; done")
+	first := start(t, []string{"SEATKEEPER_ADDR=" + v.Address(), "SEATKEEPER_BORROW_FOLDER=" + v.borrowDir}, "run", "van", "--", "sh", "-c", "echo up; while :; do sleep 0.02; done")
 	first.line()
-	v.refused(t, cli.ExitNoSeat, "another program on this machine is using the borrowed seat of van", "run", "van", "--", "true")
+	v.mustFail(t, cli.ExitNoSeat, "another program on this machine is using the borrowed seat of van", "run", "van", "--", "true")
 	first.signal(syscall.SIGTERM)
 	first.exitCode()
 
@@ -184,24 +184,24 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	if code != 0 || strings.TrimSpace(stdout) != got.Lease+" "+got.Token+" "+got.Until || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "using seats that are borrowed") {
 		t.Errorf("offline: exit code %d, %q, %q", code, stdout, stderr)
 	}
-	v.does(t, nil, "borrow", "verify", "van", "--offline")
-	v.refused(t, cli.ExitNotAllowed, "bound to", "borrow", "verify", "van", "--offline", "--host", "elsewhere")
-	v.tampered(t)
+	v.mustRun(t, nil, "borrow", "verify", "van", "--offline")
+	v.mustFail(t, cli.ExitNotAllowed, "bound to", "borrow", "verify", "van", "--offline", "--host", "elsewhere")
+	v.checkTamperedTokens(t)
 
 	if err := v.Start(); err != nil {
 		t.Fatal(err)
 	}
 	v.leader(t)
-	v.does(t, nil, "return", "van")
-	v.does(t, &got, "borrow", "van", "--for", "5s")
+	v.mustRun(t, nil, "return", "van")
+	v.mustRun(t, &got, "borrow", "van", "--for", "5s")
 	v.powerOff()
 	until, err := time.Parse(time.RFC3339, got.Until)
 	if err != nil {
 		t.Fatal(err)
 	}
 	elapse(t, time.Until(until))
-	v.refused(t, cli.ExitNotAllowed, "the borrowed seat of van expired at", "borrow", "verify", "van", "--offline")
-	v.refused(t, cli.ExitUnreachable, "the borrowed seat of van expired at", "run", "van", "--", "true")
+	v.mustFail(t, cli.ExitNotAllowed, "the borrowed seat of van expired at", "borrow", "verify", "van", "--offline")
+	v.mustFail(t, cli.ExitUnreachable, "the borrowed seat of van expired at", "run", "van", "--", "true")
 
 	// The cluster's clock does not advance during an outage. The rest of the borrow period runs after the restart, and
 	// then the seat is freed automatically.
@@ -209,26 +209,26 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 		t.Fatal(err)
 	}
 	v.waitInUse(t, "van", 0)
-	v.does(t, nil, "return", "--all") // returning an expired seat only removes the local record
+	v.mustRun(t, nil, "return", "--all") // returning an expired seat only removes the local record
 
-	v.does(t, nil, "borrow", "van", "--for", "1h")
+	v.mustRun(t, nil, "borrow", "van", "--for", "1h")
 	if n := v.inUse(t, "van"); n != 1 {
 		t.Errorf("%d seats in use, want 1", n)
 	}
-	v.does(t, nil, "return", "van")
+	v.mustRun(t, nil, "return", "van")
 	if n := v.inUse(t, "van"); n != 0 {
 		t.Errorf("%d seats in use after the return, want 0", n)
 	}
-	if left, _ := filepath.Glob(filepath.Join(v.folder, "*.seat.json")); len(left) != 0 {
+	if left, _ := filepath.Glob(filepath.Join(v.borrowDir, "*.seat.json")); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
-	v.allAgree(t)
+	v.waitForSameState(t)
 }
 
 // dropToken removes the borrow token from the seat file, as if the response to the borrow had never arrived.
-func (v *traveller) unanswered(t *testing.T) {
+func (v *borrower) dropToken(t *testing.T) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(v.folder, "*.seat.json"))
+	files, err := filepath.Glob(filepath.Join(v.borrowDir, "*.seat.json"))
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
 	}
@@ -243,9 +243,9 @@ func (v *traveller) unanswered(t *testing.T) {
 }
 
 // checkTamperedTokens alters the borrow token in the seat file, checks that each forgery is rejected, and restores the file.
-func (v *traveller) tampered(t *testing.T) {
+func (v *borrower) checkTamperedTokens(t *testing.T) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(v.folder, "*.seat.json"))
+	files, err := filepath.Glob(filepath.Join(v.borrowDir, "*.seat.json"))
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
 	}
@@ -277,7 +277,7 @@ func (v *traveller) tampered(t *testing.T) {
 			t.Errorf("%s: %d %s", name, code, stderr)
 		}
 	}
-	v.refused(t, cli.ExitUnreachable, "tampered", "run", "van", "--", "true")
+	v.mustFail(t, cli.ExitUnreachable, "tampered", "run", "van", "--", "true")
 	if err := os.WriteFile(files[0], whole, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -286,10 +286,10 @@ func (v *traveller) tampered(t *testing.T) {
 // An application keeps a borrowed seat with the SDK's KeepBorrowed, which must continue to renew the seat after the
 // leader is killed.
 func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
-	inFull(t)
-	v := newTraveller(t, "van", 1)
+	skipIfShort(t)
+	v := newBorrower(t, "van", 1)
 	c := v.conn.Client
-	cfg := client.BorrowConfig{Item: client.Item{Feature: "van"}, For: 30 * time.Second, Folder: v.folder, Principal: lease.Principal{User: "ann", Host: "laptop"}}
+	cfg := client.BorrowConfig{Item: client.Item{Feature: "van"}, For: 30 * time.Second, Folder: v.borrowDir, Principal: lease.Principal{User: "ann", Host: "laptop"}}
 	seat, err := c.Borrow(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -300,7 +300,7 @@ func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 	go func() { kept <- c.KeepBorrowed(t.Context(), seat) }()
 	v.leader(t).Kill()
 	eventually(t, "a borrow token with a later expiry", func() error {
-		now, err := client.LookForBorrowed(v.folder, cfg.Item, holder)
+		now, err := client.LookForBorrowed(v.borrowDir, cfg.Item, holder)
 		switch {
 		case err != nil:
 			return err

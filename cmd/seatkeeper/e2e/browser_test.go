@@ -29,9 +29,9 @@ type page struct {
 	t   *testing.T
 	ctx context.Context
 
-	mu   sync.Mutex
-	said []string
-	dead string // the address of a node that is down; network errors for it are expected
+	mu              sync.Mutex
+	consoleMessages []string
+	downAddress     string // the address of a node that is down; network errors for it are expected
 }
 
 // openBrowser opens a tab, or skips the test where there is no browser.
@@ -56,21 +56,21 @@ func openBrowser(t *testing.T) *page {
 	if err := chromedp.Do(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := chromedp.Listen(ctx, p.hear); err != nil {
+	if err := chromedp.Listen(ctx, p.recordConsoleEvent); err != nil {
 		t.Fatal(err)
 	}
-	p.inZone("UTC")
+	p.setTimeZone("UTC")
 	t.Cleanup(func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if len(p.said) > 0 {
-			t.Errorf("the browser's console is not empty:\n%s", strings.Join(p.said, "\n"))
+		if len(p.consoleMessages) > 0 {
+			t.Errorf("the browser's console is not empty:\n%s", strings.Join(p.consoleMessages, "\n"))
 		}
 	})
 	return p
 }
 
-func (p *page) hear(event any) {
+func (p *page) recordConsoleEvent(event any) {
 	var text string
 	switch e := event.(type) {
 	case *runtime.EventConsoleAPICalled:
@@ -81,7 +81,7 @@ func (p *page) hear(event any) {
 	case *runtime.EventExceptionThrown:
 		text = fmt.Sprintf("exception: %+v", e.ExceptionDetails)
 	case *log.EventEntryAdded:
-		if p.ofTheDead(e.Entry) {
+		if p.isExpectedNetworkError(e.Entry) {
 			return
 		}
 		text = fmt.Sprintf("%s: %s %s", e.Entry.Level, e.Entry.Text, e.Entry.URL)
@@ -90,23 +90,23 @@ func (p *page) hear(event any) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.said = append(p.said, text)
+	p.consoleMessages = append(p.consoleMessages, text)
 }
 
 // allowNetworkErrors ignores the errors that the browser logs for failed requests to the node at an address. An empty
 // address means that all nodes are up again. All other console messages still fail the test.
-func (p *page) expectSilence(address string) {
+func (p *page) allowNetworkErrors(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.dead = address
+	p.downAddress = address
 }
 
 // isExpectedNetworkError reports whether a console entry is the browser's own error for a request to the node that is down.
-func (p *page) ofTheDead(e *log.Entry) bool {
+func (p *page) isExpectedNetworkError(e *log.Entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at, err := url.Parse(e.URL)
-	return err == nil && p.dead != "" && at.Host == p.dead && (at.Path == "/ui/events" || at.Path == "/ui/icon.svg" || strings.HasPrefix(at.Path, "/v1/")) &&
+	return err == nil && p.downAddress != "" && at.Host == p.downAddress && (at.Path == "/ui/events" || at.Path == "/ui/icon.svg" || strings.HasPrefix(at.Path, "/v1/")) &&
 		e.Source == log.EntrySourceNetwork && strings.HasPrefix(e.Text, "Failed to load resource: net::ERR_")
 }
 
@@ -118,17 +118,17 @@ func (p *page) leave() {
 // do runs browser actions, and fails the test if they fail or time out.
 func (p *page) do(steps ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
-		p.t.Fatalf("%v; the page shows:\n%s", err, p.shown())
+		p.t.Fatalf("%v; the page shows:\n%s", err, p.visibleText())
 	}
 }
 
 // eval evaluates an expression in the page.
 func eval[T any](p *page, expression string) T {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, waitTimeout)
 	defer cancel()
 	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression))
 	if err != nil {
@@ -138,8 +138,8 @@ func eval[T any](p *page, expression string) T {
 }
 
 // visibleText returns the text of the page, or "" if it cannot be read.
-func (p *page) shown() string {
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+func (p *page) visibleText() string {
+	ctx, cancel := context.WithTimeout(p.ctx, waitTimeout)
 	defer cancel()
 	text, _ := chromedp.Run(ctx, chromedp.Evaluate[string](`document.body.innerText`))
 	return text
@@ -148,7 +148,7 @@ func (p *page) shown() string {
 // waitFor waits until an expression is true in the page.
 func (p *page) waitFor(what, expression string) {
 	p.t.Helper()
-	err := cli.WaitFor(p.t.Context(), what, patience, func(ctx context.Context) error {
+	err := cli.WaitFor(p.t.Context(), what, waitTimeout, func(ctx context.Context) error {
 		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](`Boolean(`+expression+`)`))
 		if err == nil && !ok {
 			err = fmt.Errorf("expression is false: %s", expression)
@@ -156,19 +156,19 @@ func (p *page) waitFor(what, expression string) {
 		return err
 	})
 	if err != nil {
-		p.t.Fatalf("%v; the page shows:\n%s", err, p.shown())
+		p.t.Fatalf("%v; the page shows:\n%s", err, p.visibleText())
 	}
 }
 
 // waitForText waits until an element that matches the selector contains the text.
-func (p *page) see(selector, text string) {
+func (p *page) waitForText(selector, text string) {
 	p.t.Helper()
 	p.waitFor(fmt.Sprintf("%q in %s", text, selector),
 		fmt.Sprintf(`[...document.querySelectorAll(%q)].some((e) => e.innerText.includes(%q))`, selector, text))
 }
 
 // setDisplay sets the viewport size and the color scheme.
-func (p *page) look(width, height int64, dark bool) {
+func (p *page) setDisplay(width, height int64, dark bool) {
 	p.t.Helper()
 	scheme := "light"
 	if dark {

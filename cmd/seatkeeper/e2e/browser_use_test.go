@@ -61,13 +61,13 @@ func (p *page) fill(id, value string) {
 
 // confirmDialog submits a dialog and waits until it closes. It submits again after a failure, because on a busy machine
 // the cluster can briefly have no leader.
-func (p *page) agree(id string) {
+func (p *page) confirmDialog(id string) {
 	p.t.Helper()
 	p.waitFor("the dialog to close", fmt.Sprintf(`((yes) => (yes?.click(), !yes))(document.querySelector('#%s[open] [type=submit]'))`, id))
 }
 
 // waitForCount waits until exactly want elements match the selector and contain the text, including collapsed elements.
-func (p *page) count(selector, text string, want int) {
+func (p *page) waitForCount(selector, text string, want int) {
 	p.t.Helper()
 	p.waitFor(fmt.Sprintf("%d times %q in %s", want, text, selector),
 		fmt.Sprintf(`[...document.querySelectorAll(%q)].filter((e) => e.textContent.includes(%q)).length === %d`, selector, text, want))
@@ -89,7 +89,7 @@ func (p *page) emulate(media emulation.SetEmulatedMediaParams) {
 	}
 }
 
-func (p *page) inZone(name string) {
+func (p *page) setTimeZone(name string) {
 	p.t.Helper()
 	if _, err := chromedp.Call(p.ctx, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: name}); err != nil {
 		p.t.Fatal(err)
@@ -110,7 +110,7 @@ func (p *page) print(name string) int {
 }
 
 // checkAccessibility takes a screenshot, runs axe-core on the page, and fails the test if there are violations.
-func (p *page) accessible(name string) {
+func (p *page) checkAccessibility(name string) {
 	p.screenshot(name)
 	p.run("axe "+name, func(t *testing.T) {
 		if !eval[bool](p, `'axe' in window`) {

@@ -34,9 +34,9 @@ import (
 // over sockets, as users do. Its license uses a short lease TTL and grace period, so that a test does not wait minutes
 // for a missed heartbeat.
 const (
-	storyLifespan  = 3 * time.Second
-	storyGrace     = 3 * time.Second
-	storyHeartbeat = storyLifespan / lease.HeartbeatFraction
+	shortTTL       = 3 * time.Second
+	shortGrace     = 3 * time.Second
+	shortHeartbeat = shortTTL / lease.HeartbeatFraction
 )
 
 // reclaimedWithin returns the longest time, in cluster time, between a client's last heartbeat and the moment when its
@@ -49,7 +49,7 @@ func reclaimedWithin(p lease.Profile, terms uint64) time.Duration {
 
 // endedLeases returns the usage records of a feature. Each record says how long a lease was held, in cluster time, and
 // why it ended.
-func (s *story) ended(t *testing.T, feature string) []*pb.UsageRecord {
+func (s *story) endedLeases(t *testing.T, feature string) []*pb.UsageRecord {
 	t.Helper()
 	answer, err := s.conn.Cluster.Usage(t.Context(), &pb.UsageRequest{Feature: feature})
 	if err != nil {
@@ -59,34 +59,34 @@ func (s *story) ended(t *testing.T, feature string) []*pb.UsageRecord {
 }
 
 // onlyEndedLease returns the duration and the end reason of a feature's only usage record.
-func (s *story) endedOnce(t *testing.T, feature string) (held time.Duration, reason string) {
+func (s *story) onlyEndedLease(t *testing.T, feature string) (held time.Duration, reason string) {
 	t.Helper()
-	records := s.ended(t, feature)
+	records := s.endedLeases(t, feature)
 	if len(records) != 1 {
 		t.Fatalf("leases of %s that have ended: %v, want one", feature, records)
 	}
 	return time.Duration(records[0].DurationMs) * time.Millisecond, records[0].Reason
 }
 
-func profileOf(p lease.Profile) string {
+func formatProfile(p lease.Profile) string {
 	return fmt.Sprintf("lifespan %dms grace %dms", p.Lifespan.Milliseconds(), p.Grace.Milliseconds())
 }
 
-var storyProfile = lease.Profile{Lifespan: storyLifespan, Grace: storyGrace}
+var shortProfile = lease.Profile{Lifespan: shortTTL, Grace: shortGrace}
 
 // longGraceProfile has the same heartbeat interval as shortProfile. Its grace period is long enough for a busy machine
 // to reconnect or to start a process.
-var patientProfile = lease.Profile{Lifespan: storyLifespan, Grace: time.Minute}
+var longGraceProfile = lease.Profile{Lifespan: shortTTL, Grace: time.Minute}
 
 // sampleFeature returns a feature for the license of a test cluster.
-func licensed(name string, count int, p lease.Profile) dev.SampleFeature {
-	return dev.SampleFeature{Name: name, Version: "1.0", Count: count, Profile: profileOf(p)}
+func sampleFeature(name string, count int, p lease.Profile) dev.SampleFeature {
+	return dev.SampleFeature{Name: name, Version: "1.0", Count: count, Profile: formatProfile(p)}
 }
 
 // unsharedFeature returns a feature whose seats are never shared between sessions, so that any extra lease shows up in
 // the number of seats in use.
-func unshared(name string, count int, p lease.Profile) dev.SampleFeature {
-	f := licensed(name, count, p)
+func unsharedFeature(name string, count int, p lease.Profile) dev.SampleFeature {
+	f := sampleFeature(name, count, p)
 	f.Profile += "\nshare: none"
 	return f
 }
@@ -98,7 +98,7 @@ type story struct {
 	conn *cli.Conn
 }
 
-var storyPorts struct {
+var reservedPorts struct {
 	sync.Mutex
 	taken map[int]bool
 }
@@ -106,10 +106,10 @@ var storyPorts struct {
 // takePorts reserves a range of ports for one cluster and returns the first port, so that tests can run in parallel.
 func takePorts(t testing.TB) int {
 	t.Helper()
-	storyPorts.Lock()
-	defer storyPorts.Unlock()
-	if storyPorts.taken == nil {
-		storyPorts.taken = map[int]bool{}
+	reservedPorts.Lock()
+	defer reservedPorts.Unlock()
+	if reservedPorts.taken == nil {
+		reservedPorts.taken = map[int]bool{}
 	}
 	for {
 		port, err := dev.FreePorts(3)
@@ -118,10 +118,10 @@ func takePorts(t testing.TB) int {
 		}
 		clash := false
 		for i := -2; i <= 2; i++ {
-			clash = clash || storyPorts.taken[port+i*dev.PortsPerNode]
+			clash = clash || reservedPorts.taken[port+i*dev.PortsPerNode]
 		}
 		if !clash {
-			storyPorts.taken[port] = true
+			reservedPorts.taken[port] = true
 			return port
 		}
 	}
@@ -162,7 +162,7 @@ func startConfigured(t testing.TB, d *dev.Cluster, features []dev.SampleFeature)
 	t.Helper()
 	var err error
 	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
+	t.Cleanup(s.shutDown)
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func startConfigured(t testing.TB, d *dev.Cluster, features []dev.SampleFeature)
 	return s
 }
 
-func (s *story) end() {
+func (s *story) shutDown() {
 	if s.conn != nil {
 		s.conn.Close()
 	}
@@ -273,7 +273,7 @@ func (s *story) leader(t *testing.T) *dev.Node {
 }
 
 // waitForSameState waits until all nodes report the same state hash at the same log index.
-func (s *story) allAgree(t *testing.T) {
+func (s *story) waitForSameState(t *testing.T) {
 	t.Helper()
 	eventually(t, "the same state on all nodes", func() error {
 		st, err := s.StatusNow(t.Context(), s.conn)
@@ -287,7 +287,7 @@ func (s *story) allAgree(t *testing.T) {
 
 // newSDKSession creates an SDK client and opens a session for a user on the host "USER-ws". If dial is nil, the client
 // connects directly over TCP.
-func (s *story) sdk(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
+func (s *story) newSDKSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
 	t.Helper()
 	c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), Dial: dial})
 	if err != nil {
@@ -309,7 +309,7 @@ func (s *story) sdk(t *testing.T, user string, dial func(context.Context, string
 }
 
 // mustCheckout checks out seats of one feature and returns the lease.
-func take(t testing.TB, s *client.Session, feature string, count int) *client.Lease {
+func mustCheckout(t testing.TB, s *client.Session, feature string, count int) *client.Lease {
 	t.Helper()
 	leases, err := s.Checkout(t.Context(), client.Item{Feature: feature, Count: count})
 	if err != nil {
@@ -328,7 +328,7 @@ type webSession struct {
 }
 
 // newWebSession generates a session that the cluster does not know yet. If dial is nil, the client connects directly over TCP.
-func (s *story) newWeb(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error)) *webSession {
+func (s *story) newWebSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error)) *webSession {
 	t.Helper()
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
@@ -350,7 +350,7 @@ func (w *webSession) reconnect(t *testing.T, dial func(context.Context, string) 
 }
 
 // errorResponse is an error from the JSON API, together with its HTTP status.
-type refusalBody struct {
+type errorResponse struct {
 	Status       int
 	Code         string `json:"code"`
 	Message      string `json:"message"`
@@ -363,7 +363,7 @@ type refusalBody struct {
 
 // post sends a request once and follows redirects, like curl -L. It returns an error if an error response does not have
 // the API's standard error format.
-func post(ctx context.Context, hc *http.Client, address, path, body string, into proto.Message) (*refusalBody, error) {
+func post(ctx context.Context, hc *http.Client, address, path, body string, into proto.Message) (*errorResponse, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -381,7 +381,7 @@ func post(ctx context.Context, hc *http.Client, address, path, body string, into
 	if resp.StatusCode == http.StatusOK {
 		return nil, protojson.Unmarshal(data, into)
 	}
-	r := &refusalBody{Status: resp.StatusCode}
+	r := &errorResponse{Status: resp.StatusCode}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(r); err != nil || r.Reason == "" || r.Message == "" || r.Code == "" {
@@ -392,14 +392,14 @@ func post(ctx context.Context, hc *http.Client, address, path, body string, into
 
 // call retries a request on one node after another until it gets a definite success or denial, as a robust script
 // would. It does not use testing.T, so any goroutine can call it.
-func (w *webSession) call(ctx context.Context, path string, req, into proto.Message) (*refusalBody, error) {
+func (w *webSession) call(ctx context.Context, path string, req, into proto.Message) (*errorResponse, error) {
 	body, err := protojson.Marshal(req)
 	if err != nil {
 		return nil, err
 	}
-	var refusal *refusalBody
+	var refusal *errorResponse
 	try := 0
-	err = cli.WaitFor(ctx, path, patience, func(ctx context.Context) (err error) {
+	err = cli.WaitFor(ctx, path, waitTimeout, func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		node := w.s.Nodes[try%len(w.s.Nodes)]
@@ -417,7 +417,7 @@ func (w *webSession) call(ctx context.Context, path string, req, into proto.Mess
 }
 
 // do is like call, but fails the test if no node gives a definite response.
-func (w *webSession) do(t *testing.T, path string, req, into proto.Message) *refusalBody {
+func (w *webSession) do(t *testing.T, path string, req, into proto.Message) *errorResponse {
 	t.Helper()
 	refusal, err := w.call(t.Context(), path, req, into)
 	if err != nil {
@@ -442,7 +442,7 @@ func (w *webSession) checkout(t *testing.T, feature string, count int) *pb.Lease
 	return answer.Leases[0]
 }
 
-func (w *webSession) renew(t *testing.T, held ...*pb.LeaseRef) (*pb.RenewResponse, *refusalBody) {
+func (w *webSession) renew(t *testing.T, held ...*pb.LeaseRef) (*pb.RenewResponse, *errorResponse) {
 	t.Helper()
 	var answer pb.RenewResponse
 	r := w.do(t, "/v1/renew", &pb.RenewRequest{SessionId: w.id, SessionSecret: w.secret, Held: held}, &answer)
@@ -450,7 +450,7 @@ func (w *webSession) renew(t *testing.T, held ...*pb.LeaseRef) (*pb.RenewRespons
 }
 
 // checkin releases the given leases, or all of the session's leases if refs is empty.
-func (w *webSession) checkin(t *testing.T, refs ...*pb.LeaseRef) (*pb.CheckinResponse, *refusalBody) {
+func (w *webSession) checkin(t *testing.T, refs ...*pb.LeaseRef) (*pb.CheckinResponse, *errorResponse) {
 	t.Helper()
 	w.seq++
 	var answer pb.CheckinResponse
@@ -470,7 +470,7 @@ func (w *webSession) verify(t *testing.T, id, token uint64) bool {
 
 // trackPeakUsage polls the cluster until stop is called. The stop function returns the highest number of seats that
 // were in use for each feature.
-func (s *story) mostInUse(t *testing.T) (stop func() map[string]int32) {
+func (s *story) trackPeakUsage(t *testing.T) (stop func() map[string]int32) {
 	t.Helper()
 	c, err := cli.DialCluster(config.Client{Addr: s.Address()}, cli.CallTimeout)
 	if err != nil {
@@ -507,7 +507,7 @@ func (s *story) mostInUse(t *testing.T) (stop func() map[string]int32) {
 }
 
 // runConcurrently runs subtests at the same time, because they spend most of their time waiting.
-func together(t *testing.T, parts map[string]func(t *testing.T)) {
+func runConcurrently(t *testing.T, parts map[string]func(t *testing.T)) {
 	t.Helper()
 	var wg sync.WaitGroup
 	for name, part := range parts {

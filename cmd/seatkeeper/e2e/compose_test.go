@@ -168,28 +168,28 @@ func shellBlocks(page string) []string {
 
 // docRunner runs shell blocks from the manual as written. All blocks run in the same directory, and each block sees the
 // variables that earlier blocks exported.
-type followed struct {
+type docRunner struct {
 	t     *testing.T
 	dir   string
 	bin   string // the directory of mock programs
 	state string
 }
 
-func newFollowed(t *testing.T, dir string) *followed {
+func newDocRunner(t *testing.T, dir string) *docRunner {
 	t.Helper()
-	f := &followed{t: t, dir: dir, bin: t.TempDir(), state: filepath.Join(t.TempDir(), "exported")}
+	f := &docRunner{t: t, dir: dir, bin: t.TempDir(), state: filepath.Join(t.TempDir(), "exported")}
 	return f
 }
 
 // mockProgram puts a shell script into the PATH in place of a program.
-func (f *followed) standIn(name, script string) {
+func (f *docRunner) mockProgram(name, script string) {
 	f.t.Helper()
 	if err := os.WriteFile(filepath.Join(f.bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
 		f.t.Fatal(err)
 	}
 }
 
-func (f *followed) run(block string) string {
+func (f *docRunner) run(block string) string {
 	f.t.Helper()
 	script := "set -eu\n" + block + "\nexport -p > " + f.state + "\nset | grep -E '^(SEATKEEPER_[A-Z]*|VERSION|VENDOR_KEY|NODES)=' >> " + f.state + " || true\n"
 	if _, err := os.Stat(f.state); err == nil {
@@ -208,7 +208,7 @@ func (f *followed) run(block string) string {
 // The test runs the Docker Compose section of docs/deploy/containers.md as written, with two exceptions. The nodes use
 // loopback addresses, and each container is replaced by a local process with the same command line and environment.
 func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	blocks := containerBlocks(t, "Docker Compose")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))
@@ -223,9 +223,9 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	for i := range 3 {
 		moved[fmt.Sprintf(":%d", config.APIPort+dev.PortsPerNode*i)] = fmt.Sprintf(":%d", port+dev.PortsPerNode*i)
 	}
-	page := newFollowed(t, dir)
-	page.standIn("sudo", `[ "$1" = chown ] && [ "$2" = 65532 ] && exec ls "$3" >/dev/null`)
-	page.standIn("docker", `echo "$@" >> `+filepath.Join(dir, "docker.log"))
+	page := newDocRunner(t, dir)
+	page.mockProgram("sudo", `[ "$1" = chown ] && [ "$2" = 65532 ] && exec ls "$3" >/dev/null`)
+	page.mockProgram("docker", `echo "$@" >> `+filepath.Join(dir, "docker.log"))
 	page.run(replaceAll(blocks[0], moved))
 	page.run(replaceAll(blocks[1], moved))
 	if told, err := os.ReadFile(filepath.Join(dir, "docker.log")); err != nil || string(told) != "load -i seatkeeper-v0.1.0-linux-amd64.tar\ncompose up -d --wait\n" {
@@ -242,7 +242,7 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	}
 
 	// Simulate "docker compose up".
-	c := &composed{t: t, file: file, dir: dir, variables: variables, port: port}
+	c := &localCompose{t: t, file: file, dir: dir, variables: variables, port: port}
 	var nodes []*process
 	names := []string{"node-1", "node-2", "node-3"}
 	for i, name := range names {
@@ -256,7 +256,7 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 		}
 		env := c.environment(name, i)
 		eventually(t, name+" to be healthy", func() error {
-			code, _, stderr := run(t, env, c.inside(name, i, test[2:])...)
+			code, _, stderr := run(t, env, c.toHost(name, i, test[2:])...)
 			if code != 0 {
 				return fmt.Errorf("exit code %d: %s", code, stderr)
 			}
@@ -264,7 +264,7 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 		})
 	}
 
-	document := write(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{licensed("cad", 2, patientProfile)}, time.Now().AddDate(0, 0, -1))))
+	document := writeTempFile(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{sampleFeature("cad", 2, longGraceProfile)}, time.Now().AddDate(0, 0, -1))))
 	if code, _, stderr := run(t, nil, "license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", filepath.Join(dir, "floating.lic")); code != 0 {
 		t.Fatal(stderr)
 	}
@@ -289,7 +289,7 @@ func replaceAll(text string, by map[string]string) string {
 }
 
 // localCompose translates the services of the Compose file into local processes on loopback addresses.
-type composed struct {
+type localCompose struct {
 	t         *testing.T
 	file      composeFile
 	dir       string
@@ -298,16 +298,16 @@ type composed struct {
 }
 
 // commandLine returns the arguments and the environment of the image's entry point.
-func (c *composed) commandLine(name string, i int) (args, env []string) {
+func (c *localCompose) commandLine(name string, i int) (args, env []string) {
 	c.t.Helper()
 	for k, v := range c.environment(name, i) {
 		env = append(env, k+"="+v)
 	}
-	return c.inside(name, i, c.file.Services[name].Command), env
+	return c.toHost(name, i, c.file.Services[name].Command), env
 }
 
 // environment returns a service's environment with the variables from .env substituted. It fails the test if one is missing.
-func (c *composed) environment(name string, i int) map[string]string {
+func (c *localCompose) environment(name string, i int) map[string]string {
 	c.t.Helper()
 	env := map[string]string{}
 	for k, v := range c.file.Services[name].Environment {
@@ -318,13 +318,13 @@ func (c *composed) environment(name string, i int) map[string]string {
 			}
 			return c.variables[m]
 		})
-		env[k] = c.inside(name, i, []string{v})[0]
+		env[k] = c.toHost(name, i, []string{v})[0]
 	}
 	return env
 }
 
 // toHost replaces a container's paths and addresses with their equivalents on this host.
-func (c *composed) inside(name string, i int, texts []string) []string {
+func (c *localCompose) toHost(name string, i int, texts []string) []string {
 	c.t.Helper()
 	place := filepath.Join(c.dir, "containers", name)
 	moved := map[string]string{"/run/secrets/": place + "/secrets/", "/etc/seatkeeper/": place + "/", "/var/lib/seatkeeper": place + "/data"}
@@ -350,7 +350,7 @@ func (c *composed) inside(name string, i int, texts []string) []string {
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // mount copies a container's secrets and configs to the directory in which its node looks for them.
-func (c *composed) mount(name, place string, moved map[string]string) {
+func (c *localCompose) mount(name, place string, moved map[string]string) {
 	c.t.Helper()
 	if err := os.MkdirAll(filepath.Join(place, "secrets"), 0o700); err != nil {
 		c.t.Fatal(err)

@@ -20,17 +20,17 @@ var sections = []string{"overview", "leases", "queue", "denials", "usage", "rene
 
 // The test performs common administrative tasks in the dashboard, which is served by a follower of a real cluster.
 func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, licensed("cad", 10, longProfile), licensed("mesh", 1, longProfile))
+	s := startStory(t, sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 1, longTTLProfile))
 	defer p.leave()
 	for _, user := range []string{"jürgen", "jürgen", "jürgen", "ann", "=1+1"} {
 		s.checkout(t, "cad", user, "ws1")
 	}
 	s.checkout(t, "mesh", "jürgen", "ws2")
 	for user, feature := range map[string]string{"ann": "mesh", "bob": "mesh", "kim": "paint"} {
-		if s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws3"}) == nil {
+		if s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws3"}) == nil {
 			t.Fatalf("%s got %s", user, feature)
 		}
 	}
@@ -40,30 +40,30 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 	})
 	ui := "http://" + s.follower(t).API + "/ui/"
 	_, admin, _ := s.cli(t, "acl", "bootstrap")
-	p.look(1366, 768, false)
+	p.setDisplay(1366, 768, false)
 	p.do(chromedp.Navigate(ui))
 	p.fill("token", strings.TrimSpace(admin))
 	p.press("Sign in")
-	p.see("#source", "signed in as admin")
+	p.waitForText("#source", "signed in as admin")
 
 	p.run("license", func(t *testing.T) { testConsoleLicense(t, p, s) })
 	p.run("policy", func(*testing.T) { testConsolePolicy(p) })
 	p.run("every section", func(*testing.T) {
 		for _, section := range sections {
 			p.open(section)
-			p.count(".empty.error", "", 0)
-			p.everyLook(section)
+			p.waitForCount(".empty.error", "", 0)
+			p.checkLightAndDark(section)
 		}
 	})
-	p.run("an alert is silenced", func(*testing.T) { testConsoleAside(p) })
+	p.run("an alert is silenced", func(*testing.T) { testConsoleSilenceAlert(p) })
 	p.run("denials", func(t *testing.T) { testConsoleDenials(t, p) })
-	p.run("all seats of a user", func(*testing.T) { testConsoleAllSeats(p) })
+	p.run("all seats of a user", func(*testing.T) { testConsoleRevokeAllOfUser(p) })
 	p.run("usage", func(t *testing.T) { testConsoleUsage(t, p) })
 	p.run("a booking is canceled", func(*testing.T) {
 		p.open("queue")
 		p.press("Cancel booking ci/nightly#7")
-		p.agree("cancel")
-		p.see(".empty", "No bookings")
+		p.confirmDialog("cancel")
+		p.waitForText(".empty", "No bookings")
 	})
 	p.run("a queued booking is canceled", func(t *testing.T) {
 		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
@@ -76,21 +76,21 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 			ended <- stderr
 		}()
 		p.press("Cancel booking job-8")
-		p.see("#cancel", "loses its place")
-		p.agree("cancel")
-		p.see(".empty", "The queue is empty")
+		p.waitForText("#cancel", "loses its place")
+		p.confirmDialog("cancel")
+		p.waitForText(".empty", "The queue is empty")
 		if said := <-ended; !strings.Contains(said, "cancelled") {
 			t.Errorf("booking create printed: %s", said)
 		}
 	})
 	p.run("another tenant", func(t *testing.T) {
 		p.dropFile(s.cadLicense(t, "lab", "lab", "expiry: never"))
-		p.see("#apply", "lab")
-		p.agree("apply")
+		p.waitForText("#apply", "lab")
+		p.confirmDialog("apply")
 		p.open("policy")
 		p.fill("tenants", "lab")
-		p.see(".head", "tenant lab")
-		p.see(".empty", "No rules are defined")
+		p.waitForText(".head", "tenant lab")
+		p.waitForText(".empty", "No rules are defined")
 	})
 	p.run("tokens", func(*testing.T) { testConsoleTokens(p) })
 }
@@ -103,7 +103,7 @@ func (s *story) cadLicense(t *testing.T, id, tenant, dates string) string {
 		t.Fatal(err)
 	}
 	file, err := license.Sign(fmt.Appendf(nil, "seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %s\ncluster: any\nissued: %s\n\n"+
-		"feature: cad\nversion: 1.0\ncount: 10\nserial: %[1]s\nprofile: %[5]s\n%s\n", id, s.Vendor.Name, tenant, time.Now().UTC().Format(time.DateOnly), profileOf(longProfile), dates), string(key))
+		"feature: cad\nversion: 1.0\ncount: 10\nserial: %[1]s\nprofile: %[5]s\n%s\n", id, s.Vendor.Name, tenant, time.Now().UTC().Format(time.DateOnly), formatProfile(longTTLProfile), dates), string(key))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,112 +121,112 @@ func testConsoleLicense(t *testing.T, p *page, s *story) {
 	last := time.Now().UTC().AddDate(0, 0, 4)
 	file := s.cadLicense(t, "short", "default", "expiry: "+last.Format(time.DateOnly))
 	p.dropFile(strings.Replace(file, "count: 10", "count: 99", 1))
-	p.see(".drop .error", "new.lic cannot be applied")
-	for _, answer := range []func(){func() { p.accessible("dialog-licence"); p.press("Cancel") }, func() { p.agree("apply") }} {
+	p.waitForText(".drop .error", "new.lic cannot be applied")
+	for _, answer := range []func(){func() { p.checkAccessibility("dialog-licence"); p.press("Cancel") }, func() { p.confirmDialog("apply") }} {
 		p.dropFile(file)
-		p.see("#apply[open] [data-label=Before]", "10 seats") // canceling the first preview must not change this
-		p.see("#apply[open] [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
+		p.waitForText("#apply[open] [data-label=Before]", "10 seats") // canceling the first preview must not change this
+		p.waitForText("#apply[open] [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
 		answer()
 	}
-	p.see(".head", "1 entry to renew")
+	p.waitForText(".head", "1 entry to renew")
 	p.dropFile(file)
-	p.see("#apply button", "Replace license")
+	p.waitForText("#apply button", "Replace license")
 	p.press("Cancel")
 	p.open("overview")
-	p.see(".findings", "cad 1.0: 10 of 20 seats expire in")
+	p.waitForText(".findings", "cad 1.0: 10 of 20 seats expire in")
 
 	p.dropFile(s.cadLicense(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
-	p.see("#apply", "Starts later")
-	p.agree("apply")
+	p.waitForText("#apply", "Starts later")
+	p.confirmDialog("apply")
 	p.open("overview")
-	p.count(".findings li", "cad", 0)
+	p.waitForCount(".findings li", "cad", 0)
 }
 
 func testConsolePolicy(p *page) {
 	const text = "groups:\n  - {name: design, members: [ann, jürgen]}\nmax:\n  - {feature: cad, group: design, seats: 5}\n"
 	p.open("policy")
 	p.press("Edit")
-	p.see("#policy-check", "The policy is valid")
+	p.waitForText("#policy-check", "The policy is valid")
 	p.fill("policy-text", strings.Replace(text, "seats", "seets", 1))
-	p.see(".checked", `did you mean "seats"?`)
-	p.see(".checked button", "line 4")
-	p.count("button:disabled", "Apply", 1)
+	p.waitForText(".checked", `did you mean "seats"?`)
+	p.waitForText(".checked button", "line 4")
+	p.waitForCount("button:disabled", "Apply", 1)
 	p.fill("policy-text", text)
-	p.see("#policy-check", "The policy is valid")
-	p.accessible("policy-editor")
+	p.waitForText("#policy-check", "The policy is valid")
+	p.checkAccessibility("policy-editor")
 	p.await(`import('/ui/api.js').then((api) => api.post('/v1/policy', { policy: { rules: [{ kind: 'exclude', who_type: 'user', who: 'eve' }] } })).then(String)`)
 	p.press("Apply")
-	p.see("#apply", "Someone else changed the policy")
-	p.see("#apply [data-level=bad]", "user eve")
-	p.see("#apply [data-level=ok]", "ann in group design")
-	p.accessible("dialog-policy")
-	p.agree("apply")
-	p.see("tbody tr", "group design")
+	p.waitForText("#apply", "Someone else changed the policy")
+	p.waitForText("#apply [data-level=bad]", "user eve")
+	p.waitForText("#apply [data-level=ok]", "ann in group design")
+	p.checkAccessibility("dialog-policy")
+	p.confirmDialog("apply")
+	p.waitForText("tbody tr", "group design")
 }
 
-func testConsoleAside(p *page) {
+func testConsoleSilenceAlert(p *page) {
 	p.open("overview")
 	p.press("Silence… mesh: no seats available")
 	p.fill("note", "<b>ordered</b>")
-	p.agree("aside")
+	p.confirmDialog("aside")
 	p.do(chromedp.Reload())
 	p.press("1 silenced")
-	p.see("#put-aside", "<b>ordered</b>")
-	p.accessible("put-aside")
+	p.waitForText("#put-aside", "<b>ordered</b>")
+	p.checkAccessibility("put-aside")
 	p.press("Unsilence")
-	p.see(".card > .findings", "mesh: no seats available")
+	p.waitForText(".card > .findings", "mesh: no seats available")
 }
 
 func testConsoleDenials(t *testing.T, p *page) {
 	p.open("overview")
 	p.press("3 true denials")
-	p.see(".head", "3 true denials, 3 attempts, 3 users")
+	p.waitForText(".head", "3 true denials, 3 attempts, 3 users")
 	p.press("Show only no seats available")
-	p.see(".head", "2 true denials, 2 attempts")
+	p.waitForText(".head", "2 true denials, 2 attempts")
 	p.fill("search", "BOB")
-	p.count("tbody tr", "", 1)
+	p.waitForCount("tbody tr", "", 1)
 	if csv := p.download(); strings.Count(csv, "\r\n") != 2 || !strings.Contains(csv, `"bob","ws3"`) {
 		t.Errorf("the file: %s", csv)
 	}
 }
 
-func testConsoleAllSeats(p *page) {
+func testConsoleRevokeAllOfUser(p *page) {
 	p.open("leases")
-	p.see(".head", "6 leases, 4 seats, 3 users")
+	p.waitForText(".head", "6 leases, 4 seats, 3 users")
 	p.fill("search", "jurgen\tcad")
-	p.see(".head", "3 leases, 1 seat")
+	p.waitForText(".head", "3 leases, 1 seat")
 	if csv := p.download(); strings.Count(csv, "jürgen") != 3 {
 		p.t.Errorf("the file: %s", csv)
 	}
-	p.count("td", "shared by 3", 3)
+	p.waitForCount("td", "shared by 3", 3)
 	p.press("Revoke cad from jürgen")
 	p.press("Revoke all leases of jürgen")
-	p.see("#kill-all", "4 leases, 2 seats freed immediately")
-	p.accessible("dialog-all-seats")
-	p.agree("kill-all")
-	p.see("#said", "Revoked from jürgen")
+	p.waitForText("#kill-all", "4 leases, 2 seats freed immediately")
+	p.checkAccessibility("dialog-all-seats")
+	p.confirmDialog("kill-all")
+	p.waitForText("#said", "Revoked from jürgen")
 	p.fill("search", "")
-	p.see(".head", "2 leases, 2 seats")
+	p.waitForText(".head", "2 leases, 2 seats")
 	p.screenshot("taken-back")
 }
 
 func testConsoleUsage(t *testing.T, p *page) {
 	p.open("usage")
 	p.fill("rows", "group-all")
-	p.see("td.first", "design")
+	p.waitForText("td.first", "design")
 	p.fill("rows", "user")
-	p.count("td.first", "jürgen", 2)
+	p.waitForCount("td.first", "jürgen", 2)
 	if csv := p.download(); !strings.HasPrefix(csv, `"user","feature","tenant","seat_hours"`) || !strings.Contains(csv, `"'=1+1","cad"`) {
 		t.Errorf("the file: %s", csv)
 	}
 	p.fill("plan-feature", "mesh")
 	p.fill("plan-seats", "1..4")
 	p.press("Simulate")
-	p.see(".verdict", "denials below 1 %; 1 licensed")
+	p.waitForText(".verdict", "denials below 1 %; 1 licensed")
 	p.screenshot("usage-by-user")
 	p.open("usage?days=dates&from=2020-01-01&to=2020-03-31")
-	p.see(".head", "2020-01-01 to 2020-03-31")
-	p.see(".empty", "No results for this period")
+	p.waitForText(".head", "2020-01-01 to 2020-03-31")
+	p.waitForText(".empty", "No results for this period")
 }
 
 func testConsoleTokens(p *page) {
@@ -234,8 +234,8 @@ func testConsoleTokens(p *page) {
 		p.press("New token")
 		p.fill("description", description)
 		p.fill("role", role)
-		p.accessible("dialog-token")
-		p.agree("create")
+		p.checkAccessibility("dialog-token")
+		p.confirmDialog("create")
 		defer p.press("Done")
 		return eval[string](p, `document.getElementById('secret').value`)
 	}
@@ -245,16 +245,16 @@ func testConsoleTokens(p *page) {
 		? (window.fetch = send, send(url, init).then(() => { throw new Error('lost'); })) : send(url, init)`)
 	create("by mistake", "admin")
 	p.press("Revoke token by mistake")
-	p.agree("revoke")
-	p.count("tbody tr", "by mistake", 0)
+	p.confirmDialog("revoke")
+	p.waitForCount("tbody tr", "by mistake", 0)
 
 	secret := create("build farm", "client")
 	p.press("Sign out")
 	p.fill("token", secret)
 	p.press("Sign in")
-	p.see("#source", "signed in as client")
+	p.waitForText("#source", "signed in as client")
 	for _, section := range []string{"leases", "queue", "denials", "usage", "renewal", "licenses", "mirrors", "policy", "tokens"} {
 		p.open(section)
-		p.see(".empty:not(.error)", "The client role cannot view")
+		p.waitForText(".empty:not(.error)", "The client role cannot view")
 	}
 }

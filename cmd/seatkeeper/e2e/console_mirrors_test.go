@@ -28,30 +28,30 @@ func dailyLog(vendor, feature, user string, first time.Time, days int) string {
 
 // A site starts with its own license, adds a mirror and imports two debug logs, and then removes the license.
 func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	_, ready := startDevProcess(t)
 	defer p.leave()
-	foreign := lmstatFile{t, write(t, "lmstat.txt", ""), 2}
-	foreign.list("eve ws9")
+	foreign := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 2}
+	foreign.setHolders("eve ws9")
 	foreign.startMirror(ready)
 	foreign.awaitInUse(ready, 1)
 	first := time.Now().UTC().AddDate(0, 0, -20)
 	date := func(days int) string { return first.AddDate(0, 0, days).Format(time.DateOnly) }
-	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", "--server", "27000@eu", write(t, "long.log", dailyLog("sigma", "draw", "jürgen", first, 15)))
-	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", write(t, "short.log", dailyLog("omega", "fea", "<b>kim</b>", first, 2)))
-	p.look(1440, 900, false)
+	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", "--server", "27000@eu", writeTempFile(t, "long.log", dailyLog("sigma", "draw", "jürgen", first, 15)))
+	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", writeTempFile(t, "short.log", dailyLog("omega", "fea", "<b>kim</b>", first, 2)))
+	p.setDisplay(1440, 900, false)
 	p.do(chromedp.Navigate(ready.Dashboard))
 
 	p.run("mirrors and logs", func(t *testing.T) {
 		p.open("mirrors")
-		p.cell("Mirrors", "old", "Process", "running")
-		p.cell("Mirrors", "old", "Report", "current")
-		p.cell("Mirrors", "old", "Pools", "1")
-		p.cell("Periods that debug logs cover", "sigma", "Server", "27000@eu")
-		p.cell("Periods that debug logs cover", "omega", "To", date(1)+" 17:00")
-		p.bothLooks("mirrors")
+		p.waitForCell("Mirrors", "old", "Process", "running")
+		p.waitForCell("Mirrors", "old", "Report", "current")
+		p.waitForCell("Mirrors", "old", "Pools", "1")
+		p.waitForCell("Periods that debug logs cover", "sigma", "Server", "27000@eu")
+		p.waitForCell("Periods that debug logs cover", "omega", "To", date(1)+" 17:00")
+		p.checkDesktopAndPhone("mirrors")
 		out := strings.Join(strings.Fields(runAt(ready, t, 0, "mirror", "list", "-o", "csv")), " ")
 		if !strings.Contains(out, "old,running,current,") || !strings.Contains(out, "sigma,27000@eu,") {
 			t.Errorf("mirror list prints %s", out)
@@ -59,7 +59,7 @@ func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 	})
 	p.run("time not covered by a log is gray", func(*testing.T) {
 		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=fea"))
-		p.see(".coverage", "Not covered by a debug log: no data from "+date(1))
+		p.waitForText(".coverage", "Not covered by a debug log: no data from "+date(1))
 		p.waitFor("no data in the middle of the other log", `((field) => field &&
 			field.dispatchEvent(new PointerEvent('pointermove', { clientX: field.getBoundingClientRect().left + field.offsetWidth * 0.4 })) &&
 			field.ariaValueText.endsWith('no data'))(document.querySelector('.field'))`)
@@ -67,49 +67,49 @@ func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 	})
 	p.run("users", func(*testing.T) {
 		p.open("user")
-		p.count("td.first", "", 3)
-		p.see("td.first", "<b>kim</b>")
-		p.bothLooks("users")
+		p.waitForCount("td.first", "", 3)
+		p.waitForText("td.first", "<b>kim</b>")
+		p.checkDesktopAndPhone("users")
 		p.fill("search", "JURG")
-		p.count("td.first", "", 1)
+		p.waitForCount("td.first", "", 1)
 		p.press("jürgen")
-		p.see("h1", "jürgen")
+		p.waitForText("h1", "jürgen")
 	})
 	p.run("a feature's page lists its bookings", func(t *testing.T) {
 		runAt(ready, t, 0, "booking", "create", "job-1", "solver=2", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
 		runAt(ready, t, 0, "booking", "create", "job-2", "mesh", "--for", "1h", "--job-user", "bob")
 		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=solver"))
-		p.cell("Bookings", "2 × solver", "User", "ann")
-		p.count("[aria-label=Bookings] tbody tr", "", 1)
-		p.see("[data-label=Reserved]", "2 booked")
-		p.bothLooks("feature-booked")
+		p.waitForCell("Bookings", "2 × solver", "User", "ann")
+		p.waitForCount("[aria-label=Bookings] tbody tr", "", 1)
+		p.waitForText("[data-label=Reserved]", "2 booked")
+		p.checkDesktopAndPhone("feature-booked")
 	})
 	p.run("a key is trusted", func(t *testing.T) { testConsoleTrust(t, p, ready) })
 	p.run("the last license is removed", func(t *testing.T) {
 		for range 2 {
 			p.press("Remove license")
-			p.see("#remove", "new checkouts may be denied")
-			p.accessible("dialog-remove")
-			p.agree("remove")
-			p.see("#said", "Removed license")
+			p.waitForText("#remove", "new checkouts may be denied")
+			p.checkAccessibility("dialog-remove")
+			p.confirmDialog("remove")
+			p.waitForText("#said", "Removed license")
 			p.press("Dismiss")
-			p.count("tbody tr", "zeta", 0)
+			p.waitForCount("tbody tr", "zeta", 0)
 		}
-		p.see(".empty", "This site’s licenses are on third-party license servers")
+		p.waitForText(".empty", "This site’s licenses are on third-party license servers")
 		p.screenshot("mirrors-licenses")
 	})
 }
 
 // checkDesktopAndPhone checks a page's accessibility at a width of 1,440 pixels, and that the page fits a phone's screen.
-func (p *page) bothLooks(name string) {
+func (p *page) checkDesktopAndPhone(name string) {
 	p.t.Helper()
-	p.accessible(name + "-desktop")
-	p.look(360, 740, false)
+	p.checkAccessibility(name + "-desktop")
+	p.setDisplay(360, 740, false)
 	if wide := eval[int](p, `document.documentElement.scrollWidth`); wide > 360 {
 		p.t.Errorf("%s is %d pixels wide on a screen of 360", name, wide)
 	}
 	p.screenshot(name + "-phone")
-	p.look(1440, 900, false)
+	p.setDisplay(1440, 900, false)
 }
 
 func testConsoleTrust(t *testing.T, p *page, ready dev.Ready) {
@@ -123,29 +123,29 @@ func testConsoleTrust(t *testing.T, p *page, ready dev.Ready) {
 		t.Fatal(err)
 	}
 	p.dropFile(string(file))
-	p.see(".drop .error", "You can also click “Trust a key…”")
+	p.waitForText(".drop .error", "You can also click “Trust a key…”")
 	p.press("Trust a key")
 	p.fill("key-text", private)
 	p.press("Trust key")
-	p.see("#trust .error", "private signing key")
-	p.bothLooks("dialog-trust")
+	p.waitForText("#trust .error", "private signing key")
+	p.checkDesktopAndPhone("dialog-trust")
 	// PowerShell saves text as UTF-16.
 	p.script(`const chosen = new DataTransfer(); chosen.items.add(new File([Uint16Array.from('\ufeff' + %s + '\r\n', (c) => c.charCodeAt(0))], 'zeta.verifier.key'));
 		document.getElementById('key-file').files = chosen.files`, quoteJS(public))
-	p.agree("trust")
-	p.see("#said", "is now trusted")
+	p.confirmDialog("trust")
+	p.waitForText("#said", "is now trusted")
 	if keys := runAt(ready, t, 0, "license", "keys"); !strings.Contains(keys, "zeta") {
 		t.Errorf("the trusted keys are %s", keys)
 	}
 	p.dropFile(string(file))
-	p.see("#apply", "zeta")
-	p.agree("apply")
-	p.see("tbody tr", "zeta")
-	p.bothLooks("licenses")
+	p.waitForText("#apply", "zeta")
+	p.confirmDialog("apply")
+	p.waitForText("tbody tr", "zeta")
+	p.checkDesktopAndPhone("licenses")
 }
 
 func TestDashboardExplainsWhyASiteHasNoPools(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	const unlicensed, mirrored = "No license is installed", "third-party license servers"
@@ -167,35 +167,35 @@ func TestDashboardExplainsWhyASiteHasNoPools(t *testing.T) {
 	} {
 		p.run(c.name, func(t *testing.T) {
 			defer p.leave()
-			p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{
+			p.do(chromedp.Navigate(serveDashboard(t, map[string]proto.Message{
 				"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/licenses": &pb.LicenseListResponse{}, c.path: c.answer})))
-			p.see(".tile", c.want)
-			p.count(".findings li", unlicensed, c.alerts)
+			p.waitForText(".tile", c.want)
+			p.waitForCount(".findings li", unlicensed, c.alerts)
 			p.open("licenses")
-			p.see(".empty", c.want)
+			p.waitForText(".empty", c.want)
 			p.open("mirrors")
-			p.count("tbody tr", "", len(c.rows))
+			p.waitForCount("tbody tr", "", len(c.rows))
 			for _, row := range c.rows {
-				p.count("tbody tr", row, 1)
+				p.waitForCount("tbody tr", row, 1)
 			}
 		})
 	}
 }
 
 func TestDashboardResolvesCurrentAndOldSectionURLs(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	ui := openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/leases": &pb.LeasesResponse{}, "/v1/licenses": &pb.LicenseListResponse{}})
+	ui := serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/leases": &pb.LeasesResponse{}, "/v1/licenses": &pb.LicenseListResponse{}})
 	defer p.leave()
 	for _, c := range []struct{ fragment, title, becomes string }{
 		{"#leases", "Leases", "#leases"}, {"#queue", "Queue", "#queue"}, {"#licenses", "Licenses", "#licenses"},
 		{"#allocations?search=ann", "Leases", "#leases?search=ann"}, {"#waiting", "Queue", "#queue"}, {"#licences", "Licenses", "#licenses"},
 	} {
 		p.do(chromedp.Navigate(ui + c.fragment))
-		p.see("nav a[aria-current]", c.title)
+		p.waitForText("nav a[aria-current]", c.title)
 		p.waitFor(c.becomes, fmt.Sprintf("location.hash === %q", c.becomes))
 	}
 	p.do(chromedp.Navigate(ui + "#seats"))
-	p.see("#said", "no section “seats”")
+	p.waitForText("#said", "no section “seats”")
 }

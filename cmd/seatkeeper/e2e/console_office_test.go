@@ -21,7 +21,7 @@ import (
 )
 
 // officeResponses returns the API responses of a site on 2026-12-21. The site has a month of usage and several problems.
-func office() map[string]proto.Message {
+func officeResponses() map[string]proto.Message {
 	ends := func(seats int32, day string) []*pb.PoolEnd {
 		return []*pb.PoolEnd{{Seats: seats, At: day + "T00:00:00Z"}}
 	}
@@ -79,98 +79,98 @@ func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 }
 
 func TestDashboardRendersASiteWithUsageAndSeveralProblems(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	ui := openPage(t, office())
+	ui := serveDashboard(t, officeResponses())
 	defer p.leave()
-	p.look(1366, 768, false)
+	p.setDisplay(1366, 768, false)
 	p.do(chromedp.Navigate(ui))
 	testOfficeFindings(p)
 	testOfficeOverview(p)
-	testOfficeAllocations(p)
+	testOfficeLeases(p)
 	p.run("usage and plan", func(*testing.T) {
 		p.open("usage")
-		p.count(".heat tbody td", "", 7*24)
-		p.see(".empty", "Highest on Wed at 13:00 (42)")
+		p.waitForCount(".heat tbody td", "", 7*24)
+		p.waitForText(".empty", "Highest on Wed at 13:00 (42)")
 		p.fill("plan-feature", "maths")
 		p.press("Simulate")
-		p.see(".verdict", "maths: 9 seats keep denials below 1 %; 10 licensed")
-		p.see("td", "−4,000")
-		p.see(".coverage", "Incomplete: no data before 2026-11-21 08:00")
+		p.waitForText(".verdict", "maths: 9 seats keep denials below 1 %; 10 licensed")
+		p.waitForText("td", "−4,000")
+		p.waitForText(".coverage", "Incomplete: no data before 2026-11-21 08:00")
 		p.waitFor("a bar whose width matches the share of denials", `parseInt(document.querySelector('[data-label="Share denied"] i').style.width) === 15`)
-		p.see(".notes", "from 2026-11-21 08:00 to 2026-12-21 08:00")
-		p.everyLook("office-usage")
+		p.waitForText(".notes", "from 2026-11-21 08:00 to 2026-12-21 08:00")
+		p.checkLightAndDark("office-usage")
 	})
 	p.run("a full pool raises an alert unless a higher version is free", func(t *testing.T) {
 		defer p.leave()
-		p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
+		p.do(chromedp.Navigate(serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
 			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1}, {Feature: "cad", Version: "2.0", Total: 8},
 			{Feature: "mesh", Version: "1.0", Total: 8}, {Feature: "mesh", Version: "2.0", Total: 1, InUse: 1}}},
 			"/v1/denials": &pb.DenialsResponse{Totals: &pb.DenialTotals{ByFeature: []*pb.DenialCount{{Key: "cad", Denials: 1}, {Key: "mesh", Denials: 1}}}}})))
-		p.see(".findings", "mesh 2.0: no seats available")
-		p.count(".findings li", "", 1)
+		p.waitForText(".findings", "mesh 2.0: no seats available")
+		p.waitForCount(".findings li", "", 1)
 	})
 }
 
 // checkLightAndDark checks a page's accessibility in light mode on a desktop and in dark mode on a phone. The page must
 // also fit the phone's screen.
-func (p *page) everyLook(name string) {
+func (p *page) checkLightAndDark(name string) {
 	p.t.Helper()
-	p.accessible(name + "-light")
-	p.look(360, 740, true)
+	p.checkAccessibility(name + "-light")
+	p.setDisplay(360, 740, true)
 	if wide := eval[int](p, `document.documentElement.scrollWidth`); wide > 360 {
 		p.t.Errorf("%s is %d pixels wide on a screen of 360", name, wide)
 	}
-	p.accessible(name + "-phone")
+	p.checkAccessibility(name + "-phone")
 	if os.Getenv("SEATKEEPER_SCREENSHOTS") != "" {
-		p.look(1366, 768, true)
+		p.setDisplay(1366, 768, true)
 		p.screenshot(name + "-dark")
 		p.print(name)
 	}
-	p.look(1366, 768, false)
+	p.setDisplay(1366, 768, false)
 }
 
 func testOfficeFindings(p *page) {
 	p.run("an unreachable node ranks above expiring licenses", func(*testing.T) {
-		p.see(".tile", "Node node-3 is unreachable: one more node failure")
+		p.waitForText(".tile", "Node node-3 is unreachable: one more node failure")
 		p.press("3 licenses expiring or expired, 2 critical")
 	})
-	p.run("some of a pool's seats expire", func(*testing.T) { p.see(".findings", "maths 24.2: 5 of 10 seats expire in 3 days") })
+	p.run("some of a pool's seats expire", func(*testing.T) { p.waitForText(".findings", "maths 24.2: 5 of 10 seats expire in 3 days") })
 	p.run("each problem raises only one alert", func(*testing.T) {
-		p.see(".findings [data-level=warn]", "mesh 1.0: license in grace period until 2027-01-03")
-		p.see(".tile .value", "3 critical, 2 warnings")
+		p.waitForText(".findings [data-level=warn]", "mesh 1.0: license in grace period until 2027-01-03")
+		p.waitForText(".tile .value", "3 critical, 2 warnings")
 	})
-	p.run("the remaining overdraft is shown", func(*testing.T) { p.see(".findings", "The overdraft allows 1 more seat.") })
-	p.everyLook("office-overview")
+	p.run("the remaining overdraft is shown", func(*testing.T) { p.waitForText(".findings", "The overdraft allows 1 more seat.") })
+	p.checkLightAndDark("office-overview")
 	p.run("dates use the browser's time zone", func(*testing.T) {
-		p.inZone("Pacific/Auckland")
-		defer p.inZone("UTC")
+		p.setTimeZone("Pacific/Auckland")
+		defer p.setTimeZone("UTC")
 		p.script(`dispatchEvent(new Event('online'))`)
-		p.see(".findings", "license expires today at 12:59")
+		p.waitForText(".findings", "license expires today at 12:59")
 	})
 }
 
 func testOfficeOverview(p *page) {
 	p.run("each version shows its own peak even if the browser's clock is wrong", func(*testing.T) {
 		p.script(`const now = Date.now; Date.now = () => now() - 3 * 3600e3; dispatchEvent(new Event('online'))`)
-		p.see("#link", "Live")
-		p.see(".plot .now", "1 of 1, peak 6")
-		p.see(".plot .now", "30 of 40, peak 35")
+		p.waitForText("#link", "Live")
+		p.waitForText(".plot .now", "1 of 1, peak 6")
+		p.waitForText(".plot .now", "30 of 40, peak 35")
 	})
 	p.run("an uncounted feature is scaled by its use", func(*testing.T) {
-		p.see(".plot .now", "55, peak 60")
+		p.waitForText(".plot .now", "55, peak 60")
 		p.waitFor("a line that rises", `document.querySelector('tr:last-child .spark .line').getBBox().height > 50`)
 	})
 	p.run("the seat table starts on a phone's first screen", func(*testing.T) {
 		p.press("3 licenses expiring") // collapse the list again
-		p.look(390, 844, false)
-		defer p.look(1366, 768, false)
+		p.setDisplay(390, 844, false)
+		defer p.setDisplay(1366, 768, false)
 		p.waitFor("the first row", `document.querySelector('tbody tr').getBoundingClientRect().top + scrollY < innerHeight`)
 	})
 	p.run("colors have text labels", func(*testing.T) {
-		p.see(".legend", "heartbeat overdue")
-		p.see("td[data-label=Overdue]", "9")
+		p.waitForText(".legend", "heartbeat overdue")
+		p.waitForText("td[data-label=Overdue]", "9")
 	})
 	p.run("names are not truncated", func(*testing.T) {
 		p.waitFor("no truncated cells", `[...document.querySelectorAll('td.first, .scroll')].every((e) => e.scrollWidth <= e.clientWidth)`)
@@ -185,23 +185,23 @@ func testOfficeOverview(p *page) {
 	})
 	p.run("the menu keeps a search of two words", func(*testing.T) {
 		p.fill("filter", "2.0\tCÁD")
-		p.count("tbody tr", "", 1)
+		p.waitForCount("tbody tr", "", 1)
 		p.open("cluster")
 		p.press("Overview")
-		p.count("tbody tr", "cad", 1)
+		p.waitForCount("tbody tr", "cad", 1)
 	})
 	p.run("high contrast mode underlines only one section", func(*testing.T) {
 		p.emulate(emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "forced-colors", Value: "active"}}})
-		defer p.look(1366, 768, false)
+		defer p.setDisplay(1366, 768, false)
 		p.waitFor("one underlined link", `[...document.querySelectorAll('nav a')].filter((a) => getComputedStyle(a).borderBottomStyle !== 'none').length === 1`)
 	})
 }
 
-func testOfficeAllocations(p *page) {
+func testOfficeLeases(p *page) {
 	p.open("leases")
 	p.run("borrowed and overdraft seats are labeled", func(*testing.T) {
-		p.see("td[data-label=State]", "borrowed until 2020-12-28")
-		p.see("td[data-label=Seats]", "1 overdraft")
+		p.waitForText("td[data-label=State]", "borrowed until 2020-12-28")
+		p.waitForText("td[data-label=Seats]", "1 overdraft")
 	})
 	p.run("focus stays below the header", func(t *testing.T) {
 		p.script(`const b = document.querySelectorAll('button.kill'); b[5].focus(); scrollBy(0, b[6].getBoundingClientRect().top - 5)`)
@@ -211,8 +211,8 @@ func testOfficeAllocations(p *page) {
 		}
 	})
 	p.run("fifty rows fit on six screens of a phone", func(t *testing.T) {
-		p.look(390, 844, false)
-		defer p.look(1366, 768, false)
+		p.setDisplay(390, 844, false)
+		defer p.setDisplay(1366, 768, false)
 		if height := eval[int](p, `document.querySelector('tbody').offsetHeight`); height > 6*844 {
 			t.Errorf("the rows are %d pixels high", height)
 		}
@@ -222,7 +222,7 @@ func testOfficeAllocations(p *page) {
 			t.Errorf("%d sheets, want 1 or 2", sheets)
 		}
 		p.emulate(emulation.SetEmulatedMediaParams{Media: "print"})
-		defer p.look(1366, 768, false)
+		defer p.setDisplay(1366, 768, false)
 		p.waitFor("a date and no buttons", `/^Seatkeeper\s+\d{4}-\d\d-\d\d \d\d:\d\d/.test(document.body.innerText) && !document.body.innerText.includes('Revoke')`)
 	})
 }

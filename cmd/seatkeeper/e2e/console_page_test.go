@@ -18,7 +18,7 @@ import (
 )
 
 // serveDashboard serves the dashboard with a mock API that returns the given responses, and returns the dashboard's URL.
-func openPage(t *testing.T, answers map[string]proto.Message) string {
+func serveDashboard(t *testing.T, answers map[string]proto.Message) string {
 	t.Helper()
 	server := httptest.NewServer(cannedAPI(t, answers))
 	t.Cleanup(server.Close)
@@ -48,7 +48,7 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 // The revoke dialog explains the effect before the user confirms. A borrowed seat stays in use, and a shared seat is
 // revoked from all sessions that share it.
 func TestDashboardExplainsTheEffectOfRevokingALease(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	lent, shared := clitest.LeaseEntry(1, "cad", "kim", "laptop", 1), clitest.LeaseEntry(2, "cad", "ann", "ws1", 1)
@@ -56,18 +56,18 @@ func TestDashboardExplainsTheEffectOfRevokingALease(t *testing.T) {
 	shared.Sharers = 2
 	revoked := proto.CloneOf(lent)
 	revoked.State = "quarantined"
-	ui := openPage(t, map[string]proto.Message{
+	ui := serveDashboard(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader"}}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{lent, shared}},
 		"/v1/kill":   &pb.KillResponse{Killed: []*pb.LeaseEntry{revoked}},
 	})
 	defer p.leave()
 	p.do(chromedp.Navigate(ui + "#leases"))
-	p.see("tbody tr", "ann")
+	p.waitForText("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill", "3 sessions share this seat, and all of them will lose it. The seat is freed immediately")
+	p.waitForText("#kill", "3 sessions share this seat, and all of them will lose it. The seat is freed immediately")
 	p.do(chromedp.Click("//button[text()='Cancel']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill", "The seat stays in use until 2126-12-28")
+	p.waitForText("#kill", "The seat stays in use until 2126-12-28")
 	p.confirmKill()
 	p.waitFor("a message that the seat stays in use", `document.getElementById('said').textContent.startsWith('Revoked cad from kim. The seat stays in use until 2126-12-28')`)
 	p.waitFor("the message to be visible", `document.getElementById('said').offsetWidth > 100`)
@@ -75,12 +75,12 @@ func TestDashboardExplainsTheEffectOfRevokingALease(t *testing.T) {
 
 // Two tenants have a feature with the same name. Every view that shows both must name the tenant.
 func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	mine, theirs := clitest.LeaseEntry(1, "cad", "kim", "a-host-with-a-name.far.too-long.example.com", 1), clitest.LeaseEntry(2, "cad", "a.user.with.a.name.far.too.long@example.com", "ws1", 1)
 	theirs.Tenant, mine.Display = "acme", "/dev/pts/3 of a long session"
-	ui := openPage(t, map[string]proto.Message{
+	ui := serveDashboard(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T00:00:00Z", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader", Address: "127.0.0.1:1"}},
 			Pools: []*pb.PoolStatus{
 				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Queued: 1, Ends: []*pb.PoolEnd{{Seats: 1, At: "2027-01-01T08:00:00Z", Tz: "-08:00"}}},
@@ -91,7 +91,7 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{mine, theirs}},
 	})
 	defer p.leave()
-	p.look(1440, 900, false)
+	p.setDisplay(1440, 900, false)
 
 	p.do(chromedp.Navigate(ui))
 	for text, to := range map[string]string{
@@ -101,30 +101,30 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 		"mesh of tenant default: all seats are reserved":                                "#queue",
 		"solver of tenant default: all seats are reserved":                              "#policy",
 	} {
-		p.see(`.findings a[href="`+to+`"]`, text)
+		p.waitForText(`.findings a[href="`+to+`"]`, text)
 	}
-	p.see("td.ends", "2026-12-31")
+	p.waitForText("td.ends", "2026-12-31")
 	p.screenshot("tenants-overview")
 
 	p.do(chromedp.Navigate(ui + "#leases"))
-	p.see("td.tenant", "acme")
+	p.waitForText("td.tenant", "acme")
 	p.waitFor("all columns to be visible", `(() => { const s = document.querySelector('.scroll'); return s.scrollWidth <= s.clientWidth; })()`)
 	p.screenshot("tenants-allocations")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill dd", "acme")
+	p.waitForText("#kill dd", "acme")
 
 	p.do(chromedp.Navigate(ui + "?tenant=acme#cluster"))
 	p.waitFor("a link that keeps the tenant", `document.querySelector('td a')?.href === 'http://127.0.0.1:1/ui/?tenant=acme#cluster'`)
 }
 
 func TestDashboardHandlesNonVotersMirrorsAndOlderLeaders(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	with := func(name string, answers map[string]proto.Message, look func()) {
 		p.run(name, func(t *testing.T) {
 			defer p.leave()
-			p.do(chromedp.Navigate(openPage(t, answers)))
+			p.do(chromedp.Navigate(serveDashboard(t, answers)))
 			look()
 		})
 	}
@@ -134,17 +134,17 @@ func TestDashboardHandlesNonVotersMirrorsAndOlderLeaders(t *testing.T) {
 			{Feature: "renewed", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z", Free: proto.Int32(1)}}},
 		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
 	}, func() {
-		p.see(".findings", "cad 1.0: license expires in")
-		p.count(".findings li", "", 2)
+		p.waitForText(".findings", "cad 1.0: license expires in")
+		p.waitForCount(".findings li", "", 2)
 		p.open("policy")
 		p.press("Edit…")
-		p.see("#said", "older release")
+		p.waitForText("#said", "older release")
 	})
 	with("an unreachable non-voter is only a warning", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}}},
 		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
-	}, func() { p.see(".findings [data-level=warn]", "Node n4 is unreachable") })
+	}, func() { p.waitForText(".findings [data-level=warn]", "Node n4 is unreachable") })
 
 	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
 	with("alarms are not hidden by another tenant or a shorter feature name", map[string]proto.Message{
@@ -152,8 +152,8 @@ func TestDashboardHandlesNonVotersMirrorsAndOlderLeaders(t *testing.T) {
 			Raised: []*pb.Alarm{{Kind: "over_use", Subject: "a/cad/pro", Text: over}, {Kind: "over_use", Subject: "b/cad/pro", Text: over}},
 			Pools:  []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
 	}, func() {
-		p.see(".findings", "Tenant a, "+over)
-		p.see(".findings", "Tenant b, "+over)
+		p.waitForText(".findings", "Tenant a, "+over)
+		p.waitForText(".findings", "Tenant b, "+over)
 	})
 
 	outsider := clitest.LeaseEntry(1, "mesh", "ann", "ws1", 1)
@@ -165,14 +165,14 @@ func TestDashboardHandlesNonVotersMirrorsAndOlderLeaders(t *testing.T) {
 		"/v1/queue": &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}, External: []*pb.ExternalQueue{
 			{Mirror: "old", Key: &pb.ExternalKey{Server: "27000@lic1", Feature: "cad"}, Waiters: []*pb.ExternalWaiter{{User: "eve", Count: 1}}}}},
 	}, func() {
-		p.see(".findings", "cad: all seats are reserved on 27000@lic1 or kept as headroom")
-		p.see(`td[data-label="Expires"]`, "unknown")
+		p.waitForText(".findings", "cad: all seats are reserved on 27000@lic1 or kept as headroom")
+		p.waitForText(`td[data-label="Expires"]`, "unknown")
 		p.open("queue")
-		p.see("tbody tr:nth-child(2)", "27000@lic1")
-		p.see(`td[data-label="Times out in"]`, "–")
+		p.waitForText("tbody tr:nth-child(2)", "27000@lic1")
+		p.waitForText(`td[data-label="Times out in"]`, "–")
 		p.open("leases")
-		p.see(`td[data-label="Since"]`, "unknown")
+		p.waitForText(`td[data-label="Since"]`, "unknown")
 		p.press("Revoke mesh")
-		p.see("#kill", "ann checked out mesh on 27000@lic1. Remove it there")
+		p.waitForText("#kill", "ann checked out mesh on 27000@lic1. Remove it there")
 	})
 }

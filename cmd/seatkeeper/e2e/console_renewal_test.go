@@ -12,7 +12,7 @@ import (
 
 // The vendor omega appears only in an imported debug log, and must still be offered in the vendor filter.
 func TestDashboardShowsTheDataBehindEachRenewalRecommendation(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	row := func(feature, server string, low, high int32) *pb.RenewalPool {
@@ -32,20 +32,20 @@ func TestDashboardShowsTheDataBehindEachRenewalRecommendation(t *testing.T) {
 	for month := range 13 {
 		report.Costs = append(report.Costs, &pb.RenewalCost{Month: fmt.Sprintf("%d-%02d", 2020+month/12, 1+month%12), Key: "structural engineering", Cost: 1234567.89})
 	}
-	ui := openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/usage/renewal": report})
+	ui := serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/usage/renewal": report})
 	defer p.leave()
-	p.look(1440, 900, false)
+	p.setDisplay(1440, 900, false)
 	p.do(chromedp.Navigate(ui + "#renewal"))
-	p.cell("Pools", "cad acme · 27000@eu", "Recommended", "7")
-	p.cell("Pools", "cad acme · 27000@us", "Recommended", "6–8")
-	p.cell("Pools", "cad acme · 27000@us", "Waits", "40 (12.5 h)")
-	p.cell("Pools", "sim", "Recommended", "90 see the warning")
-	p.cell("Pools", "post", "Days of data", "2")
-	p.cell("Pools", "post", "Last use", "unknown")
-	p.see(".notes", "Warning for sim · 27000@eu: The user <b>ci</b> caused")
-	p.see("[aria-label='Annual saving'] .value", "500")
-	p.see("[aria-label='Annual saving']", "Excludes 1 pool with a warning")
+	p.waitForCell("Pools", "cad acme · 27000@eu", "Recommended", "7")
+	p.waitForCell("Pools", "cad acme · 27000@us", "Recommended", "6–8")
+	p.waitForCell("Pools", "cad acme · 27000@us", "Waits", "40 (12.5 h)")
+	p.waitForCell("Pools", "sim", "Recommended", "90 see the warning")
+	p.waitForCell("Pools", "post", "Days of data", "2")
+	p.waitForCell("Pools", "post", "Last use", "unknown")
+	p.waitForText(".notes", "Warning for sim · 27000@eu: The user <b>ci</b> caused")
+	p.waitForText("[aria-label='Annual saving'] .value", "500")
+	p.waitForText("[aria-label='Annual saving']", "Excludes 1 pool with a warning")
 	p.waitFor("the vendor of the log", `Boolean(document.querySelector('#vendor option[value=omega]'))`)
 	p.waitFor("the whole column Total", `document.querySelector('#costs th:last-child').getBoundingClientRect().right <= innerWidth`)
-	p.everyLook("renewal-evidence")
+	p.checkLightAndDark("renewal-evidence")
 }

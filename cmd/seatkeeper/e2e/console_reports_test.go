@@ -27,52 +27,52 @@ import (
 const oddName = `<b>a&b=c?d#e/f %41+ü</b>`
 
 // waitForCell waits until the first row that starts with the given text has exactly the wanted value in a column.
-func (p *page) cell(table, row, column, want string) {
+func (p *page) waitForCell(table, row, column, want string) {
 	p.t.Helper()
 	p.waitFor(fmt.Sprintf("%q as %s of %s", want, column, row), fmt.Sprintf(`[...document.querySelectorAll('.scroll[aria-label=%q] tbody tr')]
 		.find((r) => r.textContent.startsWith(%s))?.querySelector('[data-label=%q]')?.textContent === %s`, table, quoteJS(row), column, quoteJS(want)))
 }
 
 // waitForReports waits until every card has its data, and fails if one has an error.
-func (p *page) loaded() {
+func (p *page) waitForReports() {
 	p.t.Helper()
 	p.waitFor("all reports", `!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Loading…')`)
-	p.count(".empty.error", "", 0)
+	p.waitForCount(".empty.error", "", 0)
 }
 
 // The test checks the renewal report and the feature and user pages, served by a follower of a real cluster.
 func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, unshared("cad", 2, longProfile), licensed("Unused/#1", 50, longProfile))
+	s := startStory(t, unsharedFeature("cad", 2, longTTLProfile), sampleFeature("Unused/#1", 50, longTTLProfile))
 	defer p.leave()
-	s.apply(t, s.sign(t, "tokens", tokenFeatures))
+	s.applyLicenseFile(t, s.signFeatures(t, "tokens", tokenFeatures))
 	for _, c := range [][2]string{{"cad", oddName}, {"cam", "ann"}, {"cam", "bob"}, {"paint", "kim"}, {"cad", "ann"}} {
-		if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {
+		if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	deny := func(feature, user string) {
 		t.Helper()
-		if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws9"}); client.ReasonOf(err) != lease.NoSeats {
+		if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws9"}); client.ReasonOf(err) != lease.NoSeats {
 			t.Fatalf("%s for %s: %v", feature, user, err)
 		}
 	}
-	p.look(1366, 768, false)
+	p.setDisplay(1366, 768, false)
 	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
 
 	p.run("only a full pool that is in demand raises a warning", func(t *testing.T) {
-		p.cell("Seats by feature", "render", "Free", "0 limited by studio")
-		p.see(".tile .value", "No alerts")
+		p.waitForCell("Seats by feature", "render", "Free", "0 limited by studio")
+		p.waitForText(".tile .value", "No alerts")
 		if got := eval[string](p, `[...document.querySelectorAll('td.first a')].map((a) => a.text).join(' ')`); got != "cad cam paint render studio units Unused/#1" {
 			t.Errorf("the features are in the order %s", got)
 		}
 		deny("paint", "eve")
 		deny("render", "zoe")
-		p.see(".findings", "studio: no seats available (needed for paint, render), 2 attempts denied")
-		p.count(".findings li", "", 1)
-		p.everyLook("reports-overview")
+		p.waitForText(".findings", "studio: no seats available (needed for paint, render), 2 attempts denied")
+		p.waitForCount(".findings li", "", 1)
+		p.checkLightAndDark("reports-overview")
 	})
 	if code, _, stderr := s.cli(t, "kill", "--user", oddName, "--yes"); code != 0 {
 		t.Fatal(stderr)
@@ -83,15 +83,15 @@ func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
 	}
 	p.run("a token pool", func(*testing.T) {
 		p.press("units")
-		p.see("h1", "units")
-		p.see("[aria-label='Current leases'] .head", "2 leases, 10 seats, 2 users")
-		p.cell("Leases", "cam", "Project", "apollo")
-		p.see(".plot .now", "peak 10, 20 licensed")
-		p.cell("Renewal figures by version", "1", "Peak", "10")
-		p.count("[aria-label='Top users'] td.first a", "", 2)
-		p.see("[aria-label='Top projects'] tbody tr", "100.0 %")
-		p.loaded()
-		p.everyLook("reports-feature")
+		p.waitForText("h1", "units")
+		p.waitForText("[aria-label='Current leases'] .head", "2 leases, 10 seats, 2 users")
+		p.waitForCell("Leases", "cam", "Project", "apollo")
+		p.waitForText(".plot .now", "peak 10, 20 licensed")
+		p.waitForCell("Renewal figures by version", "1", "Peak", "10")
+		p.waitForCount("[aria-label='Top users'] td.first a", "", 2)
+		p.waitForText("[aria-label='Top projects'] tbody tr", "100.0 %")
+		p.waitForReports()
+		p.checkLightAndDark("reports-feature")
 	})
 	p.run("a user", func(t *testing.T) { testUserPage(t, p, s) })
 	p.run("the link to the plan", func(*testing.T) {
@@ -99,7 +99,7 @@ func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
 		p.press("cad")
 		p.press("Plan capacity")
 		p.press("Simulate")
-		p.see(".verdict", "cad: ")
+		p.waitForText(".verdict", "cad: ")
 	})
 	p.run("renewal", func(t *testing.T) { testRenewalPage(t, p, s) })
 	p.run("roles", func(t *testing.T) { testReportRoles(t, p, s) })
@@ -110,32 +110,32 @@ func testUserPage(t *testing.T, p *page, s *story) {
 	p.press(oddName)
 	p.waitFor("the name as text", `document.querySelector('h1').textContent === `+quoteJS(oddName)+` && !document.querySelector('main b')`)
 	p.do(chromedp.Reload())
-	p.see("[aria-label='Why was I denied?'] .head", "1 true denial, 3 attempts")
-	p.cell("Denials", "cad", "Reason", "no seats available")
-	p.cell("Ended leases", "cad", "Reason", "revoked by an operator")
-	p.cell("Usage by feature", "cad", "Checkouts", "1")
+	p.waitForText("[aria-label='Why was I denied?'] .head", "1 true denial, 3 attempts")
+	p.waitForCell("Denials", "cad", "Reason", "no seats available")
+	p.waitForCell("Ended leases", "cad", "Reason", "revoked by an operator")
+	p.waitForCell("Usage by feature", "cad", "Checkouts", "1")
 	p.press("Check now whether cad")
-	p.see(".verdict", "No: no seats available")
-	p.loaded()
-	p.everyLook("reports-user")
+	p.waitForText(".verdict", "No: no seats available")
+	p.waitForReports()
+	p.checkLightAndDark("reports-user")
 	if code, _, stderr := s.cli(t, "kill", "--user", "bob", "--feature", "cad", "--yes"); code != 0 {
 		t.Fatal(stderr)
 	}
 	p.press("Check now whether cad")
-	p.see(".verdict", "Yes")
+	p.waitForText(".verdict", "Yes")
 	if n := s.inUse(t, "cad"); n != 1 {
 		t.Errorf("%d seats are in use after the check, want 1", n)
 	}
-	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "paint", User: oddName, Host: "ws9", QueueMs: 600_000}); client.ReasonOf(err) != "queued" {
+	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "paint", User: oddName, Host: "ws9", QueueMs: 600_000}); client.ReasonOf(err) != "queued" {
 		t.Fatal(err)
 	}
-	p.cell("Queue", "paint", "Position", "1")
+	p.waitForCell("Queue", "paint", "Position", "1")
 
 	p.open("user")
 	p.fill("search", "ann")
 	p.press("Open the page of the user")
-	p.see("[aria-label='Current leases'] .head", "2 leases")
-	p.see(".empty", "No requests are waiting")
+	p.waitForText("[aria-label='Current leases'] .head", "2 leases")
+	p.waitForText(".empty", "No requests are waiting")
 }
 
 func testRenewalPage(t *testing.T, p *page, s *story) {
@@ -144,31 +144,31 @@ func testRenewalPage(t *testing.T, p *page, s *story) {
 		p.do(typeInto("price", price), chromedp.KeyEvent(kb.Enter))
 	}
 	p.open("renewal")
-	p.cell("Pools", "Unused/#1", "Last use", "unknown") // a few seconds do not show that it is unused
-	p.cell("Pools", "units", "Peak", "10")
-	p.cell("Pools", "cad", "True denials", "1")
-	p.cell("Pools", "cam", "Recommended", "see units")
+	p.waitForCell("Pools", "Unused/#1", "Last use", "unknown") // a few seconds do not show that it is unused
+	p.waitForCell("Pools", "units", "Peak", "10")
+	p.waitForCell("Pools", "cad", "True denials", "1")
+	p.waitForCell("Pools", "cam", "Recommended", "see units")
 	setPrice("-1")
-	p.see("#said", "The price was not saved")
+	p.waitForText("#said", "The price was not saved")
 	setPrice("99")
-	p.cell("Pools", "Unused/#1", "Annual cost", "4,950")
+	p.waitForCell("Pools", "Unused/#1", "Annual cost", "4,950")
 	setPrice(kb.Delete)
-	p.see(".tile", "No pool has a price")
+	p.waitForText(".tile", "No pool has a price")
 	setPrice("1200.50")
-	p.cell("Pools", "Unused/#1", "Annual cost", "60,025")
-	p.see("[aria-label='Annual cost'] .value", "60,025")
+	p.waitForCell("Pools", "Unused/#1", "Annual cost", "60,025")
+	p.waitForText("[aria-label='Annual cost'] .value", "60,025")
 	_, exported, _ := s.cli(t, "usage", "renewal", "-o", "csv")
 	header, _, _ := strings.Cut(exported, "\n")
 	if csv := p.download(); !strings.Contains(csv, ",1200.5,60025,") || !strings.Contains(strings.ReplaceAll(csv, `"`, ""), header+"\r\n") {
 		t.Errorf("the file lacks the price and the cost, or the columns %s: %s", header, csv)
 	}
-	p.everyLook("reports-renewal")
+	p.checkLightAndDark("reports-renewal")
 	p.press("Unused/#1")
-	p.cell("Seats by feature", "Unused/#1", "In use", "0 of 50")
-	p.loaded()
+	p.waitForCell("Seats by feature", "Unused/#1", "In use", "0 of 50")
+	p.waitForReports()
 	p.open("renewal?days=dates&from=2020-01-01&to=2020-03-31")
-	p.cell("Pools", "cad", "Peak", "unknown")
-	p.cell("Pools", "cad", "Last use", "unknown")
+	p.waitForCell("Pools", "cad", "Peak", "unknown")
+	p.waitForCell("Pools", "cad", "Last use", "unknown")
 }
 
 func testReportRoles(t *testing.T, p *page, s *story) {
@@ -182,29 +182,29 @@ func testReportRoles(t *testing.T, p *page, s *story) {
 		}
 		p.fill("token", strings.TrimSpace(token))
 		p.press("Sign in")
-		p.see("#source", "signed in as "+args[0])
+		p.waitForText("#source", "signed in as "+args[0])
 	}
 	signIn("viewer")
 	p.open("renewal")
-	p.cell("Pools", "Unused/#1", "Price per seat", "1,200.50")
-	p.count("input.price", "", 0)
+	p.waitForCell("Pools", "Unused/#1", "Price per seat", "1,200.50")
+	p.waitForCount("input.price", "", 0)
 	p.press("Sign out")
 
 	signIn("client", "--user", "ann")
 	p.open("user")
-	p.see("h1", "ann")
-	p.see(".empty", "If a checkout failed anyway")
+	p.waitForText("h1", "ann")
+	p.waitForText(".empty", "If a checkout failed anyway")
 	p.fill("check-feature", "cam")
 	p.press("Check")
-	p.see(".verdict", "Yes")
+	p.waitForText(".verdict", "Yes")
 	p.script(`location.hash = 'feature?name=cad'`)
-	p.see(".empty", "The client role cannot view the renewal report")
-	p.loaded()
+	p.waitForText(".empty", "The client role cannot view the renewal report")
+	p.waitForReports()
 }
 
 // Two vendors license the feature hpc. The usage history starts with sample data and has no data for July.
 func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	coverage := &pb.Coverage{SampleUntil: "2020-02-01T00:00:00Z", Gaps: []*pb.HistoryGap{{From: "2020-07-01T00:00:00Z", To: "2020-08-01T00:00:00Z", Reason: "missing"}}}
@@ -219,22 +219,22 @@ func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
 				NoData: month == time.July, Start: time.Date(2020, month, 1, 0, 0, 0, 0, time.UTC).Format(time.RFC3339)})
 		}
 	}
-	ui := openPage(t, map[string]proto.Message{"/v1/status": status, "/v1/usage/concurrency": chart, "/v1/usage/sums": sums,
+	ui := serveDashboard(t, map[string]proto.Message{"/v1/status": status, "/v1/usage/concurrency": chart, "/v1/usage/sums": sums,
 		"/v1/usage/heatmap": &pb.HeatmapResponse{Coverage: coverage},
 		"/v1/usage/renewal": &pb.RenewalResponse{From: "2020-01-01T00:00:00Z", To: "2021-01-01T00:00:00Z", Coverage: coverage,
 			Pools: []*pb.RenewalPool{{Tenant: "default", Vendor: "acme", Feature: "hpc", Seats: 40, Peak: 10, Recommended: proto.Int32(10)}},
 			Costs: []*pb.RenewalCost{{Month: "2020-01", Key: "design", Cost: 10.25}, {Month: "2020-01", Unused: true, Cost: 5}, {Month: "2020-02", Key: "design", Cost: 20}}}})
 	defer p.leave()
-	p.look(1366, 768, false)
+	p.setDisplay(1366, 768, false)
 	p.do(chromedp.Navigate(ui + "#usage?days=dates&from=2020-01-01&to=2020-12-31"))
 	const gap = "Incomplete: no data from 2020-07-01 00:00 to 2020-08-01 00:00."
-	p.count(".coverage", gap, 3)
-	p.count(".coverage", "Usage before 2020-02-01", 3)
-	p.cell("Usage by feature", "hpcacme", "Share of total", "75.0 %")
-	p.cell("Usage by feature", "hpcinitech", "Seat hours", "10.0")
-	p.count(`.plot a[href*="vendor=initech"]`, "hpc", 1)
-	p.see(".axis", "Jan 2020")
-	p.see(".axis", "Oct")
+	p.waitForCount(".coverage", gap, 3)
+	p.waitForCount(".coverage", "Usage before 2020-02-01", 3)
+	p.waitForCell("Usage by feature", "hpcacme", "Share of total", "75.0 %")
+	p.waitForCell("Usage by feature", "hpcinitech", "Seat hours", "10.0")
+	p.waitForCount(`.plot a[href*="vendor=initech"]`, "hpc", 1)
+	p.waitForText(".axis", "Jan 2020")
+	p.waitForText(".axis", "Oct")
 	// The chart is 600 by 100 units, so 10 of 40 seats are at a height of 75. The middle of July is at 322.
 	p.waitFor("a line with a gap, scaled to the capacity", `((line, total) => line.isPointInStroke({ x: 100, y: 75 }) && total.getBBox().y === 0 &&
 		![75, 100].some((y) => line.isPointInStroke({ x: 322, y })))(document.querySelector('.plot .line'), document.querySelector('.plot .total'))`)
@@ -243,19 +243,19 @@ func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
 	if name := eval[string](p, `window.named`); !strings.HasSuffix(name, "-sample-incomplete.csv") {
 		t.Errorf("the file is named %s", name)
 	}
-	p.everyLook("gaps-usage")
+	p.checkLightAndDark("gaps-usage")
 
 	p.open("renewal")
-	p.see(".coverage", gap)
-	p.cell("Pools", "hpc", "Hours at capacity", "unknown")
-	p.cell("Cost by month and group", "design", "Total", "30.25")
-	p.cell("Cost by month and group", "Total", "Jan 2020", "15.25")
+	p.waitForText(".coverage", gap)
+	p.waitForCell("Pools", "hpc", "Hours at capacity", "unknown")
+	p.waitForCell("Cost by month and group", "design", "Total", "30.25")
+	p.waitForCell("Cost by month and group", "Total", "Jan 2020", "15.25")
 }
 
 // The mock API records the requests for charts and never responds to a request for the renewal report, so the dashboard
 // has to abort it. The API also has three pages of denials, which the CSV download must combine.
 func TestDashboardRequestsTheRightPeriodsAndAbortsStaleRequests(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	charts, started, aborted := make(chan url.Values, 16), make(chan url.Values, 16), make(chan url.Values, 16)
@@ -295,16 +295,16 @@ func TestDashboardRequestsTheRightPeriodsAndAbortsStaleRequests(t *testing.T) {
 					t.Errorf("%s: %s is %q, want %q", what, want[i], got.Get(want[i]), want[i+1])
 				}
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("%s did not happen", what)
 		}
 	}
 
 	// Berlin is one hour ahead of UTC until 29 March 2026, and two hours after that.
-	p.inZone("Europe/Berlin")
+	p.setTimeZone("Europe/Berlin")
 	p.do(chromedp.Navigate(server.URL + console.Path + "#renewal"))
 	expect("the last 12 months", started, "from", "2025-04-14T22:00:00Z", "to", "", "zone", "Europe/Berlin")
-	p.see(".empty", "Loading…")
+	p.waitForText(".empty", "Loading…")
 	p.fill("days", "month")
 	expect("an abort by a filter", aborted, "to", "")
 	expect("the last month", started, "from", "2026-02-28T23:00:00Z", "to", "2026-03-31T22:00:00Z")

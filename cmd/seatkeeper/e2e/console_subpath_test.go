@@ -17,10 +17,10 @@ import (
 // The proxy behaves like nginx with "location /licenses/ { proxy_pass http://node/; }". It removes the prefix, replaces
 // the Host header, and rewrites nothing in the responses.
 func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startLogged(t, licensed("cad", 3, longProfile))
+	s := startLogged(t, sampleFeature("cad", 3, longTTLProfile))
 	node := &url.URL{Scheme: "http", Host: s.Nodes[0].API}
 	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(node) },
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }}
@@ -39,10 +39,10 @@ func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	defer p.leave()
 
 	issuer := startProvider(t, s, proxy.URL+"/licenses/ui/")
-	s.mustTake(t, "cad", "ann")
+	s.mustCheckoutAs(t, "cad", "ann")
 	for _, start := range []string{"/licenses/", "/licenses/ui"} {
 		p.do(chromedp.Navigate(proxy.URL + start + "?tenant=default"))
-		p.see("#link", "Live")
+		p.waitForText("#link", "Live")
 		p.waitFor("the dashboard's URL", `location.pathname + location.search === '/licenses/ui/?tenant=default'`)
 	}
 	p.leave()
@@ -62,7 +62,7 @@ func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	p.do(chromedp.Click(chromedp.ID("provider")))
 	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
 	p.do(typeInto("username", "zoë"), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
-	p.see("tbody tr", "ann")
+	p.waitForText("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.confirmKill()
 	p.waitFor("the lease to be revoked", `!document.querySelector('tbody tr button.kill')`)

@@ -42,7 +42,7 @@ func (c firewalled) Write(p []byte) (int, error) {
 }
 
 // openTab opens a URL in a new tab or window of the same browser. The tab is closed when the test ends.
-func (p *page) another(address string, window bool) *page {
+func (p *page) openTab(address string, window bool) *page {
 	ctx, cancel := chromedp.NewContext(p.ctx, chromedp.WithNewWindow(window))
 	p.t.Cleanup(cancel)
 	if err := chromedp.Do(ctx); err != nil {
@@ -55,7 +55,7 @@ func (p *page) another(address string, window bool) *page {
 
 // The test uses HTTP/1.1, where all tabs of a browser share six connections to a host.
 func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	var streams atomic.Int32
@@ -67,7 +67,7 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 			return nil
 		})
 	}
-	api := cannedAPI(t, office())
+	api := cannedAPI(t, officeResponses())
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/ui/events" {
 			streams.Add(1)
@@ -82,24 +82,24 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 	defer p.leave()
 	ui := server.URL + "/ui/#queue"
 	p.do(chromedp.Navigate(ui))
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 
 	p.run("twelve tabs keep only one event stream open", func(t *testing.T) {
 		for range 11 {
-			p.another(ui, false).see(".empty", "The queue is empty")
+			p.openTab(ui, false).waitForText(".empty", "The queue is empty")
 		}
-		p.see("#link", "Paused")
+		p.waitForText("#link", "Paused")
 		awaitStreams(t, 1)
 	})
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 	p.run("seven windows are all live", func(*testing.T) {
 		windows := []*page{p}
 		for range 6 {
-			windows = append(windows, p.another(ui, true))
+			windows = append(windows, p.openTab(ui, true))
 		}
 		for _, w := range windows {
-			w.see("#link", "Live")
-			w.see(".empty", "The queue is empty")
+			w.waitForText("#link", "Live")
+			w.waitForText(".empty", "The queue is empty")
 		}
 	})
 	p.run("a node at its stream limit links to other nodes", func(t *testing.T) {
@@ -113,10 +113,10 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 			defer resp.Body.Close()
 		}
 		p.do(chromedp.Navigate(ui))
-		p.see("#banner", "too many dashboards open")
-		p.see("#banner a", "node-2")
+		p.waitForText("#banner", "too many dashboards open")
+		p.waitForText("#banner a", "node-2")
 	})
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 	p.run("dead connections are noticed and replaced", func(t *testing.T) {
 		p.await(`Promise.all([1, 2, 3, 4, 5].map(() => fetch('/v1/queue', { cache: 'no-store', credentials: 'omit' }).then((r) => r.text()))).then(String)`) // idle ones too
 		p.script(`const link = document.getElementById('link'), begun = Date.now(); window.states = '';
@@ -128,18 +128,18 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 }
 
 func TestDashboardUsesHTTP2OverTLS(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	s := startSecure(t, func(c *config.Config) { c.TLS.ClientCerts = config.ClientCertsOptional })
 	defer p.leave()
-	s.ready(s.settings("", ""))
+	s.waitForLeader(s.clientEnv("", ""))
 	// The browser does not know the CA that this test has made.
 	if _, err := chromedp.Call(p.ctx, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true}); err != nil {
 		t.Fatal(err)
 	}
 	p.do(chromedp.Navigate("https://" + s.Nodes[0].API + "/ui/"))
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 	if got := eval[string](p, `performance.getEntriesByType('navigation')[0].nextHopProtocol`); got != "h2" {
 		t.Fatalf("the browser uses the protocol %s", got)
 	}

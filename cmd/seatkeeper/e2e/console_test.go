@@ -29,7 +29,7 @@ import (
 )
 
 // hostileNames would act as markup, script or a format string if they were not escaped.
-var hostile = []string{
+var hostileNames = []string{
 	`<img src=x onerror="window.owned=1">`,
 	`"><script>window.owned=2</script>`,
 	`'-alert(1)-' {{constructor.constructor('window.owned=3')()}}`,
@@ -40,20 +40,20 @@ var hostile = []string{
 // checkout checks out one seat in a new session, for a user on a host.
 func (s *story) checkout(t *testing.T, feature, user, host string) {
 	t.Helper()
-	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: host, Display: ":0"}); err != nil {
+	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: host, Display: ":0"}); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // tryCheckout sends a checkout request in a new session, and returns the denial if there is one. It retries transient
 // errors, because on a busy machine the cluster can briefly have no leader at any time.
-func (s *story) ask(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
+func (s *story) tryCheckout(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
 		return err
 	}
 	req.SessionId, req.SessionSecret, req.Seq = minted.ID, minted.Secret, 1
-	err = cli.WaitFor(ctx, "a response", patience, func(ctx context.Context) error {
+	err = cli.WaitFor(ctx, "a response", waitTimeout, func(ctx context.Context) error {
 		_, refused = s.conn.Seats.Checkout(ctx, req)
 		switch client.ReasonOf(refused) {
 		case client.NotLeader, client.UnknownOutcome, client.Unreachable, lease.Overloaded:
@@ -77,18 +77,18 @@ func (s *story) follower(t *testing.T) *dev.Node {
 	return nil
 }
 
-var longProfile = lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute}
+var longTTLProfile = lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute}
 
 // The subtests cover an operator's tasks and share one cluster and one browser. The last subtest kills the leader.
 func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, licensed("cad", 10, longProfile), licensed("solver", 5, longProfile), licensed("mesh", 2, longProfile))
+	s := startStory(t, sampleFeature("cad", 10, longTTLProfile), sampleFeature("solver", 5, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile))
 	defer p.leave()
 	at := s.follower(t)
 	ui := "http://" + at.API + "/ui/"
-	p.look(1360, 900, false)
+	p.setDisplay(1360, 900, false)
 
 	t.Run("loads and shows the leader", func(t *testing.T) {
 		p.t = t
@@ -105,13 +105,13 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 				t.Errorf("Content-Security-Policy is %q, want %s in it", csp, want)
 			}
 		}
-		p.see(".chips", s.leader(t).Name+" leader")
-		p.see(".tile .value", "0 of 3")
-		p.see("#link", "Live")
-		p.see(".tile .value", "No alerts")
+		p.waitForText(".chips", s.leader(t).Name+" leader")
+		p.waitForText(".tile .value", "0 of 3")
+		p.waitForText("#link", "Live")
+		p.waitForText(".tile .value", "No alerts")
 		for _, section := range sections {
 			p.open(section)
-			p.count(".empty.error", "", 0)
+			p.waitForCount(".empty.error", "", 0)
 		}
 		p.do(chromedp.Navigate(ui + "#overview"))
 	})
@@ -123,12 +123,12 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 			s.checkout(t, "mesh", fmt.Sprintf("user%d", i), "ws1")
 		}
 		s.checkout(t, "cad", "ann", "ws1")
-		p.see("tbody tr", "2 of 2")
-		p.see(".tile .value", "1 of 3")
+		p.waitForText("tbody tr", "2 of 2")
+		p.waitForText(".tile .value", "1 of 3")
 		if !eval[bool](p, `window.sameDocument === true`) {
 			t.Error("the page was loaded again")
 		}
-		p.see(".plot .now", "2 of 2, peak 2")
+		p.waitForText(".plot .now", "2 of 2, peak 2")
 		p.screenshot("overview")
 	})
 
@@ -138,7 +138,7 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 	t.Run("keyboard navigation", func(t *testing.T) { p.t = t; testConsoleKeyboard(t, p, s, ui) })
 	t.Run("denials and policy", func(t *testing.T) { p.t = t; testConsoleDenialsAndPolicy(t, p, s, ui) })
 	t.Run("plots", func(t *testing.T) { p.t = t; testConsolePlots(t, p, ui) })
-	t.Run("sort order survives navigation", func(t *testing.T) { p.t = t; testConsoleAddresses(t, p, ui) })
+	t.Run("sort order survives navigation", func(t *testing.T) { p.t = t; testConsoleSortOrder(t, p, ui) })
 	t.Run("reduced motion", func(t *testing.T) { p.t = t; testConsoleMotion(t, p) })
 	t.Run("every section", func(t *testing.T) {
 		p.t = t
@@ -147,8 +147,8 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 			if n := eval[int](p, `document.querySelectorAll('td img, td script, td b, td i:not(.used, .late, .kept, .unpaid)').length`); n != 0 || eval[bool](p, `'owned' in window`) {
 				t.Errorf("%s: %d elements were injected by a name", section, n)
 			}
-			p.namesAll(section, 8) // every page has at least the navigation links
-			p.look(1100, 800, false)
+			p.checkAccessibleNames(section, 8) // every page has at least the navigation links
+			p.setDisplay(1100, 800, false)
 			if cut := eval[string](p, `[...document.querySelectorAll('button.kill, .level, td.ends')].filter((e) => e.checkVisibility()).filter((e) => {
 				const r = e.getBoundingClientRect();
 				return r.right > innerWidth || r.height > 48;
@@ -156,22 +156,22 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 				t.Errorf("%s: on a small desktop screen, these elements are cut off or wrapped: %s", section, cut)
 			}
 			p.screenshot(section + "-desk")
-			p.look(360, 740, false)
+			p.setDisplay(360, 740, false)
 			if wide := eval[int](p, `document.documentElement.scrollWidth`); wide > 360 {
 				t.Errorf("%s is %d pixels wide on a screen of 360", section, wide)
 			}
-			p.look(1360, 900, false)
+			p.setDisplay(1360, 900, false)
 		}
 	})
 	t.Run("the leader dies", func(t *testing.T) { p.t = t; testConsoleLeaderDies(t, p, s) })
 }
 
 func testHostileNames(t *testing.T, p *page, s *story) {
-	for _, name := range hostile {
+	for _, name := range hostileNames {
 		s.checkout(t, "cad", name, name)
 	}
 	p.do(chromedp.Navigate(eval[string](p, `location.origin + '/ui/#leases'`)))
-	for _, name := range hostile {
+	for _, name := range hostileNames {
 		// Bidirectional control characters are displayed as replacement characters.
 		name = strings.NewReplacer("\u202e", "\ufffd", "\u2066", "\ufffd").Replace(name)
 		p.waitFor(name, fmt.Sprintf(`[...document.querySelectorAll('td')].some((e) => e.textContent === %s)`, quoteJS(name)))
@@ -187,9 +187,9 @@ func testHostileNames(t *testing.T, p *page, s *story) {
 func testConsoleSearch(t *testing.T, p *page) {
 	p.do(typeInto("search", "ANN"))
 	p.waitFor("one row", `document.querySelectorAll('tbody tr').length === 1`)
-	p.see("tbody tr", "ann")
+	p.waitForText("tbody tr", "ann")
 	p.do(typeInto("search", "nobody-is-called-so"))
-	p.see(".empty", "No results")
+	p.waitForText(".empty", "No results")
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('search'); s.value = ''; const f = document.getElementById('feature'); f.value = 'mesh'; f.dispatchEvent(new Event('change')) })()`))
 	p.waitFor("two rows of mesh", `document.querySelectorAll('tbody tr').length === 2`)
 	if hash := eval[string](p, `location.hash`); hash != "#leases?feature=mesh" {
@@ -215,8 +215,8 @@ func typeInto(id, text string) chromedp.Action[chromedp.Void] {
 
 func testConsoleKill(t *testing.T, p *page, s *story) {
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill", "mesh")
-	p.see("#kill button.danger", "Revoke from user")
+	p.waitForText("#kill", "mesh")
+	p.waitForText("#kill button.danger", "Revoke from user")
 	p.screenshot("kill")
 	p.do(chromedp.KeyEvent(kb.Escape))
 	p.waitFor("the dialog to close", `!document.getElementById('kill')?.open`)
@@ -233,12 +233,12 @@ func testConsoleKill(t *testing.T, p *page, s *story) {
 func (p *page) confirmKill() {
 	p.t.Helper()
 	p.do(chromedp.Click(chromedp.CSS(`#kill button.danger`)))
-	p.killed()
+	p.waitForKillDialog()
 }
 
 // waitForKillDialog waits until the revoke dialog closes. It confirms again if the dialog shows an error, because the
 // cluster can briefly have no leader.
-func (p *page) killed() {
+func (p *page) waitForKillDialog() {
 	p.t.Helper()
 	p.waitFor("the dialog to close", `(() => {
 		const [dialog, yes] = [document.getElementById('kill'), document.querySelector('#kill button.danger')];
@@ -262,7 +262,7 @@ var pressSlash = chromedp.Func(func(ctx context.Context, tab *chromedp.Target) e
 func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 	s.checkout(t, "solver", "kim", "ws9")
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 	p.do(chromedp.KeyEvent(kb.Tab))
 	if got := eval[string](p, `document.activeElement.textContent`); got != "Skip to main content" {
 		t.Errorf("the first tab stop is %q, want the skip link", got)
@@ -288,29 +288,29 @@ func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 		t.Errorf("the dialog's initial focus is on %q, want Cancel", got)
 	}
 	p.do(chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter))
-	p.killed()
+	p.waitForKillDialog()
 	s.waitInUse(t, "solver", 0)
-	p.see("#said", "Revoked")
-	p.see(".empty", "No results")
+	p.waitForText("#said", "Revoked")
+	p.waitForText(".empty", "No results")
 	if eval[bool](p, `document.activeElement === document.body`) {
 		t.Error("the focus was lost after the revocation")
 	}
 }
 
 func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
-	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(9), User: "<b>greedy</b>", Host: "ws7"}); client.ReasonOf(err) != lease.TooManyRequested {
+	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(9), User: "<b>greedy</b>", Host: "ws7"}); client.ReasonOf(err) != lease.TooManyRequested {
 		t.Fatalf("nine seats of five: %v", err)
 	}
 	// Create a queue entry and a booking, both with hostile names.
-	if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: "mesh", Count: proto.Int32(2), QueueMs: 600_000, User: hostile[0], Host: hostile[1]}); client.ReasonOf(err) != "queued" {
+	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", Count: proto.Int32(2), QueueMs: 600_000, User: hostileNames[0], Host: hostileNames[1]}); client.ReasonOf(err) != "queued" {
 		t.Fatal(err)
 	}
 	eventually(t, "a booking", func() error {
 		_, err := pb.NewQueueClient(s.conn.Client).BookingCreate(t.Context(), &pb.BookingCreateRequest{Id: "nightly-7", Feature: "cad", Count: proto.Int32(2),
-			ForMs: 3_600_000, User: hostile[0], Project: hostile[3]})
+			ForMs: 3_600_000, User: hostileNames[0], Project: hostileNames[3]})
 		return err
 	})
-	if err := s.denied(t.Context(), hostile[2]); err != nil {
+	if err := s.causeDenial(t.Context(), hostileNames[2]); err != nil {
 		t.Fatal(err)
 	}
 	body := `{"policy":{"groups":[{"name":"staff","members":["ann","<i>bob</i>"]}],"rules":[{"kind":"max","feature":"cad","who_type":"user","who":"ann","seats":3}]}}`
@@ -322,25 +322,25 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 		return err
 	})
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui+"#queue"))
-	p.see("[aria-label=Queue] tbody tr", "2 × mesh")
-	p.see("[aria-label=Bookings] tbody tr", "nightly-7")
-	for _, name := range []string{hostile[0], hostile[1], hostile[3]} {
+	p.waitForText("[aria-label=Queue] tbody tr", "2 × mesh")
+	p.waitForText("[aria-label=Bookings] tbody tr", "nightly-7")
+	for _, name := range []string{hostileNames[0], hostileNames[1], hostileNames[3]} {
 		p.waitFor(name, fmt.Sprintf(`[...document.querySelectorAll('td')].some((e) => e.textContent === %s)`, quoteJS(name)))
 	}
 	p.open("denials")
-	p.see("tbody tr", "too_many_requested")
-	p.see("tbody tr", "<b>greedy</b>")
-	p.see("td", hostile[2])
+	p.waitForText("tbody tr", "too_many_requested")
+	p.waitForText("tbody tr", "<b>greedy</b>")
+	p.waitForText("td", hostileNames[2])
 	p.open("policy")
-	p.see("tbody tr", "user ann")
-	p.see("tbody tr", "<i>bob</i>")
+	p.waitForText("tbody tr", "user ann")
+	p.waitForText("tbody tr", "<i>bob</i>")
 	p.do(chromedp.Navigate(ui))
-	p.see(".card .head", "since the cluster was created, from usage records")
+	p.waitForText(".card .head", "since the cluster was created, from usage records")
 }
 
 // causeDenial requests more seats than are licensed. It returns an error unless the request is denied for that reason.
-func (s *story) denied(ctx context.Context, user string) error {
-	err := s.ask(ctx, &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(99), User: user, Host: user})
+func (s *story) causeDenial(ctx context.Context, user string) error {
+	err := s.tryCheckout(ctx, &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(99), User: user, Host: user})
 	if client.ReasonOf(err) != lease.TooManyRequested {
 		return fmt.Errorf("99 of five seats: %v", err)
 	}
@@ -352,23 +352,23 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 	old := s.leader(t)
 	serving := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != old })]
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/"))
-	p.see(".chips", old.Name+" leader")
+	p.waitForText(".chips", old.Name+" leader")
 	eval[bool](p, `(window.sameDocument = true)`)
 	old.Kill()
 	next := s.leader(t)
-	p.see(".chips", next.Name+" leader")
-	p.see(".chips", old.Name+" unreachable")
-	p.see(".findings", "is unreachable")
-	p.see("#link", "Live")
+	p.waitForText(".chips", next.Name+" leader")
+	p.waitForText(".chips", old.Name+" unreachable")
+	p.waitForText(".findings", "is unreachable")
+	p.waitForText("#link", "Live")
 	p.screenshot("leader-lost")
 	s.checkout(t, "solver", "after", "ws1")
-	p.see("tbody tr", "1 of 5")
+	p.waitForText("tbody tr", "1 of 5")
 	if !eval[bool](p, `window.sameDocument === true`) {
 		t.Error("the page was loaded again")
 	}
 
 	// When the node that serves the page is also killed, the page reports it and links to the other nodes.
-	p.expectSilence(serving.API)
+	p.allowNetworkErrors(serving.API)
 	var left string
 	for _, n := range s.Nodes {
 		switch n {
@@ -379,48 +379,48 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 			left = n.Name
 		}
 	}
-	p.see("#link", "Reconnecting")
-	p.see("#banner", "is unreachable")
-	p.see("#banner a", left)
+	p.waitForText("#link", "Reconnecting")
+	p.waitForText("#banner", "is unreachable")
+	p.waitForText("#banner a", left)
 }
 
 // With 10,000 leases, the server does the pagination and the search, so the page stays small.
 func TestDashboardPaginatesTenThousandLeases(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	const many = 10_000
-	s := startStory(t, unshared("cad", many+500, longProfile), licensed("solver", 5, longProfile))
+	s := startStory(t, unsharedFeature("cad", many+500, longTTLProfile), sampleFeature("solver", 5, longTTLProfile))
 	defer p.leave()
-	s.crowd(t, "cad", many)
-	p.look(1360, 900, false)
+	s.checkoutMany(t, "cad", many)
+	p.setDisplay(1360, 900, false)
 	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/#leases"))
-	p.see(".card .head", "1–50 of 10,000")
-	testConsolePages(t, p)
+	p.waitForText(".card .head", "1–50 of 10,000")
+	testConsolePagination(t, p)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 50 {
 		t.Errorf("%d rows are on the page, want 50", n)
 	}
 	p.screenshot("many")
 	p.do(chromedp.SendKeys(chromedp.ID("search"), "user-7777"))
 	p.waitFor("one row", `document.querySelectorAll('tbody tr').length === 1`)
-	p.see("tbody tr", "user-7777")
+	p.waitForText("tbody tr", "user-7777")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.confirmKill()
 	s.waitInUse(t, "cad", many-1)
-	p.see(".empty", "No results")
+	p.waitForText(".empty", "No results")
 	p.do(chromedp.Navigate(eval[string](p, `location.origin + '/ui/#overview'`)))
-	p.see("tbody tr", "9,999 of 10,500")
+	p.waitForText("tbody tr", "9,999 of 10,500")
 	p.screenshot("many-overview")
 }
 
 // checkoutMany checks out one seat for each of n users, each in its own session.
-func (s *story) crowd(t *testing.T, feature string, n int) {
+func (s *story) checkoutMany(t *testing.T, feature string, n int) {
 	t.Helper()
 	var g errgroup.Group
 	g.SetLimit(24)
 	for i := range n {
 		g.Go(func() error {
-			return s.ask(context.Background(), &pb.CheckoutRequest{Feature: feature,
+			return s.tryCheckout(context.Background(), &pb.CheckoutRequest{Feature: feature,
 				User: fmt.Sprintf("user-%d", i), Host: fmt.Sprintf("ws-%03d.example.com", i%300), Display: fmt.Sprintf(":%d", i%8)})
 		})
 	}
@@ -430,9 +430,9 @@ func (s *story) crowd(t *testing.T, feature string, n int) {
 }
 
 func TestCrossSiteRequestsCannotRevokeLeases(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 3, longProfile))
+	s := startStory(t, sampleFeature("cad", 3, longTTLProfile))
 	s.checkout(t, "cad", "ann", "ws1")
 	for name, headers := range map[string][]string{
 		"a form on another site":                     {"Sec-Fetch-Site", "cross-site"},

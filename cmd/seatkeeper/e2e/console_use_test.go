@@ -18,11 +18,11 @@ import (
 )
 
 // announcedRoles are the ARIA roles whose elements a screen reader announces by name.
-var spoken = []string{"button", "link", "textbox", "searchbox", "combobox", "slider", "region", "dialog", "alertdialog", "navigation", "img", "image"}
+var announcedRoles = []string{"button", "link", "textbox", "searchbox", "combobox", "slider", "region", "dialog", "alertdialog", "navigation", "img", "image"}
 
 // checkAccessibleNames fails for every element that a screen reader would announce without a name. It also fails if too
 // few elements are announced.
-func (p *page) namesAll(where string, least int) {
+func (p *page) checkAccessibleNames(where string, least int) {
 	p.t.Helper()
 	tree, err := chromedp.Call(p.ctx, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
 	if err != nil {
@@ -30,7 +30,7 @@ func (p *page) namesAll(where string, least int) {
 	}
 	seen := 0
 	for _, n := range tree.Nodes {
-		if n.Ignored || n.Role == nil || !slices.Contains(spoken, strings.Trim(string(n.Role.Value), `"`)) {
+		if n.Ignored || n.Role == nil || !slices.Contains(announcedRoles, strings.Trim(string(n.Role.Value), `"`)) {
 			continue
 		}
 		seen++
@@ -44,21 +44,21 @@ func (p *page) namesAll(where string, least int) {
 }
 
 // moveMouse moves the mouse without clicking.
-func pointer(x, y float64) chromedp.Action[chromedp.Void] {
+func moveMouse(x, y float64) chromedp.Action[chromedp.Void] {
 	return chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, x, y)
 }
 
 // testConsolePlots reads values from a chart with the mouse and with the arrow keys.
 func testConsolePlots(t *testing.T, p *page, ui string) {
 	p.do(chromedp.Navigate(ui))
-	p.see(".card .head", "from usage records") // the records add charts, which moves the others
-	p.see(".plot .now", "of 10, peak")
+	p.waitForText(".card .head", "from usage records") // the records add charts, which moves the others
+	p.waitForText(".plot .now", "of 10, peak")
 	x := eval[float64](p, `(() => { const f = document.querySelector('.field'); f.scrollIntoView({ block: 'center' }); return f.getBoundingClientRect().right - 2; })()`)
 	y := eval[float64](p, `(() => { const r = document.querySelector('.field').getBoundingClientRect(); return r.top + r.height / 2; })()`)
-	p.do(pointer(x, y))
+	p.do(moveMouse(x, y))
 	p.waitFor("what the plot shows at the pointer", `/^[\d:]+: \d+ of \d+ seats$/.test(document.querySelector('.tip').innerText)`)
 	p.screenshot("plot-pointer")
-	p.do(pointer(1, 1))
+	p.do(moveMouse(1, 1))
 	p.waitFor("the tooltip to disappear after the mouse leaves", `document.querySelector('.tip').hidden`)
 	eval[bool](p, `(document.querySelector('.field').focus(), true)`)
 	p.do(chromedp.KeyEvent(kb.ArrowLeft))
@@ -71,20 +71,20 @@ func testConsolePlots(t *testing.T, p *page, ui string) {
 }
 
 // testConsoleSortOrder checks that the sort order survives a reload, and that the Back button restores the previous view.
-func testConsoleAddresses(t *testing.T, p *page, ui string) {
+func testConsoleSortOrder(t *testing.T, p *page, ui string) {
 	first := func() string { return eval[string](p, `document.querySelector('tbody tr td a').textContent`) }
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
-	p.see("tbody tr", "cad")
+	p.waitForText("tbody tr", "cad")
 	p.do(chromedp.Click("//button[text()='In use']"), chromedp.Click("//button[text()='In use']"))
 	p.waitFor("the order by seats in use, the most first", `document.querySelector('th[aria-sort=descending]')?.innerText.startsWith('In use')`)
 	most := first()
 	p.do(chromedp.Reload())
-	p.see("tbody tr", "cad")
+	p.waitForText("tbody tr", "cad")
 	if got := first(); got != most || !eval[bool](p, `Boolean(document.querySelector('th[aria-sort=descending]'))`) {
 		t.Errorf("after a reload the first feature is %s, want %s and the same order", got, most)
 	}
 	p.do(chromedp.Click("//nav//a[text()='Leases']"))
-	p.see("tbody tr", "cad")
+	p.waitForText("tbody tr", "cad")
 	p.do(chromedp.Click("//button[text()='User']"))
 	p.waitFor("the order by user", `(() => { const users = [...document.querySelectorAll('tbody td:nth-child(2)')].map((e) => e.textContent); return users.length > 2 && users.every((u, i) => !i || users[i - 1] <= u); })()`)
 	p.do(chromedp.NavigateBack())
@@ -109,10 +109,10 @@ func testConsoleMotion(t *testing.T, p *page) {
 // The cluster requires access tokens. The test checks which roles can view and revoke leases, and that no data stays on
 // the screen after a token is revoked or the user signs out.
 func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, licensed("cad", 10, longProfile))
+	s := startStory(t, sampleFeature("cad", 10, longTTLProfile))
 	defer p.leave()
 	s.checkout(t, "cad", "ann", "ws1")
 	s.checkout(t, "cad", "bob", "ws2")
@@ -144,18 +144,18 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/#leases?search=ann"))
 	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.screenshot("door")
-	p.namesAll("the sign-in dialog", 3)
+	p.checkAccessibleNames("the sign-in dialog", 3)
 	signIn("skt_wrong")
-	p.see("#door", "The access token was rejected")
+	p.waitForText("#door", "The access token was rejected")
 	p.screenshot("door-wrong")
 	if eval[bool](p, `document.body.innerText.includes('cad')`) {
 		t.Error("the page shows data before sign-in")
 	}
 
 	signIn(viewer)
-	p.see("tbody tr", "ann")
-	p.see("#source", "signed in as viewer")
-	p.see(".card .empty", "requires the operator role. You are signed in as viewer")
+	p.waitForText("tbody tr", "ann")
+	p.waitForText("#source", "signed in as viewer")
+	p.waitForText(".card .empty", "requires the operator role. You are signed in as viewer")
 	p.waitFor("the revoke buttons to be hidden", `![...document.querySelectorAll('button.kill')].some((e) => e.checkVisibility())`)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 1 {
 		t.Errorf("%d rows: the search in the URL was lost during sign-in", n)
@@ -167,18 +167,18 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
-	p.see("#door", "The access token was rejected")
+	p.waitForText("#door", "The access token was rejected")
 	p.waitFor("the page to be cleared", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
 
 	signIn(client)
-	p.see(".empty", "The client role cannot view leases")
+	p.waitForText(".empty", "The client role cannot view leases")
 	signOut()
 	signIn(operator)
-	p.see("tbody tr", "ann")
+	p.waitForText("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.confirmKill()
-	p.see(".empty", "No results")
-	p.see("#said", "Revoked cad from ann")
+	p.waitForText(".empty", "No results")
+	p.waitForText("#said", "Revoked cad from ann")
 	signOut()
 	if eval[bool](p, `document.body.innerText.includes('bob')`) {
 		t.Error("the page still shows leases after sign-out")
@@ -188,15 +188,15 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 // When the cluster loses its quorum or the serving node is down, the dashboard marks its data as stale and shows since
 // when. It recovers once the nodes are back.
 func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, licensed("cad", 10, longProfile))
+	s := startStory(t, sampleFeature("cad", 10, longTTLProfile))
 	defer p.leave()
 	s.checkout(t, "cad", "ann", "ws1")
 	serving := s.follower(t)
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#leases"))
-	p.see("tbody tr", "ann")
+	p.waitForText("tbody tr", "ann")
 	p.waitFor("normal colors while the data is current", `getComputedStyle(document.getElementById('main')).filter === 'none'`)
 	var others []*dev.Node
 	for _, n := range s.Nodes {
@@ -205,14 +205,14 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 			n.Kill()
 		}
 	}
-	p.see("#link", "No leader")
+	p.waitForText("#link", "No leader")
 	p.waitFor("the time since which there is no leader", `/has had no leader since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
 	p.waitFor("stale data to turn gray", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
-	p.see("tbody tr", "ann") // from the node's local state
+	p.waitForText("tbody tr", "ann") // from the node's local state
 	p.screenshot("no-leader")
 	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#overview"))
-	p.see(".findings", "No leader")
-	p.see(".tile .value", "No leader")
+	p.waitForText(".findings", "No leader")
+	p.waitForText(".tile .value", "No leader")
 	p.screenshot("no-leader-overview")
 
 	for _, n := range others {
@@ -220,53 +220,53 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 	p.waitFor("normal colors again", `getComputedStyle(document.getElementById('main')).filter === 'none' && document.getElementById('banner').hidden`)
 
-	p.see(".tile", "all 3 nodes online")
-	p.expectSilence(serving.API)
+	p.waitForText(".tile", "all 3 nodes online")
+	p.allowNetworkErrors(serving.API)
 	serving.Kill()
-	p.see("#link", "Reconnecting")
+	p.waitForText("#link", "Reconnecting")
 	p.waitFor("the time of the last update", `/is unreachable\. Last updated at \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText)`)
-	p.see(".tile .value", "Unknown")
+	p.waitForText(".tile .value", "Unknown")
 	p.waitFor("the title to show the disconnection", `document.title.startsWith('Disconnected: ')`)
 	for _, n := range others {
-		p.see("#banner a", n.Name)
+		p.waitForText("#banner a", n.Name)
 	}
 	p.screenshot("node-lost")
 	if err := serving.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 	p.waitFor("no banner", `document.getElementById('banner').hidden && !document.title.startsWith('Disconnected')`)
-	p.expectSilence("")
+	p.allowNetworkErrors("")
 }
 
 // testConsolePagination checks the CSV download, pagination, sorting and the Back button with 10,000 leases.
-func testConsolePages(t *testing.T, p *page) {
+func testConsolePagination(t *testing.T, p *page) {
 	if rows := strings.Count(p.download(), "user-"); rows != 10_000 {
 		t.Errorf("the CSV file has %d leases, want 10,000", rows)
 	}
 	p.do(chromedp.Click("//button[text()='Next']"))
-	p.see(".card .head", "51–100 of 10,000")
+	p.waitForText(".card .head", "51–100 of 10,000")
 	p.do(chromedp.Reload())
-	p.see(".card .head", "51–100 of 10,000")
+	p.waitForText(".card .head", "51–100 of 10,000")
 	p.do(chromedp.NavigateBack())
-	p.see(".card .head", "1–50 of 10,000")
+	p.waitForText(".card .head", "1–50 of 10,000")
 	p.do(chromedp.Click("//button[text()='User']"))
 	p.do(chromedp.Click("//button[text()='User']"))
-	p.see("tbody tr:first-child", "user-9999") // the sort covers all leases, not only the current page
+	p.waitForText("tbody tr:first-child", "user-9999") // the sort covers all leases, not only the current page
 	p.open("leases?page=3")
-	p.see(".card .head", "101–150 of 10,000")
-	p.look(360, 740, false)
+	p.waitForText(".card .head", "101–150 of 10,000")
+	p.setDisplay(360, 740, false)
 	p.script(`document.querySelector('.orders select').id = 'order'`)
 	p.fill("order", "-user")
-	p.see("tbody tr:first-child", "user-9999")
-	p.look(1360, 900, false)
+	p.waitForText("tbody tr:first-child", "user-9999")
+	p.setDisplay(1360, 900, false)
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('size'); s.value = '250'; s.dispatchEvent(new Event('change')) })()`))
-	p.see(".card .head", "1–250 of 10,000")
+	p.waitForText(".card .head", "1–250 of 10,000")
 	p.do(chromedp.Reload())
-	p.see(".card .head", "1–250 of 10,000")
+	p.waitForText(".card .head", "1–250 of 10,000")
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('size'); s.value = '50'; s.dispatchEvent(new Event('change')) })()`))
-	p.see(".card .head", "1–50 of 10,000")
+	p.waitForText(".card .head", "1–50 of 10,000")
 }

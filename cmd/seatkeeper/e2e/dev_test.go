@@ -33,7 +33,7 @@ import (
 // eventually retries check until it returns nil, and fails the test after a timeout.
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
-	if err := cli.WaitFor(t.Context(), what, patience, func(context.Context) error { return check() }); err != nil {
+	if err := cli.WaitFor(t.Context(), what, waitTimeout, func(context.Context) error { return check() }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -131,7 +131,7 @@ func (p *process) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 func (p *process) signalJob(s syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, s) }
 
 // exitSignal returns the signal that terminated the process, or -1. The process must have exited.
-func (p *process) diedOf() syscall.Signal {
+func (p *process) exitSignal() syscall.Signal {
 	return p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
 }
 
@@ -140,11 +140,11 @@ func (p *process) exitCode() int {
 	p.t.Helper()
 	select {
 	case <-p.exited:
-		if s := p.diedOf(); s > 0 {
+		if s := p.exitSignal(); s > 0 {
 			return cli.ExitSignal + int(s)
 		}
 		return p.cmd.ProcessState.ExitCode()
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		p.t.Fatalf("%v did not exit", p.cmd.Args)
 		return -1
 	}
@@ -191,7 +191,7 @@ func inUse(st *pb.StatusResponse, feature string) int32 {
 	return -1
 }
 
-func node(r dev.Ready, id string) dev.ReadyNode {
+func findReadyNode(r dev.Ready, id string) dev.ReadyNode {
 	for _, n := range r.Nodes {
 		if strings.HasPrefix(id, n.Name+"-") {
 			return n
@@ -204,7 +204,7 @@ func node(r dev.Ready, id string) dev.ReadyNode {
 func TestDevClusterServesCommandsAndCurl(t *testing.T) {
 	cluster, ready := startDevProcess(t)
 	t.Run("curl gets a seat from each node", func(t *testing.T) { testCurl(t, ready) })
-	t.Run("checkout, renew and checkin commands", func(t *testing.T) { testSingleSteps(t, ready) })
+	t.Run("checkout, renew and checkin commands", func(t *testing.T) { testSessionCommands(t, ready) })
 	t.Run("monitor skips an unreachable address", func(t *testing.T) {
 		nobody := ready
 		nobody.Addresses = append([]string{"127.0.0.1:1"}, ready.Addresses...)
@@ -249,7 +249,7 @@ func assertGone(t *testing.T, ready dev.Ready) {
 }
 
 func testCurl(t *testing.T, ready dev.Ready) {
-	leader := node(ready, statusAt(ready, t).Leader)
+	leader := findReadyNode(ready, statusAt(ready, t).Leader)
 	body := `{"feature":"cad","user":"%s","host":"ws1"}`
 	for i, address := range ready.Addresses {
 		resp, err := http.Post("http://"+address+"/v1/checkout", "application/x-www-form-urlencoded", strings.NewReader(fmt.Sprintf(body, "curl"+strconv.Itoa(i))))
@@ -285,7 +285,7 @@ func testCurl(t *testing.T, ready dev.Ready) {
 }
 
 // A script can run several checkouts with the same state file in parallel. Each one must get the feature that it requested.
-func testStepsAtOnce(t *testing.T, ready dev.Ready, state string) {
+func testParallelCheckouts(t *testing.T, ready dev.Ready, state string) {
 	var steps sync.WaitGroup
 	for range 3 {
 		for _, feature := range []string{"cad", "mesh", "solver"} {
@@ -320,7 +320,7 @@ func testStepsAtOnce(t *testing.T, ready dev.Ready, state string) {
 	}
 }
 
-func testSingleSteps(t *testing.T, ready dev.Ready) {
+func testSessionCommands(t *testing.T, ready dev.Ready) {
 	state := filepath.Join(t.TempDir(), "job.seat")
 	var first, again pb.CheckoutResponse
 	mustJSON(t, runAt(ready, t, 0, "checkout", "cad:2026.0", "mesh", "-n", "2", "--state", state, "-o", "json"), &first)
@@ -367,7 +367,7 @@ func testSingleSteps(t *testing.T, ready dev.Ready) {
 	if code, _, _ := run(t, env, "renew", "--session", loose.Session.Id); code == 0 {
 		t.Error("a closed session is renewed with a wrong secret")
 	}
-	testStepsAtOnce(t, ready, state)
+	testParallelCheckouts(t, ready, state)
 }
 
 func mustJSON(t *testing.T, text string, into proto.Message) {
@@ -514,7 +514,7 @@ func testRun(t *testing.T, ready dev.Ready) {
 }
 
 func testLicenses(t *testing.T, ready dev.Ready) {
-	doc := write(t, "more.txt", string(dev.SampleLicense("more-1", "acme", []dev.SampleFeature{{Name: "extra", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now())))
+	doc := writeTempFile(t, "more.txt", string(dev.SampleLicense("more-1", "acme", []dev.SampleFeature{{Name: "extra", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now())))
 	signed := filepath.Join(t.TempDir(), "more.lic")
 	runAt(ready, t, 0, "license", "sign", doc, "--key", ready.SignerFile, "--out", signed)
 	runAt(ready, t, 0, "license", "apply", signed)
@@ -544,7 +544,7 @@ func testTransfer(t *testing.T, ready dev.Ready) {
 func testGarbage(t *testing.T, ready dev.Ready) {
 	for _, n := range ready.Nodes {
 		for _, address := range []string{n.Address, n.RaftAddress, n.GossipAddress} {
-			c, err := net.DialTimeout("tcp", address, patience)
+			c, err := net.DialTimeout("tcp", address, waitTimeout)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -563,13 +563,13 @@ func testGarbage(t *testing.T, ready dev.Ready) {
 }
 
 func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	cluster, ready := startDevProcess(t)
 	state := filepath.Join(t.TempDir(), "s")
 	var before pb.CheckoutResponse
 	mustJSON(t, runAt(ready, t, 0, "checkout", "cad", "-n", "3", "--state", state, "-o", "json"), &before)
 
-	leader := node(ready, statusAt(ready, t).Leader)
+	leader := findReadyNode(ready, statusAt(ready, t).Leader)
 	if err := syscall.Kill(leader.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -579,7 +579,7 @@ func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 		t.Fatalf("before the kill %v, after it %v", before.Leases, renewed.Leases)
 	}
 	st := statusAt(ready, t)
-	if now := node(ready, st.Leader); now.Name == leader.Name || inUse(st, "cad") != 3 {
+	if now := findReadyNode(ready, st.Leader); now.Name == leader.Name || inUse(st, "cad") != 3 {
 		t.Errorf("leader %s, cad in use %d; want another leader and 3", now.Name, inUse(st, "cad"))
 	}
 	runAt(ready, t, 0, "checkout", "mesh", "--user", "new", "--host", "h")
@@ -594,7 +594,7 @@ func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 	// With two of three nodes down, there is no leader. The status command says so, shows the remaining node's state,
 	// and exits with code 2.
 	back.signal(syscall.SIGKILL)
-	left := node(ready, statusAt(ready, t).Leader)
+	left := findReadyNode(ready, statusAt(ready, t).Leader)
 	for _, n := range ready.Nodes {
 		if n.Name != leader.Name && n.Name != left.Name {
 			_ = syscall.Kill(n.PID, syscall.SIGKILL)
@@ -643,7 +643,7 @@ func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
 	port := takePorts(t)
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
 	config := func(dir string, first int) string {
-		return write(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
+		return writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
 			dir, address(first), address(first+1), address(first+2)))
 	}
 	dir := t.TempDir()
@@ -654,7 +654,7 @@ func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
 		}
 		return nil
 	})
-	notADir, old := write(t, "file", "x"), t.TempDir()
+	notADir, old := writeTempFile(t, "file", "x"), t.TempDir()
 	if err := os.WriteFile(filepath.Join(old, "spent"), []byte("its cluster went on\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

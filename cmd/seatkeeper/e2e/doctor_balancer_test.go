@@ -26,7 +26,7 @@ import (
 
 // startLoadBalancer starts a load balancer that terminates TLS and distributes requests round-robin. It uses as many
 // nodes as live specifies, starting with the first. It returns the load balancer's host:port.
-func (s *secureStory) balancer(live *atomic.Int32) string {
+func (s *secureStory) startLoadBalancer(live *atomic.Int32) string {
 	base := filepath.Join(s.pki, s.Nodes[0].Name)
 	settings, err := cli.ClientTLS(config.Client{CACert: filepath.Join(s.pki, "ca.pem"), ClientCert: base + ".pem", ClientKey: base + "-key.pem"})
 	if err != nil {
@@ -54,14 +54,14 @@ func (s *secureStory) balancer(live *atomic.Int32) string {
 
 // The client is confined to a proxy that allows only the load balancer, so the nodes' own addresses are unreachable.
 func TestDoctorAndDebugBundleWorkThroughALoadBalancer(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
-	env := s.settings("ann", s.bootstrap())
-	s.ready(env)
-	s.applyLicense(env, licensed("cad", 10, patientProfile))
+	env := s.clientEnv("ann", s.bootstrap())
+	s.waitForLeader(env)
+	s.applyLicense(env, sampleFeature("cad", 10, longGraceProfile))
 	var live atomic.Int32
 	live.Store(3)
-	balancer := s.balancer(&live)
+	balancer := s.startLoadBalancer(&live)
 	proxy := proxytest.Start(t, map[string]string{balancer: balancer})
 	env["SEATKEEPER_ADDR"], env["SEATKEEPER_PROXY"] = "https://"+balancer, proxy.Authorized()
 

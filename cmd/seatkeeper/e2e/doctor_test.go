@@ -33,7 +33,7 @@ import (
 )
 
 // editNodeConfig changes the config file of a node.
-func edit(n *dev.Node, t *testing.T, change func(c *config.Config)) {
+func editNodeConfig(n *dev.Node, t *testing.T, change func(c *config.Config)) {
 	t.Helper()
 	l, err := config.Load(n.Config, clitest.NoEnv, nil)
 	if err != nil {
@@ -52,7 +52,7 @@ func edit(n *dev.Node, t *testing.T, change func(c *config.Config)) {
 // The test causes three faults in a cluster of real processes. First one node's Raft port is unreachable from the others. Then
 // another node restarts with a different gossip key and Raft timeout. Finally, two of the three nodes are killed.
 func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
 	if err != nil {
@@ -79,7 +79,7 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	})
 	// The fault is introduced only now, because a node cannot join the cluster while its Raft port is unreachable.
 	first.Kill()
-	edit(first, t, func(c *config.Config) { c.Raft.Advertise = nobody })
+	editNodeConfig(first, t, func(c *config.Config) { c.Raft.Advertise = nobody })
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	edit(third, t, func(c *config.Config) { c.Gossip.Key, c.Raft.Timeout = key, "400ms" })
+	editNodeConfig(third, t, func(c *config.Config) { c.Gossip.Key, c.Raft.Timeout = key, "400ms" })
 	if err := third.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -135,12 +135,12 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 }
 
 func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required, c.Log.Level = true, "trace" })
 	secret := s.bootstrap()
-	admin := s.settings("ann", secret)
-	s.ready(admin)
-	s.applyLicense(admin, licensed("cad", 10, patientProfile))
+	admin := s.clientEnv("ann", secret)
+	s.waitForLeader(admin)
+	s.applyLicense(admin, sampleFeature("cad", 10, longGraceProfile))
 	tokens := map[string]string{"admin": secret}
 	for _, role := range []string{"viewer", "operator"} {
 		out, _ := s.cli(0, admin, "token", "create", "--role", role)
@@ -148,13 +148,13 @@ func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 	}
 	out, _ := s.cli(0, admin, "token", "create", "--role", "client", "--expires-in", "240h30m")
 	tokens["client"] = strings.TrimSpace(out)
-	viewer, operator := s.settings("ann", tokens["viewer"]), s.settings("ann", tokens["operator"])
+	viewer, operator := s.clientEnv("ann", tokens["viewer"]), s.clientEnv("ann", tokens["operator"])
 	out, _ = s.cli(0, admin, "checkout", "cad", "-o", "json")
 	var held pb.CheckoutResponse
 	mustJSON(t, out, &held)
 
 	// Check which credentials doctor and monitor require.
-	if code, r := clitest.RunDoctor(t, s.settings("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
+	if code, r := clitest.RunDoctor(t, s.clientEnv("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
 		t.Errorf("without a token: %d\n%s", code, r)
 	}
 	if code, r := clitest.RunDoctor(t, viewer); code != 0 || !clitest.HasFinding(r, doctor.LevelSkip, "cluster", "role operator", "") {
@@ -205,8 +205,8 @@ func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 		secrets["token of "+role] = token
 	}
 	secrets["session secret"], secrets["environment"] = held.Session.Secret, os.Getenv("SOMEBODYS_NOTE")
-	searchFor(t, files, secrets)
-	searchFor(t, s.exposed(tokens), secrets)
+	assertNoSecrets(t, files, secrets)
+	assertNoSecrets(t, s.exposedData(tokens), secrets)
 	// A second bundle must not overwrite the first.
 	if _, stderr := s.cli(1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
 		t.Errorf("debug bundle printed %q", stderr)
@@ -307,13 +307,13 @@ func readBundle(t *testing.T, file string) map[string][]byte {
 
 // exposedData sends access tokens to each node in the wrong places, such as the URL. It then returns what other users
 // of the host could read: each node's command line, environment and log.
-func (s *secureStory) exposed(tokens map[string]string) map[string][]byte {
+func (s *secureStory) exposedData(tokens map[string]string) map[string][]byte {
 	s.t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(s.pki, "ann.pem"), filepath.Join(s.pki, "ann-key.pem"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	c := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{pair}}}}
+	c := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{pair}}}}
 	places := map[string][]byte{}
 	for i, n := range s.Nodes {
 		for _, token := range tokens {
@@ -347,7 +347,7 @@ func (s *secureStory) exposed(tokens map[string]string) map[string][]byte {
 }
 
 // assertNoSecrets fails the test if any of the files contains any of the secrets.
-func searchFor(t *testing.T, files map[string][]byte, secrets map[string]string) {
+func assertNoSecrets(t *testing.T, files map[string][]byte, secrets map[string]string) {
 	t.Helper()
 	if len(secrets) < 12 {
 		t.Errorf("%d secrets are known", len(secrets))

@@ -12,10 +12,10 @@ import (
 
 // The cluster requires access tokens. If a user enters an invalid or expired token, the sign-in dialog says what to do.
 func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, licensed("cad", 3, longProfile))
+	s := startStory(t, sampleFeature("cad", 3, longTTLProfile))
 	defer p.leave()
 	at := s.follower(t)
 	_, admin, _ := s.cli(t, "acl", "bootstrap")
@@ -34,7 +34,7 @@ func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
 		}
 		return nil
 	})
-	p.look(1360, 900, false)
+	p.setDisplay(1360, 900, false)
 	p.do(chromedp.Navigate("http://"+at.API+"/ui/"), chromedp.WaitVisible(chromedp.ID("door")))
 	p.screenshot("door-light")
 	enter := func(text string) {
@@ -46,15 +46,15 @@ func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
 		{short, "has expired", "ask an administrator to create a new one"},
 	} {
 		enter(c.text)
-		p.see("#door .error", c.want)
-		p.see("#door .error", c.do)
-		if shown := p.shown(); strings.Contains(shown, c.text) {
+		p.waitForText("#door .error", c.want)
+		p.waitForText("#door .error", c.do)
+		if shown := p.visibleText(); strings.Contains(shown, c.text) {
 			t.Errorf("the page shows what was typed: %s", shown)
 		}
 	}
-	p.look(1360, 900, true)
+	p.setDisplay(1360, 900, true)
 	p.screenshot("door-refused-dark")
-	p.look(1360, 900, false)
+	p.setDisplay(1360, 900, false)
 	enter(viewer)
-	p.see("#link", "Live")
+	p.waitForText("#link", "Live")
 }

@@ -49,56 +49,56 @@ func TestRunbookDrill(t *testing.T) {
 	if os.Getenv("SEATKEEPER_DRILL") == "" {
 		t.Skip("takes a minute and a second build: make test-runbook")
 	}
-	next := nextBuild(t)
-	if machines != "" {
-		next = nextPackage(t, next)
+	next := buildNextVersion(t)
+	if drillMachinesDir != "" {
+		next = buildNextPackage(t, next)
 	}
 	d := startDrill(t)
-	d.applyLicense(d.admin, unshared("crowd", crowdSeats, drillProfile))
+	d.applyLicense(d.admin, unsharedFeature("crowd", workloadSeats, drillProfile))
 
-	held := &crowd{t: t, stop: make(chan struct{}), holder: map[int]string{}, held: map[string]*client.Lease{}}
+	held := &workload{t: t, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var holders, passers sync.WaitGroup
 	stopHolders := sync.OnceFunc(func() { close(held.stop); holders.Wait() })
 	defer stopHolders()
 	for i := range drillHolders {
-		d.work(&holders, held, fmt.Sprintf("holder%d", i), held.hold)
+		d.startClient(&holders, held, fmt.Sprintf("holder%d", i), held.keepHolding)
 	}
-	d.renews(held)
-	passing := &crowd{t: t, stop: make(chan struct{}), holder: held.holder, held: map[string]*client.Lease{}}
+	d.waitForActiveLeases(held)
+	passing := &workload{t: t, stop: make(chan struct{}), seatHolders: held.seatHolders, held: map[string]*client.Lease{}}
 	stopPassers := sync.OnceFunc(func() { close(passing.stop); passers.Wait() })
 	defer stopPassers()
 	for i := range 4 { // short-lived clients, which record their seats in the same map as the holders
-		d.work(&passers, passing, fmt.Sprintf("passer%d", i), func(user string, s *client.Session) { passing.guest(held, user, s) })
+		d.startClient(&passers, passing, fmt.Sprintf("passer%d", i), func(user string, s *client.Session) { passing.cycleAsGuest(held, user, s) })
 	}
-	passing.waitActs(t, 50)
+	passing.waitForOperations(t, 50)
 
 	d.loseAndReplace()
-	passing.waitActs(t, 50)
+	passing.waitForOperations(t, 50)
 	d.rotateCertificates()
 	d.rotateGossipKey()
-	passing.waitActs(t, 50)
+	passing.waitForOperations(t, 50)
 
 	// Stop the short-lived clients, because the restored cluster would not know about their checkouts after the backup.
 	stopPassers()
 	backup := filepath.Join(t.TempDir(), "cluster.snap")
 	d.cli(cli.ExitOK, d.admin, "snapshot", "save", backup)
 	d.destroyAndRestore(backup)
-	d.renews(held)
+	d.waitForActiveLeases(held)
 	if code, _, stderr := run(t, d.admin, "checkout", "crowd", "--user", "early"); code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
 		t.Errorf("a checkout during the restore fence: %d %s", code, stderr)
 	}
 
 	for _, n := range slices.Clone(d.Nodes) {
 		d.upgrade(n, next)
-		d.renews(held)
+		d.waitForActiveLeases(held)
 	}
 	eventually(t, "the log version to rise", func() error {
-		if st, err := d.status(); err != nil || st.LogVersion != nextVersion {
+		if st, err := d.status(); err != nil || st.LogVersion != nextLogVersion {
 			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
 		}
 		return nil
 	})
-	d.renews(held)
+	d.waitForActiveLeases(held)
 	stopHolders()
 	for user, l := range held.held {
 		if !l.Valid() {
@@ -108,7 +108,7 @@ func TestRunbookDrill(t *testing.T) {
 	if st, err := d.status(); err != nil || int(inUse(st, "crowd")) != len(held.held) || len(held.held) != drillHolders {
 		t.Errorf("%d seats in use, %d held, %v", inUse(st, "crowd"), len(held.held), err)
 	}
-	t.Logf("%d checkouts and check-ins by short-lived clients", passing.acts.Load())
+	t.Logf("%d checkouts and check-ins by short-lived clients", passing.operations.Load())
 }
 
 // startDrill starts the cluster. If SEATKEEPER_DRILL_BINARY is set, the nodes run that program, for example one that
@@ -125,14 +125,14 @@ func startDrill(t *testing.T) *drill {
 func (d *drill) bootstrap() {
 	d.t.Helper()
 	eventually(d.t, "a leader that requires access tokens", func() error {
-		if code, _, stderr := run(d.t, d.settings("ann", ""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
+		if code, _, stderr := run(d.t, d.clientEnv("ann", ""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
 			return fmt.Errorf("%d %s", code, stderr)
 		}
 		return nil
 	})
-	token, _ := d.cli(cli.ExitOK, d.settings("ann", ""), "acl", "bootstrap")
-	d.admin = d.settings("ann", strings.TrimSpace(token))
-	d.ready(d.admin)
+	token, _ := d.cli(cli.ExitOK, d.clientEnv("ann", ""), "acl", "bootstrap")
+	d.admin = d.clientEnv("ann", strings.TrimSpace(token))
+	d.waitForLeader(d.admin)
 }
 
 // status returns the cluster's status from the leader.
@@ -148,7 +148,7 @@ func (d *drill) status() (*pb.StatusResponse, error) {
 
 // waitForActiveLeases waits until the cluster lists an active lease for every holder, with the lease ID and the fencing
 // token that the client has.
-func (d *drill) renews(c *crowd) {
+func (d *drill) waitForActiveLeases(c *workload) {
 	d.t.Helper()
 	eventually(d.t, "heartbeats from all holders", func() error {
 		code, out, stderr := run(d.t, d.admin, "leases", "-o", "json")
@@ -176,12 +176,12 @@ func (d *drill) renews(c *crowd) {
 }
 
 // startClient creates a client with its own access token, and runs act in a goroutine.
-func (d *drill) work(wg *sync.WaitGroup, c *crowd, user string, act func(string, *client.Session)) {
+func (d *drill) startClient(wg *sync.WaitGroup, c *workload, user string, act func(string, *client.Session)) {
 	d.t.Helper()
 	token, _ := d.cli(cli.ExitOK, d.admin, "token", "create", "--role", "client", "--description", user)
-	env := d.settings("ann", strings.TrimSpace(token))
+	env := d.clientEnv("ann", strings.TrimSpace(token))
 	cl, err := cli.NewClient(config.Client{Addr: env["SEATKEEPER_ADDR"], CACert: env["SEATKEEPER_CACERT"],
-		ClientCert: env["SEATKEEPER_CLIENT_CERT"], ClientKey: env["SEATKEEPER_CLIENT_KEY"], Token: env["SEATKEEPER_TOKEN"]}, patience)
+		ClientCert: env["SEATKEEPER_CLIENT_CERT"], ClientKey: env["SEATKEEPER_CLIENT_KEY"], Token: env["SEATKEEPER_TOKEN"]}, waitTimeout)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -199,15 +199,15 @@ func (d *drill) work(wg *sync.WaitGroup, c *crowd, user string, act func(string,
 
 // cycleAsGuest repeatedly checks a seat out and in, and holds no seat when it returns. It records its seats in host,
 // under host's lock, so that a seat that is also granted to one of host's clients is detected.
-func (c *crowd) guest(host *crowd, user string, s *client.Session) {
-	c.each(func() {
-		l := host.take(user, s, 1)
+func (c *workload) cycleAsGuest(host *workload, user string, s *client.Session) {
+	c.repeatUntilStopped(func() {
+		l := host.tryCheckout(user, s, 1)
 		if l == nil {
 			return
 		}
-		host.leave(user, l)
+		host.recordCheckin(user, l)
 		if !host.failed(user, "checkin", l.CheckIn(c.t.Context())) {
-			c.acts.Add(1)
+			c.operations.Add(1)
 		}
 	})
 }
@@ -232,7 +232,7 @@ func (d *drill) changeConfig(n, from *dev.Node, change func(*config.Config)) {
 // loseAndReplace follows "Replace a node" in docs/operate/membership.md.
 func (d *drill) loseAndReplace() {
 	d.t.Helper()
-	leader := d.ready(d.admin)
+	leader := d.waitForLeader(d.admin)
 	lost := d.Nodes[0]
 	if lost == leader {
 		lost = d.Nodes[1]
@@ -242,7 +242,7 @@ func (d *drill) loseAndReplace() {
 	p := takePorts(d.t)
 	fresh := &dev.Node{Name: "node-4", API: address(p), Raft: address(p + 1), Gossip: address(p + 2),
 		Dir: filepath.Join(d.Dir, "node-4"), Config: filepath.Join(d.Dir, "node-4.yaml"), Binary: lost.Binary}
-	d.mint("tls", "cert", "create", fresh.Name)
+	d.runTLSCommand("tls", "cert", "create", fresh.Name)
 	d.changeConfig(fresh, lost, func(c *config.Config) {
 		c.Name, c.DataDir, c.API.Bind, c.Raft.Bind, c.Gossip.Bind = fresh.Name, fresh.Dir, fresh.API, fresh.Raft, fresh.Gossip
 		c.TLS.Cert, c.TLS.Key = filepath.Join(d.pki, fresh.Name+".pem"), filepath.Join(d.pki, fresh.Name+"-key.pem")
@@ -258,29 +258,29 @@ func (d *drill) loseAndReplace() {
 		return nil
 	})
 	d.cli(cli.ExitOK, d.admin, "operator", "raft", "replace-peer", lost.Name, fresh.Name)
-	d.Nodes = without(d.Nodes, lost)
+	d.Nodes = withoutNode(d.Nodes, lost)
 	for _, n := range d.Nodes { // update the join lists, so that a restarted node finds the current members
 		d.changeConfig(n, n, func(c *config.Config) {
 			c.Join = nil
-			for _, other := range without(d.Nodes, n) {
+			for _, other := range withoutNode(d.Nodes, n) {
 				c.Join = append(c.Join, other.Gossip)
 			}
 		})
 	}
-	d.admin = d.settings("ann", d.admin["SEATKEEPER_TOKEN"])
-	d.ready(d.admin)
+	d.admin = d.clientEnv("ann", d.admin["SEATKEEPER_TOKEN"])
+	d.waitForLeader(d.admin)
 }
 
 // rotateCertificates gives every node a new certificate.
 func (d *drill) rotateCertificates() {
 	d.t.Helper()
 	for _, n := range d.Nodes {
-		before := d.shownBy(n)
-		d.replace(n)
-		d.own(n)
+		before := d.certificateSerial(n)
+		d.replaceCertificate(n)
+		d.chownCertificates(n)
 		n.Signal(syscall.SIGHUP)
 		eventually(d.t, n.Name+" to show its new certificate", func() error {
-			if now := d.shownBy(n); now == before {
+			if now := d.certificateSerial(n); now == before {
 				return errors.New("it still shows " + now)
 			}
 			return nil
@@ -360,7 +360,7 @@ func (d *drill) destroyAndRestore(backup string) {
 // upgrade restarts a node with the next build and waits until it has caught up.
 func (d *drill) upgrade(n *dev.Node, next string) {
 	d.t.Helper()
-	d.install(n, next)
+	d.installNextBuild(n, next)
 	n.Signal(cli.TerminateSignal)
 	<-n.Exited
 	if code := n.Cmd.ProcessState.ExitCode(); code != cli.ExitOK {
@@ -388,5 +388,5 @@ func (d *drill) upgrade(n *dev.Node, next string) {
 		}
 		return fmt.Errorf("%v", st.Nodes)
 	})
-	d.ready(d.admin)
+	d.waitForLeader(d.admin)
 }

@@ -28,17 +28,17 @@ func (s *story) pool(t *testing.T, feature string) *pb.PoolStatus {
 }
 
 // signFeatures signs a license from the sample vendor with the given feature entries, and returns the file's path.
-func (s *story) sign(t *testing.T, id, features string) string {
+func (s *story) signFeatures(t *testing.T, id, features string) string {
 	t.Helper()
 	document := filepath.Join(t.TempDir(), id+".txt")
 	head := "seatkeeper-license/1\nlicense: " + id + "\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"
 	if err := os.WriteFile(document, []byte(head+features), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return s.signed(t, document)
+	return s.signDocument(t, document)
 }
 
-func (s *story) signed(t *testing.T, document string) string {
+func (s *story) signDocument(t *testing.T, document string) string {
 	t.Helper()
 	file := document + ".lic"
 	if code, _, stderr := s.cli(t, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", file); code != 0 {
@@ -47,7 +47,7 @@ func (s *story) signed(t *testing.T, document string) string {
 	return file
 }
 
-func (s *story) apply(t *testing.T, args ...string) {
+func (s *story) applyLicenseFile(t *testing.T, args ...string) {
 	t.Helper()
 	if code, _, stderr := s.cli(t, append([]string{"license", "apply"}, args...)...); code != 0 {
 		t.Fatalf("apply %v: %s", args, stderr)
@@ -84,20 +84,20 @@ share: none
 // A suite's seat and the tokens of a token-based feature stay in use across a leader failure. Installing a smaller
 // license revokes nothing, and the status shows the excess use until those seats are checked in.
 func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 1, storyProfile))
-	s.apply(t, s.sign(t, "tokens-1", tokenFeatures))
-	_, ann := s.sdk(t, "ann", nil, client.SessionConfig{})
-	_, bob := s.sdk(t, "bob", nil, client.SessionConfig{})
-	cam := take(t, ann, "cam", 3)
-	take(t, ann, "paint", 1)
+	s := startStory(t, sampleFeature("cad", 1, shortProfile))
+	s.applyLicenseFile(t, s.signFeatures(t, "tokens-1", tokenFeatures))
+	_, ann := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
+	_, bob := s.newSDKSession(t, "bob", nil, client.SessionConfig{})
+	cam := mustCheckout(t, ann, "cam", 3)
+	mustCheckout(t, ann, "paint", 1)
 	if n := s.inUse(t, "units"); n != 15 {
 		t.Errorf("%d units in use, want 15", n)
 	}
 	old := s.leader(t)
 	old.Kill()
-	take(t, ann, "render", 4)
+	mustCheckout(t, ann, "render", 4)
 	for feature, want := range map[string]int32{"units": 15, "cam": 3, "studio": 1, "paint": 1, "render": 4} {
 		if n := s.inUse(t, feature); n != want {
 			t.Errorf("after the kill: %d of %s in use, want %d", n, feature, want)
@@ -111,7 +111,7 @@ func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	if _, err := bob.Checkout(t.Context(), client.Item{Feature: "cam", Count: 2}); client.ReasonOf(err) != lease.NoSeats {
 		t.Errorf("bob has cam without tokens: %v", err)
 	}
-	s.apply(t, "--replace", s.sign(t, "tokens-1", strings.Replace(tokenFeatures, "count: 20", "count: 8", 1)))
+	s.applyLicenseFile(t, "--replace", s.signFeatures(t, "tokens-1", strings.Replace(tokenFeatures, "count: 20", "count: 8", 1)))
 	if p := s.pool(t, "units"); p.OverUse != 7 || p.Total != 8 || p.Drawn != 15 {
 		t.Errorf("units after the smaller license: %v", p)
 	}
@@ -122,14 +122,14 @@ func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	if err := cam.CheckIn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	take(t, bob, "cam", 1)
+	mustCheckout(t, bob, "cam", 1)
 	if p := s.pool(t, "units"); p.OverUse != 0 || p.InUse != 5 {
 		t.Errorf("units after the return: %v", p)
 	}
 	if err := old.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
 const flexFile = `SERVER lic1 ANY 27000
@@ -145,9 +145,9 @@ WHATEVER this is
 // The test imports a FlexNet license file, signs it with the site's own key, applies it and checks out its features,
 // using the commands that the help text names.
 func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 1, storyProfile))
+	s := startStory(t, sampleFeature("cad", 1, shortProfile))
 	folder := t.TempDir()
 	file, document := filepath.Join(folder, "license.dat"), filepath.Join(folder, "site.txt")
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(flexFile, "sample", s.Vendor.Name)), 0o600); err != nil {
@@ -160,7 +160,7 @@ func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 	if code, _, _ := s.cli(t, "license", "import", file, "--id", "site-1", "--strict", "--out", document+"2"); code != 1 {
 		t.Errorf("--strict exited with %d", code)
 	}
-	s.apply(t, s.signed(t, document))
+	s.applyLicenseFile(t, s.signDocument(t, document))
 	if p := s.pool(t, "drill"); p.Total != 6 || p.BorrowHours != 48 {
 		t.Errorf("drill: %v", p)
 	}
@@ -192,10 +192,10 @@ func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 	if !found["shop"] || !found["drill"] {
 		t.Errorf("list: %s", list)
 	}
-	_, ann := s.sdk(t, "ann", nil, client.SessionConfig{})
-	take(t, ann, "lathe", 1)
-	take(t, ann, "press", 2)
-	take(t, ann, "drill", 6)
+	_, ann := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
+	mustCheckout(t, ann, "lathe", 1)
+	mustCheckout(t, ann, "press", 2)
+	mustCheckout(t, ann, "drill", 6)
 	if n := s.inUse(t, "shop"); n != 1 {
 		t.Errorf("%d of shop in use", n)
 	}

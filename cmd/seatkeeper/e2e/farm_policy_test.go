@@ -21,17 +21,17 @@ type secureFarm struct {
 
 func startSecureFarm(t *testing.T) *secureFarm {
 	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
-	f := &secureFarm{farm: &farm{dir: t.TempDir(), story: &story{Cluster: s.Cluster, t: t}}, secure: s, admin: s.settings("ann", s.bootstrap())}
-	follower := without(s.Nodes, s.ready(f.admin))[0]
+	f := &secureFarm{farm: &farm{dir: t.TempDir(), story: &story{Cluster: s.Cluster, t: t}}, secure: s, admin: s.clientEnv("ann", s.bootstrap())}
+	follower := withoutNode(s.Nodes, s.waitForLeader(f.admin))[0]
 	withRole := func(role string) map[string]string {
 		token, _ := s.cli(0, f.admin, "token", "create", "--role", role)
-		env := s.settings("ann", strings.TrimSpace(token))
+		env := s.clientEnv("ann", strings.TrimSpace(token))
 		env["SEATKEEPER_ADDR"] = "https://" + follower.API
 		return env
 	}
-	solver := unshared("solver", farmSeats, lease.DefaultProfile)
+	solver := unsharedFeature("solver", farmSeats, lease.DefaultProfile)
 	solver.Profile += "\noverdraft: 1"
-	s.applyLicense(f.admin, solver, unshared("mesh", 4, lease.DefaultProfile))
+	s.applyLicense(f.admin, solver, unsharedFeature("mesh", 4, lease.DefaultProfile))
 	f.user = withRole("client")
 	f.scriptEnv, f.userEnv = environment(withRole("scheduler")), environment(f.user)
 	f.install(t)
@@ -39,7 +39,7 @@ func startSecureFarm(t *testing.T) *secureFarm {
 }
 
 func (f *secureFarm) applyPolicy(t *testing.T, policy string) {
-	f.secure.cli(0, f.admin, "policy", "apply", write(t, "policy.yaml", policy))
+	f.secure.cli(0, f.admin, "policy", "apply", writeTempFile(t, "policy.yaml", policy))
 }
 
 // realScheduler holds the shell commands that operate a job scheduler. They can use $SEATS and $JOB.
@@ -97,7 +97,7 @@ func (f *secureFarm) comparePolicies(t *testing.T, s realScheduler) {
 				t.Fatalf("seatkeeper run exits with %d, want the reason %q: %s", code, c.want, stderr)
 			}
 			result := fmt.Sprint(f.dir, "/result", i)
-			f.put("job", fmt.Sprintf("#!/bin/sh\nPATH='%s'\nseatkeeper run solver=%d --user root --booking \"$SEATKEEPER_BOOKING\" -- true; echo $? >%s\n",
+			f.writeScript("job", fmt.Sprintf("#!/bin/sh\nPATH='%s'\nseatkeeper run solver=%d --user root --booking \"$SEATKEEPER_BOOKING\" -- true; echo $? >%s\n",
 				strings.TrimSpace(f.sh(t, 0, "echo $PATH")), c.seats, result))
 			job := "JOB=" + strings.TrimSpace(f.sh(t, 0, fmt.Sprintf("SEATS=%d; %s", c.seats, s.submit))) + "; "
 			switch {

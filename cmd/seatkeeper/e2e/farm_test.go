@@ -33,7 +33,7 @@ type farm struct {
 
 // thirdPartySolve is the version of "solve" that simulates a third-party license server. Each seat is a file, and
 // bookings are ignored.
-const foreignSolve = `for seat in 1 2 3 4 5; do
+const thirdPartySolve = `for seat in 1 2 3 4 5; do
 	if (set -C; echo "$(id -un) $(uname -n) solver 1" >"$FARM/seats/$seat") 2>/dev/null; then
 		"$@"; status=$?
 		rm "$FARM/seats/$seat"
@@ -50,20 +50,20 @@ func onBothFarms(t *testing.T, test func(*testing.T, *farm)) {
 }
 
 func startFarm(t *testing.T, mirrored bool) *farm {
-	features := []dev.SampleFeature{unshared("mesh", 1, lease.DefaultProfile)}
+	features := []dev.SampleFeature{unsharedFeature("mesh", 1, lease.DefaultProfile)}
 	if !mirrored {
-		features = append(features, unshared("solver", farmSeats, lease.DefaultProfile))
+		features = append(features, unsharedFeature("solver", farmSeats, lease.DefaultProfile))
 	}
 	f := &farm{dir: t.TempDir(), story: startStory(t, features...), mirrored: mirrored}
 	f.scriptEnv = []string{"SEATKEEPER_ADDR=" + f.Address()}
 	f.userEnv = f.scriptEnv
 	f.install(t)
-	f.standIn("solve", `exec seatkeeper run solver -- "$@"`)
+	f.mockProgram("solve", `exec seatkeeper run solver -- "$@"`)
 	if mirrored {
-		f.standIn("solve", foreignSolve)
-		f.put("seats/total", fmt.Sprintln("total solver", farmSeats))
-		f.standIn("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
-		f.put("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
+		f.mockProgram("solve", thirdPartySolve)
+		f.writeScript("seats/total", fmt.Sprintln("total solver", farmSeats))
+		f.mockProgram("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
+		f.writeScript("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
 		start(t, []string{"SEATKEEPER_ADDR=" + f.Address()}, "mirror", "--config", f.dir+"/mirror.yaml")
 	}
 	f.waitFree(t, farmSeats)
@@ -79,17 +79,17 @@ func (f *farm) install(t *testing.T) {
 			return err
 		}
 		text, err := fs.ReadFile(examples, name)
-		f.put(name, moved.Replace(string(text)))
+		f.writeScript(name, moved.Replace(string(text)))
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
-	f.settings("")
-	f.standIn("logger", `echo "$@" >>"$FARM/syslog"`)
+	f.writeSettings("")
+	f.mockProgram("logger", `echo "$@" >>"$FARM/syslog"`)
 }
 
 // writeScript writes an executable file in the farm's directory.
-func (f *farm) put(name, text string) {
+func (f *farm) writeScript(name, text string) {
 	path := filepath.Join(f.dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		f.t.Fatal(err)
@@ -100,20 +100,20 @@ func (f *farm) put(name, text string) {
 }
 
 // mockProgram puts a shell script first in the PATH.
-func (f *farm) standIn(name, script string) {
-	f.put("bin/"+name, "#!/bin/sh\nFARM="+f.dir+"\n"+script+"\n")
+func (f *farm) mockProgram(name, script string) {
+	f.writeScript("bin/"+name, "#!/bin/sh\nFARM="+f.dir+"\n"+script+"\n")
 }
 
 // writeSettings writes the settings file of the scheduler scripts. The lines in more override the defaults.
-func (f *farm) settings(more string) {
-	f.put("settings", fmt.Sprintf("%s\nFEATURES='solver mesh'\nPATH='%s/bin:%s'\nGORACE='%s'\nWAIT=2m\n%s\n",
+func (f *farm) writeSettings(more string) {
+	f.writeScript("settings", fmt.Sprintf("%s\nFEATURES='solver mesh'\nPATH='%s/bin:%s'\nGORACE='%s'\nWAIT=2m\n%s\n",
 		strings.Join(f.scriptEnv, "\n"), f.dir, os.Getenv("PATH"), os.Getenv("GORACE"), more))
 }
 
 // shell returns a command that runs a shell line in the farm's directory, with a user's environment.
 func (f *farm) shell(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
-	cmd.Dir, cmd.WaitDelay = f.dir, patience
+	cmd.Dir, cmd.WaitDelay = f.dir, waitTimeout
 	cmd.Env = append(dev.WithoutSettings(os.Environ()), "SLURM_CONF="+f.dir+"/slurm.conf", "PATH="+f.dir+"/bin:"+os.Getenv("PATH")+":/usr/sbin")
 	cmd.Env = append(cmd.Env, f.userEnv...)
 	return cmd
@@ -133,7 +133,7 @@ func (f *farm) sh(t *testing.T, want int, line string) string {
 }
 
 // startDaemon runs a shell line in the background until the test ends, and waits until the command ready succeeds.
-func (f *farm) daemon(t *testing.T, line, ready string) {
+func (f *farm) startDaemon(t *testing.T, line, ready string) {
 	cmd := f.shell(t.Context(), "exec "+line)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 5 * time.Second // after a failed test, slurmd would wait for the remaining jobs

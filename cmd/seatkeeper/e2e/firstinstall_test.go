@@ -20,7 +20,7 @@ import (
 // The test runs the manual's package installation steps as written, except that three directories and loopback
 // addresses replace the three machines.
 func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	blocks := installBlocks(t, "Three hosts: Debian, Ubuntu, Red Hat")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))
@@ -30,9 +30,9 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, machines := t.TempDir(), t.TempDir()
-	page := newFollowed(t, dir)
-	page.standIn("scp", fmt.Sprintf(`to=${2#root@}; mkdir -p "%s/${to%%%%:*}" && cp "$1" "%s/${to%%%%:*}/${to##*/}"`, machines, machines))
-	page.standIn("ssh", fmt.Sprintf(`echo "$2" > "%s/${1#root@}/done"`, machines))
+	page := newDocRunner(t, dir)
+	page.mockProgram("scp", fmt.Sprintf(`to=${2#root@}; mkdir -p "%s/${to%%%%:*}" && cp "$1" "%s/${to%%%%:*}/${to##*/}"`, machines, machines))
+	page.mockProgram("ssh", fmt.Sprintf(`echo "$2" > "%s/${1#root@}/done"`, machines))
 	page.run(strings.ReplaceAll(blocks[0], "acme+1b2c3d4e+AbCd", vendor.Vendor.VerifierKey))
 	page.run(blocks[1])
 
@@ -72,7 +72,7 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 			return nil
 		})
 	}
-	document := write(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{licensed("cad", 2, patientProfile)}, time.Now().AddDate(0, 0, -1))))
+	document := writeTempFile(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{sampleFeature("cad", 2, longGraceProfile)}, time.Now().AddDate(0, 0, -1))))
 	if code, _, stderr := run(t, nil, "license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", filepath.Join(dir, "floating.lic")); code != 0 {
 		t.Fatal(stderr)
 	}
@@ -104,7 +104,7 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 func TestCertificateGuideCreatesTheFilesThatItLists(t *testing.T) {
 	section := sectionOf(t, "docs/deploy/install-by-hand.md", "Create certificates")
 	dir := t.TempDir()
-	newFollowed(t, dir).run(shellBlocks(section)[0])
+	newDocRunner(t, dir).run(shellBlocks(section)[0])
 	files, err := os.ReadDir(filepath.Join(dir, "pki"))
 	if err != nil || len(files) != strings.Count(section, "| `pki/") {
 		t.Fatalf("the commands created %v (%v), which are not the listed files", files, err)
@@ -122,11 +122,11 @@ func TestKubernetesInstallGuideCreatesTheSecretsThatTheChartMounts(t *testing.T)
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))
 	}
 	dir := t.TempDir()
-	page := newFollowed(t, dir)
-	page.standIn("kubectl", `[ "$3" = create ] || exit 0
+	page := newDocRunner(t, dir)
+	page.mockProgram("kubectl", `[ "$3" = create ] || exit 0
 name=$6; shift 6
 for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*=}" "cluster/$name/${from%%=*}"; done`)
-	page.standIn("helm", `[ "$1 $2 $3" = "install seatkeeper deploy/helm/seatkeeper" ] && ls "$7" >/dev/null`)
+	page.mockProgram("helm", `[ "$1 $2 $3" = "install seatkeeper deploy/helm/seatkeeper" ] && ls "$7" >/dev/null`)
 	page.run(blocks[0])
 	page.run(blocks[1])
 	for _, name := range []string{"seatkeeper-tls/tls.key", "seatkeeper-tls/ca.crt", "seatkeeper-gossip/gossip.key"} {

@@ -27,10 +27,10 @@ import (
 
 // This file has helpers that simulate abusive clients. Each one either finishes by itself or returns a function that stops it.
 
-func attack(addr string) (net.Conn, error) {
-	conn, err := net.DialTimeout("tcp", addr, patience)
+func dialWithDeadline(addr string) (net.Conn, error) {
+	conn, err := net.DialTimeout("tcp", addr, waitTimeout)
 	if err == nil {
-		err = conn.SetDeadline(time.Now().Add(patience))
+		err = conn.SetDeadline(time.Now().Add(waitTimeout))
 	}
 	return conn, err
 }
@@ -45,7 +45,7 @@ var malformedJSON = []string{
 func floodJSON(addr string, n int, sent *atomic.Int64) error {
 	paths := []string{"/v1/checkout", "/v1/renew", "/v1/checkin", "/v1/kill", "/v1/policy", "/v1/nowhere"}
 	for n > 0 {
-		conn, err := attack(addr)
+		conn, err := dialWithDeadline(addr)
 		if err != nil {
 			return err
 		}
@@ -77,15 +77,15 @@ func floodJSON(addr string, n int, sent *atomic.Int64) error {
 }
 
 // rawCodec is a gRPC codec that sends bytes without encoding them.
-type junk struct{}
+type rawCodec struct{}
 
-func (junk) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
-func (junk) Unmarshal([]byte, any) error   { return nil }
-func (junk) Name() string                  { return "proto" }
+func (rawCodec) Marshal(v any) ([]byte, error) { return *v.(*[]byte), nil }
+func (rawCodec) Unmarshal([]byte, any) error   { return nil }
+func (rawCodec) Name() string                  { return "proto" }
 
 // floodGRPC calls gRPC methods with bytes that are not valid protobuf messages.
 func floodGRPC(addr string, n int, sent *atomic.Int64) error {
-	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(junk{})))
+	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(rawCodec{})))
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func floodGRPC(addr string, n int, sent *atomic.Int64) error {
 			body[k] = 0xff // a tag that no message has
 		}
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 			defer cancel()
 			var none []byte
 			err := conn.Invoke(ctx, methods[i%len(methods)], &body, &none)
@@ -119,7 +119,7 @@ func floodRaw(addr string, n int, sent *atomic.Int64) error {
 	beginnings := []string{"", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "GET / HTTP/1.1\r\n", "\x16\x03\x01\x02\x00", "seatkeeper-raft 1 ", "\xf4\x15seatkeeper/seatkeeper"}
 	r := rand.NewChaCha8([32]byte{byte(n)})
 	for i := range n {
-		conn, err := attack(addr)
+		conn, err := dialWithDeadline(addr)
 		if err != nil {
 			return err
 		}
@@ -154,16 +154,16 @@ func floodPackets(addr string, n int, sent *atomic.Int64) error {
 }
 
 // http2Frame encodes one HTTP/2 frame.
-func frame(kind, flags byte, stream uint32, payload []byte) []byte {
+func http2Frame(kind, flags byte, stream uint32, payload []byte) []byte {
 	head := binary.BigEndian.AppendUint32(nil, uint32(len(payload))<<8|uint32(kind))
 	head = append(head, flags)
 	return append(binary.BigEndian.AppendUint32(head, stream), payload...)
 }
 
-const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 // checkoutHeaders is the HPACK header block that starts a gRPC checkout. It uses only the static table and literals.
-var callHeaders = func() []byte {
+var checkoutHeaders = func() []byte {
 	path := pb.Seats_Checkout_FullMethodName
 	block := append([]byte{0x83, 0x86, 0x04, byte(len(path))}, path...)
 	block = append(block, 0x01, 1, 'x', 0x0f, 0x10, 16)
@@ -174,15 +174,15 @@ var callHeaders = func() []byte {
 // floodFrames sends the HTTP/2 frames that next returns, until the server closes the connection or a deadline passes.
 // It never reads from the connection.
 func floodFrames(addr string, next func(i int) []byte) error {
-	conn, err := attack(addr)
+	conn, err := dialWithDeadline(addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
 	w := bufio.NewWriterSize(conn, 16<<10)
-	_, _ = w.WriteString(preface)
-	_, _ = w.Write(frame(4, 0, 0, nil))
+	_, _ = w.WriteString(http2Preface)
+	_, _ = w.Write(http2Frame(4, 0, 0, nil))
 	for i := range 50_000 {
 		if _, err := w.Write(next(i)); err != nil {
 			return nil // as expected, the server closed the connection or stopped reading
@@ -193,12 +193,12 @@ func floodFrames(addr string, next func(i int) []byte) error {
 
 // startSlowSenders opens n connections that send the start of a request and then one byte at a time. The returned
 // function closes them.
-func slow(t *testing.T, addr string, n int, begin string) (stop func()) {
+func startSlowSenders(t *testing.T, addr string, n int, begin string) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var g errgroup.Group
 	for range n {
-		conn, err := attack(addr)
+		conn, err := dialWithDeadline(addr)
 		if err != nil {
 			cancel()
 			t.Fatal(err)
@@ -222,10 +222,10 @@ func slow(t *testing.T, addr string, n int, begin string) (stop func()) {
 }
 
 // gigabyteBody is a request body of 1 GiB that counts how many bytes were read from it.
-type gigabyte struct{ taken atomic.Int64 }
+type gigabyteBody struct{ bytesRead atomic.Int64 }
 
-func (g *gigabyte) Read(p []byte) (int, error) {
-	if g.taken.Add(int64(len(p))) > 1<<30 {
+func (g *gigabyteBody) Read(p []byte) (int, error) {
+	if g.bytesRead.Add(int64(len(p))) > 1<<30 {
 		return 0, io.EOF
 	}
 	return len(p), nil

@@ -21,7 +21,7 @@ import (
 
 // memoryMiB returns the memory that a node's Go runtime has obtained from the operating system. The value never
 // decreases, and does not include the race detector's overhead.
-func memory(t *testing.T, n *dev.Node) int {
+func memoryMiB(t *testing.T, n *dev.Node) int {
 	t.Helper()
 	resp, err := http.Get("http://" + n.API + "/metrics")
 	if err != nil {
@@ -32,7 +32,7 @@ func memory(t *testing.T, n *dev.Node) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken, err := strconv.ParseFloat(strings.TrimSpace(between(string(text), "\ngo_memstats_sys_bytes ", "\n")), 64)
+	taken, err := strconv.ParseFloat(strings.TrimSpace(textBetween(string(text), "\ngo_memstats_sys_bytes ", "\n")), 64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func memory(t *testing.T, n *dev.Node) int {
 const floodMemory = 256
 
 // startNormalClient starts a well-behaved client that checks a seat out and in until stop is called. A denial fails the test.
-func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Duration)) {
+func (s *story) startNormalClient(t *testing.T) (stop func() (cycles int, slowest time.Duration)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
@@ -53,7 +53,7 @@ func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Durat
 	var slowest time.Duration
 	go func() {
 		defer close(ended)
-		w := s.newWeb(t, "quiet", nil)
+		w := s.newWebSession(t, "quiet", nil)
 		for try := 0; ctx.Err() == nil; {
 			begun := time.Now()
 			var held pb.CheckoutResponse
@@ -88,18 +88,18 @@ func (s *story) quiet(t *testing.T) (stop func() (cycles int, slowest time.Durat
 // The test sends the leader 100,000 malformed requests, floods of connections, frames and packets, slow requests and
 // gigabyte bodies, all at once. The leader's memory must stay bounded, and a normal client must still be served.
 func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
-	inFull(t)
-	s := startStory(t, licensed("cad", 100, longProfile))
+	skipIfShort(t)
+	s := startStory(t, sampleFeature("cad", 100, longTTLProfile))
 	target := s.leader(t)
-	before := memory(t, target)
-	stop := s.quiet(t)
+	before := memoryMiB(t, target)
+	stop := s.startNormalClient(t)
 	stopSlow := []func(){
-		slow(t, target.API, 200, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nX-Slow: "),
-		slow(t, target.API, 200, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n{"),
-		slow(t, target.API, 200, preface[:20]),
-		slow(t, target.API, 100, "\x16\x03\x01\x02"),
-		slow(t, target.Raft, 150, "seatkeeper-raft 1 "),
-		slow(t, target.Gossip, 80, "\xf4"),
+		startSlowSenders(t, target.API, 200, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nX-Slow: "),
+		startSlowSenders(t, target.API, 200, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n{"),
+		startSlowSenders(t, target.API, 200, http2Preface[:20]),
+		startSlowSenders(t, target.API, 100, "\x16\x03\x01\x02"),
+		startSlowSenders(t, target.Raft, 150, "seatkeeper-raft 1 "),
+		startSlowSenders(t, target.Gossip, 80, "\xf4"),
 	}
 	var sent atomic.Int64
 	var g errgroup.Group
@@ -120,18 +120,18 @@ func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 		flood("garbage to "+what, func() error { return floodRaw(addr, 700, &sent) })
 	}
 	flood("packets", func() error { return floodPackets(target.Gossip, 20_000, &sent) })
-	reset := frame(3, 0, 0, []byte{0, 0, 0, 8})
+	reset := http2Frame(3, 0, 0, []byte{0, 0, 0, 8})
 	for what, next := range map[string]func(i int) []byte{
-		"pings":    func(int) []byte { return frame(6, 0, 0, make([]byte, 8)) },
-		"settings": func(int) []byte { return frame(4, 0, 0, nil) },
+		"pings":    func(int) []byte { return http2Frame(6, 0, 0, make([]byte, 8)) },
+		"settings": func(int) []byte { return http2Frame(4, 0, 0, nil) },
 		"rapid resets": func(i int) []byte {
 			id := uint32(2*i + 1)
 			reset := append([]byte{}, reset...)
 			reset[5], reset[6], reset[7], reset[8] = byte(id>>24), byte(id>>16), byte(id>>8), byte(id)
-			return append(frame(1, 4, id, callHeaders), reset...)
+			return append(http2Frame(1, 4, id, checkoutHeaders), reset...)
 		},
-		"unfinished streams": func(i int) []byte { return frame(1, 4, uint32(2*i+1), callHeaders) },
-		"endless headers":    func(i int) []byte { return frame(9, 0, 1, make([]byte, 1000)) },
+		"unfinished streams": func(i int) []byte { return http2Frame(1, 4, uint32(2*i+1), checkoutHeaders) },
+		"endless headers":    func(i int) []byte { return http2Frame(9, 0, 1, make([]byte, 1000)) },
 	} {
 		for range 3 {
 			flood(what, func() error { return floodFrames(target.API, next) })
@@ -148,7 +148,7 @@ func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	}
 	cycles, slowest := stop()
 	lasted := time.Since(began)
-	peak := memory(t, target)
+	peak := memoryMiB(t, target)
 	t.Logf("%d malformed requests; %d MiB before, %d MiB at most; the normal client made %d rounds in %s, the slowest took %s", sent.Load(), before, peak, cycles, lasted, slowest)
 	if n := sent.Load(); n < 100_000 {
 		t.Errorf("%d malformed requests were sent, want 100,000", n)
@@ -160,12 +160,12 @@ func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 		t.Errorf("the normal client made %d rounds in %s, the slowest took %s", cycles, lasted, slowest)
 	}
 	s.checkout(t, "cad", "after", "ws1")
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
 // sendGigabyte sends a chunked body of a gigabyte, which must be refused early.
 func sendGigabyte(ctx context.Context, addr string) error {
-	body := &gigabyte{}
+	body := &gigabyteBody{}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/v1/checkout", body)
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func sendGigabyte(ctx context.Context, addr string) error {
 			return fmt.Errorf("got status %s", resp.Status)
 		}
 	}
-	if n := body.taken.Load(); n > 64<<20 {
+	if n := body.bytesRead.Load(); n > 64<<20 {
 		return fmt.Errorf("%d bytes were read (%v)", n, err)
 	}
 	return nil

@@ -30,11 +30,11 @@ var (
 // The pool mirrors a third-party license server with 23 seats. External checkouts hold three of them, which leaves 20
 // for the pods.
 func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	const seats, killEvery, seed = 20, 20, 1
 	_, ready := startDevProcess(t)
-	foreign, outsiders := lmstatFile{t, write(t, "lmstat.txt", ""), seats + 3}, []string{"ann ws1", "bob ws2", "eve ws3"}
-	foreign.list(outsiders...)
+	foreign, outsiders := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), seats + 3}, []string{"ann ws1", "bob ws2", "eve ws3"}
+	foreign.setHolders(outsiders...)
 	foreign.startMirror(ready)
 	foreign.awaitInUse(ready, 3)
 	kube := kubetest.Start(t, *kubernetes)
@@ -59,7 +59,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 				if len(running) > seats {
 					t.Fatalf("%d pods were admitted at the same time", len(running))
 				}
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				t.Fatalf("%d pods run after %d have ended: %s", len(running), ended, gate.stderr.String())
 			}
 		}
@@ -88,7 +88,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		for _, p := range running[1:] {
 			holders = append(holders, "root "+p.Metadata.Name)
 		}
-		foreign.list(holders...)
+		foreign.setHolders(holders...)
 		since := time.Now()
 		if name := running[0].Metadata.Name; ended%3 == 2 {
 			kube.Delete(name)
@@ -109,17 +109,17 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		slices.Sort(list)
 		t.Logf("seed %d, %d pods, gate killed %v; between two users of a seat: median %v, longest %v", seed, len(list), killed, list[len(list)/2], list[len(list)-1])
 	}
-	runAt(ready, t, 0, "run", "flow", "-n", fmt.Sprint(seats), "--wait", patience.String(), "--", "true") // no booking is left
+	runAt(ready, t, 0, "run", "flow", "-n", fmt.Sprint(seats), "--wait", waitTimeout.String(), "--", "true") // no booking is left
 	foreign.awaitInUse(ready, 3)
 }
 
 func TestKubernetesGateReportsWhyItCannotStart(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	_, ready := startDevProcess(t)
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
 	defer refusing.Close()
 	runAt(ready, t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
-	runAt(ready, t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", write(t, "ca", "text"))
+	runAt(ready, t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", writeTempFile(t, "ca", "text"))
 	flags := []string{"gate", "kubernetes", "--server", refusing.URL, "--name", "test"}
 	for _, invalid := range []string{"--user-from=label", "--project-from=label", "--start-timeout=1ms", "--before-gate=example.com/gpu",
 		"--leader-election=", "--leader-election=gate", "--leader-election=a/../b", "--leader-election=a/" + strings.Repeat("b", 254)} {
@@ -138,14 +138,14 @@ func TestKubernetesGateReportsWhyItCannotStart(t *testing.T) {
 }
 
 func TestKubernetesGateWithTheWrongRoleWaitsForANewAccessToken(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	s := startKubeSite(t, "")
-	s.applyLicense(s.admin, unshared("cad", 2, patientProfile))
+	s.applyLicense(s.admin, unsharedFeature("cad", 2, longGraceProfile))
 	viewer, _ := s.cli(0, s.admin, "token", "create", "--role", "viewer")
 	for name, flags := range map[string][]string{"alone": nil, "elected": {"--leader-election", "default/gate"}} {
 		c, env := &kubeCase{s.kube.In(name), s}, maps.Clone(s.gateEnv)
 		delete(env, "SEATKEEPER_TOKEN")
-		env["SEATKEEPER_TOKEN_FILE"] = write(t, "token", viewer)
+		env["SEATKEEPER_TOKEN_FILE"] = writeTempFile(t, "token", viewer)
 		c.Create("a", "cad")
 		gate := start(t, environment(env), slices.Concat([]string{"gate", "kubernetes", "--name", "test", "--namespace", name, "--listen", "127.0.0.1:0"}, s.kube.GateFlags, flags)...)
 		c.await("the health report", "^503 .*role viewer", readinessOf(t, gate))
@@ -162,9 +162,9 @@ func TestKubernetesGateWithTheWrongRoleWaitsForANewAccessToken(t *testing.T) {
 }
 
 func TestOrphanedBookingsAreListedAndCanceled(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	s := startKubeSite(t, "")
-	s.applyLicense(s.admin, unshared("cad", 3, patientProfile))
+	s.applyLicense(s.admin, unsharedFeature("cad", 3, longGraceProfile))
 	c := &kubeCase{s.kube.In("removed"), s}
 	c.Create("finished", "cad")
 	c.Create("running", "cad")

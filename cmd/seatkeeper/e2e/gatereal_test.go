@@ -43,15 +43,15 @@ type kubeSite struct {
 func startKubeSite(t *testing.T, programs string) *kubeSite {
 	s := &kubeSite{secureStory: startSecure(t, func(c *config.Config) { c.ACL.Required = true }), kube: kubetest.Start(t, programs)}
 	eventually(t, "the first access token", func() error {
-		code, out, stderr := run(t, s.settings("ann", ""), "acl", "bootstrap")
-		if s.admin = s.settings("ann", strings.TrimSpace(out)); code != 0 {
+		code, out, stderr := run(t, s.clientEnv("ann", ""), "acl", "bootstrap")
+		if s.admin = s.clientEnv("ann", strings.TrimSpace(out)); code != 0 {
 			return fmt.Errorf("%s", stderr)
 		}
 		return nil
 	})
-	leader := s.ready(s.admin)
+	leader := s.waitForLeader(s.admin)
 	token, _ := s.cli(0, s.admin, "token", "create", "--role", "scheduler")
-	s.gateEnv = s.settings("ann", strings.TrimSpace(token))
+	s.gateEnv = s.clientEnv("ann", strings.TrimSpace(token))
 	s.gateEnv["SEATKEEPER_ADDR"] = "https://" + s.Nodes[(slices.Index(s.Nodes, leader)+1)%len(s.Nodes)].API
 	return s
 }
@@ -62,10 +62,10 @@ func TestGateWithARealControlPlane(t *testing.T) {
 	}
 	s := startKubeSite(t, *kubernetes)
 	s.kube.StartControllers()
-	features := []dev.SampleFeature{unshared("cad", 10, patientProfile), unshared("mesh", 2, patientProfile)}
+	features := []dev.SampleFeature{unsharedFeature("cad", 10, longGraceProfile), unsharedFeature("mesh", 2, longGraceProfile)}
 	for i := range gateRules {
 		for _, user := range []string{"ann", "bob"} {
-			f := unshared(fmt.Sprint(user, i), 5, patientProfile)
+			f := unsharedFeature(fmt.Sprint(user, i), 5, longGraceProfile)
 			f.Profile += "\noverdraft: 2"
 			features = append(features, f)
 		}
@@ -387,7 +387,7 @@ func testGatePolicy(c *kubeCase) {
 	for section, rules := range sections {
 		policy += section + ":\n" + rules
 	}
-	c.site.cli(0, c.site.admin, "policy", "apply", write(c.T, "policy.yaml", policy))
+	c.site.cli(0, c.site.admin, "policy", "apply", writeTempFile(c.T, "policy.yaml", policy))
 	c.startGate()
 	for i, r := range gateRules {
 		for user, want := range map[string]int{"ann": r.ann, "bob": r.bob} {

@@ -51,11 +51,11 @@ func TestGridEngineAppliesThePolicyLikeSeatkeeperRun(t *testing.T) {
 	f := startSecureFarm(t)
 	cell := []string{"SGE_ROOT=" + f.dir, "SGE_CELL=default", "SGE_QMASTER_PORT=6444", "SGE_EXECD_PORT=6445", "LD_LIBRARY_PATH=/usr/lib/gridengine"}
 	f.scriptEnv, f.userEnv = append(f.scriptEnv, cell...), append(f.userEnv, append(cell, "SGE_ND=1", "PACKAGES="+packages)...)
-	f.settings("WAIT=10ms")
+	f.writeSettings("WAIT=10ms")
 	f.sh(t, 0, gridEngineSpool)
-	f.daemon(t, "sge_qmaster >sge_qmaster.log 2>&1", "qconf -sh")
+	f.startDaemon(t, "sge_qmaster >sge_qmaster.log 2>&1", "qconf -sh")
 	f.sh(t, 0, gridEngineQueue)
-	f.daemon(t, "sge_execd >sge_execd.log 2>&1", "qhost -F solver | grep gl:solver=5")
+	f.startDaemon(t, "sge_execd >sge_execd.log 2>&1", "qhost -F solver | grep gl:solver=5")
 
 	// With -V, the prolog starts with the user's access token, which cannot book seats.
 	f.comparePolicies(t, realScheduler{
@@ -70,7 +70,7 @@ func TestGridEngineAppliesThePolicyLikeSeatkeeperRun(t *testing.T) {
 	t.Run("seats per slot", func(t *testing.T) {
 		f.sh(t, 0, "qsub -b y -cwd -pe smp 2 -l mesh=1 sleep 600")
 		f.until(t, `. ./jobs.sh; ask booking list | awk '$2 == "mesh" && $4 == 2' | grep ge-`)
-		f.settings("BOOK_FOR=3h")
+		f.writeSettings("BOOK_FOR=3h")
 		f.sh(t, 0, ". ./jobs.sh; gridengine/extend && ask booking list | grep -E ' [23]h'")
 		f.sh(t, 0, "qdel -u root")
 		f.until(t, `. ./jobs.sh; [ "$(free_seats mesh)" = 4 ]`)

@@ -52,7 +52,7 @@ func TestServerSurvivesSIGHUPDuringStartup(t *testing.T) {
 // If a server is started with SIGHUP ignored, as nohup does, then no SIGHUP may terminate it, however early the signal arrives.
 func TestServerStartedWithSIGHUPIgnoredIsNeverKilledByIt(t *testing.T) {
 	t.Parallel()
-	config := write(t, "wrong.yaml", "no_such_key: 1\n")
+	config := writeTempFile(t, "wrong.yaml", "no_such_key: 1\n")
 	sent, servers := 0, 20
 	if testing.Short() { // make test-e2e runs all 20
 		servers = 5
@@ -93,7 +93,7 @@ func TestServerStartedWithSIGHUPIgnoredIsNeverKilledByIt(t *testing.T) {
 }
 
 // listenForReadiness opens a notification socket, as systemd does. The returned function waits for the message READY=1.
-func readiness(t *testing.T) (socket string, ready func() error) {
+func listenForReadiness(t *testing.T) (socket string, ready func() error) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Net: "unixgram", Name: socket})
@@ -103,7 +103,7 @@ func readiness(t *testing.T) (socket string, ready func() error) {
 	t.Cleanup(func() { l.Close() })
 	return socket, func() error {
 		told := make([]byte, 64)
-		if err := l.SetReadDeadline(time.Now().Add(patience)); err != nil {
+		if err := l.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 			return err
 		}
 		n, err := l.Read(told)
@@ -125,7 +125,7 @@ func TestServerAndAgentNotifySystemdAndThenAcceptReloads(t *testing.T) {
 		"server": {"server", "--config", d.Nodes[0].Config},
 		"agent":  {"agent", "--addr", d.Nodes[0].API, "--socket", filepath.Join(t.TempDir(), "s"), "--state-dir", filepath.Join(t.TempDir(), "state")},
 	} {
-		socket, ready := readiness(t)
+		socket, ready := listenForReadiness(t)
 		p := start(t, []string{"NOTIFY_SOCKET=" + socket}, args...)
 		if err := ready(); err != nil {
 			t.Fatalf("%s: %v: %s", name, err, p.stderr.String())
@@ -156,8 +156,8 @@ func TestReloadSwitchesCertificatesAndLogsSettingsThatNeedARestart(t *testing.T)
 		return fmt.Sprintf("name: n1\ndata_dir: %[1]s/data\napi: {bind: 127.0.0.1:%[2]d}\nraft: {bind: 127.0.0.1:%[3]d}\ngossip: {bind: 127.0.0.1:%[4]d}\n"+
 			"tls: {cert: %[1]s/%[5]s.pem, key: %[1]s/%[5]s-key.pem, ca: %[1]s/ca.pem}\nlimits: {connections: %[6]d}\n", dir, port, port+1, port+2, pair, connections)
 	}
-	file := write(t, "node.yaml", config("old", 100))
-	socket, ready := readiness(t)
+	file := writeTempFile(t, "node.yaml", config("old", 100))
+	socket, ready := listenForReadiness(t)
 	p := start(t, []string{"NOTIFY_SOCKET=" + socket}, "server", "--config", file)
 	if err := ready(); err != nil {
 		t.Fatalf("%v: %s", err, p.stderr.String())

@@ -21,7 +21,7 @@ func TestHealthCommandReportsWhetherTheLocalNodeIsReady(t *testing.T) {
 	port := takePorts(t)
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
 	// The node tries to join a cluster that does not exist, so it is live but not ready.
-	config := write(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: 0.0.0.0:%d, advertise: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\nbootstrap_expect: 0\njoin: [%s]\ninsecure: true\n",
+	config := writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: 0.0.0.0:%d, advertise: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\nbootstrap_expect: 0\njoin: [%s]\ninsecure: true\n",
 		filepath.Join(t.TempDir(), "n1"), port, address(port), address(port+1), address(port+2), address(port+dev.PortsPerNode)))
 	health := func(args ...string) (int, string, string) {
 		return run(t, nil, append([]string{"health", "--config", config}, args...)...)

@@ -24,7 +24,7 @@ import (
 )
 
 func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	// Under the race detector, SQLite would take many minutes to store and summarize a year.
 	binary := filepath.Join(t.TempDir(), "seatkeeper")

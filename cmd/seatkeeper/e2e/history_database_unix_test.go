@@ -11,13 +11,13 @@ import (
 )
 
 func TestOverwrittenUsageDatabaseExportKeepsItsOwnerAndGroup(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a file to another user")
 	}
 	t.Parallel()
 	const owner, group = 472, 473
-	file := write(t, "usage.db", "")
+	file := writeTempFile(t, "usage.db", "")
 	if err := os.Chown(file, owner, group); err != nil {
 		t.Fatal(err)
 	}

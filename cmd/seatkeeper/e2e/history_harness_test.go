@@ -28,7 +28,7 @@ import (
 // historyProfile lets a lease outlast a test without heartbeats.
 var historyProfile = lease.Profile{Lifespan: 30 * time.Minute, Grace: time.Minute}
 
-var historyFeatures = []dev.SampleFeature{unshared("cad", 4, historyProfile), unshared("solver", 1, historyProfile)}
+var historyFeatures = []dev.SampleFeature{unsharedFeature("cad", 4, historyProfile), unsharedFeature("solver", 1, historyProfile)}
 
 // historyCluster is a cluster together with the periods in which the test has used it.
 type historyCluster struct {
@@ -49,7 +49,7 @@ func startHistoryCluster(t *testing.T, nodes int) *historyCluster {
 	t.Helper()
 	d := newCluster(t, programUnderTest(t), nodes)
 	for _, n := range d.Nodes {
-		configure(n, t, func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
+		updateNodeConfig(n, t, func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
 	}
 	h := &historyCluster{story: startConfigured(t, d, historyFeatures)}
 	h.defineGroups(t)
@@ -58,7 +58,7 @@ func startHistoryCluster(t *testing.T, nodes int) *historyCluster {
 
 func (h *historyCluster) defineGroups(t *testing.T) {
 	t.Helper()
-	h.must(t, h.Nodes, "policy", "apply", write(t, "policy.yaml", "groups:\n  - {name: design, members: [ann, bob]}\n  - {name: analysis, members: [cy, keeper]}\n"))
+	h.mustRun(t, h.Nodes, "policy", "apply", writeTempFile(t, "policy.yaml", "groups:\n  - {name: design, members: [ann, bob]}\n  - {name: analysis, members: [cy, keeper]}\n"))
 }
 
 func (h *historyCluster) settingsFor(nodes []*dev.Node) config.Client {
@@ -103,7 +103,7 @@ func (h *historyCluster) try(t *testing.T, nodes []*dev.Node, args ...string) (c
 }
 
 // mustRun is like try for a command that must succeed. It returns stdout followed by stderr.
-func (h *historyCluster) must(t *testing.T, nodes []*dev.Node, args ...string) string {
+func (h *historyCluster) mustRun(t *testing.T, nodes []*dev.Node, args ...string) string {
 	t.Helper()
 	code, stdout, stderr := h.try(t, nodes, args...)
 	if code != cli.ExitOK {
@@ -194,7 +194,7 @@ func (h *historyCluster) release(t *testing.T, seat heldSeat) [2]time.Time {
 }
 
 // assertStillHeld checks that seat is active and is the only lease of solver.
-func (h *historyCluster) stillHolds(t *testing.T, seat heldSeat) {
+func (h *historyCluster) assertStillHeld(t *testing.T, seat heldSeat) {
 	t.Helper()
 	if got := h.leases(t, "solver"); len(got) != 1 || got[0].Id != seat.id || got[0].State != "active" {
 		t.Errorf("the leases of solver are %v, want lease %d", got, seat.id)
@@ -280,7 +280,7 @@ func (h *historyCluster) useAllSeats(t *testing.T) (used []heldSeat, denied []st
 
 // recordPeriod generates usage in a new period, and checks that the leader's reports on that period match it. The
 // argument kept is the number of seats of solver that the user "keeper" holds throughout the period.
-func (h *historyCluster) work(t *testing.T, kept int32) *closedPeriod {
+func (h *historyCluster) recordPeriod(t *testing.T, kept int32) *closedPeriod {
 	t.Helper()
 	p := &closedPeriod{from: h.nextSecond(t)}
 	used, denied := h.useAllSeats(t)
@@ -391,7 +391,7 @@ func (h *historyCluster) reportsOf(t *testing.T, n *dev.Node, start, end time.Ti
 	t.Helper()
 	c := h.dial(t, n)
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	from, to := start.Format(time.RFC3339), end.Format(time.RFC3339)
 	var r historyReports

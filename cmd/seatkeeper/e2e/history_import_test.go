@@ -16,7 +16,7 @@ import (
 )
 
 func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startSecure(t, nil)
 	h := &historyCluster{story: &story{Cluster: s.Cluster, t: t}, settings: config.Client{CACert: filepath.Join(s.pki, "ca.pem"),
@@ -24,7 +24,7 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	t.Cleanup(func() { h.conn.Close() })
 	h.awaitFirstStart(t)
 	day := time.Now().UTC().AddDate(0, 0, -30)
-	log := write(t, "lmgrd.log", fmt.Sprintf(` 8:00:00 (lmgrd) TIMESTAMP %s
+	log := writeTempFile(t, "lmgrd.log", fmt.Sprintf(` 8:00:00 (lmgrd) TIMESTAMP %s
  9:00:00 (flex) OUT: "fem" ann@ws1  (2 licenses)
  9:30:00 (flex) DENIED: "fem" eve@ws5  (Licensed number of users already reached. (-4,342))
  9:45:00 (flex) OUT: fem
@@ -45,7 +45,7 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	}
 	withToken("mirror")
 	for _, want := range []string{"lmgrd.log:4: not understood", "had been imported before: 3"} {
-		if out := h.must(t, up, "usage", "import", "--tenant", "lab", log, "--zone", "UTC"); !strings.Contains(out, want) || !strings.Contains(out, down.Name) {
+		if out := h.mustRun(t, up, "usage", "import", "--tenant", "lab", log, "--zone", "UTC"); !strings.Contains(out, want) || !strings.Contains(out, down.Name) {
 			t.Errorf("the summary lacks %q or the node that is down:\n%s", want, out)
 		} else {
 			t.Log(out)
@@ -62,14 +62,14 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	if err := check(up[0]); err != nil {
 		t.Error(err)
 	}
-	t.Log(h.must(t, up, "usage", "renewal", "--tenant", "lab"), h.must(t, up, "usage"), h.must(t, up, "denials"))
+	t.Log(h.mustRun(t, up, "usage", "renewal", "--tenant", "lab"), h.mustRun(t, up, "usage"), h.mustRun(t, up, "denials"))
 	startNode(t, down)
 	eventually(t, "the import on the node that was down", func() error { return check(down) })
 
 	stopNode(down)
 	var list pb.DebugLogListResponse
-	mustJSON(t, h.must(t, up, "usage", "imports", "list", "--tenant", "lab", "-o", "json"), &list)
-	h.must(t, up, "usage", "imports", "remove", "--tenant", "lab", fmt.Sprint(list.Imports[0].Id))
+	mustJSON(t, h.mustRun(t, up, "usage", "imports", "list", "--tenant", "lab", "-o", "json"), &list)
+	h.mustRun(t, up, "usage", "imports", "remove", "--tenant", "lab", fmt.Sprint(list.Imports[0].Id))
 	startNode(t, down)
 	for _, n := range h.Nodes {
 		eventually(t, "the removal on "+n.Name, func() error {
@@ -83,13 +83,13 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 }
 
 func TestDebugLogImportCanBePreviewedListedAndRemovedAfterDataLoss(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := startHistoryCluster(t, 1)
 	node := h.Nodes[0]
 	logOf := func(daysAgo int) string {
 		start := " 8:00:00 (lmgrd) TIMESTAMP " + time.Now().UTC().AddDate(0, 0, -daysAgo).Format("1/2/2006") + "\n"
-		return write(t, "lmgrd.log", start+strings.Repeat(" 9:00:00 (flex) OUT: \"fem\" \xc8\xe2\xe0\xed@ws1\n", 6)+"10:00:00 (lmgrd) x\n")
+		return writeTempFile(t, "lmgrd.log", start+strings.Repeat(" 9:00:00 (flex) OUT: \"fem\" \xc8\xe2\xe0\xed@ws1\n", 6)+"10:00:00 (lmgrd) x\n")
 	}
 	want := func(wantCode int, line string, texts ...string) string {
 		t.Helper()

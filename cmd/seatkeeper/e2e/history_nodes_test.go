@@ -24,11 +24,11 @@ import (
 // The test puts one cluster through each kind of failure that leases survive, while one lease stays active. The first
 // step compacts the log, so that no node can rebuild the first periods of its history by replaying the log.
 func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := startHistoryCluster(t, 3)
 	kept := h.hold(t, "keeper", "solver", 1)
-	h.work(t, 1)
+	h.recordPeriod(t, 1)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
@@ -47,7 +47,7 @@ func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
 			if n := len(h.periods); len(whole.usage.Records) != 3*n || len(whole.denials.Denials) != 2*n {
 				t.Errorf("%d records and %d denials in %d periods", len(whole.usage.Records), len(whole.denials.Denials), n)
 			}
-			h.stillHolds(t, kept)
+			h.assertStillHeld(t, kept)
 		}) {
 			return
 		}
@@ -58,7 +58,7 @@ func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
 func (h *historyCluster) missManyEntries(t *testing.T) {
 	down := h.followers(t)[0]
 	down.Kill()
-	h.work(t, 1)
+	h.recordPeriod(t, 1)
 	// A node keeps 64 MiB of its log at most, which large entries reach much sooner than small ones.
 	const names, nameBytes = 512, 128
 	group := &pb.PolicyGroup{Name: "padding"}
@@ -75,7 +75,7 @@ func (h *historyCluster) missManyEntries(t *testing.T) {
 	}
 	awaitSnapshots(t, compacted, slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == down }), pad)
 	startNode(t, down)
-	h.allAgree(t)
+	h.waitForSameState(t)
 	if !bytes.Contains(readAll(t, down.LogPath()), []byte("Installed remote snapshot")) {
 		t.Errorf("%s did not catch up from a snapshot", down.Name)
 	}
@@ -139,7 +139,7 @@ func (h *historyCluster) fillHistoryDisk(t *testing.T) {
 	if err := os.WriteFile(filler, make([]byte, size), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
-	p := h.work(t, 1)
+	p := h.recordPeriod(t, 1)
 	h.awaitHistoryAlarm(t, n, true)
 	if got, err := h.reportsOf(t, n, p.from, p.to); err == nil && len(got.gaps()) == 0 {
 		t.Errorf("%s reports no gap, although it could not write: %v", n.Name, got.usage)
@@ -152,9 +152,9 @@ func (h *historyCluster) fillHistoryDisk(t *testing.T) {
 // replaceEveryNode replaces the nodes one by one, and stops each old node as soon as the previous replace-peer has returned.
 func (h *historyCluster) replaceEveryNode(t *testing.T) {
 	for i, old := range slices.Clone(h.Nodes) {
-		id := idOf(h.autopilot(t), old.Name)
+		id := serverID(h.readAutopilotState(t), old.Name)
 		stopNode(old)
-		fresh := h.replace(t, old, id, fmt.Sprint("node-", 4+i))
+		fresh := h.replaceVoter(t, old, id, fmt.Sprint("node-", 4+i))
 		got, err := h.reportsOf(t, fresh, h.periods[0].from, h.periods[0].to)
 		if err == nil {
 			err = got.differFrom(h.periods[0].reports)
@@ -169,7 +169,7 @@ func (h *historyCluster) replaceEveryNode(t *testing.T) {
 // recoverAfterKill kills all nodes right after a check-in, whose record is probably still in memory.
 func (h *historyCluster) recoverAfterKill(t *testing.T, kept heldSeat) {
 	left, lost := h.leader(t), h.followers(t)
-	h.work(t, 1)
+	h.recordPeriod(t, 1)
 	h.release(t, kept)
 	left.Kill()
 	for _, n := range lost {
@@ -184,10 +184,10 @@ func (h *historyCluster) recoverAfterKill(t *testing.T, kept heldSeat) {
 		if err := os.RemoveAll(n.Dir); err != nil {
 			t.Fatal(err)
 		}
-		configure(n, t, func(c *config.Config) { c.Join = []string{left.Gossip} })
+		updateNodeConfig(n, t, func(c *config.Config) { c.Join = []string{left.Gossip} })
 		startNode(t, n)
 	}
-	h.allAgree(t)
+	h.waitForSameState(t)
 	if records := h.checkComplete(t).usage.Records; len(records) != 3*len(h.periods)+1 || records[len(records)-1].LeaseId != kept.id {
 		t.Errorf("want 3 records for each of %d periods and then lease %d, got %v", len(h.periods), kept.id, records)
 	}
@@ -218,7 +218,7 @@ func (h *historyCluster) destroyHistory(t *testing.T, nodes ...*dev.Node) {
 }
 
 func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	for _, command := range []string{"remove-peer", "replace-peer", "retire-peer"} {
 		t.Run(command, func(t *testing.T) {
@@ -231,7 +231,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 			// The other nodes fetch the history from the last one, so they know what it has.
 			h.destroyHistory(t, others...)
 			h.checkComplete(t)
-			id := idOf(h.autopilot(t), last.Name)
+			id := serverID(h.readAutopilotState(t), last.Name)
 			stopNode(last)
 			h.destroyHistory(t, others...)
 			if command == "remove-peer" { // the nodes must remember this across a restart
@@ -243,7 +243,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 
 			args := []string{"operator", "raft", command, id}
 			if command == "replace-peer" {
-				args = append(args, h.newNode(t, "node-4").Name)
+				args = append(args, h.startNewNode(t, "node-4").Name)
 			}
 			eventually(t, "a refusal", func() error {
 				code, stdout, stderr := h.cli(t, args...)
@@ -255,7 +255,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 				}
 				return nil
 			})
-			if idOf(h.autopilot(t), last.Name) != id {
+			if serverID(h.readAutopilotState(t), last.Name) != id {
 				t.Fatalf("%s was removed despite the refusal", id)
 			}
 			eventually(t, "the removal", func() error {
@@ -264,7 +264,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 				}
 				return nil
 			})
-			if state := h.autopilot(t); idOf(state, last.Name) != "" {
+			if state := h.readAutopilotState(t); serverID(state, last.Name) != "" {
 				t.Errorf("%s is still a member: %v", id, state)
 			}
 			for _, n := range others {
@@ -281,13 +281,13 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 }
 
 func TestAFollowerReportsAPriceThatWasJustSet(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := startHistoryCluster(t, 3)
 	for i, n := range slices.Repeat(h.followers(t), 4) {
 		price := fmt.Sprintf("%d.25", 100+i)
-		h.must(t, h.Nodes, "price", "set", "solver", price)
-		if out := h.must(t, []*dev.Node{n}, "usage", "renewal", "--feature", "solver", "-o", "csv", "--allow-gaps"); !strings.Contains(out, ","+price+",") {
+		h.mustRun(t, h.Nodes, "price", "set", "solver", price)
+		if out := h.mustRun(t, []*dev.Node{n}, "usage", "renewal", "--feature", "solver", "-o", "csv", "--allow-gaps"); !strings.Contains(out, ","+price+",") {
 			t.Errorf("%s does not report the price %s:\n%s", n.Name, price, out)
 		}
 	}

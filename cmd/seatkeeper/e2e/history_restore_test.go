@@ -31,7 +31,7 @@ func (h *historyCluster) awaitFirstStart(t *testing.T) {
 	h.reconnect(t)
 	eventually(t, "a new cluster", func() error {
 		st, err := h.StatusNow(t.Context(), h.conn)
-		if err == nil && (st.LogVersion != thisVersion || len(st.Nodes) != len(h.Nodes)) {
+		if err == nil && (st.LogVersion != currentLogVersion || len(st.Nodes) != len(h.Nodes)) {
 			err = fmt.Errorf("%v", st)
 		}
 		return err
@@ -63,7 +63,7 @@ func (h *historyCluster) loseAllData(t *testing.T) {
 
 // The cluster has TLS and access tokens, and the commands are given only a follower's address.
 func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startSecure(t, nil)
 	h := &historyCluster{story: &story{Cluster: s.Cluster, t: t}, settings: config.Client{CACert: filepath.Join(s.pki, "ca.pem"),
@@ -74,24 +74,24 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.must(t, h.Nodes, "license", "apply", write(t, "site.lic", string(signed)))
+	h.mustRun(t, h.Nodes, "license", "apply", writeTempFile(t, "site.lic", string(signed)))
 	h.defineGroups(t)
 	kept := h.hold(t, "keeper", "solver", 1)
-	first := h.work(t, 1)
+	first := h.recordPeriod(t, 1)
 
 	file := filepath.Join(t.TempDir(), "cluster.backup")
-	h.must(t, h.followers(t)[:1], "snapshot", "save", file)
+	h.mustRun(t, h.followers(t)[:1], "snapshot", "save", file)
 	saved := h.nextSecond(t)
 	h.release(t, h.hold(t, "forgotten", "cad", 1))
 	h.loseAllData(t)
 	beforeRestore := h.date(t)
 	restore := func() {
 		t.Helper()
-		h.must(t, h.followers(t)[:1], "snapshot", "restore", file, "--yes", "--force-cluster-id")
-		h.must(t, h.Nodes, "operator", "lift-fence", "--all-tenants", "--yes")
+		h.mustRun(t, h.followers(t)[:1], "snapshot", "restore", file, "--yes", "--force-cluster-id")
+		h.mustRun(t, h.Nodes, "operator", "lift-fence", "--all-tenants", "--yes")
 	}
 	restore()
-	h.stillHolds(t, kept)
+	h.assertStillHeld(t, kept)
 	restored := h.nextSecond(t)
 	whole := h.checkUnchanged(t)
 	for _, report := range whole.all() {
@@ -104,12 +104,12 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 		}
 	}
 
-	h.work(t, 1)
+	h.recordPeriod(t, 1)
 	restore()
-	h.stillHolds(t, kept)
-	h.work(t, 1)
+	h.assertStillHeld(t, kept)
+	h.recordPeriod(t, 1)
 	ended := h.release(t, kept)
-	h.work(t, 0)
+	h.recordPeriod(t, 0)
 	restore() // the lease in the backup has ended by now
 	whole = h.checkUnchanged(t)
 	if len(whole.usage.Records) != 3*len(h.periods)+1 {
@@ -125,15 +125,15 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 }
 
 func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := startHistoryCluster(t, 1)
-	p := h.work(t, 0)
+	p := h.recordPeriod(t, 0)
 	state, full := filepath.Join(t.TempDir(), "state.backup"), filepath.Join(t.TempDir(), "full.backup")
-	h.does(t, "snapshot", "save", "--no-history", state)
-	h.does(t, "snapshot", "save", full)
+	h.mustSucceed(t, "snapshot", "save", "--no-history", state)
+	h.mustSucceed(t, "snapshot", "save", full)
 	h.loseAllData(t)
-	h.does(t, "snapshot", "restore", state, "--yes", "--force-cluster-id")
+	h.mustSucceed(t, "snapshot", "restore", state, "--yes", "--force-cluster-id")
 	got, err := h.reportsOf(t, h.Nodes[0], p.from, p.to)
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 		t.Errorf("an export of all time exits with %d: %s%s", code, stdout, stderr)
 	}
 
-	h.does(t, "snapshot", "restore", full, "--history-only")
+	h.mustSucceed(t, "snapshot", "restore", full, "--history-only")
 	h.checkUnchanged(t)
 }
 
@@ -156,7 +156,7 @@ func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
 	t.Helper()
 	until := h.nextSecond(t)
-	h.does(t, "snapshot", "restore", "--history-only", pastDaysBackup(t, h.status(t).ClusterId, until, days))
+	h.mustSucceed(t, "snapshot", "restore", "--history-only", pastDaysBackup(t, h.status(t).ClusterId, until, days))
 	p := &closedPeriod{from: until.Truncate(24*time.Hour).AddDate(0, 0, -days), to: until}
 	var err error
 	if p.reports, err = h.reportsOf(t, h.leader(t), p.from, p.to); err != nil || len(p.reports.usage.Records) != days {
@@ -196,16 +196,16 @@ func pastDaysBackup(t *testing.T, clusterID string, until time.Time, days int) s
 	if err != nil {
 		t.Fatal(err)
 	}
-	return write(t, "past.backup", file.String())
+	return writeTempFile(t, "past.backup", file.String())
 }
 
 func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	const days = 4
 	h := startHistoryCluster(t, 1)
 	past := h.addPastDays(t, days)
-	h.work(t, 0)
+	h.recordPeriod(t, 0)
 
 	dir := t.TempDir()
 	glob := func(pattern string) []string {
@@ -214,7 +214,7 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	}
 	restartWith := func(backups string) {
 		stopNode(h.Nodes[0])
-		configure(h.Nodes[0], t, func(c *config.Config) { c.Backups.Dir, c.Backups.Keep = backups, 2 })
+		updateNodeConfig(h.Nodes[0], t, func(c *config.Config) { c.Backups.Dir, c.Backups.Keep = backups, 2 })
 		startNode(t, h.Nodes[0])
 	}
 	awaitBackup := func(n int) (newest string) {
@@ -252,18 +252,18 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 		}
 	}
 	for _, name := range glob("*.snap") {
-		if out := h.must(t, h.Nodes, "snapshot", "inspect", name); strings.Contains(out, "missing") {
+		if out := h.mustRun(t, h.Nodes, "snapshot", "inspect", name); strings.Contains(out, "missing") {
 			t.Errorf("%s is incomplete: %s", name, out)
 		}
 	}
 
 	restartWith("")
 	h.loseAllData(t)
-	alone := write(t, "copy.snap", string(readAll(t, second)))
+	alone := writeTempFile(t, "copy.snap", string(readAll(t, second)))
 	if code, _, stderr := h.try(t, h.Nodes, "snapshot", "inspect", alone); code != cli.ExitError1 || !strings.Contains(stderr, "state is intact") {
 		t.Errorf("inspecting a backup without its past days: exit code %d, %s", code, stderr)
 	}
-	if out := h.must(t, h.Nodes, "snapshot", "restore", alone, "--yes", "--force-cluster-id"); !strings.Contains(out, `needs the directory "history"`) {
+	if out := h.mustRun(t, h.Nodes, "snapshot", "restore", alone, "--yes", "--force-cluster-id"); !strings.Contains(out, `needs the directory "history"`) {
 		t.Errorf("no warning about the missing days: %s", out)
 	}
 	if pools := h.status(t).Pools; len(pools) != len(historyFeatures) {
@@ -275,6 +275,6 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	}
 
 	h.loseAllData(t)
-	h.does(t, "snapshot", "restore", second, "--yes", "--force-cluster-id")
+	h.mustSucceed(t, "snapshot", "restore", second, "--yes", "--force-cluster-id")
 	h.checkUnchanged(t)
 }

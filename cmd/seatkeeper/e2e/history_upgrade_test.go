@@ -47,13 +47,13 @@ func oldHistoryFiles(n *dev.Node) []string {
 
 // Each node has a snapshot from after the records, so the upgraded node can get them only from the old files.
 func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	for _, commit := range []string{firstRelease, version4Release} {
 		t.Run(commit[:7], func(t *testing.T) {
 			t.Parallel()
 			h := &historyCluster{story: startRelease(t, commit, fmt.Sprintf("snapshots: {entries: %d}\n", config.MinSnapshotEntries))}
-			terms := "version: 1\nshare: none\nprofile: " + profileOf(historyProfile) + "\nexpiry: never\n"
+			terms := "version: 1\nshare: none\nprofile: " + formatProfile(historyProfile) + "\nexpiry: never\n"
 			h.applyLicense(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
 			kept := h.hold(t, "keeper", "solver", 1)
 			_, denied := h.useAllSeats(t)
@@ -79,8 +79,8 @@ func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 			}
 
 			_, version, _ := run(t, nil, "version")
-			for i, n := range h.leaderLast(t) {
-				h.upgrade(t, n, programUnderTest(t), strings.Fields(version)[1], thisVersion)
+			for i, n := range h.nodesLeaderLast(t) {
+				h.upgradeNode(t, n, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
 				listsAsBefore(n)
 				if i == 0 && len(oldHistoryFiles(n)) == 0 {
 					t.Errorf("%s deleted its old files while it could still be downgraded", n.Name)
@@ -95,12 +95,12 @@ func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 				})
 				listsAsBefore(n)
 			}
-			if v := h.status(t).LogVersion; v != thisVersion {
+			if v := h.status(t).LogVersion; v != currentLogVersion {
 				t.Errorf("the old files were deleted at log version %d", v)
 			}
-			h.stillHolds(t, kept)
+			h.assertStillHeld(t, kept)
 			h.defineGroups(t)
-			h.work(t, 1)
+			h.recordPeriod(t, 1)
 			h.checkComplete(t)
 		})
 	}

@@ -17,12 +17,12 @@ import (
 // A policy's idle timeout reclaims idle seats, but never before the license's idle-floor (the minimum idle time). The test also
 // checks that a wait that times out counts as one denial, and that usage can be reported by the policy's groups.
 func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	quick, slow := unshared("quick", 2, patientProfile), unshared("slow", 2, patientProfile)
+	quick, slow := unsharedFeature("quick", 2, longGraceProfile), unsharedFeature("slow", 2, longGraceProfile)
 	quick.Profile += "\nidle-floor: 2s"
 	s := startStory(t, quick, slow) // slow has the default idle-floor of 15 minutes
-	policy := write(t, "policy.yaml", "groups:\n  - {name: designers, members: [ann]}\nidle_timeout:\n  - {time: 1s}\n")
+	policy := writeTempFile(t, "policy.yaml", "groups:\n  - {name: designers, members: [ann]}\nidle_timeout:\n  - {time: 1s}\n")
 	if code, _, stderr := s.cli(t, "policy", "apply", policy); code != cli.ExitOK {
 		t.Fatalf("apply: %d %s", code, stderr)
 	}
@@ -41,7 +41,7 @@ func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
 		t.Errorf("idle for 15 minutes: %d %s", code, stdout)
 	}
 	// "run --idle-file" reports the age of the file as the idle time.
-	stale := write(t, "journal", "")
+	stale := writeTempFile(t, "journal", "")
 	if err := os.Chtimes(stale, time.Now(), time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
@@ -71,14 +71,14 @@ func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
 // Borrowing a seat that is already checked out converts its lease in one step, so a waiting client cannot get the seat in
 // between. The test borrows with the SDK first, and then with the CLI.
 func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
-	v := newTraveller(t, "van", 1)
-	_, ann := v.sdk(t, "ann", nil, client.SessionConfig{})
+	v := newBorrower(t, "van", 1)
+	_, ann := v.newSDKSession(t, "ann", nil, client.SessionConfig{})
 	held, err := ann.Checkout(t.Context(), client.Item{Feature: "van", Count: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	_, bob := v.sdk(t, "bob", nil, client.SessionConfig{})
+	_, bob := v.newSDKSession(t, "bob", nil, client.SessionConfig{})
 	go func() {
 		_, err := bob.CheckoutWait(t.Context(), time.Minute, client.Item{Feature: "van", Count: 1})
 		served <- err
@@ -89,7 +89,7 @@ func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
 		}
 		return nil
 	})
-	seat, err := held[0].Borrow(t.Context(), time.Hour, v.folder)
+	seat, err := held[0].Borrow(t.Context(), time.Hour, v.borrowDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
 	if err := seat.Verify(client.Here("")); err == nil {
 		t.Error("ann's borrowed seat is valid for another user")
 	}
-	if _, err := held[0].Borrow(t.Context(), time.Hour, v.folder); client.ReasonOf(err) != "fenced" {
+	if _, err := held[0].Borrow(t.Context(), time.Hour, v.borrowDir); client.ReasonOf(err) != "fenced" {
 		t.Errorf("borrowed twice: %v", err)
 	}
 	// Neither a heartbeat nor closing the session releases the borrowed seat.
@@ -117,22 +117,22 @@ func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
 	var list struct {
 		Leases []struct{ ID, User, State string }
 	}
-	v.does(t, &list, "leases")
+	v.mustRun(t, &list, "leases")
 	if len(list.Leases) != 1 || list.Leases[0].State != "borrowed" || list.Leases[0].User != "ann" || list.Leases[0].ID != held[0].ID().String() {
 		t.Errorf("leases: %+v", list)
 	}
-	v.does(t, nil, "return", "van")
+	v.mustRun(t, nil, "return", "van")
 	if err := <-served; err != nil {
 		t.Errorf("bob was not served after the return: %v", err)
 	}
 	_ = bob.Close(t.Context())
 
 	state := filepath.Join(t.TempDir(), "job.seat")
-	v.does(t, nil, "checkout", "van", "--state", state)
+	v.mustRun(t, nil, "checkout", "van", "--state", state)
 	var got seats.Shown
-	v.does(t, &got, "borrow", "van", "--for", "1h", "--state", state)
-	v.does(t, nil, "checkin", "--state", state)
-	v.does(t, &list, "leases")
+	v.mustRun(t, &got, "borrow", "van", "--for", "1h", "--state", state)
+	v.mustRun(t, nil, "checkin", "--state", state)
+	v.mustRun(t, &list, "leases")
 	if len(list.Leases) != 1 || list.Leases[0].State != "borrowed" || list.Leases[0].ID != got.Lease || got.State != "valid" {
 		t.Errorf("leases: %+v, borrowed %+v", list, got)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // waitForStderr waits until the process has written text to stderr.
-func (p *process) waitToSay(text string) {
+func (p *process) waitForStderr(text string) {
 	p.t.Helper()
 	eventually(p.t, text, func() error {
 		if said := p.stderr.String(); !strings.Contains(said, text) {
@@ -29,9 +29,9 @@ func (p *process) waitToSay(text string) {
 // booking that SEATKEEPER_BOOKING names. If that booking does not exist, they check out without it, whereas an unknown --booking
 // is an error.
 func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("cad", 2, patientProfile), unshared("mesh", 1, patientProfile))
+	s := startStory(t, unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("mesh", 1, longGraceProfile))
 	in := func(job string, want int, line string) string {
 		t.Helper()
 		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_BOOKING": job}, strings.Fields(line)...)
@@ -42,7 +42,7 @@ func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
 	}
 	waiter := func(job string, position int) *process {
 		p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "booking", "create", job, "cad=2", "--for", "1h", "--wait", "2h")
-		p.waitToSay(fmt.Sprint("position ", position))
+		p.waitForStderr(fmt.Sprint("position ", position))
 		return p
 	}
 	for _, line := range []string{"preview mesh", "run mesh -- true", "checkout mesh"} {
@@ -93,17 +93,17 @@ func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
 }
 
 func TestRunQueuesForItsSeatAgainAfterLeaseExpires(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	ready := startOneNode(t)
 	p := start(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, "run", "cad", "--", "sh", "-c", "echo up; exec sleep 600")
 	p.line()
 	p.signalJob(syscall.SIGSTOP)
-	runAt(ready, t, 0, "booking", "create", "other", "cad", "--for", "1h", "--wait", patience.String())
+	runAt(ready, t, 0, "booking", "create", "other", "cad", "--for", "1h", "--wait", waitTimeout.String())
 	p.signalJob(syscall.SIGCONT)
-	p.waitToSay("waiting at position 1")
+	p.waitForStderr("waiting at position 1")
 	runAt(ready, t, 0, "booking", "cancel", "other")
-	p.waitToSay("checked out a seat of cad again")
+	p.waitForStderr("checked out a seat of cad again")
 	p.signal(syscall.SIGTERM)
 	if code, used := p.exitCode(), inUse(statusAt(ready, t), "cad"); code != cli.ExitSignal+int(syscall.SIGTERM) || used != 0 {
 		t.Errorf("exit code %d, %d seats in use: %s", code, used, p.stderr.String())

@@ -34,21 +34,21 @@ func webCertificate(t *testing.T, name string) (certFile, keyFile string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return write(t, "api.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))),
-		write(t, "api-key.pem", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})))
+	return writeTempFile(t, "api.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))),
+		writeTempFile(t, "api-key.pem", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})))
 }
 
 // The cluster requires client certificates, and its nodes advertise IP addresses. Nodes must be able to join it. Commands must
 // work for a client that trusts only the API certificate of one follower, which is issued for a host name.
 func TestJoinAndDoctorWorkWithClientAndAPICertificates(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
 	first, second, third := hosts[0], hosts[1], hosts[2]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
-	first.edit(`client_certs: "none"`, `client_certs: "required"`)
-	first.edit("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
-	first.must("tls", "cert", "create", "ann", "--client", "--dir", first.dir)
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	first.replaceInConfig(`client_certs: "none"`, `client_certs: "required"`)
+	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
+	first.mustRun("tls", "cert", "create", "ann", "--client", "--dir", first.dir)
 	withCertificate := func(args ...string) []string {
 		return append(args, "--client-cert", first.file("ann.pem"), "--client-key", first.file("ann-key.pem"), "--timeout", "1m")
 	}
@@ -56,21 +56,21 @@ func TestJoinAndDoctorWorkWithClientAndAPICertificates(t *testing.T) {
 		return withCertificate(append(args, "--config", first.file("admin.yaml"))...)
 	}
 	first.start()
-	first.waitFor("Healthy: true", admin("operator", "autopilot", "state")...)
+	first.waitForStdout("Healthy: true", admin("operator", "autopilot", "state")...)
 
-	if code, _, stderr := run(t, nil, second.command("join", token, "--timeout", "3s")...); code == cli.ExitOK || !strings.Contains(stderr, "--client-cert") {
+	if code, _, stderr := run(t, nil, second.setupArgs("join", token, "--timeout", "3s")...); code == cli.ExitOK || !strings.Contains(stderr, "--client-cert") {
 		t.Errorf("join without a client certificate exits with %d: %s", code, stderr)
 	}
-	second.must(withCertificate(second.command("join", token)...)...)
+	second.mustRun(withCertificate(second.setupArgs("join", token)...)...)
 	apiCert, apiKey := webCertificate(t, "localhost")
-	second.edit("  peer_name:", fmt.Sprintf("  api_cert: %s\n  api_key: %s\n  peer_name:", apiCert, apiKey))
+	second.replaceInConfig("  peer_name:", fmt.Sprintf("  api_cert: %s\n  api_key: %s\n  peer_name:", apiCert, apiKey))
 	second.start()
-	first.waitFor("add a third node", admin("operator", "autopilot", "state")...)
-	third.must(withCertificate(third.command("join", token, "--addr", loopback(second.port))...)...)
+	first.waitForStdout("add a third node", admin("operator", "autopilot", "state")...)
+	third.mustRun(withCertificate(third.setupArgs("join", token, "--addr", loopback(second.port))...)...)
 	third.start()
-	first.waitFor("Healthy: true\nFailure Tolerance: 1", admin("operator", "autopilot", "state")...)
+	first.waitForStdout("Healthy: true\nFailure Tolerance: 1", admin("operator", "autopilot", "state")...)
 
-	operator := strings.TrimSpace(first.must(admin("token", "create", "--role", "operator")...))
+	operator := strings.TrimSpace(first.mustRun(admin("token", "create", "--role", "operator")...))
 	client := map[string]string{"SEATKEEPER_ADDR": fmt.Sprint("https://localhost:", second.port), "SEATKEEPER_CACERT": apiCert, "SEATKEEPER_TOKEN": operator,
 		"SEATKEEPER_CLIENT_CERT": first.file("ann.pem"), "SEATKEEPER_CLIENT_KEY": first.file("ann-key.pem")}
 	if code, _, stderr := run(t, client, "leases", "--timeout", "1m"); code != cli.ExitOK {

@@ -19,14 +19,14 @@ type workstation struct {
 	env map[string]string
 }
 
-func (h *newHost) workstation(token string) workstation {
+func (h *nodeHost) workstation(token string) workstation {
 	return workstation{h.t, map[string]string{"SEATKEEPER_ADDR": "https://" + loopback(h.port), "SEATKEEPER_CACERT": h.file("ca.pem"),
 		"SEATKEEPER_TOKEN": strings.TrimSpace(token)}}
 }
 
 // checkCommand runs a command, and checks its exit code and that its output contains the texts. A text that begins with "!" must
 // be absent instead.
-func (w workstation) says(code int, command string, texts ...string) {
+func (w workstation) checkCommand(code int, command string, texts ...string) {
 	w.t.Helper()
 	got, stdout, stderr := run(w.t, w.env, strings.Fields(command)...)
 	matches := got == code
@@ -40,85 +40,85 @@ func (w workstation) says(code int, command string, texts ...string) {
 }
 
 // installLabLicense installs three seats of cad for the tenant lab.
-func (h *newHost) licenseLab() {
+func (h *nodeHost) installLabLicense() {
 	vendor := &dev.Cluster{Dir: h.t.TempDir()}
 	if err := vendor.MakeVendor(); err != nil {
 		h.t.Fatal(err)
 	}
-	document := dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{unshared("cad", 3, lease.DefaultProfile)}, time.Now().AddDate(0, 0, -1))
-	unsigned := write(h.t, "lab.txt", strings.Replace(string(document), "tenant: default", "tenant: lab", 1))
-	h.must("license", "sign", unsigned, "--key", vendor.Vendor.SignerFile, "--out", h.file("lab.lic"))
-	h.admin("license", "trust", vendor.Vendor.VerifierKey)
-	h.admin("license", "apply", h.file("lab.lic"))
+	document := dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{unsharedFeature("cad", 3, lease.DefaultProfile)}, time.Now().AddDate(0, 0, -1))
+	unsigned := writeTempFile(h.t, "lab.txt", strings.Replace(string(document), "tenant: default", "tenant: lab", 1))
+	h.mustRun("license", "sign", unsigned, "--key", vendor.Vendor.SignerFile, "--out", h.file("lab.lic"))
+	h.runAsAdmin("license", "trust", vendor.Vendor.VerifierKey)
+	h.runAsAdmin("license", "apply", h.file("lab.lic"))
 }
 
 // An access token that is scoped to a user shows only that user's leases, queue entries and denials. A client token without a
 // user shows no holders at all.
 func TestUserScopedTokenShowsOnlyOwnLeasesAndDenials(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]
-	h.must(h.command("init")...)
+	h.mustRun(h.setupArgs("init")...)
 	h.start()
 	h.waitForTolerance(0)
-	h.licenseLab()
-	lab := h.workstation(h.admin("token", "create", "--role", "admin", "--tenant", "lab"))
-	ann := h.workstation(h.admin("token", "create", "--role", "client", "--tenant", "lab", "--user", "ann"))
-	farm := h.workstation(h.admin("token", "create", "--role", "client", "--tenant", "lab"))
+	h.installLabLicense()
+	lab := h.workstation(h.runAsAdmin("token", "create", "--role", "admin", "--tenant", "lab"))
+	ann := h.workstation(h.runAsAdmin("token", "create", "--role", "client", "--tenant", "lab", "--user", "ann"))
+	farm := h.workstation(h.runAsAdmin("token", "create", "--role", "client", "--tenant", "lab"))
 
-	lab.says(0, "status", "cad")
-	lab.says(cli.ExitNotAllowed, "status --tenant default", `scoped to tenant "lab"`)
-	lab.says(0, "policy apply "+write(t, "policy.yaml", "max: [{feature: cad, user: ann, seats: 1}]"))
-	ann.says(0, "run cad -- echo started", "started")
-	ann.says(0, "checkout cad")
-	ann.says(cli.ExitNotAllowed, "checkout cad --user zoltan", `scoped to user "ann"`)
+	lab.checkCommand(0, "status", "cad")
+	lab.checkCommand(cli.ExitNotAllowed, "status --tenant default", `scoped to tenant "lab"`)
+	lab.checkCommand(0, "policy apply "+writeTempFile(t, "policy.yaml", "max: [{feature: cad, user: ann, seats: 1}]"))
+	ann.checkCommand(0, "run cad -- echo started", "started")
+	ann.checkCommand(0, "checkout cad")
+	ann.checkCommand(cli.ExitNotAllowed, "checkout cad --user zoltan", `scoped to user "ann"`)
 	const rule = "user ann may hold at most 1 seat of cad in total"
-	ann.says(cli.ExitNoSeat, "checkout cad --host other", rule)
-	farm.says(0, "checkout cad -n 2 --user zoltan")
-	farm.says(cli.ExitNoSeat, "run cad --user zelda -- true", "no free seat", "!seatkeeper leases")
-	lab.says(cli.ExitNoSeat, "run cad --user zelda -- true", "seatkeeper leases")
+	ann.checkCommand(cli.ExitNoSeat, "checkout cad --host other", rule)
+	farm.checkCommand(0, "checkout cad -n 2 --user zoltan")
+	farm.checkCommand(cli.ExitNoSeat, "run cad --user zelda -- true", "no free seat", "!seatkeeper leases")
+	lab.checkCommand(cli.ExitNoSeat, "run cad --user zelda -- true", "seatkeeper leases")
 
-	ann.says(0, "leases", " ann ", "only the leases of user ann", "!zoltan")
-	ann.says(0, "queue", "only the requests of user ann")
-	ann.says(0, "denials", rule, "!zelda")
-	ann.says(0, "denials -o csv", rule, "!zelda")
-	ann.says(0, "lmutil lmstat -a", "Total of 3 licenses in use", "ann ", "!zoltan")
-	ann.says(0, "lmutil lmdiag cad", "the policy limits")
-	ann.says(0, "doctor", "skip  cluster", "for user ann", "is the leader", "no seats available", "!seatkeeper leases")
-	farm.says(0, "lmutil lmstat -a -i", "Total of 3 licenses in use", "!ann ", "!zoltan")
-	farm.says(cli.ExitNotAllowed, "leases", "it needs the role viewer")
-	h.workstation("").says(cli.ExitError1, "doctor -q", "none was given", "!rejected")
+	ann.checkCommand(0, "leases", " ann ", "only the leases of user ann", "!zoltan")
+	ann.checkCommand(0, "queue", "only the requests of user ann")
+	ann.checkCommand(0, "denials", rule, "!zelda")
+	ann.checkCommand(0, "denials -o csv", rule, "!zelda")
+	ann.checkCommand(0, "lmutil lmstat -a", "Total of 3 licenses in use", "ann ", "!zoltan")
+	ann.checkCommand(0, "lmutil lmdiag cad", "the policy limits")
+	ann.checkCommand(0, "doctor", "skip  cluster", "for user ann", "is the leader", "no seats available", "!seatkeeper leases")
+	farm.checkCommand(0, "lmutil lmstat -a -i", "Total of 3 licenses in use", "!ann ", "!zoltan")
+	farm.checkCommand(cli.ExitNotAllowed, "leases", "it needs the role viewer")
+	h.workstation("").checkCommand(cli.ExitError1, "doctor -q", "none was given", "!rejected")
 }
 
 func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)
 	first, second := hosts[0], hosts[1]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
-	first.edit("acl:", "access:\n  networks: [127.0.0.0/8=lab]\nacl:")
-	first.edit("tls:", "tls:\n  min_version: 1.3")
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	first.replaceInConfig("acl:", "access:\n  networks: [127.0.0.0/8=lab]\nacl:")
+	first.replaceInConfig("tls:", "tls:\n  min_version: 1.3")
 	first.start()
 	first.waitForTolerance(0)
-	first.licenseLab()
-	second.must(second.command("join", token)...)
+	first.installLabLicense()
+	second.mustRun(second.setupArgs("join", token)...)
 	second.start()
-	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 
 	anyone := second.workstation("")
-	anyone.says(0, "checkout cad --user zoltan")
-	anyone.says(0, "run cad -- echo started", "started")
-	anyone.says(0, "doctor", "no access token was given", "for tenant lab", "reaches all nodes (2)")
-	anyone.says(0, "lmutil lmstat -a", "Total of 1 license in use", "!zoltan")
-	anyone.says(cli.ExitNotAllowed, "leases --user zoltan", "needs an access token")
-	anyone.says(cli.ExitNotAllowed, "token list", "needs an access token with the role admin")
+	anyone.checkCommand(0, "checkout cad --user zoltan")
+	anyone.checkCommand(0, "run cad -- echo started", "started")
+	anyone.checkCommand(0, "doctor", "no access token was given", "for tenant lab", "reaches all nodes (2)")
+	anyone.checkCommand(0, "lmutil lmstat -a", "Total of 1 license in use", "!zoltan")
+	anyone.checkCommand(cli.ExitNotAllowed, "leases --user zoltan", "needs an access token")
+	anyone.checkCommand(cli.ExitNotAllowed, "token list", "needs an access token with the role admin")
 
 	for _, h := range hosts {
-		h.edit("networks", "show_holders: true\n  networks")
+		h.replaceInConfig("networks", "show_holders: true\n  networks")
 		h.server.signal(syscall.SIGHUP)
-		h.waitFor("zoltan", "leases", "--stale", "--addr", "https://"+loopback(h.port), "--cacert", h.file("ca.pem"))
+		h.waitForStdout("zoltan", "leases", "--stale", "--addr", "https://"+loopback(h.port), "--cacert", h.file("ca.pem"))
 	}
-	anyone.says(0, "lmutil lmstat -a", "zoltan ")
+	anyone.checkCommand(0, "lmutil lmstat -a", "zoltan ")
 
 	roots, _ := certs.ReadRoots(second.file("ca.pem"))
 	if conn, err := tls.Dial("tcp", loopback(second.port), &tls.Config{RootCAs: roots, MaxVersion: tls.VersionTLS12}); err == nil {

@@ -15,26 +15,26 @@ import (
 // One node advertises a Raft port on which nothing listens. With only a node's config file, doctor must trust the cluster's CA
 // and name the wrong port, and "debug bundle" must work too.
 func TestDoctorFindsWrongRaftPortInClusterCreatedByInit(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
 	first, second, unused := hosts[0], hosts[1], hosts[2]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.start()
 	first.waitForTolerance(0)
-	env := map[string]string{"SEATKEEPER_TOKEN": strings.TrimSpace(first.admin("token", "create", "--role", "operator"))}
+	env := map[string]string{"SEATKEEPER_TOKEN": strings.TrimSpace(first.runAsAdmin("token", "create", "--role", "operator"))}
 	onNode := func(args ...string) (int, string) {
 		code, stdout, stderr := run(t, env, append(args, "--config", first.file("seatkeeper.yaml"))...)
 		return code, stdout + stderr
 	}
 
 	// The second node advertises a Raft port at which nothing listens.
-	second.must(second.command("join", token)...)
+	second.mustRun(second.setupArgs("join", token)...)
 	config := readAll(t, second.file("seatkeeper.yaml"))
 	right, wrong := loopback(second.port+1), loopback(unused.port+1)
-	second.edit(`advertise: "`+right, `advertise: "`+wrong)
+	second.replaceInConfig(`advertise: "`+right, `advertise: "`+wrong)
 	second.start()
-	first.waitFor(wrong, "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.waitForStdout(wrong, "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 	_, report := onNode("doctor")
 	if strings.Contains(report, "FAIL  tls") || !strings.Contains(report, "node-1-") {
 		t.Errorf("doctor does not trust the node's CA:\n%s", report)
@@ -52,35 +52,35 @@ func TestDoctorFindsWrongRaftPortInClusterCreatedByInit(t *testing.T) {
 		t.Fatal(err)
 	}
 	second.start()
-	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 }
 
 func TestJoinOnReinstalledHostAlwaysPrintsReplacePeerCommand(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)
 	first, second := hosts[0], hosts[1]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.start()
 	first.waitForTolerance(0)
-	second.must(second.command("join", token)...)
+	second.mustRun(second.setupArgs("join", token)...)
 	second.start()
-	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 	second.server.signal(os.Interrupt)
 	second.server.exitCode()
 
 	second.dir = t.TempDir()
 	const replace = "seatkeeper operator raft replace-peer "
-	second.waitFor(replace, second.command("join", token)...)
+	second.waitForStdout(replace, second.setupArgs("join", token)...)
 	second.start()
-	_, arguments, printed := strings.Cut(second.must(second.command("join", token)...), replace)
+	_, arguments, printed := strings.Cut(second.mustRun(second.setupArgs("join", token)...), replace)
 	if !printed {
 		t.Fatal("the second run does not print the replace-peer command")
 	}
-	first.waitFor("has the same address", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
-	first.admin(append([]string{"operator", "raft", "replace-peer"}, strings.Fields(arguments)...)...)
+	first.waitForStdout("has the same address", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.runAsAdmin(append([]string{"operator", "raft", "replace-peer"}, strings.Fields(arguments)...)...)
 	eventually(t, "join to report success", func() error {
-		if out := second.must(second.command("join", token)...); !strings.Contains(out, "has joined") || strings.Contains(out, replace) {
+		if out := second.mustRun(second.setupArgs("join", token)...); !strings.Contains(out, "has joined") || strings.Contains(out, replace) {
 			return errors.New(out)
 		}
 		return nil
@@ -88,10 +88,10 @@ func TestJoinOnReinstalledHostAlwaysPrintsReplacePeerCommand(t *testing.T) {
 }
 
 func TestNotYetValidCAIsDiagnosedAndCanBeReplaced(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]
-	h.must(h.command("init")...)
+	h.mustRun(h.setupArgs("init")...)
 	cert, key, err := certs.MintCA("Seatkeeper CA", 365*24*time.Hour, time.Now().AddDate(0, 0, 30))
 	if err = errors.Join(err, os.WriteFile(h.file("ca.pem"), cert, 0o644), os.WriteFile(h.file("ca-key.pem"), key, 0o600)); err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestNotYetValidCAIsDiagnosedAndCanBeReplaced(t *testing.T) {
 		}
 	}
 
-	h.must("tls", "ca", "create", "--dir", h.file("next"))
+	h.mustRun("tls", "ca", "create", "--dir", h.file("next"))
 	for _, name := range []string{"ca-key.pem", "ca.pem"} {
 		if err := os.WriteFile(h.file(name), readAll(t, h.file("next/"+name)), 0o600); err != nil {
 			t.Fatal(err)

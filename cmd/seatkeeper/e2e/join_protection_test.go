@@ -13,16 +13,16 @@ import (
 )
 
 // shownSettings returns the output of "config show" for the node's config.
-func (h *newHost) shownSettings() string {
-	return h.must("config", "show", "--config", h.file("seatkeeper.yaml"))
+func (h *nodeHost) shownSettings() string {
+	return h.mustRun("config", "show", "--config", h.file("seatkeeper.yaml"))
 }
 
-func (h *newHost) waitForFinding(want string) {
+func (h *nodeHost) waitForFinding(want string) {
 	h.t.Helper()
-	h.waitFor(want, "doctor", "--config", h.file("admin.yaml"))
+	h.waitForStdout(want, "doctor", "--config", h.file("admin.yaml"))
 }
 
-func (h *newHost) waitForBackup() {
+func (h *nodeHost) waitForBackup() {
 	h.t.Helper()
 	eventually(h.t, "a backup on "+h.name, func() error {
 		if backups, _ := filepath.Glob(h.file("data/backups/*.snap")); len(backups) == 0 {
@@ -33,10 +33,10 @@ func (h *newHost) waitForBackup() {
 }
 
 func TestNewClusterWritesBackupsByDefault(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]
-	h.must(h.command("init")...)
+	h.mustRun(h.setupArgs("init")...)
 	h.start()
 	h.waitForTolerance(0)
 	if _, report, _ := run(t, nil, "doctor", "--config", h.file("admin.yaml")); !strings.Contains(report, "1 of 3 voters has joined") {
@@ -47,26 +47,26 @@ func TestNewClusterWritesBackupsByDefault(t *testing.T) {
 }
 
 func TestJoinedNodesInheritClusterSettings(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
 	first, second, third := hosts[0], hosts[1], hosts[2]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
-	template := write(t, "body.tmpl", `{"text": "{{.Text}}"}`)
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	template := writeTempFile(t, "body.tmpl", `{"text": "{{.Text}}"}`)
 	const script = `cat >/dev/null && : "<#>"`
 	command, _ := json.Marshal(script)
-	first.edit("acl:", fmt.Sprintf(`audit: {file: %s}
+	first.replaceInConfig("acl:", fmt.Sprintf(`audit: {file: %s}
 notify: {command: %s, template: %s}
 oidc: {issuer: "https://%s", client_id: seats, client_secret: "a&b: c", admins: [it], scopes: [], ca: %s}
 acl:`, first.file("data/audit.log"), command, template, loopback(first.port), first.file("ca.pem")))
-	first.edit("backups:", "backups:\n  every: 1m")
+	first.replaceInConfig("backups:", "backups:\n  every: 1m")
 	first.start()
 	first.waitForTolerance(0)
 	if _, _, stderr := run(t, nil, "status", "--config", first.file("admin.yaml")); !strings.Contains(stderr, "1 of 3 voters has joined") {
 		t.Errorf("status does not report the missing voters: %s", stderr)
 	}
 	for _, h := range hosts[1:] {
-		h.must(h.command("join", token)...)
+		h.mustRun(h.setupArgs("join", token)...)
 		h.start()
 	}
 	first.waitForTolerance(1)
@@ -76,10 +76,10 @@ acl:`, first.file("data/audit.log"), command, template, loopback(first.port), fi
 		}
 	}
 
-	third.edit("notify:", "access: {show_holders: true}\nnotify:\n  resolved: true")
+	third.replaceInConfig("notify:", "access: {show_holders: true}\nnotify:\n  resolved: true")
 	third.server.signal(syscall.SIGHUP)
-	first.waitFor("(access is not set on node-1", "status", "--config", first.file("admin.yaml"))
-	status := first.admin("status")
+	first.waitForStdout("(access is not set on node-1", "status", "--config", first.file("admin.yaml"))
+	status := first.runAsAdmin("status")
 	if !strings.Contains(status, "; notify differs on node-3") {
 		t.Errorf("the alarm does not name the config section that differs:\n%s", status)
 	}
@@ -87,22 +87,22 @@ acl:`, first.file("data/audit.log"), command, template, loopback(first.port), fi
 		t.Errorf("the settings were not copied exactly:\n%s", status)
 	}
 
-	first.admin("operator", "raft", "transfer-leader", "node-2")
+	first.runAsAdmin("operator", "raft", "transfer-leader", "node-2")
 	first.kill()
 	second.waitForBackup()
 	first.waitForFinding("the newest backup is") // admin.yaml names only the node that is down
 }
 
 func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)
 	for _, h := range hosts {
-		h.must(h.command("init")...)
+		h.mustRun(h.setupArgs("init")...)
 		h.start()
 	}
 	lost, replacement := hosts[0], hosts[1]
-	warns := func(h *newHost, flags ...string) bool {
+	warns := func(h *nodeHost, flags ...string) bool {
 		t.Helper()
 		h.waitForTolerance(0)
 		code, _, stderr := run(t, nil, append([]string{"snapshot", "restore", lost.file("backup"), "--yes", "--config", h.file("admin.yaml")}, flags...)...)
@@ -112,7 +112,7 @@ func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {
 		return strings.Contains(stderr, "another CA")
 	}
 	lost.waitForTolerance(0)
-	lost.admin("snapshot", "save", lost.file("backup"))
+	lost.runAsAdmin("snapshot", "save", lost.file("backup"))
 	if warns(lost) {
 		t.Error("a restore warns of the cluster's own CA")
 	}
@@ -123,16 +123,16 @@ func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {
 }
 
 func TestLeftoverBootstrapExpectSettingRaisesAlarm(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)
 	first, second := hosts[0], hosts[1]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
-	first.edit("bootstrap_expect: 0", "bootstrap_expect: 1")
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	first.replaceInConfig("bootstrap_expect: 0", "bootstrap_expect: 1")
 	first.start()
 	first.waitForTolerance(0)
-	second.must(second.command("join", token)...)
+	second.mustRun(second.setupArgs("join", token)...)
 	second.start()
-	first.waitFor("it has bootstrap_expect: 1", "status", "--config", first.file("admin.yaml"))
+	first.waitForStdout("it has bootstrap_expect: 1", "status", "--config", first.file("admin.yaml"))
 	first.waitForFinding("WARN  config/bootstrap")
 }

@@ -27,33 +27,33 @@ import (
 var certLifetime = flag.Duration("cert-lifetime", 10*time.Second, "lifetime of the certificates in TestCertificatesRenewUnderLoad")
 
 // A nodeHost simulates a machine on which init or join sets up a node. It consists of a directory and three loopback ports.
-type newHost struct {
+type nodeHost struct {
 	t         *testing.T
 	name, dir string
 	port      int
 	server    *process
 }
 
-func newHosts(t *testing.T, n int) (hosts []*newHost) {
+func newHosts(t *testing.T, n int) (hosts []*nodeHost) {
 	var port int
 	for i := range n {
 		if i%3 == 0 { // each reservation has the ports of three nodes
 			port = takePorts(t)
 		}
-		hosts = append(hosts, &newHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*(i%3)})
+		hosts = append(hosts, &nodeHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*(i%3)})
 	}
 	return hosts
 }
 
-func (h *newHost) file(name string) string { return filepath.Join(h.dir, name) }
+func (h *nodeHost) file(name string) string { return filepath.Join(h.dir, name) }
 
 // setupArgs appends the flags that make init or join use this host's directory, name and ports.
-func (h *newHost) command(args ...string) []string {
+func (h *nodeHost) setupArgs(args ...string) []string {
 	return append(args, "--config", h.file("seatkeeper.yaml"), "--data-dir", h.file("data"), "--name", h.name, "--advertise", "127.0.0.1", "--port", strconv.Itoa(h.port))
 }
 
 // mustRun runs a command that must succeed, and returns its standard output.
-func (h *newHost) must(args ...string) string {
+func (h *nodeHost) mustRun(args ...string) string {
 	h.t.Helper()
 	code, stdout, stderr := run(h.t, nil, args...)
 	if code != 0 {
@@ -63,7 +63,7 @@ func (h *newHost) must(args ...string) string {
 }
 
 // wantFailure runs a command, and checks its exit code and that stderr contains the message.
-func (h *newHost) refuses(code int, message string, args ...string) {
+func (h *nodeHost) wantFailure(code int, message string, args ...string) {
 	h.t.Helper()
 	if got, _, stderr := run(h.t, nil, args...); got != code || !strings.Contains(stderr, message) {
 		h.t.Errorf("want exit code %d and %q, got %d: %s", code, message, got, stderr)
@@ -71,12 +71,12 @@ func (h *newHost) refuses(code int, message string, args ...string) {
 }
 
 // runAsAdmin runs a command with the admin token of the host on which init ran.
-func (h *newHost) admin(args ...string) string {
+func (h *nodeHost) runAsAdmin(args ...string) string {
 	h.t.Helper()
-	return h.must(append(args, "--config", h.file("admin.yaml"))...)
+	return h.mustRun(append(args, "--config", h.file("admin.yaml"))...)
 }
 
-func (h *newHost) edit(old, with string) {
+func (h *nodeHost) replaceInConfig(old, with string) {
 	h.t.Helper()
 	text := strings.Replace(string(readAll(h.t, h.file("seatkeeper.yaml"))), old, with, 1)
 	if err := os.WriteFile(h.file("seatkeeper.yaml"), []byte(text), 0o600); err != nil {
@@ -84,16 +84,16 @@ func (h *newHost) edit(old, with string) {
 	}
 }
 
-func (h *newHost) start() {
+func (h *nodeHost) start() {
 	h.server = start(h.t, nil, "server", "--config", h.file("seatkeeper.yaml"))
 }
 
-func (h *newHost) kill() {
+func (h *nodeHost) kill() {
 	h.server.signal(syscall.SIGKILL)
 	h.server.exitCode()
 }
 
-func (h *newHost) waitFor(want string, args ...string) {
+func (h *nodeHost) waitForStdout(want string, args ...string) {
 	h.t.Helper()
 	eventually(h.t, want, func() error {
 		if _, stdout, stderr := run(h.t, nil, args...); !strings.Contains(stdout, want) {
@@ -104,13 +104,13 @@ func (h *newHost) waitFor(want string, args ...string) {
 }
 
 // waitForTolerance waits until the cluster is healthy and can tolerate the failure of n nodes.
-func (h *newHost) waitForTolerance(n int) {
+func (h *nodeHost) waitForTolerance(n int) {
 	h.t.Helper()
-	h.waitFor(fmt.Sprintf("Healthy: true\nFailure Tolerance: %d", n), "operator", "autopilot", "state", "--config", h.file("admin.yaml"))
+	h.waitForStdout(fmt.Sprintf("Healthy: true\nFailure Tolerance: %d", n), "operator", "autopilot", "state", "--config", h.file("admin.yaml"))
 }
 
 // certificate waits until the node presents a certificate that is valid for the cluster's CA.
-func (h *newHost) certificate() (leaf *x509.Certificate) {
+func (h *nodeHost) certificate() (leaf *x509.Certificate) {
 	h.t.Helper()
 	eventually(h.t, "a valid certificate", func() error {
 		roots, err := certs.ReadRoots(h.file("ca.pem"))
@@ -128,46 +128,46 @@ func (h *newHost) certificate() (leaf *x509.Certificate) {
 }
 
 func TestJoinRefusesBadTokens(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
 	first, second, stranger := hosts[0], hosts[1], hosts[2]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
-	foreign := joinTokenText.FindString(stranger.must(stranger.command("init")...))
-	first.edit("acl:", "audit: {file: "+first.file("audit")+"}\nacl:")
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	foreign := joinTokenText.FindString(stranger.mustRun(stranger.setupArgs("init")...))
+	first.replaceInConfig("acl:", "audit: {file: "+first.file("audit")+"}\nacl:")
 	first.start()
 	first.waitForTolerance(0)
-	expired := first.admin("token", "create", "--role", "join", "--expires-in", "1s")
+	expired := first.runAsAdmin("token", "create", "--role", "join", "--expires-in", "1s")
 	var revoked struct{ ID, Token string }
-	if err := json.Unmarshal([]byte(first.admin("token", "create", "--role", "join", "--json")), &revoked); err != nil {
+	if err := json.Unmarshal([]byte(first.runAsAdmin("token", "create", "--role", "join", "--json")), &revoked); err != nil {
 		t.Fatal(err)
 	}
-	first.admin("snapshot", "save", first.file("backup"))
-	first.admin("token", "revoke", revoked.ID)
-	first.admin("snapshot", "restore", first.file("backup"), "--yes")
-	first.waitFor("(expired)", "token", "list", "--config", first.file("admin.yaml"))
+	first.runAsAdmin("snapshot", "save", first.file("backup"))
+	first.runAsAdmin("token", "revoke", revoked.ID)
+	first.runAsAdmin("snapshot", "restore", first.file("backup"), "--yes")
+	first.waitForStdout("(expired)", "token", "list", "--config", first.file("admin.yaml"))
 	withAdmin, _ := jointoken.Parse(token)
-	withAdmin.Access = strings.TrimSpace(first.admin("token", "create", "--role", "admin"))
+	withAdmin.Access = strings.TrimSpace(first.runAsAdmin("token", "create", "--role", "admin"))
 
-	second.refuses(cli.ExitNotAllowed, "has expired", second.command("join", expired)...)
-	second.refuses(cli.ExitNotAllowed, "revoked", second.command("join", revoked.Token)...)
-	second.refuses(cli.ExitUsage, "altered", second.command("join", token[:len(token)-3])...)
-	second.refuses(cli.ExitNotAllowed, "another cluster", second.command("join", foreign, "--addr", loopback(first.port))...)
-	second.refuses(cli.ExitNotAllowed, "needs a valid join token", second.command("join", withAdmin.Text())...)
-	second.refuses(cli.ExitUsage, "same name", (&newHost{name: first.name, dir: second.dir, port: second.port}).command("join", token)...)
+	second.wantFailure(cli.ExitNotAllowed, "has expired", second.setupArgs("join", expired)...)
+	second.wantFailure(cli.ExitNotAllowed, "revoked", second.setupArgs("join", revoked.Token)...)
+	second.wantFailure(cli.ExitUsage, "altered", second.setupArgs("join", token[:len(token)-3])...)
+	second.wantFailure(cli.ExitNotAllowed, "another cluster", second.setupArgs("join", foreign, "--addr", loopback(first.port))...)
+	second.wantFailure(cli.ExitNotAllowed, "needs a valid join token", second.setupArgs("join", withAdmin.Text())...)
+	second.wantFailure(cli.ExitUsage, "same name", (&nodeHost{name: first.name, dir: second.dir, port: second.port}).setupArgs("join", token)...)
 	if left, _ := filepath.Glob(second.file("*.*")); len(left) > 0 {
 		t.Errorf("the refused joins left %v", left)
 	}
-	stranger.refuses(cli.ExitError1, "another cluster", stranger.command("join", token)...)
-	first.refuses(cli.ExitUsage, "at most 24 hours", "token", "create", "--role", "join", "--expires-in", "25h", "--config", first.file("admin.yaml"))
+	stranger.wantFailure(cli.ExitError1, "another cluster", stranger.setupArgs("join", token)...)
+	first.wantFailure(cli.ExitUsage, "at most 24 hours", "token", "create", "--role", "join", "--expires-in", "25h", "--config", first.file("admin.yaml"))
 	joinOnly, _ := jointoken.Parse(token)
 	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_TOKEN": joinOnly.Access}, "leases", "--config", first.file("admin.yaml")); code != cli.ExitNotAllowed {
 		t.Errorf("a join token lists leases: %d %s", code, stderr)
 	}
 
-	second.must(second.command("join", token)...)
+	second.mustRun(second.setupArgs("join", token)...)
 	second.start()
-	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 	eventually(t, "the join in the audit log", func() error {
 		if audit := string(readAll(t, first.file("audit"))); !strings.Contains(audit, "node-2 at "+loopback(second.port+1)+" from 127.0.0.1") {
 			return errors.New(audit)
@@ -181,25 +181,25 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	second.refuses(cli.ExitError1, "with the same CA", second.command("join", joinTokenText.FindString(twin.must(twin.command("init")...)))...)
+	second.wantFailure(cli.ExitError1, "with the same CA", second.setupArgs("join", joinTokenText.FindString(twin.mustRun(twin.setupArgs("init")...)))...)
 
 	// A new cluster that restores the backup keeps its CA, and does not get the join tokens.
 	stranger.start()
 	stranger.waitForTolerance(0)
 	first.kill()
 	second.kill()
-	stranger.admin("snapshot", "restore", first.file("backup"), "--force-cluster-id", "--yes")
-	if list := stranger.admin("token", "list"); strings.Contains(list, revoked.ID) || strings.Count(list, " admin  ") != 2 {
+	stranger.runAsAdmin("snapshot", "restore", first.file("backup"), "--force-cluster-id", "--yes")
+	if list := stranger.runAsAdmin("token", "list"); strings.Contains(list, revoked.ID) || strings.Count(list, " admin  ") != 2 {
 		t.Errorf("after the restore, the access tokens are:\n%s", list)
 	}
 }
 
 // The test runs init and join repeatedly, and kills each run as soon as it has written one more of its files.
 func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
-	interrupt := func(h *newHost, args []string, files ...string) {
+	interrupt := func(h *nodeHost, args []string, files ...string) {
 		for _, name := range files {
 			p := start(t, nil, args...)
 			eventually(t, name, func() error {
@@ -214,33 +214,33 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 		}
 	}
 	// The last step, which renames the config file, is too short to interrupt, so the test undoes it instead.
-	undoLastStep := func(h *newHost) {
+	undoLastStep := func(h *nodeHost) {
 		if err := os.Rename(h.file("seatkeeper.yaml"), h.file("seatkeeper.yaml.new")); err != nil {
 			t.Fatal(err)
 		}
 	}
 	first := hosts[0]
-	interrupt(first, first.command("init"), "ca.pem", "seatkeeper.yaml.new", "data/node-id", "admin.yaml")
-	first.must(first.command("init")...)
+	interrupt(first, first.setupArgs("init"), "ca.pem", "seatkeeper.yaml.new", "data/node-id", "admin.yaml")
+	first.mustRun(first.setupArgs("init")...)
 	ca := readAll(t, first.file("ca-key.pem"))
 	undoLastStep(first)
-	first.must(first.command("init")...)
+	first.mustRun(first.setupArgs("init")...)
 	first.start()
 	first.waitForTolerance(0)
-	if list := first.admin("token", "list"); strings.Count(list, "first admin token") != 1 || string(ca) != string(readAll(t, first.file("ca-key.pem"))) {
+	if list := first.runAsAdmin("token", "list"); strings.Count(list, "first admin token") != 1 || string(ca) != string(readAll(t, first.file("ca-key.pem"))) {
 		t.Errorf("a repeated init changed the CA, or left an admin token behind:\n%s", list)
 	}
-	first.refuses(cli.ExitUsage, "--voters", first.command("init", "--voters", "5")...)
-	token := joinTokenText.FindString(first.must(first.command("init")...))
+	first.wantFailure(cli.ExitUsage, "--voters", first.setupArgs("init", "--voters", "5")...)
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	for _, h := range hosts[1:] {
-		interrupt(h, h.command("join", token), "data", "ca.pem")
-		h.must(h.command("join", token)...)
+		interrupt(h, h.setupArgs("join", token), "data", "ca.pem")
+		h.mustRun(h.setupArgs("join", token)...)
 		undoLastStep(h)
-		h.must(h.command("join", token)...)
+		h.mustRun(h.setupArgs("join", token)...)
 	}
 	for _, h := range hosts[1:] {
 		h.start()
-		h.must(h.command("join", token)...)
+		h.mustRun(h.setupArgs("join", token)...)
 	}
 	first.waitForTolerance(1)
 
@@ -258,7 +258,7 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 	}
 	hosts[1].start()
 	hosts[2].start()
-	first.waitFor(loopback(hosts[2].port), "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port))
+	first.waitForStdout(loopback(hosts[2].port), "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port))
 	eventually(t, "gossip between the two nodes", func() error {
 		if _, out, _ := run(t, nil, "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port)); strings.Count(out, " alive ") != 2 {
 			return fmt.Errorf("%s", out)
@@ -268,17 +268,17 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 }
 
 func TestCertificatesRenewUnderLoad(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)
 	first := hosts[0]
-	token := joinTokenText.FindString(first.must(first.command("init")...))
-	first.edit("  peer_name:", fmt.Sprintf("  cert_lifetime: %v\n  peer_name:", *certLifetime))
-	first.edit("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	first.replaceInConfig("  peer_name:", fmt.Sprintf("  cert_lifetime: %v\n  peer_name:", *certLifetime))
+	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
 	first.start()
 	addresses := "https://" + loopback(first.port)
 	for _, h := range hosts[1:] {
-		h.must(h.command("join", token, "--timeout", "1m")...)
+		h.mustRun(h.setupArgs("join", token, "--timeout", "1m")...)
 		h.start()
 		addresses += ",https://" + loopback(h.port)
 	}
@@ -287,21 +287,21 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 	if err := vendor.MakeVendor(); err != nil {
 		t.Fatal(err)
 	}
-	cad := licensed("cad", 10, lease.Profile{Lifespan: 20 * time.Second, Grace: time.Second})
-	document := write(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
-	first.must("license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", first.file("floating.lic"))
-	first.admin("license", "apply", first.file("floating.lic"), "--trust", vendor.Vendor.VerifierKey)
+	cad := sampleFeature("cad", 10, lease.Profile{Lifespan: 20 * time.Second, Grace: time.Second})
+	document := writeTempFile(t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
+	first.mustRun("license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", first.file("floating.lic"))
+	first.runAsAdmin("license", "apply", first.file("floating.lic"), "--trust", vendor.Vendor.VerifierKey)
 
 	client := []string{"--config", first.file("admin.yaml"), "--addr", addresses}
 	var holders []*process
 	for i := range 4 {
 		holders = append(holders, start(t, nil, append(client, "run", "cad", "--user", fmt.Sprint("holder", i), "--on-lost", "term", "--", "sleep", "1d")...))
-		first.waitFor(fmt.Sprint("holder", i), append(client, "leases")...)
+		first.waitForStdout(fmt.Sprint("holder", i), append(client, "leases")...)
 	}
 	// Each short job makes new connections, so it sees the current certificates.
 	workUntil := func(done func() bool) {
 		for !done() {
-			first.must(append(client, "run", "cad", "--timeout", "1m", "--", "true")...)
+			first.mustRun(append(client, "run", "cad", "--timeout", "1m", "--", "true")...)
 			elapse(t, 200*time.Millisecond)
 		}
 	}
@@ -316,7 +316,7 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 			t.Errorf("%s has not inherited the lifetime: its certificate expires at %v", h.name, last.NotAfter)
 		}
 	}
-	if leases := first.admin("leases"); strings.Count(leases, "holder") != len(holders) {
+	if leases := first.runAsAdmin("leases"); strings.Count(leases, "holder") != len(holders) {
 		t.Errorf("a program has lost its seat:\n%s", leases)
 	}
 	for _, p := range holders {

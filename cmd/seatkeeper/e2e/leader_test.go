@@ -17,61 +17,61 @@ import (
 // These constants define the workload of the leader kill test. There are enough seats for all clients that keep a seat, and for
 // most of the clients that repeatedly check out and in.
 const (
-	crowdHolders  = 10
-	crowdRenewers = 10
-	crowdTakers   = 30
-	crowdSeats    = 40
-	crowdPace     = 20 * time.Millisecond // between two operations of one client
+	workloadHolders  = 10
+	workloadRenewers = 10
+	workloadChurners = 30
+	workloadSeats    = 40
+	workloadInterval = 20 * time.Millisecond // between two operations of one client
 )
 
 // workloadProfile outlasts even the slowest election on a busy machine. Other tests check that waiting loses no seats.
-var crowdProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 24 * time.Second}
+var workloadProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 24 * time.Second}
 
 // allowedDenials are the only errors that a client may see during a leader failover. Both mean that no seat is free for it. The
 // SDK must handle leader changes, unknown outcomes and overload by itself.
-var allowedRefusals = map[lease.Reason]bool{lease.NoSeats: true, lease.ReservedForOthers: true}
+var allowedDenials = map[lease.Reason]bool{lease.NoSeats: true, lease.ReservedForOthers: true}
 
 // A workload is a group of concurrent clients that detects whether a seat is granted twice. Each client records its seat numbers
 // after a checkout, and removes them before it checks in.
-type crowd struct {
-	t      *testing.T
-	s      *story
-	stop   chan struct{}
-	acts   atomic.Int64 // successful checkouts, check-ins and renewals
-	mu     sync.Mutex
-	holder map[int]string
-	held   map[string]*client.Lease
-	denied int
+type workload struct {
+	t           *testing.T
+	s           *story
+	stop        chan struct{}
+	operations  atomic.Int64 // successful checkouts, check-ins and renewals
+	mu          sync.Mutex
+	seatHolders map[int]string
+	held        map[string]*client.Lease
+	denied      int
 }
 
-func (c *crowd) enter(user string, l *client.Lease) {
+func (c *workload) recordCheckout(user string, l *client.Lease) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, seat := range l.Seats() {
-		if other := c.holder[seat]; other != "" {
+		if other := c.seatHolders[seat]; other != "" {
 			c.t.Errorf("seat %d is held by %s and by %s", seat, other, user)
 		}
-		c.holder[seat] = user
+		c.seatHolders[seat] = user
 	}
 	c.held[user] = l
-	c.acts.Add(1)
+	c.operations.Add(1)
 }
 
-func (c *crowd) leave(user string, l *client.Lease) {
+func (c *workload) recordCheckin(user string, l *client.Lease) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, seat := range l.Seats() {
-		delete(c.holder, seat)
+		delete(c.seatHolders, seat)
 	}
 	delete(c.held, user)
 }
 
 // failed reports whether err is not nil. It fails the test unless the error is one of the allowedDenials.
-func (c *crowd) failed(user, what string, err error) bool {
+func (c *workload) failed(user, what string, err error) bool {
 	if err == nil {
 		return false
 	}
-	if !allowedRefusals[client.ReasonOf(err)] {
+	if !allowedDenials[client.ReasonOf(err)] {
 		c.t.Errorf("%s: %s: %v", user, what, err)
 	}
 	c.mu.Lock()
@@ -81,7 +81,7 @@ func (c *crowd) failed(user, what string, err error) bool {
 }
 
 // tryCheckout checks out seats and records them. It returns nil if the checkout is denied.
-func (c *crowd) take(user string, s *client.Session, count int) *client.Lease {
+func (c *workload) tryCheckout(user string, s *client.Session, count int) *client.Lease {
 	leases, err := s.Checkout(c.t.Context(), client.Item{Feature: "crowd", Count: count})
 	if c.failed(user, "checkout", err) {
 		return nil
@@ -89,13 +89,13 @@ func (c *crowd) take(user string, s *client.Session, count int) *client.Lease {
 	if !leases[0].Valid() || len(leases[0].Seats()) != count {
 		c.t.Errorf("%s asked for %d seats and got %v, %s", user, count, leases[0].Seats(), leases[0].State())
 	}
-	c.enter(user, leases[0])
+	c.recordCheckout(user, leases[0])
 	return leases[0]
 }
 
 // repeatUntilStopped calls act every workloadInterval until the test stops the workload.
-func (c *crowd) each(act func()) {
-	pace := time.NewTicker(crowdPace)
+func (c *workload) repeatUntilStopped(act func()) {
+	pace := time.NewTicker(workloadInterval)
 	defer pace.Stop()
 	for {
 		select {
@@ -107,9 +107,9 @@ func (c *crowd) each(act func()) {
 	}
 }
 
-func (c *crowd) hold(user string, s *client.Session) {
-	if l := c.take(user, s, 1); l != nil {
-		c.each(func() {
+func (c *workload) keepHolding(user string, s *client.Session) {
+	if l := c.tryCheckout(user, s, 1); l != nil {
+		c.repeatUntilStopped(func() {
 			if !l.Valid() {
 				c.t.Errorf("%s lost its seat: %s", user, l.Reason())
 			}
@@ -117,14 +117,14 @@ func (c *crowd) hold(user string, s *client.Session) {
 	}
 }
 
-func (c *crowd) renew(user string, s *client.Session) {
-	if l := c.take(user, s, 1); l != nil {
+func (c *workload) keepRenewing(user string, s *client.Session) {
+	if l := c.tryCheckout(user, s, 1); l != nil {
 		ref := l.Ref()
-		c.each(func() {
+		c.repeatUntilStopped(func() {
 			if c.failed(user, "renew", s.Renew(c.t.Context())) {
 				return
 			}
-			c.acts.Add(1)
+			c.operations.Add(1)
 			if !l.Valid() || l.Ref() != ref {
 				c.t.Errorf("%s renewed and holds %v (%s), want %v", user, l.Ref(), l.Reason(), ref)
 			}
@@ -134,67 +134,67 @@ func (c *crowd) renew(user string, s *client.Session) {
 
 // checkOutAndIn repeatedly checks out one or two seats and checks them in. A client that holds seats when the workload stops
 // keeps them.
-func (c *crowd) comeAndGo(user string, s *client.Session, n int) {
+func (c *workload) checkOutAndIn(user string, s *client.Session, n int) {
 	var l *client.Lease
-	c.each(func() {
+	c.repeatUntilStopped(func() {
 		if l == nil {
-			l = c.take(user, s, 1+n%2)
+			l = c.tryCheckout(user, s, 1+n%2)
 			return
 		}
 		if !l.Valid() {
 			c.t.Errorf("%s lost its seat: %s", user, l.Reason())
 		}
-		c.leave(user, l)
+		c.recordCheckin(user, l)
 		if !c.failed(user, "checkin", l.CheckIn(c.t.Context())) {
-			c.acts.Add(1)
+			c.operations.Add(1)
 		}
 		l = nil
 	})
 }
 
 func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
-	s := startStory(t, unshared("crowd", crowdSeats, crowdProfile))
-	c := &crowd{t: t, s: s, stop: make(chan struct{}), holder: map[int]string{}, held: map[string]*client.Lease{}}
+	s := startStory(t, unsharedFeature("crowd", workloadSeats, workloadProfile))
+	c := &workload{t: t, s: s, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var wg sync.WaitGroup
-	for i := range crowdHolders + crowdRenewers + crowdTakers {
+	for i := range workloadHolders + workloadRenewers + workloadChurners {
 		user := fmt.Sprintf("user%d", i)
-		_, session := s.sdk(t, user, nil, client.SessionConfig{})
+		_, session := s.newSDKSession(t, user, nil, client.SessionConfig{})
 		wg.Go(func() {
 			switch {
-			case i < crowdHolders:
-				c.hold(user, session)
-			case i < crowdHolders+crowdRenewers:
-				c.renew(user, session)
+			case i < workloadHolders:
+				c.keepHolding(user, session)
+			case i < workloadHolders+workloadRenewers:
+				c.keepRenewing(user, session)
 			default:
-				c.comeAndGo(user, session, i)
+				c.checkOutAndIn(user, session, i)
 			}
 		})
 	}
-	c.waitActs(t, 500)
+	c.waitForOperations(t, 500)
 	old := s.leader(t)
 	old.Kill()
 	killed := time.Now()
-	c.waitActs(t, 1)
+	c.waitForOperations(t, 1)
 	t.Logf("the first operation after the kill succeeded within %s", dev.Since(killed))
-	c.waitActs(t, 1000)
-	elapse(t, crowdProfile.Lifespan/lease.HeartbeatFraction+time.Second-time.Since(killed)) // all clients send a heartbeat
+	c.waitForOperations(t, 1000)
+	elapse(t, workloadProfile.Lifespan/lease.HeartbeatFraction+time.Second-time.Since(killed)) // all clients send a heartbeat
 	close(c.stop)
 	wg.Wait()
 
 	if now := s.leader(t); now == old {
 		t.Errorf("%s was killed, but is still the leader", old.Name)
 	}
-	c.checkCharges(t)
+	c.checkSeatsInUse(t)
 	if err := old.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s.allAgree(t)
-	c.checkCharges(t)
-	t.Logf("%d operations, %d denials because no seat was free", c.acts.Load(), c.denied)
+	s.waitForSameState(t)
+	c.checkSeatsInUse(t)
+	t.Logf("%d operations, %d denials because no seat was free", c.operations.Load(), c.denied)
 }
 
 // checkSeatsInUse checks that the cluster has exactly the leases that the clients hold.
-func (c *crowd) checkCharges(t *testing.T) {
+func (c *workload) checkSeatsInUse(t *testing.T) {
 	t.Helper()
 	believed, refs := 0, map[lease.Ref]string{}
 	for user, l := range c.held {

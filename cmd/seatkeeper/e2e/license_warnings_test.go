@@ -17,7 +17,7 @@ func (c *customer) applyOnTerminal(file, answer string) int {
 	keyboard, attach := openTerminal(c.t)
 	cmd := exec.CommandContext(c.t.Context(), programUnderTest(c.t), "license", "apply", "--replace", file)
 	cmd.Env = dev.WithoutSettings(os.Environ())
-	for name, value := range c.admin {
+	for name, value := range c.adminEnv {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	attach(cmd)
@@ -37,27 +37,27 @@ func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	installed := c.sign("order", 1, entry, old, rotated)
 	c.apply(0, installed)
 	sign := func(day int, more ...string) (file, warnings string) {
-		document := write(t, "order.txt", fmt.Sprintf("seatkeeper-license/1\nlicense: order\nvendor: acme\ntenant: default\ncluster: any\nissued: 2026-02-%02d\nfinal: yes\n%s", day, entry))
+		document := writeTempFile(t, "order.txt", fmt.Sprintf("seatkeeper-license/1\nlicense: order\nvendor: acme\ntenant: default\ncluster: any\nissued: 2026-02-%02d\nfinal: yes\n%s", day, entry))
 		args := []string{"license", "sign", document, "--previous", installed, "--key", rotated.signerFile}
 		signed, warnings := c.cli(0, nil, append(args, more...)...)
-		return write(t, "order.lic", signed), warnings
+		return writeTempFile(t, "order.lic", signed), warnings
 	}
 	lockouts := []string{"is not signed with acme+", "is not bound to the cluster's key"}
 
-	if _, warnings := sign(1, "--key", old.signerFile, "--for", c.request); warnings != "" {
+	if _, warnings := sign(1, "--key", old.signerFile, "--for", c.licenseRequestFile); warnings != "" {
 		t.Errorf("a correct renewal causes warnings:\n%s", warnings)
 	}
 	careless, warnings := sign(1)
 	wantWords(t, "license sign", warnings, lockouts...)
-	_, warnings = c.cli(0, c.admin, "license", "apply", "--replace", "--dry-run", careless)
+	_, warnings = c.cli(0, c.adminEnv, "license", "apply", "--replace", "--dry-run", careless)
 	wantWords(t, "the dry run", warnings, lockouts...)
 
 	if code := c.applyOnTerminal(careless, "no"); code != cli.ExitError1 {
 		t.Errorf("exit code %d after the answer no", code)
 	}
-	c.starts("order", old)
+	c.wantCheckout("order", old)
 
-	_, warnings = c.cli(0, c.admin, "license", "apply", "--replace", careless)
+	_, warnings = c.cli(0, c.adminEnv, "license", "apply", "--replace", careless)
 	wantWords(t, "license apply in a script", warnings, lockouts...)
-	c.starts("not_genuine", old)
+	c.wantCheckout("not_genuine", old)
 }

@@ -24,7 +24,7 @@ import (
 )
 
 // updateNodeConfig changes the config file of a node for its next start.
-func configure(n *dev.Node, t *testing.T, change func(*config.Config)) {
+func updateNodeConfig(n *dev.Node, t *testing.T, change func(*config.Config)) {
 	t.Helper()
 	l, err := config.Load(n.Config, clitest.NoEnv, nil)
 	if err != nil {
@@ -63,16 +63,16 @@ func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
 // After "operator recover" on one node, the other two nodes restart with their old data. They form a quorum of the old cluster,
 // and their configs do not name the recovered node. They must exit permanently without granting a seat.
 func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	const total = 10
-	s := startStory(t, unshared("cad", total, storyProfile))
+	s := startStory(t, unsharedFeature("cad", total, shortProfile))
 	for _, n := range s.Nodes {
 		n.Kill()
 	}
 	old, left := s.Nodes[:2], s.Nodes[2]
 	for _, n := range s.Nodes {
-		configure(n, t, func(c *config.Config) { c.Join = []string{old[0].Gossip, old[1].Gossip} })
+		updateNodeConfig(n, t, func(c *config.Config) { c.Join = []string{old[0].Gossip, old[1].Gossip} })
 	}
 	if code, _, stderr := recoverNode(t, left, "--yes", "--fence", "1s"); code != cli.ExitOK {
 		t.Fatalf("recover: %d %s", code, stderr)
@@ -87,7 +87,7 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 		return nil
 	})
 	grants := func(n *dev.Node, user string) bool { // sends one checkout for all seats
-		web := s.newWeb(t, user, nil)
+		web := s.newWebSession(t, user, nil)
 		body, err := protojson.Marshal(web.checkoutRequest(&pb.Item{Feature: "cad", Count: total}))
 		if err != nil {
 			t.Error(err)
@@ -117,7 +117,7 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 			}
 		}
 	})
-	time.AfterFunc(patience, func() { close(stop) })
+	time.AfterFunc(waitTimeout, func() { close(stop) })
 	ends.Wait()
 	close(ended)
 	clients.Wait()
@@ -129,16 +129,16 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 		return nil
 	})
 	for _, n := range old {
-		endsForGood(n, t, "recovered without this node")
+		wantPermanentExit(n, t, "recovered without this node")
 	}
 }
 
 // A new cluster on the same machines replaces a lost cluster by restoring its backup. One node then restarts with its old data
 // directory, and its config does not name the other nodes. That node must exit permanently.
 func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("cad", 1, storyProfile))
+	s := startStory(t, unsharedFeature("cad", 1, shortProfile))
 	backup := filepath.Join(s.Dir, "cluster.snap")
 	must := func(args ...string) {
 		t.Helper()
@@ -149,9 +149,9 @@ func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
 			return nil
 		})
 	}
-	program := s.startProgram(t)
+	program := s.startVerifyingProgram(t)
 	must("snapshot", "save", backup)
-	program.provesAgain(t)
+	program.mustRenewWithProof(t)
 	for _, n := range s.Nodes {
 		n.Kill()
 		if err := os.Rename(n.Dir, n.Dir+".old"); err != nil {
@@ -162,29 +162,29 @@ func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	must("snapshot", "restore", backup, "--yes", "--force-cluster-id")
-	program.provesAgain(t)
+	program.mustRenewWithProof(t)
 
 	old := s.Nodes[0]
 	old.Kill()
 	if err := errors.Join(os.RemoveAll(old.Dir), os.Rename(old.Dir+".old", old.Dir)); err != nil {
 		t.Fatal(err)
 	}
-	configure(old, t, func(c *config.Config) { c.Join = []string{old.Gossip} })
+	updateNodeConfig(old, t, func(c *config.Config) { c.Join = []string{old.Gossip} })
 	for range 2 {
-		endsForGood(old, t, "replaced from a backup")
+		wantPermanentExit(old, t, "replaced from a backup")
 	}
 }
 
 // wantPermanentExit starts a node and checks that it exits with a code that keeps its supervisor from restarting it. The last
 // line of its log must give the reason and say what to do.
-func endsForGood(n *dev.Node, t *testing.T, why string) {
+func wantPermanentExit(n *dev.Node, t *testing.T, why string) {
 	t.Helper()
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case <-n.Exited:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("%s is still running", n.Name)
 	}
 	code, last := n.Cmd.ProcessState.ExitCode(), n.LastLog()

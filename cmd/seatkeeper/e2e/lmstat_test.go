@@ -23,15 +23,15 @@ var (
 	lmClock   = regexp.MustCompile(`(start|status on) [A-Z][a-z]{2} \d{1,2}/\d{1,2}(/\d{4})? \d{1,2}:\d\d`)
 	lmHandles = regexp.MustCompile(`(node-\d)/\d+ (\d+)\)`)
 	lmPorts   = regexp.MustCompile(`\d{5}@`)
-	lmAt      = regexp.MustCompile(`\(node-\d/`)
+	lmNode    = regexp.MustCompile(`\(node-\d/`)
 	lmLinger  = regexp.MustCompile(`linger: (\d+) / (\d+)`)
 )
 
 // normalizeLmstat replaces the parts of lmstat's output that differ between runs with placeholders.
-func anonymous(text string) string {
+func normalizeLmstat(text string) string {
 	text = lmClock.ReplaceAllString(text, "$1 DATE")
 	text = lmHandles.ReplaceAllString(text, "node-N/7800 $2)")
-	text = lmAt.ReplaceAllString(text, "(node-N/")
+	text = lmNode.ReplaceAllString(text, "(node-N/")
 	text = regexp.MustCompile(`\(node-N/\d+\)`).ReplaceAllString(text, "(node-N/7800)")
 	text = lmPorts.ReplaceAllString(text, "7800@")
 	return lmLinger.ReplaceAllString(text, "linger: LEFT / TOTAL")
@@ -40,15 +40,15 @@ func anonymous(text string) string {
 // The cluster has reserved, shared, lingering, borrowed, uncounted and expired seats, a waiting request, and one node that is
 // down. The output of lmstat must match a golden file and have consistent totals, and lmremove and lmborrow must work.
 func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := lease.DefaultProfile
-	old, cad := unshared("cad", 2, p), unshared("cad", 6, p)
+	old, cad := unsharedFeature("cad", 2, p), unsharedFeature("cad", 6, p)
 	old.Version, cad.Version = "2025.0", "2026.0"
-	van := unshared("van", 2, p)
+	van := unsharedFeature("van", 2, p)
 	van.Borrow = "24h"
-	s := startStory(t, old, cad, licensed("shared", 3, p), unshared("sticky", 2, p), van)
-	installRich(t, s)
+	s := startStory(t, old, cad, sampleFeature("shared", 3, p), unsharedFeature("sticky", 2, p), van)
+	installUncountedAndExpired(t, s)
 	options := filepath.Join(t.TempDir(), "acme.opt")
 	text := "GROUP designers zoe kim\nRESERVE 2 cad GROUP designers\nRESERVE 1 cad USER max\nLINGER sticky 3600\n"
 	if err := os.WriteFile(options, []byte(text), 0o600); err != nil {
@@ -104,7 +104,7 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 	eventually(t, "lmstat with a node down", func() error {
 		var code int
 		var stderr string
-		if code, out, stderr = s.cli(t, "lmutil", "lmstat", "-a", "-c", flexList(s)); code != cli.ExitOK {
+		if code, out, stderr = s.cli(t, "lmutil", "lmstat", "-a", "-c", flexNetServerList(s)); code != cli.ExitOK {
 			return fmt.Errorf("%d %s%s", code, out, stderr)
 		}
 		if !strings.Contains(out, down.Name+": Cannot connect to license server system.") {
@@ -115,19 +115,19 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 	if _, err := consumer.Read(out); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	goldenStory(t, "lmstat-cluster.golden", featuresOf(anonymous(out)))
+	compareGolden(t, "lmstat-cluster.golden", featureSection(normalizeLmstat(out)))
 	eve := regexp.MustCompile(`eve ws-06 .* (\d+)\) queued`).FindStringSubmatch(out)
 	if strings.Count(out, " "+eve[1]+")") != 1 {
 		t.Errorf("eve's handle %s is on another line too:\n%s", eve[1], out)
 	}
-	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexList(s), "-h", "shared", "node-1", "7800", eve[1]); code != cli.ExitError1 || !strings.Contains(out, "is a queue entry") {
+	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexNetServerList(s), "-h", "shared", "node-1", "7800", eve[1]); code != cli.ExitError1 || !strings.Contains(out, "is a queue entry") {
 		t.Errorf("lmremove of a queue entry: %d %s", code, out)
 	}
 
 	if code, out, _ := run(t, borrowed, "lmutil", "lmborrow", "-status"); code != cli.ExitOK || !strings.Contains(out, "van") {
 		t.Errorf("lmborrow -status: %d %s", code, out)
 	}
-	if code, out, _ := run(t, borrowed, "lmutil", "lmborrow", "-return", "-c", flexList(s), "van"); code != cli.ExitOK || !strings.Contains(out, "returned 1 license") {
+	if code, out, _ := run(t, borrowed, "lmutil", "lmborrow", "-return", "-c", flexNetServerList(s), "van"); code != cli.ExitOK || !strings.Contains(out, "returned 1 license") {
 		t.Errorf("lmborrow -return: %d %s", code, out)
 	}
 	if code, out, _ := run(t, borrowed, "lmutil", "lmborrow", "-return", "van"); code != cli.ExitError1 {
@@ -137,7 +137,7 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 		t.Errorf("%d seats of van in use after the return", n)
 	}
 	for flag, want := range map[string]int{"-f": 256 - 18, "-i": 256 - 18, "-S": 256 - 97} { // an unknown name is an error
-		if code, out, _ := s.cli(t, "lmutil", "lmstat", flag, "nosuch", "-c", flexList(s)); code != want || !strings.Contains(out, "lmstat: nosuch: ") {
+		if code, out, _ := s.cli(t, "lmutil", "lmstat", flag, "nosuch", "-c", flexNetServerList(s)); code != want || !strings.Contains(out, "lmstat: nosuch: ") {
 			t.Errorf("lmstat %s with an unknown name: %d %s", flag, code, out)
 		}
 	}
@@ -150,14 +150,14 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 			ann = l
 		}
 	}
-	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexList(s), "-h", "cad", "node-1", "7800", fmt.Sprint(ann.GetHandle())); code != cli.ExitOK {
+	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexNetServerList(s), "-h", "cad", "node-1", "7800", fmt.Sprint(ann.GetHandle())); code != cli.ExitOK {
 		t.Errorf("lmremove by handle: %d %s", code, out)
 	}
 	if left := s.leases(t, "cad"); len(left) != 1 || left[0].User != "zoe" {
 		t.Errorf("cad after two removals: %v", left)
 	}
 	bob := regexp.MustCompile(`bob ws-03 :0 .* (\d+)\), start`).FindStringSubmatch(out)
-	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexList(s), "-h", "shared", "node-1", "7800", bob[1]); code != cli.ExitOK {
+	if code, out, _ := s.cli(t, "lmutil", "lmremove", "-c", flexNetServerList(s), "-h", "shared", "node-1", "7800", bob[1]); code != cli.ExitOK {
 		t.Errorf("lmremove by the handle of a shared seat: %d %s", code, out)
 	}
 	for _, l := range s.leases(t, "shared") {
@@ -168,7 +168,7 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 }
 
 // installUncountedAndExpired installs a license with an uncounted feature and an expired feature.
-func installRich(t *testing.T, s *story) {
+func installUncountedAndExpired(t *testing.T, s *story) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
 	if err != nil {
@@ -205,13 +205,13 @@ profile: default
 }
 
 // featureSection returns lmstat's output without the server status, because the leader differs between runs.
-func featuresOf(text string) string {
+func featureSection(text string) string {
 	_, features, _ := strings.Cut(text, "Feature usage info:\n")
 	return features
 }
 
 // compareGolden compares got with a file in testdata. With SEATKEEPER_GOLDEN=write, it updates the file first.
-func goldenStory(t *testing.T, name, got string) {
+func compareGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if os.Getenv("SEATKEEPER_GOLDEN") == "write" {

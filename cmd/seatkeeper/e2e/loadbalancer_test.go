@@ -46,7 +46,7 @@ func TestLoadBalancerExamplesServeRequestsAndSurviveFaults(t *testing.T) {
 		}
 	})
 	s.step("a proxy without gRPC", func() {
-		if out, err := s.try(s.through("no-grpc", "seatkeeper run quick -- true")); err == nil || !strings.Contains(out, "not with gRPC") {
+		if out, err := s.try(s.viaBalancer("no-grpc", "seatkeeper run quick -- true")); err == nil || !strings.Contains(out, "not with gRPC") {
 			t.Errorf("want an error that says that the proxy does not pass gRPC, got %v:\n%s", err, out)
 		}
 	})
@@ -55,7 +55,7 @@ func TestLoadBalancerExamplesServeRequestsAndSurviveFaults(t *testing.T) {
 }
 
 func newBalancedSite(t *testing.T) *balancedSite {
-	inFull(t)
+	skipIfShort(t)
 	t.Cleanup(func() {
 		if t.Skipped() && os.Getenv("REQUIRE_LOAD_BALANCERS") != "" {
 			t.Error("the test must not be skipped, because REQUIRE_LOAD_BALANCERS is set")
@@ -84,8 +84,8 @@ func newBalancedSite(t *testing.T) *balancedSite {
 	}
 
 	s.install("--host $node", "--host $node"+hosts, "acl: {", "trusted_proxies: [10.9.1.0/24]\nacl: {")
-	s.healthy(3)
-	s.applyLicense("L-2", "", unshared("quick", 100, balancedProfile), unshared("barred", 100, balancedProfile))
+	s.waitUntilHealthy(3)
+	s.applyLicense("L-2", "", unsharedFeature("quick", 100, balancedProfile), unsharedFeature("barred", 100, balancedProfile))
 	s.sh(`echo 'exclude: [{feature: barred, internet: ` + balancedClient + `/32}]' | seatkeeper policy apply -
 echo "$SEATKEEPER_TOKEN" >admin.token
 seatkeeper token create --role client >client.token`)
@@ -108,16 +108,16 @@ machine client ` + balancedClient)
 		s.startBalancer(name, fmt.Sprint("10.9.1.", number), config)
 	}
 	for name := range configs {
-		s.until(s.through(name, "curl -fsS $SEATKEEPER_ADDR/v1/sys/health?standbyok -o /dev/null -w '%{http_code}'"), "200", 1)
+		s.waitForCount(s.viaBalancer(name, "curl -fsS $SEATKEEPER_ADDR/v1/sys/health?standbyok -o /dev/null -w '%{http_code}'"), "200", 1)
 	}
-	if out, err := s.try(s.through("node-1", "curl -sS --connect-timeout 0.5 $SEATKEEPER_ADDR/livez")); !strings.Contains(out, "(28)") {
+	if out, err := s.try(s.viaBalancer("node-1", "curl -sS --connect-timeout 0.5 $SEATKEEPER_ADDR/livez")); !strings.Contains(out, "(28)") {
 		t.Fatalf("want a timeout when the client connects to a node, got %v: %s", err, out)
 	}
 	return s
 }
 
 func (s *balancedSite) applyLicense(id, comments string, features ...dev.SampleFeature) {
-	document := write(s.t, id+".txt", string(dev.SampleLicense(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1)))+comments)
+	document := writeTempFile(s.t, id+".txt", string(dev.SampleLicense(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1)))+comments)
 	s.sh(fmt.Sprintf("seatkeeper license sign %s --key *.signer.key --out %s.lic\nseatkeeper license apply %[2]s.lic", document, id))
 }
 
@@ -130,7 +130,7 @@ func (s *balancedSite) startBalancer(name, address, config string) {
 echo %[2]s %[1]s.example.com >>/etc/hosts
 cp %[3]s /mnt/%[1]s/root/config
 ssh %[1]s 'mount -t tmpfs run /run; mkdir /var/lib/haproxy /var/lib/nginx /var/log/nginx; ln -s ../journal /var/log/nginx/error.log
-%[4]s /root/config >>/var/log/journal 2>&1 &'`, name, address, write(s.t, name, config), program))
+%[4]s /root/config >>/var/log/journal 2>&1 &'`, name, address, writeTempFile(s.t, name, config), program))
 }
 
 // dropPackets returns commands that make a machine's packets to the given nodes vanish, as they do at a firewall. It
@@ -145,7 +145,7 @@ func dropPackets(machine string, nodes ...int) string {
 
 // viaBalancer returns a command that runs a script on the client machine, with only a balancer's address, the CA certificate
 // and a client's access token.
-func (s *balancedSite) through(balancer, script string) string {
+func (s *balancedSite) viaBalancer(balancer, script string) string {
 	script = `cd /mnt/admin
 export SEATKEEPER_ADDR=https://` + balancer + `.example.com:7800 SEATKEEPER_TOKEN=$(cat client.token)
 export SEATKEEPER_CACERT=pki/ca.pem CURL_CA_BUNDLE=pki/ca.pem
@@ -168,7 +168,7 @@ func (s *balancedSite) checkRequests(balancer string) {
 		{`{ curl -sSN -H "Authorization: Bearer $(cat admin.token)" $SEATKEEPER_ADDR/ui/events & echo $! >curl.pid; } | grep -m1 ^event:; kill $(cat curl.pid) || true`, `event: frame`},
 	} {
 		for range 3 {
-			if out, err := s.try(s.through(balancer, c.script)); err != nil || !regexp.MustCompile("(?s)"+c.want).MatchString(out) {
+			if out, err := s.try(s.viaBalancer(balancer, c.script)); err != nil || !regexp.MustCompile("(?s)"+c.want).MatchString(out) {
 				s.t.Errorf("%s: %s: want %q, got %v:\n%.1000s", balancer, c.script, c.want, err, out)
 				break
 			}
@@ -177,18 +177,18 @@ func (s *balancedSite) checkRequests(balancer string) {
 }
 
 func (s *balancedSite) checkFaults() {
-	s.lead(1)
+	s.makeLeader(1)
 	// Wait until the health checks have followed the transfer, so that this balancer's holders connect to node 1.
-	s.until(s.through("haproxy-leader", `for i in 1 2 3; do curl -sS -o /dev/null -w '%{http_code}' $SEATKEEPER_ADDR/v1/sys/health; done`), "200", 3)
+	s.waitForCount(s.viaBalancer("haproxy-leader", `for i in 1 2 3; do curl -sS -o /dev/null -w '%{http_code}' $SEATKEEPER_ADDR/v1/sys/health; done`), "200", 3)
 	for _, name := range s.examples {
 		for i := range holdersPerBalancer {
 			log := fmt.Sprintf("%s.%d.holder", name, i)
-			s.sh(s.through(name, fmt.Sprintf(`{ seatkeeper run quick --user holder --host %s --on-lost term -- sh -c 'echo started; exec sleep infinity' || echo "exit code $?"; } >%s 2>&1 &`, name, log)))
-			s.until("cat "+log, "started\n", 1)
+			s.sh(s.viaBalancer(name, fmt.Sprintf(`{ seatkeeper run quick --user holder --host %s --on-lost term -- sh -c 'echo started; exec sleep infinity' || echo "exit code $?"; } >%s 2>&1 &`, name, log)))
+			s.waitForCount("cat "+log, "started\n", 1)
 		}
 	}
 
-	s.lead(2)
+	s.makeLeader(2)
 	s.checkHolders("a leader transfer")
 
 	// Node 1 is now a follower, and still has the connections that it accepted as the leader.
@@ -198,13 +198,13 @@ func (s *balancedSite) checkFaults() {
 		}
 	}
 	s.sh(dropPackets("node-1", 2, 3) + dropPackets("node-2", 1) + dropPackets("node-3", 1))
-	s.until("curl -sS --cacert pki/ca.pem -o /dev/null -w '%{http_code}' https://node-1.example.com:7800/readyz", "503", 1)
+	s.waitForCount("curl -sS --cacert pki/ca.pem -o /dev/null -w '%{http_code}' https://node-1.example.com:7800/readyz", "503", 1)
 	s.checkHolders("the partition of a follower")
-	s.sh(on("ip neighbor flush dev eth0 nud permanent", 1, 2, 3))
-	s.healthy(3)
+	s.sh(onMachines("ip neighbor flush dev eth0 nud permanent", 1, 2, 3))
+	s.waitUntilHealthy(3)
 
-	s.lead(2)
-	s.sh(on("systemctl power-cut", 2))
+	s.makeLeader(2)
+	s.sh(onMachines("systemctl power-cut", 2))
 	s.checkHolders("a leader kill")
 }
 
@@ -216,7 +216,7 @@ func (s *balancedSite) checkHolders(fault string) {
 	if out := s.sh("grep -vx started *.holder || true"); strings.Contains(out, "lost the seat") || strings.Contains(out, "exit code") {
 		s.t.Fatalf("holders lost their seats after %s:\n%s", fault, out)
 	}
-	s.until("seatkeeper leases", " holder ", holdersPerBalancer*len(s.examples))
+	s.waitForCount("seatkeeper leases", " holder ", holdersPerBalancer*len(s.examples))
 }
 
 // checkBackups saves and restores a backup through each balancer, while node 2 is still down.
@@ -226,10 +226,10 @@ func (s *balancedSite) checkBackups() {
 		for padding.Reset(); padding.Len() < 240<<10; {
 			padding.WriteString("# " + rand.Text() + rand.Text() + "\n")
 		}
-		s.applyLicense(fmt.Sprint("large-", i), padding.String(), licensed("cad", 1, balancedProfile))
+		s.applyLicense(fmt.Sprint("large-", i), padding.String(), sampleFeature("cad", 1, balancedProfile))
 	}
 	for _, name := range s.examples {
-		s.sh(s.through(name, `SEATKEEPER_TOKEN=$(cat admin.token)
+		s.sh(s.viaBalancer(name, `SEATKEEPER_TOKEN=$(cat admin.token)
 for i in 1 2; do seatkeeper snapshot save --force backup; done
 for i in 1 2; do seatkeeper snapshot restore --yes backup; done`))
 		if size := len(readAll(s.t, filepath.Join(s.dir, "admin/backup"))); size <= nginxBodyLimit {

@@ -60,29 +60,29 @@ func loseFirstLargeResponse(t *testing.T, node string) (address string, muted <-
 }
 
 func TestLicenseApplyThroughAFollowerSurvivesALostResponse(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	zeta := newKeyPair(t, "zeta")
 	s := startSecure(t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, zeta.public) })
-	leader := s.ready(s.settings("ann", ""))
+	leader := s.waitForLeader(s.clientEnv("ann", ""))
 	token := s.bootstrap()
 	text := "seatkeeper-license/1\nlicense: zeta-1\nvendor: zeta\ntenant: lab\ncluster: any\nissued: 2026-01-01\n"
 	for i := 0; len(text) < largeRequest; i++ {
 		text += fmt.Sprintf("\nfeature: f%d\nversion: 1.0\ncount: 3\nexpiry: never\nserial: z%[1]d\n", i)
 	}
-	document := write(t, "zeta.txt", text)
+	document := writeTempFile(t, "zeta.txt", text)
 	s.cli(0, nil, "license", "sign", document, "--key", zeta.signerFile, "--out", document+".lic")
 
 	address, muted := loseFirstLargeResponse(t, s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })].API)
 	env := []string{"SEATKEEPER_FORWARD=true"}
-	settings := s.settings("ann", token)
+	settings := s.clientEnv("ann", token)
 	settings["SEATKEEPER_ADDR"] = "https://" + address
 	for name, value := range settings {
 		env = append(env, name+"="+value)
 	}
 	apply := start(t, env, "license", "apply", document+".lic")
 	eventually(t, "the license to be installed", func() error {
-		if _, free, stderr := run(t, s.settings("ann", token), "free", "f0", "--tenant", "lab"); free != "3\n" {
+		if _, free, stderr := run(t, s.clientEnv("ann", token), "free", "f0", "--tenant", "lab"); free != "3\n" {
 			return fmt.Errorf("free prints %q: %s", free, stderr)
 		}
 		return nil

@@ -14,15 +14,15 @@ import (
 
 // drillMachinesDir contains a Debian root directory for each node of the runbook drill, in which dpkg has installed the package.
 // If it is empty, the nodes run directly on the host.
-var machines = os.Getenv("SEATKEEPER_DRILL_MACHINES")
+var drillMachinesDir = os.Getenv("SEATKEEPER_DRILL_MACHINES")
 
 // buildNextPackage repacks the installed Debian package with another binary and a higher version, and returns its path.
-func nextPackage(t *testing.T, binary string) string {
+func buildNextPackage(t *testing.T, binary string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "files")
-	command(t, "dpkg-deb", "-R", os.Getenv("SEATKEEPER_DRILL_PACKAGE"), dir)
-	command(t, "cp", binary, filepath.Join(dir, "usr/bin/seatkeeper"))
-	command(t, "rm", filepath.Join(dir, "DEBIAN/md5sums"))
+	mustExec(t, "dpkg-deb", "-R", os.Getenv("SEATKEEPER_DRILL_PACKAGE"), dir)
+	mustExec(t, "cp", binary, filepath.Join(dir, "usr/bin/seatkeeper"))
+	mustExec(t, "rm", filepath.Join(dir, "DEBIAN/md5sums"))
 	control := filepath.Join(dir, "DEBIAN/control")
 	text, err := os.ReadFile(control)
 	if err == nil {
@@ -32,11 +32,11 @@ func nextPackage(t *testing.T, binary string) string {
 		t.Fatal(err)
 	}
 	out := filepath.Join(t.TempDir(), "next.deb")
-	command(t, "dpkg-deb", "-Znone", "-b", dir, out)
+	mustExec(t, "dpkg-deb", "-Znone", "-b", dir, out)
 	return out
 }
 
-func command(t *testing.T, args ...string) {
+func mustExec(t *testing.T, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", args, err, out)
@@ -44,21 +44,21 @@ func command(t *testing.T, args ...string) {
 }
 
 // installNextBuild installs the next build on a node's machine. The node keeps running the old build until it restarts.
-func (d *drill) install(n *dev.Node, next string) {
+func (d *drill) installNextBuild(n *dev.Node, next string) {
 	d.t.Helper()
-	if machines == "" {
+	if drillMachinesDir == "" {
 		n.Binary = next
 		return
 	}
-	root := filepath.Join(machines, n.Name)
-	command(d.t, "cp", next, filepath.Join(root, "tmp/next.deb"))
-	command(d.t, "chroot", root, "dpkg", "--install", "/tmp/next.deb")
+	root := filepath.Join(drillMachinesDir, n.Name)
+	mustExec(d.t, "cp", next, filepath.Join(root, "tmp/next.deb"))
+	mustExec(d.t, "chroot", root, "dpkg", "--install", "/tmp/next.deb")
 }
 
 // chownCertificates makes the user that the node runs as the owner of the certificate files.
-func (d *drill) own(n *dev.Node) {
+func (d *drill) chownCertificates(n *dev.Node) {
 	d.t.Helper()
-	if machines != "" {
-		command(d.t, "chown", "-R", "--reference", filepath.Join(machines, n.Name, "var/lib/seatkeeper"), d.pki)
+	if drillMachinesDir != "" {
+		mustExec(d.t, "chown", "-R", "--reference", filepath.Join(drillMachinesDir, n.Name, "var/lib/seatkeeper"), d.pki)
 	}
 }

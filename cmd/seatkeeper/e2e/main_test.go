@@ -17,17 +17,17 @@ func TestMain(m *testing.M) {
 }
 
 // waitTimeout limits every wait in these tests.
-const patience = clitest.Timeout
+const waitTimeout = clitest.Timeout
 
 var (
-	run   = clitest.Run
-	write = clitest.WriteFile
+	run           = clitest.Run
+	writeTempFile = clitest.WriteFile
 
 	errNotYet = errors.New("not yet")
 )
 
 // skipIfShort skips a slow test under -short.
-func inFull(t *testing.T) {
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("slow: make test-e2e runs it")

@@ -25,7 +25,7 @@ import (
 )
 
 // startNewNode starts a node that is not a member yet. It has a new name, new addresses and an empty data directory.
-func (s *story) newNode(t *testing.T, name string) *dev.Node {
+func (s *story) startNewNode(t *testing.T, name string) *dev.Node {
 	t.Helper()
 	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
 	p, old := takePorts(t), s.Nodes[0]
@@ -50,7 +50,7 @@ func (s *story) newNode(t *testing.T, name string) *dev.Node {
 }
 
 // readAutopilotState returns the output of "operator autopilot state".
-func (s *story) autopilot(t *testing.T) *pb.AutopilotStateResponse {
+func (s *story) readAutopilotState(t *testing.T) *pb.AutopilotStateResponse {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "autopilot", "state", "-o", "json")
 	if code != cli.ExitOK {
@@ -62,7 +62,7 @@ func (s *story) autopilot(t *testing.T) *pb.AutopilotStateResponse {
 }
 
 // serverID returns the ID of the first member with the given name, or "" if there is none.
-func idOf(state *pb.AutopilotStateResponse, name string) string {
+func serverID(state *pb.AutopilotStateResponse, name string) string {
 	for _, x := range state.Servers {
 		if x.Name == name {
 			return x.Id
@@ -75,20 +75,20 @@ func idOf(state *pb.AutopilotStateResponse, name string) string {
 // client loses its seat, and no more seats are granted than are licensed. After all three original nodes have been replaced, a
 // license that is bound to the cluster is still valid.
 func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	const total = 4
-	s := startStory(t, unshared("cad", total, patientProfile))
-	_, holder := s.sdk(t, "holder", nil, client.SessionConfig{})
-	held := take(t, holder, "cad", 1)
-	program := s.startProgram(t)
-	most := s.mostInUse(t)
+	s := startStory(t, unsharedFeature("cad", total, longGraceProfile))
+	_, holder := s.newSDKSession(t, "holder", nil, client.SessionConfig{})
+	held := mustCheckout(t, holder, "cad", 1)
+	program := s.startVerifyingProgram(t)
+	most := s.trackPeakUsage(t)
 	var workers sync.WaitGroup
 	ended := make(chan struct{})
 	known := *s.Cluster // the HTTP clients never learn of the new nodes
 	known.Nodes = slices.Clone(s.Nodes)
 	for i := range 3 { // each worker checks out and in until the replacements are done
-		web := s.newWeb(t, fmt.Sprintf("worker%d", i), nil)
+		web := s.newWebSession(t, fmt.Sprintf("worker%d", i), nil)
 		web.s = &story{Cluster: &known, t: t}
 		workers.Go(func() {
 			for !dev.IsClosed(ended) {
@@ -111,10 +111,10 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 	if lost == leader {
 		lost = s.Nodes[1]
 	}
-	id := idOf(s.autopilot(t), lost.Name)
+	id := serverID(s.readAutopilotState(t), lost.Name)
 	lost.Kill()
 	eventually(t, "autopilot shows the loss", func() error {
-		state := s.autopilot(t)
+		state := s.readAutopilotState(t)
 		if state.Healthy || state.FailureTolerance != 0 || len(state.Servers) != 3 {
 			return fmt.Errorf("%v", state)
 		}
@@ -125,44 +125,44 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 		}
 		return nil
 	})
-	s.replace(t, lost, id, "node-4")
-	program.provesAgain(t)
+	s.replaceVoter(t, lost, id, "node-4")
+	program.mustRenewWithProof(t)
 
 	// Moving a node to a new machine takes the same command after a graceful stop, even for the leader.
 	old := s.leader(t)
-	id = idOf(s.autopilot(t), old.Name)
+	id = serverID(s.readAutopilotState(t), old.Name)
 	old.Signal(syscall.SIGTERM)
 	<-old.Exited
-	fresh := s.replace(t, old, id, "node-5")
+	fresh := s.replaceVoter(t, old, id, "node-5")
 	if code, stdout, _ := s.cli(t, "operator", "autopilot", "state"); code != cli.ExitOK || !strings.Contains(stdout, "Failure Tolerance: 1") {
 		t.Errorf("autopilot state as a table: %s", stdout)
 	}
-	if code, stdout, _ := s.cli(t, "__complete", "operator", "raft", "remove-peer", ""); code != cli.ExitOK || !strings.Contains(stdout, idOf(s.autopilot(t), fresh.Name)+"\t") {
+	if code, stdout, _ := s.cli(t, "__complete", "operator", "raft", "remove-peer", ""); code != cli.ExitOK || !strings.Contains(stdout, serverID(s.readAutopilotState(t), fresh.Name)+"\t") {
 		t.Errorf("shell completion lacks the new node: %s", stdout)
 	}
 	close(ended)
 	workers.Wait()
-	program.provesAgain(t)
+	program.mustRenewWithProof(t)
 	if !held.Valid() {
 		t.Errorf("the holder lost its seat: %s", held.Reason())
 	}
 	if got := most()["cad"]; got > total {
 		t.Errorf("%d seats of %d were in use", got, total)
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 
 	last := s.Nodes[0] // the last of the original nodes
-	id = idOf(s.autopilot(t), last.Name)
+	id = serverID(s.readAutopilotState(t), last.Name)
 	last.Signal(syscall.SIGTERM)
 	<-last.Exited
-	s.replace(t, last, id, "node-6")
-	program.provesAgain(t)
+	s.replaceVoter(t, last, id, "node-6")
+	program.mustRenewWithProof(t)
 }
 
 // replaceVoter replaces a stopped node with a new one, and waits until the cluster is healthy.
-func (s *story) replace(t *testing.T, old *dev.Node, id, name string) *dev.Node {
+func (s *story) replaceVoter(t *testing.T, old *dev.Node, id, name string) *dev.Node {
 	t.Helper()
-	fresh := s.newNode(t, name)
+	fresh := s.startNewNode(t, name)
 	eventually(t, name+" replaces "+old.Name, func() error {
 		if code, stdout, stderr := s.cli(t, "operator", "raft", "replace-peer", old.Name, name); code != cli.ExitOK || !strings.Contains(stdout, "has replaced "+id+" as a voter") {
 			return errors.New(stderr + stdout)
@@ -171,7 +171,7 @@ func (s *story) replace(t *testing.T, old *dev.Node, id, name string) *dev.Node 
 	})
 	s.Nodes = slices.DeleteFunc(s.Nodes, func(n *dev.Node) bool { return n == old })
 	eventually(t, "three healthy voters", func() error {
-		if state := s.autopilot(t); !state.Healthy || state.FailureTolerance != 1 || len(state.Voters) != 3 || idOf(state, name) == "" {
+		if state := s.readAutopilotState(t); !state.Healthy || state.FailureTolerance != 1 || len(state.Voters) != 3 || serverID(state, name) == "" {
 			return fmt.Errorf("%v", state)
 		}
 		return nil
@@ -189,12 +189,12 @@ func recoverNode(t *testing.T, n *dev.Node, args ...string) (code int, stdout, s
 // and continues alone. It must block checkouts until the lost lease has expired, so that its seat is not granted twice. An old
 // node that restarts with its data exits, but it can join with an empty data directory.
 func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("cad", 2, storyProfile))
-	early := s.newWeb(t, "early", nil)
+	s := startStory(t, unsharedFeature("cad", 2, shortProfile))
+	early := s.newWebSession(t, "early", nil)
 	earlyLease := early.checkout(t, "cad", 1)
-	s.allAgree(t)
+	s.waitForSameState(t)
 	leader := s.leader(t)
 	left := s.Nodes[0]
 	if left == leader {
@@ -210,8 +210,8 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 		t.Errorf("while the server runs: %d, %s", code, stderr)
 	}
 	left.Signal(syscall.SIGSTOP) // it never resumes, so it misses everything that is committed from now on
-	_, late := s.sdk(t, "late", nil, client.SessionConfig{})
-	lateLease := take(t, late, "cad", 1)
+	_, late := s.newSDKSession(t, "late", nil, client.SessionConfig{})
+	lateLease := mustCheckout(t, late, "cad", 1)
 	for _, n := range others {
 		n.Kill()
 	}
@@ -227,7 +227,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if plan.Sessions != 1 || plan.Leases != 1 || len(plan.Members) != 3 || plan.LastIndex == 0 || plan.FenceMs < 240_000 {
 		t.Errorf("dry run shows %+v", plan)
 	}
-	fence := storyProfile.Lifespan + storyProfile.Grace
+	fence := shortProfile.Lifespan + shortProfile.Grace
 	code, stdout, stderr = recoverNode(t, left, "--yes", "--fence", fence.String())
 	if code != cli.ExitOK || !strings.Contains(stdout, "only voter") {
 		t.Fatalf("recover: %d, %s%s", code, stdout, stderr)
@@ -252,9 +252,9 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 		t.Errorf("checkout within the fence: %d, %s", code, stderr)
 	}
 	old := others[0]
-	s.returnsOld(t, old)
+	s.wantOldNodeRejected(t, old)
 
-	third := s.newWeb(t, "third", nil)
+	third := s.newWebSession(t, "third", nil)
 	got := third.checkout(t, "cad", 1)
 	if waited := time.Since(began); waited < fence {
 		t.Errorf("a seat was granted %v after the recovery", waited)
@@ -276,19 +276,19 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	}
 	s.Nodes = append(s.Nodes, old)
 	eventually(t, "the old node to join as a voter with an empty data directory", func() error {
-		if state := s.autopilot(t); len(state.Voters) != 2 {
+		if state := s.readAutopilotState(t); len(state.Voters) != 2 {
 			return fmt.Errorf("%v", state)
 		}
 		return nil
 	})
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
 // wantOldNodeRejected starts a lost node with its old data. The node must exit permanently without joining the cluster.
-func (s *story) returnsOld(t *testing.T, old *dev.Node) {
+func (s *story) wantOldNodeRejected(t *testing.T, old *dev.Node) {
 	t.Helper()
-	endsForGood(old, t, "recovered without this node")
-	if state := s.autopilot(t); len(state.Servers) != 1 {
+	wantPermanentExit(old, t, "recovered without this node")
+	if state := s.readAutopilotState(t); len(state.Servers) != 1 {
 		t.Errorf("the old node has joined the cluster: %v", state)
 	}
 }

@@ -27,17 +27,17 @@ var sitesBinary = flag.String("sites-binary", "", "the seatkeeper binary for the
 const anyFailure, anyExitCode = -1, -2
 
 // A mirrorStep is a command that is repeated until it has the expected exit code and its output matches a pattern.
-type siteStep struct {
+type mirrorStep struct {
 	command string
 	code    int
 	output  string
 }
 
-func lmstatOf(server string, lines ...string) string {
+func lmstatReport(server string, lines ...string) string {
 	return "License server status: 27000@" + server + "\nVendor daemon status (on " + server + "):\n  flex: UP v11.19\nFeature usage info:\n" + strings.Join(lines, "\n") + "\n"
 }
 
-func usersOf(feature string, total, inUse int) string {
+func lmstatUsersLine(feature string, total, inUse int) string {
 	return fmt.Sprintf("Users of %s:  (Total of %d licenses issued;  Total of %d licenses in use)", feature, total, inUse)
 }
 
@@ -55,7 +55,7 @@ func startDevWith(t *testing.T, binary string, flags ...string) (*process, dev.R
 // replaceReport replaces a file atomically, so that a mirror never reads a part of it.
 func replaceReport(t *testing.T, name, text string) {
 	t.Helper()
-	if err := os.Rename(write(t, "next.txt", text), name); err != nil {
+	if err := os.Rename(writeTempFile(t, "next.txt", text), name); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -63,18 +63,18 @@ func replaceReport(t *testing.T, name, text string) {
 // Each case mirrors the lmstat report of a third-party license server, and checks how commands treat the mirrored seats. The
 // cases use only commands and config keys that the release with log version 4 also has.
 func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	binary := cmp.Or(*sitesBinary, programUnderTest(t))
 	_, ready := startDevWith(t, binary)
 	env := []string{"SEATKEEPER_ADDR=" + strings.Join(ready.Addresses, ",")}
 	const holder = "    u1 ws1 ws1 (v8.0) (lic1/27000 101), start Mon 2/16/2026 8:00"
 	busy := func(feature string) string {
-		return lmstatOf("lic1", usersOf(feature, 1, 1), `  "`+feature+`" v9.0, vendor: flex, expiry: 30-jun-2099`, holder, "    u3 ws3 ws3 9.0 (v9.0) (lic1/27000 301) queued for 1 license")
+		return lmstatReport("lic1", lmstatUsersLine(feature, 1, 1), `  "`+feature+`" v9.0, vendor: flex, expiry: 30-jun-2099`, holder, "    u3 ws3 ws3 9.0 (v9.0) (lic1/27000 301) queued for 1 license")
 	}
 	var many []string
 	for i := range 2001 {
-		many = append(many, usersOf(fmt.Sprint("many", i), 5, 0))
+		many = append(many, lmstatUsersLine(fmt.Sprint("many", i), 5, 0))
 	}
 	fullPolicy := []byte("max:\n")
 	for i := range lease.MaxPolicyRules {
@@ -82,53 +82,53 @@ func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		report, config string
-		steps          []siteStep
+		steps          []mirrorStep
 		// If nextReport is set, it replaces the report after the steps, and nextSteps follow.
 		nextReport string
-		nextSteps  []siteStep
+		nextSteps  []mirrorStep
 	}{
-		"reserved": {report: lmstatOf("lic1", usersOf("reserved", 4, 4), holder, "\t3 RESERVATIONs for USER batch (lic1/27000)"),
-			steps: []siteStep{{"checkout reserved -n 3 --user batch", cli.ExitOK, ""}}},
-		"expiry":  {report: busy("expiry"), steps: []siteStep{{"status -o json", cli.ExitOK, `"2099-0(6-30|7-01)T`}}},
-		"queue":   {report: busy("queued"), steps: []siteStep{{"queue queued -o json", cli.ExitOK, `"u3"`}}},
-		"start":   {report: busy("start"), steps: []siteStep{{"leases --feature start -o json", cli.ExitOK, `"2026-02-1[56]T`}}},
-		"version": {report: busy("version"), steps: []siteStep{{"checkout version:20240101", anyFailure, `only up to version 9\.0`}}},
-		"kill":    {report: busy("kill"), steps: []siteStep{{"lmutil lmremove kill u1 ws1 ws1", anyFailure, "27000@lic1"}}},
-		"servers": {report: lmstatOf("s1", usersOf("dual", 2, 0)) + lmstatOf("s2", usersOf("dual", 2, 0)),
-			steps: []siteStep{{"preview dual -n 2", cli.ExitOK, ""}, {"preview dual -n 4", anyFailure, "at most 2"}}},
-		"daemons": {report: lmstatOf("lic1", usersOf("tower", 5, 0), "  other: UP v11.16", "Feature usage info:", usersOf("tower", 1, 1), holder),
-			steps: []siteStep{{"leases --feature tower -o json", cli.ExitOK, `"u1"`}}},
-		"down": {report: lmstatOf("s3", usersOf("up", 2, 0)) + "--------\nError getting status: Cannot connect to license server system. (-15,570)\n",
-			steps: []siteStep{{"status -o json", cli.ExitOK, "mirror down: .*Cannot connect"}}},
-		"many": {report: lmstatOf("lic1", many...), steps: []siteStep{{"checkout many2000", cli.ExitOK, ""}}},
-		"project": {report: lmstatOf("lic1", usersOf("gate", 10, 0)), config: ", headroom_percent: 20",
-			steps: []siteStep{{"free gate", cli.ExitOK, "^8"}, {"checkout gate --project mirror:project", anyFailure, "is reserved for the mirror"}}},
-		"headroom": {report: lmstatOf("lic1", usersOf("small", 24, 0)), config: ", headroom_percent: 4", steps: []siteStep{{"free small", cli.ExitOK, "^23"}}},
-		"peak": {report: lmstatOf("lic1", usersOf("peak", 4, 4), holder, "\t3 RESERVATIONs for USER batch (lic1/27000)"),
-			steps: []siteStep{{"lmutil lmstat -f peak", cli.ExitOK, "Total of 4 licenses in use"}, {"usage --peaks --feature peak", cli.ExitOK, `(?m)^peak +- +1 +\S+ +1 `}}},
-		"unknown": {report: lmstatOf("lic1", usersOf("idle", 2, 0)), steps: []siteStep{{"status", cli.ExitOK, `(?m)^idle +unknown +flex +2 +0 +2 +0 +unknown `}}},
-		"table":   {report: busy("table"), steps: []siteStep{{"lmutil lmstat -i", cli.ExitOK, `(?m)^table +9\.0 +1 +30-jun-2099 `}}},
-		"warning": {report: lmstatOf("lic1", usersOf("soon", 2, 1), `  "soon" v9.0, vendor: flex, expiry: `+time.Now().AddDate(0, 0, 2).Format("2-Jan-2006"), holder),
-			steps: []siteStep{{"doctor", anyExitCode, `seats of soon .*expires in`}}},
-		"plan":    {report: busy("plan"), steps: []siteStep{{"plan plan --seats 1..3", cli.ExitOK, "This plan is a lower bound"}}},
-		"denials": {report: busy("denials"), steps: []siteStep{{"denials --feature denials", cli.ExitOK, "Lower bound: the denials of flex on 27000@lic1 are unknown"}}},
-		"linger": {report: lmstatOf("lic1", usersOf("linger", 1, 1), holder+" (linger: 6900 / 604800)"),
-			steps: []siteStep{{"leases --feature linger", cli.ExitOK, `linger +8\.0 .*\(linger\)`}}},
-		"plus": {report: lmstatOf("lic1", usersOf("lint-C++", 3, 0)), steps: []siteStep{{"checkout lint-C++", cli.ExitOK, ""}}},
-		"policy": {report: lmstatOf("lic1", usersOf("wide", 50, 0)), config: ", headroom_percent: 4",
-			steps: []siteStep{{"free wide", cli.ExitOK, "^48"}, {"policy apply " + write(t, "policy.yaml", string(fullPolicy)), cli.ExitOK, ""}}},
-		"booked": {report: lmstatOf("lic1", usersOf("fem", 4, 1), holder), config: ", every: 1s",
-			steps:      []siteStep{{"free fem", cli.ExitOK, "^3"}, {"booking create job fem=3 --for 1h --user ann", cli.ExitOK, ""}},
-			nextReport: lmstatOf("lic1", usersOf("fem", 4, 4), holder, "    ann n1 n1 (v8.0) (lic1/27000 201), start Mon 2/16/2026 9:00, 3 licenses"),
-			nextSteps: []siteStep{{"usage --feature fem --by user", cli.ExitOK, `(?m)^fem +ann +1 +\S+ +3 `},
+		"reserved": {report: lmstatReport("lic1", lmstatUsersLine("reserved", 4, 4), holder, "\t3 RESERVATIONs for USER batch (lic1/27000)"),
+			steps: []mirrorStep{{"checkout reserved -n 3 --user batch", cli.ExitOK, ""}}},
+		"expiry":  {report: busy("expiry"), steps: []mirrorStep{{"status -o json", cli.ExitOK, `"2099-0(6-30|7-01)T`}}},
+		"queue":   {report: busy("queued"), steps: []mirrorStep{{"queue queued -o json", cli.ExitOK, `"u3"`}}},
+		"start":   {report: busy("start"), steps: []mirrorStep{{"leases --feature start -o json", cli.ExitOK, `"2026-02-1[56]T`}}},
+		"version": {report: busy("version"), steps: []mirrorStep{{"checkout version:20240101", anyFailure, `only up to version 9\.0`}}},
+		"kill":    {report: busy("kill"), steps: []mirrorStep{{"lmutil lmremove kill u1 ws1 ws1", anyFailure, "27000@lic1"}}},
+		"servers": {report: lmstatReport("s1", lmstatUsersLine("dual", 2, 0)) + lmstatReport("s2", lmstatUsersLine("dual", 2, 0)),
+			steps: []mirrorStep{{"preview dual -n 2", cli.ExitOK, ""}, {"preview dual -n 4", anyFailure, "at most 2"}}},
+		"daemons": {report: lmstatReport("lic1", lmstatUsersLine("tower", 5, 0), "  other: UP v11.16", "Feature usage info:", lmstatUsersLine("tower", 1, 1), holder),
+			steps: []mirrorStep{{"leases --feature tower -o json", cli.ExitOK, `"u1"`}}},
+		"down": {report: lmstatReport("s3", lmstatUsersLine("up", 2, 0)) + "--------\nError getting status: Cannot connect to license server system. (-15,570)\n",
+			steps: []mirrorStep{{"status -o json", cli.ExitOK, "mirror down: .*Cannot connect"}}},
+		"many": {report: lmstatReport("lic1", many...), steps: []mirrorStep{{"checkout many2000", cli.ExitOK, ""}}},
+		"project": {report: lmstatReport("lic1", lmstatUsersLine("gate", 10, 0)), config: ", headroom_percent: 20",
+			steps: []mirrorStep{{"free gate", cli.ExitOK, "^8"}, {"checkout gate --project mirror:project", anyFailure, "is reserved for the mirror"}}},
+		"headroom": {report: lmstatReport("lic1", lmstatUsersLine("small", 24, 0)), config: ", headroom_percent: 4", steps: []mirrorStep{{"free small", cli.ExitOK, "^23"}}},
+		"peak": {report: lmstatReport("lic1", lmstatUsersLine("peak", 4, 4), holder, "\t3 RESERVATIONs for USER batch (lic1/27000)"),
+			steps: []mirrorStep{{"lmutil lmstat -f peak", cli.ExitOK, "Total of 4 licenses in use"}, {"usage --peaks --feature peak", cli.ExitOK, `(?m)^peak +- +1 +\S+ +1 `}}},
+		"unknown": {report: lmstatReport("lic1", lmstatUsersLine("idle", 2, 0)), steps: []mirrorStep{{"status", cli.ExitOK, `(?m)^idle +unknown +flex +2 +0 +2 +0 +unknown `}}},
+		"table":   {report: busy("table"), steps: []mirrorStep{{"lmutil lmstat -i", cli.ExitOK, `(?m)^table +9\.0 +1 +30-jun-2099 `}}},
+		"warning": {report: lmstatReport("lic1", lmstatUsersLine("soon", 2, 1), `  "soon" v9.0, vendor: flex, expiry: `+time.Now().AddDate(0, 0, 2).Format("2-Jan-2006"), holder),
+			steps: []mirrorStep{{"doctor", anyExitCode, `seats of soon .*expires in`}}},
+		"plan":    {report: busy("plan"), steps: []mirrorStep{{"plan plan --seats 1..3", cli.ExitOK, "This plan is a lower bound"}}},
+		"denials": {report: busy("denials"), steps: []mirrorStep{{"denials --feature denials", cli.ExitOK, "Lower bound: the denials of flex on 27000@lic1 are unknown"}}},
+		"linger": {report: lmstatReport("lic1", lmstatUsersLine("linger", 1, 1), holder+" (linger: 6900 / 604800)"),
+			steps: []mirrorStep{{"leases --feature linger", cli.ExitOK, `linger +8\.0 .*\(linger\)`}}},
+		"plus": {report: lmstatReport("lic1", lmstatUsersLine("lint-C++", 3, 0)), steps: []mirrorStep{{"checkout lint-C++", cli.ExitOK, ""}}},
+		"policy": {report: lmstatReport("lic1", lmstatUsersLine("wide", 50, 0)), config: ", headroom_percent: 4",
+			steps: []mirrorStep{{"free wide", cli.ExitOK, "^48"}, {"policy apply " + writeTempFile(t, "policy.yaml", string(fullPolicy)), cli.ExitOK, ""}}},
+		"booked": {report: lmstatReport("lic1", lmstatUsersLine("fem", 4, 1), holder), config: ", every: 1s",
+			steps:      []mirrorStep{{"free fem", cli.ExitOK, "^3"}, {"booking create job fem=3 --for 1h --user ann", cli.ExitOK, ""}},
+			nextReport: lmstatReport("lic1", lmstatUsersLine("fem", 4, 4), holder, "    ann n1 n1 (v8.0) (lic1/27000 201), start Mon 2/16/2026 9:00, 3 licenses"),
+			nextSteps: []mirrorStep{{"usage --feature fem --by user", cli.ExitOK, `(?m)^fem +ann +1 +\S+ +3 `},
 				{"usage --peaks --feature fem", cli.ExitOK, `(?m)^fem +- +2 +\S+ +4 `}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			report := write(t, "report.txt", c.report)
-			config := write(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, report, ready.SignerFile, c.config))
+			report := writeTempFile(t, "report.txt", c.report)
+			config := writeTempFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, report, ready.SignerFile, c.config))
 			startProcess(t, env, exec.Command(binary, "mirror", "--config", config))
-			await := func(steps []siteStep) {
+			await := func(steps []mirrorStep) {
 				for _, step := range steps {
 					eventually(t, step.command, func() error { return step.run(binary, env) })
 				}
@@ -143,9 +143,9 @@ func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 }
 
 func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	binary, audit := cmp.Or(*sitesBinary, programUnderTest(t)), write(t, "audit.log", "")
+	binary, audit := cmp.Or(*sitesBinary, programUnderTest(t)), writeTempFile(t, "audit.log", "")
 	// A development cluster has no audit log, so the test restarts its node with one.
 	cluster, ready := startDevWith(t, binary, "--nodes", "1", "--data-dir", t.TempDir())
 	cluster.signal(syscall.SIGTERM)
@@ -156,8 +156,8 @@ func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 	for i := range 100 {
 		fmt.Fprintf(&steady, "total steady%d 50\nann ws steady%[1]d 1\n", i)
 	}
-	report := write(t, "report.txt", steady.String())
-	startProcess(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, exec.Command(binary, "mirror", "--config", write(t, "mirror.yaml",
+	report := writeTempFile(t, "report.txt", steady.String())
+	startProcess(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, exec.Command(binary, "mirror", "--config", writeTempFile(t, "mirror.yaml",
 		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, ready.SignerFile))))
 	// change reports one more user, and returns the audit log once it names that user.
 	change := func(user string, seats int) (log string) {
@@ -182,7 +182,7 @@ func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 }
 
 // run checks the step once.
-func (s siteStep) run(binary string, env []string) error {
+func (s mirrorStep) run(binary string, env []string) error {
 	cmd := exec.Command(binary, strings.Fields(s.command)...)
 	cmd.Env = append(dev.WithoutSettings(os.Environ()), env...)
 	out, err := cmd.CombinedOutput()

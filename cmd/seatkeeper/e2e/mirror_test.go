@@ -21,7 +21,7 @@ type lmstatFile struct {
 }
 
 // setHolders replaces the holders, each of which is "user host".
-func (f lmstatFile) list(holders ...string) {
+func (f lmstatFile) setHolders(holders ...string) {
 	text := fmt.Sprintf("Users of flow:  (Total of %d licenses issued;  Total of %d licenses in use)\n", f.total, len(holders))
 	for _, h := range holders {
 		text += "    " + h + " :0 (v1.0) (old/27000 101), start Mon 2/10 9:00\n"
@@ -36,7 +36,7 @@ func (f lmstatFile) list(holders ...string) {
 
 func (f lmstatFile) startMirror(ready dev.Ready) *process {
 	return start(f.t, nil, "mirror", "--addr", strings.Join(ready.Addresses, ","), "--config",
-		write(f.t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], every: 1s}", f.name)))
+		writeTempFile(f.t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], every: 1s}", f.name)))
 }
 
 func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {
@@ -50,11 +50,11 @@ func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {
 }
 
 func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	_, ready := startDevProcess(t)
-	foreign := lmstatFile{t, write(t, "lmstat.txt", ""), 2}
-	foreign.list("eve ws9", "dan ws8")
+	foreign := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 2}
+	foreign.setHolders("eve ws9", "dan ws8")
 	first := foreign.startMirror(ready)
 	foreign.awaitInUse(ready, 2)
 	second := foreign.startMirror(ready)
@@ -62,7 +62,7 @@ func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
 
 	killed := statusAt(ready, t).ClusterTimeMs
 	first.signal(os.Kill)
-	foreign.list("eve ws9")
+	foreign.setHolders("eve ws9")
 	runAt(ready, t, 0, "run", "flow", "--wait", "5m", "--", "true")
 	t.Logf("the job ran %d ms after the kill", statusAt(ready, t).ClusterTimeMs-killed)
 	if out := runAt(ready, t, 0, "lmutil", "lmstat", "-f", "flow"); strings.Count(out, "eve ws9") != 1 || !strings.Contains(out, "Total of 1 license in use") {
@@ -86,7 +86,7 @@ func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
 
 func TestMirrorCheckSummarizesReportsAndExplainsErrors(t *testing.T) {
 	config := func(keys string) string {
-		return write(t, "mirror.yaml", "mirror: {name: old, features: [flow], "+keys+"}")
+		return writeTempFile(t, "mirror.yaml", "mirror: {name: old, features: [flow], "+keys+"}")
 	}
 	const header = `echo "Users of flow: (Total of 5 licenses issued; Total of 2 licenses in use)"`
 	for _, c := range []struct {
@@ -95,7 +95,7 @@ func TestMirrorCheckSummarizesReportsAndExplainsErrors(t *testing.T) {
 		want string
 	}{
 		{[]string{"../internal/mirror/report/testdata/rlmstat.txt"}, 0, "(paint: 3 for ann@ws-01)"},
-		{[]string{write(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: expected USER HOST"},
+		{[]string{writeTempFile(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: expected USER HOST"},
 		{[]string{config("")}, cli.ExitUsage, "is a config file"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; exit 241']")}, 0, "unlisted"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; echo ann']")}, 1, "line 2 is not understood"},

@@ -15,12 +15,12 @@ import (
 // A mirror process from the release with log version 4 keeps working while its cluster is upgraded. A process of the current
 // build then takes over with the same config file, and a job keeps its seat throughout.
 func TestReleasedMirrorSurvivesClusterUpgradeAndHandsOver(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startRelease(t, version4Release)
-	server := lmstatFile{t, write(t, "lmstat.txt", ""), 10}
-	server.list("eve ws9")
-	args := []string{"mirror", "--addr", s.Address(), "--config", write(t, "mirror.yaml",
+	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
+	server.setHolders("eve ws9")
+	args := []string{"mirror", "--addr", s.Address(), "--config", writeTempFile(t, "mirror.yaml",
 		fmt.Sprintf("mirror: {name: old, command: [cat, %q], key: %q, every: 1s, headroom_percent: 20}", server.name, s.Vendor.SignerFile))}
 	released := startProcess(t, nil, exec.Command(s.Nodes[0].Binary, args...))
 	await := func(what string, inUse, free int32, version string) {
@@ -34,28 +34,28 @@ func TestReleasedMirrorSurvivesClusterUpgradeAndHandsOver(t *testing.T) {
 		})
 	}
 	await("the released mirror", 1, 7, "9999.0")
-	s.says(t, "booking create job flow --for 1h --user ann", cli.ExitOK)
+	s.expectOutput(t, "booking create job flow --for 1h --user ann", cli.ExitOK)
 
 	_, version, _ := run(t, nil, "version")
 	for _, n := range s.Nodes {
-		s.upgrade(t, n, programUnderTest(t), strings.Fields(version)[1], thisVersion)
+		s.upgradeNode(t, n, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
 	}
 	eventually(t, "the log version to rise", func() error {
-		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != thisVersion {
+		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != currentLogVersion {
 			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
 		}
 		return nil
 	})
-	server.list("eve ws9", "dan ws8")
+	server.setHolders("eve ws9", "dan ws8")
 	await("the released mirror on the upgraded cluster", 2, 5, "9999.0")
 
 	start(t, nil, args...)
 	released.signal(syscall.SIGTERM)
 	await("the new process", 2, 5, "")
-	server.list("eve ws9", "ann cn01")
+	server.setHolders("eve ws9", "ann cn01")
 	await("the booked job", 2, 6, "")
 	if code, out, _ := s.cli(t, "license", "list"); code != cli.ExitOK || strings.Contains(out, "mirror-old") {
 		t.Errorf("the mirror's license remains: %s", out)
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 }

@@ -51,7 +51,7 @@ func TestManuallyConfiguredClusterServesJSONAPIOnEveryNode(t *testing.T) {
 	}
 	names, servers := []string{"alpha", "beta", "gamma"}, []*process{}
 	for i, name := range names {
-		file := write(t, name+".yaml", fmt.Sprintf(`# Node %[1]s
+		file := writeTempFile(t, name+".yaml", fmt.Sprintf(`# Node %[1]s
 name: %[1]s
 cluster_name: stories
 data_dir: %[2]s
@@ -89,20 +89,20 @@ trusted_keys:
 		return nil
 	})
 	document := filepath.Join(dir, "floating.txt")
-	if err := os.WriteFile(document, dev.SampleLicense("L-1", "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
+	if err := os.WriteFile(document, dev.SampleLicense("L-1", "acme", []dev.SampleFeature{sampleFeature("cad", 10, longGraceProfile)}, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	must("license", "sign", document, "--key", vendor+".signer.key", "--out", filepath.Join(dir, "floating.lic"))
 	must("license", "apply", filepath.Join(dir, "floating.lic"))
 
 	for i, name := range names {
-		t.Run(name, func(t *testing.T) { curlNode(t, address(i, 0), i+1) })
+		t.Run(name, func(t *testing.T) { checkJSONAPI(t, address(i, 0), i+1) })
 	}
 	for i, name := range names {
 		if strings.HasPrefix(leader, name+"-") {
 			continue
 		}
-		curlFollower(t, address(i, 0), leader)
+		checkFollowerRedirect(t, address(i, 0), leader)
 	}
 	for i, p := range servers {
 		p.signal(syscall.SIGTERM)
@@ -114,7 +114,7 @@ trusted_keys:
 
 // checkJSONFields checks that a JSON object has the wanted fields, and returns the object. The kind of each field is text, int64,
 // number, list or object. An int64 is a positive number that is encoded as a string.
-func fields(t *testing.T, what string, object any, want map[string]string) map[string]any {
+func checkJSONFields(t *testing.T, what string, object any, want map[string]string) map[string]any {
 	t.Helper()
 	o, ok := object.(map[string]any)
 	if !ok {
@@ -138,7 +138,7 @@ func fields(t *testing.T, what string, object any, want map[string]string) map[s
 }
 
 // checkJSONAPI checks out, renews, lists, verifies and checks in a seat through one node, following redirects.
-func curlNode(t *testing.T, address string, user int) {
+func checkJSONAPI(t *testing.T, address string, user int) {
 	curl := func(method, path, body string) map[string]any {
 		t.Helper()
 		req, err := http.NewRequest(method, "http://"+address+path, strings.NewReader(body))
@@ -160,30 +160,30 @@ func curlNode(t *testing.T, address string, user int) {
 		}
 		return answer
 	}
-	answer := fields(t, "checkout", curl("POST", "/v1/checkout", fmt.Sprintf(`{"feature":"cad","user":"ann%d","host":"ws1"}`, user)),
+	answer := checkJSONFields(t, "checkout", curl("POST", "/v1/checkout", fmt.Sprintf(`{"feature":"cad","user":"ann%d","host":"ws1"}`, user)),
 		map[string]string{"session": "object", "leases": "list", "raft_index": "int64", "term": "int64"})
-	session := fields(t, "session", answer["session"], map[string]string{"id": "text", "secret": "text", "incarnation": "int64", "heartbeat_ms": "number"})
-	if got := session["heartbeat_ms"].(float64); got != float64(storyHeartbeat.Milliseconds()) {
+	session := checkJSONFields(t, "session", answer["session"], map[string]string{"id": "text", "secret": "text", "incarnation": "int64", "heartbeat_ms": "number"})
+	if got := session["heartbeat_ms"].(float64); got != float64(shortHeartbeat.Milliseconds()) {
 		t.Errorf("heartbeat_ms %v, want a third of the lease TTL", got)
 	}
 	granted := answer["leases"].([]any)
 	if len(granted) != 1 {
 		t.Fatalf("leases: %v", granted)
 	}
-	held := fields(t, "lease", granted[0], map[string]string{"id": "int64", "handle": "number", "feature": "text", "version": "text", "count": "number",
+	held := checkJSONFields(t, "lease", granted[0], map[string]string{"id": "int64", "handle": "number", "feature": "text", "version": "text", "count": "number",
 		"seats": "list", "fencing_token": "int64", "state": "text", "remaining_ms": "number", "grace_ms": "number"})
-	if held["state"] != "active" || held["count"] != 1.0 || len(held["seats"].([]any)) != 1 || held["grace_ms"] != float64(patientProfile.Grace.Milliseconds()) {
+	if held["state"] != "active" || held["count"] != 1.0 || len(held["seats"].([]any)) != 1 || held["grace_ms"] != float64(longGraceProfile.Grace.Milliseconds()) {
 		t.Errorf("lease %v", held)
 	}
 	me := fmt.Sprintf(`"session_id":%q,"session_secret":%q`, session["id"], session["secret"])
 	if renewed := curl("POST", "/v1/renew", "{"+me+"}")["leases"].([]any); len(renewed) != 1 || renewed[0].(map[string]any)["id"] != held["id"] {
 		t.Errorf("renew returns %v", renewed)
 	}
-	status := fields(t, "status", curl("GET", "/v1/status", ""), map[string]string{"cluster_id": "text", "leader": "text", "epoch": "int64", "nodes": "list", "pools": "list"})
+	status := checkJSONFields(t, "status", curl("GET", "/v1/status", ""), map[string]string{"cluster_id": "text", "leader": "text", "epoch": "int64", "nodes": "list", "pools": "list"})
 	for _, n := range status["nodes"].([]any) {
-		fields(t, "node", n, map[string]string{"id": "text", "address": "text", "role": "text", "applied_index": "int64", "state_hash": "text"})
+		checkJSONFields(t, "node", n, map[string]string{"id": "text", "address": "text", "role": "text", "applied_index": "int64", "state_hash": "text"})
 	}
-	pool := fields(t, "pool", status["pools"].([]any)[0], map[string]string{"feature": "text", "version": "text", "total": "number", "in_use": "number", "reserved": "number", "queued": "number"})
+	pool := checkJSONFields(t, "pool", status["pools"].([]any)[0], map[string]string{"feature": "text", "version": "text", "total": "number", "in_use": "number", "reserved": "number", "queued": "number"})
 	if pool["in_use"] != 1.0 || pool["total"] != 10.0 {
 		t.Errorf("pool %v, want 1 of 10 in use", pool)
 	}
@@ -191,7 +191,7 @@ func curlNode(t *testing.T, address string, user int) {
 	if len(listed) != 1 {
 		t.Fatalf("leases: %v", listed)
 	}
-	entry := fields(t, "leases", listed[0], map[string]string{"id": "int64", "handle": "number", "feature": "text", "count": "number", "seats": "list", "user": "text", "host": "text",
+	entry := checkJSONFields(t, "leases", listed[0], map[string]string{"id": "int64", "handle": "number", "feature": "text", "count": "number", "seats": "list", "user": "text", "host": "text",
 		"session_id": "text", "state": "text", "fencing_token": "int64", "since": "text", "remaining_ms": "number"})
 	if entry["id"] != held["id"] || entry["session_id"] != session["id"] || entry["host"] != "ws1" {
 		t.Errorf("listed as %v", entry)
@@ -205,14 +205,14 @@ func curlNode(t *testing.T, address string, user int) {
 }
 
 // checkFollowerRedirect checks that a follower redirects a request to the leader, or forwards it if the client asks for that.
-func curlFollower(t *testing.T, address, leader string) {
+func checkFollowerRedirect(t *testing.T, address, leader string) {
 	stay := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	resp, err := stay.Post("http://"+address+"/v1/checkout", "", strings.NewReader(`{"feature":"cad","user":"ann","host":"ws1"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	var body refusalBody
+	var body errorResponse
 	if err := json.NewDecoder(resp.Body).Decode(&body); err != nil {
 		t.Fatal(err)
 	}
@@ -243,17 +243,17 @@ func curlFollower(t *testing.T, address, leader string) {
 // outage, so it must not count against their leases.
 func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 	profile := lease.Profile{Lifespan: 2 * time.Second, Grace: 3 * time.Second}
-	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: patientProfile.Grace}
-	s := startStory(t, licensed("kept", 10, patient), licensed("late", 10, patient), licensed("silent", 10, profile))
+	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: longGraceProfile.Grace}
+	s := startStory(t, sampleFeature("kept", 10, patient), sampleFeature("late", 10, patient), sampleFeature("silent", 10, profile))
 
 	// The holders are programs that use the SDK, HTTP clients with active leases, an HTTP client whose lease is in its grace
 	// period, and an HTTP client that never renews.
 	var apps []*client.Lease
 	for i := range 4 {
-		_, session := s.sdk(t, fmt.Sprintf("app%d", i), nil, client.SessionConfig{})
-		apps = append(apps, take(t, session, "kept", 1))
+		_, session := s.newSDKSession(t, fmt.Sprintf("app%d", i), nil, client.SessionConfig{})
+		apps = append(apps, mustCheckout(t, session, "kept", 1))
 	}
-	late := s.newWeb(t, "late", nil)
+	late := s.newWebSession(t, "late", nil)
 	lateLease := late.checkout(t, "late", 1)
 	eventually(t, "a lease in its grace period", func() error {
 		if got := s.leases(t, "late"); len(got) != 1 || got[0].State != "expiring" {
@@ -263,10 +263,10 @@ func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 	})
 	scripts, scriptLeases := []*webSession{}, []*pb.Lease{}
 	for i := range 4 {
-		web := s.newWeb(t, fmt.Sprintf("script%d", i), nil)
+		web := s.newWebSession(t, fmt.Sprintf("script%d", i), nil)
 		scripts, scriptLeases = append(scripts, web), append(scriptLeases, web.checkout(t, "kept", 1))
 	}
-	s.newWeb(t, "silent", nil).checkout(t, "silent", 1)
+	s.newWebSession(t, "silent", nil).checkout(t, "silent", 1)
 	before, was := map[lease.Ref]bool{}, s.status(t)
 	for _, a := range apps {
 		before[a.Ref()] = true
@@ -322,9 +322,9 @@ func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 	}
 	// A lease that is never renewed still expires, because its remaining time continues to run after the restart.
 	s.waitInUse(t, "silent", 0)
-	held, _ := s.endedOnce(t, "silent")
+	held, _ := s.onlyEndedLease(t, "silent")
 	if bound := reclaimedWithin(profile, s.status(t).Term-was.Term); held > bound {
 		t.Errorf("the silent client's seat was reclaimed after %s, want within %s", held, bound)
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 }

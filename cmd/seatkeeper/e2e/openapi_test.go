@@ -30,21 +30,21 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	s := startSecure(t, func(c *config.Config) {
 		c.TLS.ClientCerts = config.ClientCertsNone
 	})
-	s.ready(s.settings("", ""))
-	out, _ := s.cli(0, s.settings("", ""), "acl", "bootstrap")
+	s.waitForLeader(s.clientEnv("", ""))
+	out, _ := s.cli(0, s.clientEnv("", ""), "acl", "bootstrap")
 	adminToken := strings.TrimSpace(out)
-	admin := s.settings("", adminToken)
+	admin := s.clientEnv("", adminToken)
 	clientToken, _ := s.cli(0, admin, "token", "create", "--role", "client")
-	cad := licensed("cad", 10, lease.DefaultProfile)
+	cad := sampleFeature("cad", 10, lease.DefaultProfile)
 	cad.Borrow = "168h"
-	s.applyLicense(admin, cad, unshared("mesh", 1, lease.DefaultProfile))
+	s.applyLicense(admin, cad, unsharedFeature("mesh", 1, lease.DefaultProfile))
 
 	tests, err := filepath.Abs("../../../tools/openapi/test")
 	if err != nil {
 		t.Fatal(err)
 	}
 	follower := func() string { // the programs transfer leadership, so look up a follower each time
-		leader := s.ready(admin)
+		leader := s.waitForLeader(admin)
 		return "https://" + s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })].API
 	}
 	runTool := func(node, token, program string, args ...string) {
@@ -64,5 +64,5 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	node := follower()
 	runTool(node, adminToken, "schemathesis", "--config-file", filepath.Join(tests, "schemathesis.toml"),
 		"run", node+"/v1/openapi.json", "--seed", fmt.Sprint(*openAPISeed))
-	s.ready(admin) // if a request had revoked the access token, the remaining requests would have tested nothing
+	s.waitForLeader(admin) // if a request had revoked the access token, the remaining requests would have tested nothing
 }

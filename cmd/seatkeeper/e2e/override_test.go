@@ -28,10 +28,10 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	t.Parallel()
 	audit := t.TempDir()
 	s := startSecure(t, func(c *config.Config) { c.Audit.File = filepath.Join(audit, c.Name) })
-	leader := s.ready(s.settings("ann", ""))
+	leader := s.waitForLeader(s.clientEnv("ann", ""))
 	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
 	as := func(token string) map[string]string {
-		env := s.settings("ann", token)
+		env := s.clientEnv("ann", token)
 		env["SEATKEEPER_ADDR"] = "https://" + follower.API
 		return env
 	}
@@ -44,7 +44,7 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	admin := says("", 0, "acl bootstrap")
 	user, operator := says(admin, 0, "token create --role client"), says(admin, 0, "token create --role operator")
 	labAdmin := says(admin, 0, "token create --role admin --only-tenant lab")
-	s.applyLicense(as(admin), unshared("cad", 1, longProfile), unshared("mesh", 1, longProfile))
+	s.applyLicense(as(admin), unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile))
 	says(user, 0, "checkout cad")
 
 	cancel := func() {
@@ -71,7 +71,7 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 		select {
 		case text := <-ended:
 			wantWords(t, who, text, append(words, "an operator removed this request")...)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("%s keeps waiting", who)
 		}
 	}

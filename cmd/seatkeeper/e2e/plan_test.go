@@ -10,15 +10,15 @@ import (
 )
 
 func TestPlanAndReportCommandsPrintExpectedResults(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 2, longProfile))
-	s.mustTake(t, "cad", "ann")
-	s.mustTake(t, "cad", "Jürgen")
-	if _, err := s.take(t, "cad", "eve"); err == nil {
+	s := startStory(t, sampleFeature("cad", 2, longTTLProfile))
+	s.mustCheckoutAs(t, "cad", "ann")
+	s.mustCheckoutAs(t, "cad", "Jürgen")
+	if _, err := s.tryCheckoutAs(t, "cad", "eve"); err == nil {
 		t.Fatal("a third seat was granted")
 	}
-	policy := write(t, "new.yaml", "exclude:\n  - user: eve\n")
+	policy := writeTempFile(t, "new.yaml", "exclude:\n  - user: eve\n")
 	for command, want := range map[string]string{
 		"plan cad --since 180d --seats 1..2 --price 4000 -o csv": `\n1,2,66.67,.*,4000.00,-4000.00,.*\n2,1,33.33,.*\n3,0,`,
 		"plan cad --seats 2 --policy " + policy:                  `\n2 +0 +0.00 +0 +0 +1 (?s:.*)below 1 % is 2`,

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-const storyPolicy = `groups:
+const samplePolicy = `groups:
   - {name: designers, members: [ann, bob], priority: 5}
 exclude:
   - {feature: cad, user: mallory}
@@ -23,50 +23,50 @@ max:
 // A policy survives a leader kill. The new leader enforces its exclusions, reservations and limits, and the next policy gets the
 // next version number.
 func TestPolicySurvivesALeaderKill(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unshared("cad", 3, patientProfile))
-	file := write(t, "policy.yaml", storyPolicy)
+	s := startStory(t, unsharedFeature("cad", 3, longGraceProfile))
+	file := writeTempFile(t, "policy.yaml", samplePolicy)
 	if code, stdout, stderr := s.cli(t, "policy", "apply", file); code != cli.ExitOK || !strings.Contains(stdout, "(version 1): 1 group, 3 rules") {
 		t.Fatalf("apply: %d, %s%s", code, stdout, stderr)
 	}
-	_, ann := s.sdk(t, "ann", nil, client.SessionConfig{})
+	_, ann := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
 	if _, err := ann.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1}); err != nil {
 		t.Fatal(err)
 	}
-	_, zoe := s.sdk(t, "zoe", nil, client.SessionConfig{})
+	_, zoe := s.newSDKSession(t, "zoe", nil, client.SessionConfig{})
 	if _, err := zoe.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1}); err != nil {
 		t.Fatal(err)
 	}
-	s.refuses(t)
+	s.checkPolicyDenials(t)
 	s.leader(t).Kill()
 	eventually(t, "a new leader to serve reads", func() error {
-		_, _, err := s.policy(t)
+		_, _, err := s.showPolicy(t)
 		return err
 	})
-	version, text, _ := s.policy(t)
+	version, text, _ := s.showPolicy(t)
 	if version != "# version 1" || !strings.Contains(text, "group: designers\n    seats: 2") {
 		t.Errorf("the policy after the kill: %s\n%s", version, text)
 	}
-	s.refuses(t)
+	s.checkPolicyDenials(t)
 	if code, stdout, _ := s.cli(t, "status"); code != cli.ExitOK || !strings.Contains(stdout, "reserved: 1 of 2 seats of cad 1.0 for group designers") {
 		t.Errorf("status: %d, %s", code, stdout)
 	}
-	_, bob := s.sdk(t, "bob", nil, client.SessionConfig{})
+	_, bob := s.newSDKSession(t, "bob", nil, client.SessionConfig{})
 	if _, err := bob.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1}); err != nil {
 		t.Errorf("bob does not get what is reserved for him: %v", err)
 	}
 	if code, _, stderr := s.cli(t, "policy", "apply", "--expect-version", "0", file); code == cli.ExitOK || !strings.Contains(stderr, "has version 1") {
 		t.Errorf("apply against another version: %d, %s", code, stderr)
 	}
-	other := write(t, "other.yaml", strings.Replace(storyPolicy, "zoe, seats: 1", "zoe, seats: 2", 1))
+	other := writeTempFile(t, "other.yaml", strings.Replace(samplePolicy, "zoe, seats: 1", "zoe, seats: 2", 1))
 	if code, stdout, stderr := s.cli(t, "policy", "apply", "--expect-version", "1", other); code != cli.ExitOK || !strings.Contains(stdout, "(version 2)") {
 		t.Errorf("the next version: %d, %s%s", code, stdout, stderr)
 	}
 }
 
 // checkPolicyDenials checks that each of the three rules of samplePolicy denies a checkout.
-func (s *story) refuses(t *testing.T) {
+func (s *story) checkPolicyDenials(t *testing.T) {
 	t.Helper()
 	for user, want := range map[string]string{"mallory": "excluded", "zoe": "max_reached", "yan": "reserved_for_others"} {
 		if code, _, stderr := s.cli(t, "checkout", "cad", "--user", user); code == cli.ExitOK || !strings.Contains(stderr, want) {
@@ -76,7 +76,7 @@ func (s *story) refuses(t *testing.T) {
 }
 
 // showPolicy returns the first line of "policy show", which has the version, and the remaining lines.
-func (s *story) policy(t *testing.T) (version, text string, err error) {
+func (s *story) showPolicy(t *testing.T) (version, text string, err error) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "policy", "show")
 	if code != cli.ExitOK {

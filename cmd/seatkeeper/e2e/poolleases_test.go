@@ -14,12 +14,12 @@ import (
 // Listing the leases of a license token pool or a suite can include the leases of other features that draw from it. Revoking by
 // feature never includes those leases, and neither does the listing that older clients use to choose what they revoke.
 func TestPoolListingIncludesLeasesThatDrawFromIt(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 1, longProfile))
-	s.apply(t, s.sign(t, "tokens", tokenFeatures))
+	s := startStory(t, sampleFeature("cad", 1, longTTLProfile))
+	s.applyLicenseFile(t, s.signFeatures(t, "tokens", tokenFeatures))
 	for _, c := range [][2]string{{"cam", "ann"}, {"cam", "bob"}, {"units", "eve"}, {"paint", "kim"}, {"cad", "zoe"}} {
-		if err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {
+		if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {
 			t.Fatal(err)
 		}
 	}

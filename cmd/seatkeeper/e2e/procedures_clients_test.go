@@ -11,11 +11,11 @@ import (
 // The tests in this file follow docs/use/denied.md, and the sections of docs/operate/troubleshooting.md about clients and seats.
 
 // clientFlags are the flags that connect a machine that is not a node to the cluster.
-const fromClient = " --addr https://10.9.0.1:7800 --cacert /mnt/admin/ca.pem"
+const clientFlags = " --addr https://10.9.0.1:7800 --cacert /mnt/admin/ca.pem"
 
 // signLicenseScript returns a script that writes ID.lic, a license with five seats of a feature.
-func signLines(id, feature, attributes string) string {
-	script, _, _ := strings.Cut(applyLines(id, feature, attributes), "; seatkeeper license apply")
+func signLicenseScript(id, feature, attributes string) string {
+	script, _, _ := strings.Cut(applyLicenseCommands(id, feature, attributes), "; seatkeeper license apply")
 	return script
 }
 
@@ -23,25 +23,25 @@ func TestProcedureUserWasDeniedASeat(t *testing.T) {
 	p := startProcedure(t, "A user was denied a seat")
 	p.sh("echo 'exclude: [{feature: cad, user: eve}]' >policy.yaml; seatkeeper policy apply policy.yaml")
 	p.fails(asClient("seatkeeper checkout cad --user eve"), "excluded")
-	p.says(p.command("seatkeeper policy show"), "eve")
+	p.waitForOutput(p.command("seatkeeper policy show"), "eve")
 	p.fails(asClient("seatkeeper checkout cad:2.0 --user carl"), "version")
 	p.sh(asClient("seatkeeper checkout cad -n 4 --user dora --host ws3"))
 	p.fails(asClient("seatkeeper checkout cad --user bob --host ws2"), "no_seats")
-	p.says(p.command("seatkeeper denials"), "REASON", "excluded", "user eve may not use cad", "version", "no_seats")
+	p.waitForOutput(p.command("seatkeeper denials"), "REASON", "excluded", "user eve may not use cad", "version", "no_seats")
 
 	p = p.procedure("Find the reason")
-	p.says(asClient(p.command("seatkeeper preview", "FEATURE", "cad")), "5 of 5")
+	p.waitForOutput(asClient(p.command("seatkeeper preview", "FEATURE", "cad")), "5 of 5")
 	p.sh("seatkeeper token create --role client --user bob >bob.token")
-	p.says(on("export SEATKEEPER_TOKEN_FILE=/mnt/admin/bob.token; "+p.command("seatkeeper denials")+fromClient, 4), "REASON", "no_seats")
-	p.says(asClient(p.command("seatkeeper doctor -q")), "WARN  pool: cad", "skipped")
+	p.waitForOutput(onMachines("export SEATKEEPER_TOKEN_FILE=/mnt/admin/bob.token; "+p.command("seatkeeper denials")+clientFlags, 4), "REASON", "no_seats")
+	p.waitForOutput(asClient(p.command("seatkeeper doctor -q")), "WARN  pool: cad", "skipped")
 
 	p = p.procedure("A user was denied a seat")
-	p.says(withToken("operator", p.command("seatkeeper doctor -q")+fromClient, 4), "WARN  pool: cad", "no seats available (5 licensed", "do:")
+	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor -q")+clientFlags, 4), "WARN  pool: cad", "no seats available (5 licensed", "do:")
 
-	p.sh(signLines("L-2", "cad", "expiry: never"))
-	p.says(p.command("seatkeeper doctor FILE", "FILE", "L-2.lic"), "license L-2 from acme can be applied")
+	p.sh(signLicenseScript("L-2", "cad", "expiry: never"))
+	p.waitForOutput(p.command("seatkeeper doctor FILE", "FILE", "L-2.lic"), "license L-2 from acme can be applied")
 	p.sh("seatkeeper license apply L-2.lic")
-	p.serves(3)
+	p.checkServing(3)
 }
 
 func TestProcedureAllSeatsAreInUse(t *testing.T) {
@@ -49,45 +49,45 @@ func TestProcedureAllSeatsAreInUse(t *testing.T) {
 	p.sh(asClient("seatkeeper checkout cad -n 2 --user crashed --host ws2"))
 	p.sh("seatkeeper booking create job-1 cad=2 --for 1h")
 	p.fails(asClient("seatkeeper checkout cad --user bob"), "no_seats")
-	p.says(p.command("seatkeeper leases"), " ann ", "ws1", "expiring")
-	p.says(p.command("seatkeeper booking list"), "job-1")
+	p.waitForOutput(p.command("seatkeeper leases"), " ann ", "ws1", "expiring")
+	p.waitForOutput(p.command("seatkeeper booking list"), "job-1")
 
 	p.sh(asClient("seatkeeper run cad --user bob --wait 1h -- sleep 1d >bob.log 2>&1 &"))
-	p.says(p.command("seatkeeper queue"), " bob ")
+	p.waitForOutput(p.command("seatkeeper queue"), " bob ")
 	kill := p.command("seatkeeper kill")
 	p.succeeds(kill, "ws1")
-	p.keepsSeat()
+	p.checkSeatKept()
 	p.sh(strings.TrimSuffix(kill, " --dry-run"))
-	p.says("kill -0 $(cat ann.pid) || echo terminated", "terminated")
-	p.says(p.command("seatkeeper leases"), " bob ")
+	p.waitForOutput("kill -0 $(cat ann.pid) || echo terminated", "terminated")
+	p.waitForOutput(p.command("seatkeeper leases"), " bob ")
 
 	p.sh(asClient("{ seatkeeper run cad --user carl --wait 1h -- true || echo gave up; } >carl.log 2>&1 &"))
 	handle := strings.TrimSpace(p.sh("until seatkeeper queue | grep -q carl; do sleep 1; done; seatkeeper queue -o json | jq -r '.. | .handle? // empty'"))
 	p.sh(p.command("seatkeeper queue cancel", "HANDLE", handle))
-	p.says("cat carl.log", "gave up")
-	p.says(p.command("seatkeeper usage"), " ann ")
-	p.says(p.command("seatkeeper denials"), " bob ")
+	p.waitForOutput("cat carl.log", "gave up")
+	p.waitForOutput(p.command("seatkeeper usage"), " ann ")
+	p.waitForOutput(p.command("seatkeeper denials"), " bob ")
 }
 
 func TestProcedureClientsLoseTheirSeats(t *testing.T) {
 	p := startProcedure(t, "Clients intermittently lose their seats")
-	p.sh(applyLines("L-2", "brief", "expiry: never\nprofile: lifespan 2s grace 2s"))
+	p.sh(applyLicenseCommands("L-2", "brief", "expiry: never\nprofile: lifespan 2s grace 2s"))
 	checkout := p.command("seatkeeper checkout") + " brief --user eve --host laptop"
 	p.sh(asClient(checkout + ";" + checkout))
-	p.until(p.command("seatkeeper usage"), "missed_heartbeat", 2)
-	p.says(withToken("operator", p.command("seatkeeper doctor -q")+fromClient, 4), "WARN  clients", "eve@laptop (2)")
-	p.says(p.command("seatkeeper monitor"), "leading")
+	p.waitForCount(p.command("seatkeeper usage"), "missed_heartbeat", 2)
+	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor -q")+clientFlags, 4), "WARN  clients", "eve@laptop (2)")
+	p.waitForOutput(p.command("seatkeeper monitor"), "leading")
 
 	block, unblock := blockPort(7801, 1, 2)
 	p.sh(block)
-	p.says(p.command("seatkeeper doctor -q"), "FAIL  reach/raft: node-2 cannot reach node-1", "the reverse direction works")
+	p.waitForOutput(p.command("seatkeeper doctor -q"), "FAIL  reach/raft: node-2 cannot reach node-1", "the reverse direction works")
 	p.sh(unblock)
 
 	p.sh("echo 'profile: [{user: eve, profile: wan}]' >policy.yaml; seatkeeper policy apply policy.yaml")
 	p.sh(asClient(checkout + " --state eve.seat"))
 	p.sh(asClient(p.command("seatkeeper run") + " brief --user bob --on-lost term -- sleep 6"))
 	p.sh(asClient(p.command("seatkeeper renew") + " --state eve.seat"))
-	p.until(p.command("seatkeeper usage"), "missed_heartbeat", 2)
+	p.waitForCount(p.command("seatkeeper usage"), "missed_heartbeat", 2)
 }
 
 func TestProcedureAgentHasNoSeat(t *testing.T) {
@@ -96,45 +96,45 @@ func TestProcedureAgentHasNoSeat(t *testing.T) {
 		call     = "curl -s --unix-socket /run/seatkeeper-agent/agent.sock http://agent"
 		checkout = call + `/v1/checkout -d '{"feature":"cad","ttl_ms":3600000}'`
 	)
-	status := on(p.command("seatkeeper agent status"), 4)
-	restart := on(p.command("systemctl restart"), 4)
-	probe := on(p.command("systemd-run"), 4)
+	status := onMachines(p.command("seatkeeper agent status"), 4)
+	restart := onMachines(p.command("systemctl restart"), 4)
+	probe := onMachines(p.command("systemd-run"), 4)
 	configure := func(addr, token string) {
 		t.Helper()
 		p.sh(fmt.Sprintf(`printf 'SEATKEEPER_ADDR=%%s\nSEATKEEPER_CACERT=/etc/seatkeeper/ca.pem\nSEATKEEPER_TOKEN=%%s\nSEATKEEPER_AGENT_SESSIONS=2\n' %s %s >agent.env
 			scp agent.env node-4:/etc/seatkeeper/agent.env; install -m 644 ca.pem /mnt/node-4/etc`, addr, token))
 	}
 	p.fails(status, "no agent is listening")
-	p.succeeds(on(p.command("systemctl status"), 4), "inactive")
+	p.succeeds(onMachines(p.command("systemctl status"), 4), "inactive")
 
 	p.sh("seatkeeper token create --role client -o json >agent.json")
 	configure("$SEATKEEPER_ADDR", "$(jq -r .token agent.json)")
-	p.sh(on("systemctl enable --now seatkeeper-agent", 4))
-	p.succeeds(on(checkout, 4), `"valid":true`)
+	p.sh(onMachines("systemctl enable --now seatkeeper-agent", 4))
+	p.succeeds(onMachines(checkout, 4), `"valid":true`)
 
 	configure("https://10.9.0.5:7800", "$(jq -r .token agent.json)")
 	p.sh(restart)
-	p.says(status, " 1 resuming")
+	p.waitForOutput(status, " 1 resuming")
 	p.fails(probe, "10.9.0.5:7800")
 	configure("$SEATKEEPER_ADDR", "$(jq -r .token agent.json)")
 	p.sh(probe + "\n" + restart)
-	p.says(status, " 0 resuming", " active ")
+	p.waitForOutput(status, " 0 resuming", " active ")
 
 	p.sh("seatkeeper token revoke $(jq -r .id agent.json)")
-	p.says(on(checkout, 4), "unauthenticated")
+	p.waitForOutput(onMachines(checkout, 4), "unauthenticated")
 	configure("$SEATKEEPER_ADDR", "$("+p.command("seatkeeper token create")+")")
 	p.sh(restart)
-	p.says(status, "1 lease, 0 lost, 0 resuming", " active ")
-	p.says("seatkeeper leases | grep node-4", " active ")
+	p.waitForOutput(status, "1 lease, 0 lost, 0 resuming", " active ")
+	p.waitForOutput("seatkeeper leases | grep node-4", " active ")
 
-	p.succeeds(on(checkout, 4), `"valid":true`)
-	p.succeeds(on(checkout+" -i", 4), " 429 ")
-	p.succeeds(on(call+"/metrics", 4), `seatkeeper_agent_refused_total{limit="sessions"} 1`)
+	p.succeeds(onMachines(checkout, 4), `"valid":true`)
+	p.succeeds(onMachines(checkout+" -i", 4), " 429 ")
+	p.succeeds(onMachines(call+"/metrics", 4), `seatkeeper_agent_refused_total{limit="sessions"} 1`)
 }
 
 func TestProcedureLicenseMustBeReplaced(t *testing.T) {
 	p := startProcedure(t, "A license must be replaced")
-	p.sh(signLines("L-1", "cad", "expiry: never\nprofile: "+profileOf(siteProfile)))
+	p.sh(signLicenseScript("L-1", "cad", "expiry: never\nprofile: "+formatProfile(siteProfile)))
 	p.sh(`sed -i "s/count: 5/count: 9/; s/^issued: .*/issued: $(date -u +%F)/" L-1.txt; seatkeeper license sign L-1.txt --key vendor.signer.key --out new.lic`)
 	p.fails(asClient("seatkeeper checkout cad -n 7 --user bob"))
 	p.succeeds(p.command("seatkeeper license inspect", "FILE", "new.lic"), "L-1", "cad")
@@ -142,60 +142,60 @@ func TestProcedureLicenseMustBeReplaced(t *testing.T) {
 	p.fails(apply, "--replace")
 	p.sh(apply + " --replace")
 	p.sh(asClient("seatkeeper checkout cad -n 7 --user bob"))
-	p.serves(3)
+	p.checkServing(3)
 }
 
 func TestProcedureClusterIsOverloaded(t *testing.T) {
 	p := startProcedure(t, "The cluster is overloaded")
 	burst := strings.Replace(curlCheckout, "/checkout", "/checkout#[1-100]", 1) + " --parallel --parallel-max 25"
-	p.sh(on(addConfig("limits: {in_flight_per_tenant: 1}")+reloadNode, 1, 2, 3))
-	p.says(burst, "overloaded")
-	p.until(p.command("seatkeeper status"), "alarm", 0)
+	p.sh(onMachines(addConfig("limits: {in_flight_per_tenant: 1}")+reloadNode, 1, 2, 3))
+	p.waitForOutput(burst, "overloaded")
+	p.waitForCount(p.command("seatkeeper status"), "alarm", 0)
 	p.succeeds(p.command("seatkeeper tenant list"), "default")
-	p.says(withToken("viewer", `curl -s --cacert /mnt/admin/ca.pem -H "Authorization: Bearer $(cat $SEATKEEPER_TOKEN_FILE)" https://10.9.0.1:7800/metrics | grep overloaded_total | grep -v " 0$"`, 1), `limit="tenant"`)
+	p.waitForOutput(withToken("viewer", `curl -s --cacert /mnt/admin/ca.pem -H "Authorization: Bearer $(cat $SEATKEEPER_TOKEN_FILE)" https://10.9.0.1:7800/metrics | grep overloaded_total | grep -v " 0$"`, 1), `limit="tenant"`)
 
-	p.sh(on(editConfig("s/^limits: {/&in_flight_of: {default: 200}, /")+reloadNode, 1, 2, 3))
-	p.until(on(journal, 1), "config reloaded", 2)
+	p.sh(onMachines(editConfig("s/^limits: {/&in_flight_of: {default: 200}, /")+reloadNode, 1, 2, 3))
+	p.waitForCount(onMachines(printJournal, 1), "config reloaded", 2)
 	if out := p.sh(burst); strings.Contains(out, "overloaded") || !strings.Contains(out, "fencing_token") {
 		t.Errorf("the raised limit does not admit the requests:\n%s", out)
 	}
-	p.serves(3)
+	p.checkServing(3)
 }
 
 func TestProcedureReachableOnlyOnLocalhost(t *testing.T) {
 	p := startProcedure(t, "The server is reachable only on localhost")
 	const second = " --addr https://10.9.0.2:7800"
-	p.sh(on("cp "+nodeConfig+" /root/config;"+editConfig("s/[0-9.]*:7800/127.0.0.1:7800/")+restartNode, 2))
+	p.sh(onMachines("cp "+nodeConfig+" /root/config;"+editConfig("s/[0-9.]*:7800/127.0.0.1:7800/")+restartNode, 2))
 	p.fails(asClient(p.command("seatkeeper status")+second), "refused")
 	p.fails(asClient(p.command("seatkeeper doctor -q")+second), "connection refused")
-	p.fails(on(p.command("seatkeeper doctor -q --config"), 2), "FAIL  bind: bound to loopback only: node-2")
-	p.sh(on("cp /root/config "+nodeConfig+restartNode, 2))
-	p.says("seatkeeper members", "10.9.0.2:7800")
+	p.fails(onMachines(p.command("seatkeeper doctor -q --config"), 2), "FAIL  bind: bound to loopback only: node-2")
+	p.sh(onMachines("cp /root/config "+nodeConfig+restartNode, 2))
+	p.waitForOutput("seatkeeper members", "10.9.0.2:7800")
 
-	p.sh(on("ip rule add to 10.9.0.254 sport 7800 blackhole", 2))
+	p.sh(onMachines("ip rule add to 10.9.0.254 sport 7800 blackhole", 2))
 	p.fails(asClient(p.command("seatkeeper doctor -q")+second), "no response from 10.9.0.2:7800 within 2s")
-	p.sh(on("ip rule del to 10.9.0.254", 2))
+	p.sh(onMachines("ip rule del to 10.9.0.254", 2))
 	p.sh(asClient("seatkeeper run cad" + second + " --timeout 1m -- true"))
-	p.serves(3)
+	p.checkServing(3)
 }
 
 func TestProcedureDoctorAndLogs(t *testing.T) {
 	p := startProcedure(t, "Run the doctor and collect logs")
-	p.says(withToken("operator", p.command("seatkeeper doctor")+fromClient, 4), nothingFound, "3 nodes answered")
-	p.says(withToken("operator", p.command("seatkeeper doctor --config"), 2), nothingFound)
-	p.says(withToken("operator", "timeout 3 "+p.command("seatkeeper monitor")+fromClient, 4), "node-2")
+	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor")+clientFlags, 4), nothingFound, "3 nodes answered")
+	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor --config"), 2), nothingFound)
+	p.waitForOutput(withToken("operator", "timeout 3 "+p.command("seatkeeper monitor")+clientFlags, 4), "node-2")
 
 	block, _ := blockPort(7800, 3, 4)
 	p.sh(block)
-	p.succeeds(withToken("operator", p.command("seatkeeper doctor")+fromClient, 4), "WARN", "10.9.0.3:7800")
-	p.succeeds(withToken("operator", "cd /root;"+p.command("seatkeeper debug bundle")+fromClient, 4), "from 3 nodes")
+	p.succeeds(withToken("operator", p.command("seatkeeper doctor")+clientFlags, 4), "WARN", "10.9.0.3:7800")
+	p.succeeds(withToken("operator", "cd /root;"+p.command("seatkeeper debug bundle")+clientFlags, 4), "from 3 nodes")
 	p.sh(`tar -xzOf /mnt/node-4/root/*.tar.gz >bundle; grep -q node-3 bundle
 		for secret in $(cat operator.token client.token) $(sed -n 's/^  key: "\(.*\)"/\1/p' /mnt/node-1/etc/seatkeeper.yaml) $(sed -n 2p ca-key.pem); do
 			if grep -qF -e "$secret" bundle; then echo "the bundle contains $secret"; exit 1; fi
 		done`)
 
-	p.sh(on(powerCut, 3))
-	p.says("seatkeeper doctor -q || echo exit $?", "exit 1")
-	p.sh(on(powerCut, 1, 2))
+	p.sh(onMachines(powerCut, 3))
+	p.waitForOutput("seatkeeper doctor -q || echo exit $?", "exit 1")
+	p.sh(onMachines(powerCut, 1, 2))
 	p.succeeds("seatkeeper doctor -q || echo exit $?", "exit 69")
 }

@@ -18,18 +18,18 @@ const (
 
 func TestProcedureNodeIsDown(t *testing.T) {
 	p := startProcedure(t, "A node is down")
-	p.sh(on(powerCut, 1))
-	p.says(p.command("seatkeeper status"), "unreachable")
-	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: false", "Failure Tolerance: 0")
+	p.sh(onMachines(powerCut, 1))
+	p.waitForOutput(p.command("seatkeeper status"), "unreachable")
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: false", "Failure Tolerance: 0")
 	p.sh(asClient("seatkeeper run cad --user bob --timeout 1m -- true"))
-	p.sh(on(boot, 1))
-	p.serves(3)
+	p.sh(onMachines(boot, 1))
+	p.checkServing(3)
 
-	p.sh(on("systemctl stop seatkeeper; truncate -s 5000 /var/lib/seatkeeper/raft.db", 3))
-	p.fails(on("systemctl start seatkeeper", 3), "/var/lib/seatkeeper/raft.db", "damaged")
-	p.sh(on(startEmpty, 3))
+	p.sh(onMachines("systemctl stop seatkeeper; truncate -s 5000 /var/lib/seatkeeper/raft.db", 3))
+	p.fails(onMachines("systemctl start seatkeeper", 3), "/var/lib/seatkeeper/raft.db", "damaged")
+	p.sh(onMachines(startEmpty, 3))
 	p.replaceOnSameMachine(3)
-	p.serves(3)
+	p.checkServing(3)
 }
 
 // replaceNode replaces a node that is down with node-4.
@@ -39,18 +39,18 @@ func (s *site) replaceNode(machine int) {
 	old := fmt.Sprint("node-", machine)
 	p.join(4, "")
 	p.sh(p.command("seatkeeper operator raft replace-peer", "node-2", old))
-	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
-	p.until(listPeers, old, 0)
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
+	p.waitForCount(listPeers, old, 0)
 	p.sh(fmt.Sprintf(`SEATKEEPER_ADDR=$(echo $SEATKEEPER_ADDR | sed 's|https://10.9.0.%d:7800,||')`, machine))
 }
 
 func TestProcedureReplaceNode(t *testing.T) {
 	p := startProcedure(t, "Replace a node")
-	p.sh(on(powerCut, 2))
+	p.sh(onMachines(powerCut, 2))
 	p.replaceNode(2)
-	p.sh(on(editConfig(`/^join/s/.10.9.0.2:7802.,\\?//`)+restartNode, 1, 3, 4))
-	p.serves(3)
-	p.says("seatkeeper doctor -q", nothingFound)
+	p.sh(onMachines(editConfig(`/^join/s/.10.9.0.2:7802.,\\?//`)+restartNode, 1, 3, 4))
+	p.checkServing(3)
+	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }
 
 // replaceOnSameMachine replaces the old member of a node that has started with an empty data directory.
@@ -58,25 +58,25 @@ func (s *site) replaceOnSameMachine(machine int) {
 	s.t.Helper()
 	p := s.procedure("Replace a node on the same machine")
 	p.sh(p.command("seatkeeper operator raft replace-peer", "node-2", fmt.Sprint("node-", machine)))
-	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true")
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true")
 }
 
 func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 	p := startProcedure(t, "Replace a node on the same machine")
 	old := p.memberID(2)
-	p.sh(on(powerCut+";"+startEmpty, 2))
-	p.says(on(journal, 2), "a peer expects a different server at this address")
-	p.says(p.command("seatkeeper status"), "cannot join because member "+old+" has the same address")
+	p.sh(onMachines(powerCut+";"+startEmpty, 2))
+	p.waitForOutput(onMachines(printJournal, 2), "a peer expects a different server at this address")
+	p.waitForOutput(p.command("seatkeeper status"), "cannot join because member "+old+" has the same address")
 	p.replaceOnSameMachine(2)
-	p.serves(3)
+	p.checkServing(3)
 
 	// The first node also loses its configuration.
 	old = p.memberID(1)
-	p.sh(on(powerCut+"; rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 1))
-	p.says(p.command("seatkeeper operator autopilot state"), " failed ")
+	p.sh(onMachines(powerCut+"; rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 1))
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), " failed ")
 	p.join(1, "")
 	p.sh(p.command("seatkeeper operator raft remove-peer", "OLD-ID", old))
-	p.serves(3)
+	p.checkServing(3)
 }
 
 func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
@@ -89,20 +89,20 @@ func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
 	restore := p.command("seatkeeper snapshot restore", "FILE", backup)
 	complete := func() {
 		t.Helper()
-		p.until(usage, "ann-ws", 2)
-		p.says(p.command("seatkeeper doctor"), nothingFound)
+		p.waitForCount(usage, "ann-ws", 2)
+		p.waitForOutput(p.command("seatkeeper doctor"), nothingFound)
 	}
 	loseHistory := func(machines ...int) {
 		t.Helper()
 		for _, machine := range machines {
-			p.sh(on("systemctl stop seatkeeper; rm -r /var/lib/seatkeeper/history; systemctl start seatkeeper", machine))
+			p.sh(onMachines("systemctl stop seatkeeper; rm -r /var/lib/seatkeeper/history; systemctl start seatkeeper", machine))
 		}
 	}
 	leaveLastCopyOn := func(last int, others ...int) {
 		t.Helper()
 		loseHistory(others...) // the others learn what the last node has when they fetch the history
 		complete()
-		p.sh(on("systemctl stop seatkeeper", last))
+		p.sh(onMachines("systemctl stop seatkeeper", last))
 		loseHistory(others...)
 	}
 	p.sh(restore)
@@ -111,10 +111,10 @@ func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
 	leaveLastCopyOn(3, 1, 2)
 	p.join(4, "")
 	p.fails(replace+"node-3 node-4", "it has the last copy of usage history")
-	p.sh(on("systemctl start seatkeeper", 3))
-	p.until(p.command("seatkeeper doctor")+" || true", "WARN  history", 0)
-	p.until(usage, "ann-ws", 2)
-	p.sh(on("systemctl stop seatkeeper", 3))
+	p.sh(onMachines("systemctl start seatkeeper", 3))
+	p.waitForCount(p.command("seatkeeper doctor")+" || true", "WARN  history", 0)
+	p.waitForCount(usage, "ann-ws", 2)
+	p.sh(onMachines("systemctl stop seatkeeper", 3))
 	p.sh(replace + "node-3 node-4")
 	p.sh(`SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800`)
 
@@ -122,81 +122,81 @@ func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
 	p.join(5, "")
 	p.fails(replace+"node-4 node-5", "it has the last copy of usage history")
 	p.sh(replace + "node-4 node-5 --discard-history")
-	p.until(usage, "ann-ws", 0)
+	p.waitForCount(usage, "ann-ws", 0)
 	p.sh(restore)
-	p.until(usage, "ann-ws", 2)
-	p.serves(3)
+	p.waitForCount(usage, "ann-ws", 2)
+	p.checkServing(3)
 }
 
 func TestProcedureReplacedNodeComesBack(t *testing.T) {
 	p := startProcedure(t, "If the replaced node comes back")
 	old := p.memberID(2)
-	p.sh(on(powerCut, 2))
+	p.sh(onMachines(powerCut, 2))
 	p.replaceNode(2)
-	p.sh(on(boot, 2))
-	p.says(listPeers+" | grep "+old, " no")
-	p.sh(on(p.command("systemctl disable"), 2))
+	p.sh(onMachines(boot, 2))
+	p.waitForOutput(listPeers+" | grep "+old, " no")
+	p.sh(onMachines(p.command("systemctl disable"), 2))
 	p.sh(p.command("seatkeeper operator raft remove-peer", "OLD-ID", old))
-	p.serves(3)
-	p.until(listPeers, old, 0)
+	p.checkServing(3)
+	p.waitForCount(listPeers, old, 0)
 }
 
 func TestProcedureGossipPortIsBlocked(t *testing.T) {
 	p := startProcedure(t, "If the gossip port is blocked")
-	p.sh(on("ip rule add dport 7802 prohibit", 4))
+	p.sh(onMachines("ip rule add dport 7802 prohibit", 4))
 	p.fails(p.joinCommand(4, ""), "has not added")
 	id := p.memberID(4)
 	p.sh(p.command("seatkeeper operator raft add-peer", "RAFT-ADDRESS", "10.9.0.4:7801", "ID", id))
-	p.says(listPeers, id)
-	p.says(on("seatkeeper health --config "+nodeConfig+" && echo succeeded", 4), "succeeded")
+	p.waitForOutput(listPeers, id)
+	p.waitForOutput(onMachines("seatkeeper health --config "+nodeConfig+" && echo succeeded", 4), "succeeded")
 	p.sh(asClient("seatkeeper run cad --addr https://10.9.0.4:7800 --timeout 1m -- true"))
-	p.keepsSeat()
+	p.checkSeatKept()
 }
 
 func TestProcedureAddNodes(t *testing.T) {
 	p := startProcedure(t, "Add nodes")
 	p.join(4, "--voters 5")
 	p.join(5, "--voters 5")
-	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 2")
-	p.serves(5)
-	p.sh(on(powerCut, 1, 2))
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 2")
+	p.checkServing(5)
+	p.sh(onMachines(powerCut, 1, 2))
 	p.sh(asClient("seatkeeper run cad --timeout 1m -- true"))
 }
 
 func TestProcedureMoveToNewMachines(t *testing.T) {
 	p := startProcedure(t, "Move to new machines")
-	p.sh("machine node-6 10.9.0.6\n" + on("mount -t tmpfs -o size=20g,mode=755 disk /var/lib", 6))
+	p.sh("machine node-6 10.9.0.6\n" + onMachines("mount -t tmpfs -o size=20g,mode=755 disk /var/lib", 6))
 	p.sh(asClient("seatkeeper run cad --user early -- true"))
 	p.sh(p.command("seatkeeper snapshot save"))
 	for _, move := range [][2]int{{2, 4}, {3, 5}, {1, 6}} {
 		oldName, newName := fmt.Sprint("node-", move[0]), fmt.Sprint("node-", move[1])
 		p.join(move[1], "")
-		p.says(p.command("seatkeeper members"), newName)
+		p.waitForOutput(p.command("seatkeeper members"), newName)
 		if strings.Contains(p.sh("seatkeeper operator autopilot state"), "Leader: "+oldName) {
 			p.sh(p.command("seatkeeper operator raft transfer-leader"))
-			p.keepsSeat() // the old leader redirects the program to a new node
+			p.checkSeatKept() // the old leader redirects the program to a new node
 		}
-		p.sh(on(p.command("systemctl disable"), move[0]))
+		p.sh(onMachines(p.command("systemctl disable"), move[0]))
 		p.sh(p.command("seatkeeper operator raft replace-peer", "OLD-NAME", oldName, "NEW-NAME", newName))
-		p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true")
+		p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true")
 	}
 	p.sh("SEATKEEPER_ADDR=https://10.9.0.4:7800,https://10.9.0.5:7800,https://10.9.0.6:7800")
-	p.sh(on(editConfig(`s/^join:.*/join: [10.9.0.4:7802, 10.9.0.5:7802, 10.9.0.6:7802]/`)+restartNode, 4, 5, 6))
-	p.serves(3)
-	p.says("seatkeeper usage", " early ")
-	p.says("seatkeeper doctor -q", nothingFound)
+	p.sh(onMachines(editConfig(`s/^join:.*/join: [10.9.0.4:7802, 10.9.0.5:7802, 10.9.0.6:7802]/`)+restartNode, 4, 5, 6))
+	p.checkServing(3)
+	p.waitForOutput("seatkeeper usage", " early ")
+	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }
 
 func TestProcedureChangeAddresses(t *testing.T) {
 	p := startProcedure(t, "Change the addresses of all nodes")
 	p.useOwnCertificate(3)
 	p.sh("(cd pki; " + p.command("seatkeeper tls cert renew", "NAME", "node-3", "ADDRESS", "10.9.2.3") + ")\n" + copyPair("pki/node-3", "node-3"))
-	p.sh(on("ip address flush eth0; ip address add 10.9.2.$i/16 dev eth0", 1, 2, 3))
-	p.sh(on(editConfig(`/bind\|advertise\|^join/s/10.9.0./10.9.2./g`)+";"+p.command("systemctl restart"), 1, 2, 3))
+	p.sh(onMachines("ip address flush eth0; ip address add 10.9.2.$i/16 dev eth0", 1, 2, 3))
+	p.sh(onMachines(editConfig(`/bind\|advertise\|^join/s/10.9.0./10.9.2./g`)+";"+p.command("systemctl restart"), 1, 2, 3))
 	p.sh("SEATKEEPER_ADDR=https://10.9.2.1:7800,https://10.9.2.2:7800,https://10.9.2.3:7800")
-	p.says(p.command("seatkeeper operator raft list-peers"), "10.9.2.1:7801", "10.9.2.2:7801", "10.9.2.3:7801")
-	p.healthy(3)
-	p.sh(on("sed -i s/10.9.0./10.9.2./ "+adminConfig+"; seatkeeper status --config "+adminConfig, 1))
+	p.waitForOutput(p.command("seatkeeper operator raft list-peers"), "10.9.2.1:7801", "10.9.2.2:7801", "10.9.2.3:7801")
+	p.waitUntilHealthy(3)
+	p.sh(onMachines("sed -i s/10.9.0./10.9.2./ "+adminConfig+"; seatkeeper status --config "+adminConfig, 1))
 	p.sh(asClient("seatkeeper run cad --timeout 1m -- true"))
-	p.says("seatkeeper doctor -q", nothingFound)
+	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }

@@ -14,23 +14,23 @@ const fenceAlarm = "are blocked for up to"
 func (s *site) recoverFrom(machine int) {
 	s.t.Helper()
 	p := s.procedure("Recover from a lost quorum")
-	p.sh(on(p.command("systemctl stop"), machine))
-	p.succeeds(on(p.command("seatkeeper operator recover --config /etc/seatkeeper/seatkeeper.yaml --dry-run"), machine), "term", "index")
-	p.sh(on(confirmed(p.command("seatkeeper operator recover --config /etc/seatkeeper/seatkeeper.yaml")), machine))
-	p.sh(on(p.command("systemctl enable")+"; ls -d /var/lib/seatkeeper/before-recovery-*", machine))
-	p.says(p.command("seatkeeper status"), " leader ", fenceAlarm)
+	p.sh(onMachines(p.command("systemctl stop"), machine))
+	p.succeeds(onMachines(p.command("seatkeeper operator recover --config /etc/seatkeeper/seatkeeper.yaml --dry-run"), machine), "term", "index")
+	p.sh(onMachines(withConfirmation(p.command("seatkeeper operator recover --config /etc/seatkeeper/seatkeeper.yaml")), machine))
+	p.sh(onMachines(p.command("systemctl enable")+"; ls -d /var/lib/seatkeeper/before-recovery-*", machine))
+	p.waitForOutput(p.command("seatkeeper status"), " leader ", fenceAlarm)
 }
 
 // rebuild starts the other nodes of a recovered cluster with empty data directories.
 func (s *site) rebuild(machines ...int) {
 	s.t.Helper()
 	p := s.procedure("Recover from a lost quorum")
-	p.sh(on(p.command("mv")+";"+p.command("systemctl enable"), machines...))
-	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
+	p.sh(onMachines(p.command("mv")+";"+p.command("systemctl enable"), machines...))
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
 }
 
 // wantFenced verifies that the cluster refuses a checkout because of a fence.
-func (s *site) isFenced(feature string) {
+func (s *site) wantFenced(feature string) {
 	s.t.Helper()
 	s.fails(asClient("seatkeeper run "+feature+" --user bob -- true"), "checkouts resume in")
 }
@@ -41,56 +41,56 @@ func TestProcedureRecoverFromLostQuorum(t *testing.T) {
 			p := startProcedure(t, "Recover from a lost quorum")
 			survivor, lost := machines[0], machines[1:]
 			p.sh(asClient("seatkeeper run cad --user early -- true"))
-			p.keepsSeat()
-			p.sh(on(p.command("systemctl disable"), lost...))
+			p.checkSeatKept()
+			p.sh(onMachines(p.command("systemctl disable"), lost...))
 			p.recoverFrom(survivor)
-			p.isFenced("cad")
+			p.wantFenced("cad")
 			p.rebuild(lost...)
 			p.sh("seatkeeper snapshot save recovered.snap")
 			p.succeeds(p.command("seatkeeper license list"), "L-1")
 			p.succeeds(p.command("seatkeeper token list"), "client")
-			p.says("seatkeeper usage", " early ")
-			p.keepsSeat()
+			p.waitForOutput("seatkeeper usage", " early ")
+			p.checkSeatKept()
 		})
 	}
 }
 
 func TestProcedureRecoveryFails(t *testing.T) {
 	p := startProcedure(t, "If the recovery fails")
-	recovery := on("seatkeeper operator recover --yes --config "+nodeConfig, 3)
+	recovery := onMachines("seatkeeper operator recover --yes --config "+nodeConfig, 3)
 	p.fails(recovery, "stop the server first")
-	p.sh(on("systemctl stop seatkeeper", 3))
+	p.sh(onMachines("systemctl stop seatkeeper", 3))
 	p.fails(recovery, "the cluster still has a quorum")
 
-	p.sh(on(powerCut, 1, 2))
+	p.sh(onMachines(powerCut, 1, 2))
 	p.sh(recovery)
-	p.sh(on("systemctl start seatkeeper", 1, 2))
-	p.keepsSeat()
-	p.sh(on(boot, 3))
-	p.exitsPermanently(3, "the recovery was abandoned")
-	p.sh(on(startEmpty, 3))
+	p.sh(onMachines("systemctl start seatkeeper", 1, 2))
+	p.checkSeatKept()
+	p.sh(onMachines(boot, 3))
+	p.waitForPermanentExit(3, "the recovery was abandoned")
+	p.sh(onMachines(startEmpty, 3))
 	p.replaceOnSameMachine(3)
-	p.serves(3)
+	p.checkServing(3)
 
 	// The files that the abandoned recovery saved can be used for another recovery.
-	p.sh(on(powerCut+"; rm -r /var/lib/seatkeeper", 1, 2, 3))
-	p.sh(on("install -d -m 700 -o seatkeeper /var/lib/seatkeeper; mv /var/lib/seatkeeper.old/before-recovery-*/* /var/lib/seatkeeper", 3))
+	p.sh(onMachines(powerCut+"; rm -r /var/lib/seatkeeper", 1, 2, 3))
+	p.sh(onMachines("install -d -m 700 -o seatkeeper /var/lib/seatkeeper; mv /var/lib/seatkeeper.old/before-recovery-*/* /var/lib/seatkeeper", 3))
 	p.recoverFrom(3)
-	p.keepsSeat()
+	p.checkSeatKept()
 }
 
 func TestProcedureOldNodesAfterRecovery(t *testing.T) {
 	p := startProcedure(t, "Old nodes after a recovery")
-	p.sh(on(powerCut, 1, 2))
+	p.sh(onMachines(powerCut, 1, 2))
 	p.recoverFrom(3)
 	for _, machine := range []int{1, 2} {
-		p.sh(on(boot, machine))
-		p.exitsPermanently(machine, "the cluster was recovered without this node")
-		p.fails(on("test -e /var/lib/seatkeeper/spent; systemctl start seatkeeper", machine), "recovered")
-		p.sh(on(startEmpty, machine))
+		p.sh(onMachines(boot, machine))
+		p.waitForPermanentExit(machine, "the cluster was recovered without this node")
+		p.fails(onMachines("test -e /var/lib/seatkeeper/spent; systemctl start seatkeeper", machine), "recovered")
+		p.sh(onMachines(startEmpty, machine))
 	}
-	p.healthy(3)
-	p.keepsSeat()
+	p.waitUntilHealthy(3)
+	p.checkSeatKept()
 }
 
 // backUp writes the backup FILE.
@@ -105,21 +105,21 @@ func TestProcedureRestoreBackup(t *testing.T) {
 	p := startProcedure(t, "Restore a backup")
 	p.sh(asClient("seatkeeper run cad --user early -- true"))
 	p.backUp()
-	p.sh(applyLines("L-2", "mesh", "expiry: never") + "seatkeeper token create --role client >client.token")
+	p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never") + "seatkeeper token create --role client >client.token")
 	p.sh(p.command("seatkeeper snapshot restore FILE --history-only"))
 	p.sh(asClient("seatkeeper run mesh -- true"))
 
-	p.sh(on(powerCut, 3))
+	p.sh(onMachines(powerCut, 3))
 	p.sh(p.command("seatkeeper snapshot inspect"))
-	p.sh(confirmed(p.command("seatkeeper snapshot restore FILE")))
-	p.says(p.command("seatkeeper status"), fenceAlarm)
-	p.isFenced("cad") // with the access token that was created after the backup
-	p.sh(on(boot, 3))
-	p.healthy(3)
-	p.lead(3)
-	p.until("seatkeeper license list", "L-2", 0)
-	p.until("seatkeeper usage", " early ", 1)
-	p.keepsSeat()
+	p.sh(withConfirmation(p.command("seatkeeper snapshot restore FILE")))
+	p.waitForOutput(p.command("seatkeeper status"), fenceAlarm)
+	p.wantFenced("cad") // with the access token that was created after the backup
+	p.sh(onMachines(boot, 3))
+	p.waitUntilHealthy(3)
+	p.makeLeader(3)
+	p.waitForCount("seatkeeper license list", "L-2", 0)
+	p.waitForCount("seatkeeper usage", " early ", 1)
+	p.checkSeatKept()
 }
 
 func TestProcedureRestoreIntoNewCluster(t *testing.T) {
@@ -128,72 +128,72 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	lostID := p.sh(clusterID)
 	p.sh(asClient("seatkeeper run cad --user early -- true") + "\nseatkeeper token create --role viewer -o json >unwanted.json")
 	p.backUp()
-	p.sh(on(powerCut, 1, 2, 3))
+	p.sh(onMachines(powerCut, 1, 2, 3))
 
 	// Two machines are reused, and the third one keeps its old data.
-	p.sh(on("mv "+nodeConfig+" /var/lib/seatkeeper /root", 1, 2))
-	token := joinTokenText.FindString(p.sh(on("seatkeeper init", 1)))
-	p.sh(on("seatkeeper join "+token, 2, 4))
-	restored := p.sh(on("cd /mnt/admin;"+p.command("export SEATKEEPER_CONFIG")+";"+confirmed(p.command("seatkeeper snapshot restore")), 1))
+	p.sh(onMachines("mv "+nodeConfig+" /var/lib/seatkeeper /root", 1, 2))
+	token := joinTokenText.FindString(p.sh(onMachines("seatkeeper init", 1)))
+	p.sh(onMachines("seatkeeper join "+token, 2, 4))
+	restored := p.sh(onMachines("cd /mnt/admin;"+p.command("export SEATKEEPER_CONFIG")+";"+withConfirmation(p.command("seatkeeper snapshot restore")), 1))
 	keyID := regexp.MustCompile(`acme\+[0-9a-f]{8}`).FindString(restored)
 	if keyID == "" || strings.Contains(restored, "another CA") {
 		t.Fatalf("want the vendor's key and no warning about the CA, got:\n%s", restored)
 	}
 	p.sh("SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.4:7800")
 	p.succeeds(clusterID, lostID)
-	p.until(on("export SEATKEEPER_CONFIG="+adminConfig+";"+p.command("seatkeeper token list"), 1), "first admin token", 2)
+	p.waitForCount(onMachines("export SEATKEEPER_CONFIG="+adminConfig+";"+p.command("seatkeeper token list"), 1), "first admin token", 2)
 	p.sh(p.command("seatkeeper token revoke", "ID", "$(jq -r .id unwanted.json)"))
 	p.fails("SEATKEEPER_TOKEN=$(jq -r .token unwanted.json) seatkeeper leases", "unauthenticated")
-	p.isFenced("cad")
-	p.says("seatkeeper usage", " early ")
-	p.keepsSeat()
+	p.wantFenced("cad")
+	p.waitForOutput("seatkeeper usage", " early ")
+	p.checkSeatKept()
 
-	p.sh(on(boot, 3))
-	p.exitsPermanently(3, "the cluster was recovered without this node")
-	p.healthy(3)
-	p.sh(confirmed(p.command("seatkeeper license untrust", "ID", keyID)))
+	p.sh(onMachines(boot, 3))
+	p.waitForPermanentExit(3, "the cluster was recovered without this node")
+	p.waitUntilHealthy(3)
+	p.sh(withConfirmation(p.command("seatkeeper license untrust", "ID", keyID)))
 	p.fails("seatkeeper license apply floating.lic --replace", "trust")
 }
 
 func TestProcedureFenceExpiresAfterRestore(t *testing.T) {
 	p := startProcedure(t, "Fences after a restore or recovery")
-	p.sh(applyLines("L-2", "brief", "expiry: never\nprofile: lifespan 2s grace 2s"))
+	p.sh(applyLicenseCommands("L-2", "brief", "expiry: never\nprofile: lifespan 2s grace 2s"))
 	p.sh(asClient("seatkeeper checkout cad --user carl --state carl.seat"))
 	p.backUp()
 	p.sh("seatkeeper snapshot restore FILE --yes")
-	p.says(p.command("seatkeeper status"), fenceAlarm)
+	p.waitForOutput(p.command("seatkeeper status"), fenceAlarm)
 	p.succeeds(curlCheckout+" -i | tr A-Z a-z", " 429", "retry-after")
 	p.sh(asClient("seatkeeper renew --state carl.seat; seatkeeper checkin --state carl.seat"))
-	p.says(asClient("seatkeeper run brief -- echo started"), "started")
-	p.isFenced("cad")
-	p.keepsSeat()
+	p.waitForOutput(asClient("seatkeeper run brief -- echo started"), "started")
+	p.wantFenced("cad")
+	p.checkSeatKept()
 }
 
 func TestProcedureLiftFenceEarly(t *testing.T) {
 	p := startProcedure(t, "Lift a fence early")
-	p.sh(applyLines("L-2", "mesh", "expiry: never"))
+	p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never"))
 	p.backUp()
 	p.sh("seatkeeper snapshot restore FILE --yes")
-	p.isFenced("cad")
-	p.sh(confirmed(p.command("seatkeeper operator lift-fence", "lab", "default")))
-	p.says(p.command("seatkeeper status"), "alarm", "lifted")
-	p.serves(3)
-	p.isFenced("mesh")
+	p.wantFenced("cad")
+	p.sh(withConfirmation(p.command("seatkeeper operator lift-fence", "lab", "default")))
+	p.waitForOutput(p.command("seatkeeper status"), "alarm", "lifted")
+	p.checkServing(3)
+	p.wantFenced("mesh")
 }
 
 func TestProcedureAutomaticBackups(t *testing.T) {
 	p := startProcedure(t, "Automatic backups")
-	p.says(p.command("seatkeeper doctor"), "the newest backup is", "node-1")
-	p.sh(on("cp -r /var/lib/seatkeeper/backups /mnt/admin/copied", 1) + "\nseatkeeper snapshot inspect copied/*.snap")
+	p.waitForOutput(p.command("seatkeeper doctor"), "the newest backup is", "node-1")
+	p.sh(onMachines("cp -r /var/lib/seatkeeper/backups /mnt/admin/copied", 1) + "\nseatkeeper snapshot inspect copied/*.snap")
 
 	for machine := 1; machine <= 3; machine++ {
-		p.sh(on("install -d -o seatkeeper /var/backups;"+editConfig("s|/var/lib/seatkeeper/backups|/var/backups|")+restartNode, machine))
-		p.healthy(3)
+		p.sh(onMachines("install -d -o seatkeeper /var/backups;"+editConfig("s|/var/lib/seatkeeper/backups|/var/backups|")+restartNode, machine))
+		p.waitUntilHealthy(3)
 	}
-	p.lead(2)
-	newest := strings.TrimSpace(p.says("ls /mnt/node-2/var/backups/*.snap 2>/dev/null", ".snap"))
+	p.makeLeader(2)
+	newest := strings.TrimSpace(p.waitForOutput("ls /mnt/node-2/var/backups/*.snap 2>/dev/null", ".snap"))
 	p.sh("seatkeeper snapshot inspect " + newest + "; seatkeeper snapshot restore --yes " + newest)
-	p.keepsSeat()
+	p.checkSeatKept()
 }
 
 func TestProcedureBackupsWithCron(t *testing.T) {
@@ -201,6 +201,6 @@ func TestProcedureBackupsWithCron(t *testing.T) {
 	// Cron ends a command at the first % without a backslash.
 	line := regexp.MustCompile(`^(?:\S+ ){5}((?:\\%|[^%])*)`).FindStringSubmatch(p.command("0 3"))[1]
 	p.sh("seatkeeper token create --role admin >/mnt/node-2/root/admin.token")
-	p.sh(on(strings.ReplaceAll(line, `\%`, "%"), 2))
+	p.sh(onMachines(strings.ReplaceAll(line, `\%`, "%"), 2))
 	p.sh("seatkeeper snapshot inspect /mnt/node-2/root/seatkeeper-2*.snap")
 }

@@ -14,24 +14,24 @@ func TestProcedureRetireAndAdmitHost(t *testing.T) {
 	p := startProcedure(t, "Retire a host")
 	p.join(4, "")
 	p.succeeds(p.command("seatkeeper operator raft retire-peer"), "is retired", "--untrusted")
-	p.says(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1", "retired: node-3-")
-	report := p.says("seatkeeper doctor -q --addr https://10.9.0.3:7800", "cluster/retired")
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1", "retired: node-3-")
+	report := p.waitForOutput("seatkeeper doctor -q --addr https://10.9.0.3:7800", "cluster/retired")
 	if strings.Contains(report, "Raft port") {
 		t.Errorf("the doctor blames the network:\n%s", report)
 	}
 	p.sh(`SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.4:7800`)
-	p.sh(on(editConfig(`/^join/s/, *.10.9.0.3:7802.//`)+restartNode, 4))
-	p.sh(on(p.command("systemctl disable"), 3))
-	p.serves(3)
-	p.says("seatkeeper doctor -q", nothingFound)
+	p.sh(onMachines(editConfig(`/^join/s/, *.10.9.0.3:7802.//`)+restartNode, 4))
+	p.sh(onMachines(p.command("systemctl disable"), 3))
+	p.checkServing(3)
+	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 
-	p.sh(on(startEmpty, 3))
-	p.says(autopilotState, "was retired")
-	p.says(on(journal, 3), "an administrator has retired it")
+	p.sh(onMachines(startEmpty, 3))
+	p.waitForOutput(autopilotState, "was retired")
+	p.waitForOutput(onMachines(printJournal, 3), "an administrator has retired it")
 	p = p.procedure("Admit a retired host again")
 	p.sh(p.command("seatkeeper operator raft admit-peer"))
-	p.until(listPeers+" | grep node-3", "node-3-", 1)
-	p.until(autopilotState, "retired", 0)
+	p.waitForCount(listPeers+" | grep node-3", "node-3-", 1)
+	p.waitForCount(autopilotState, "retired", 0)
 }
 
 // The host on which init ran is the leader, and keeps running.
@@ -43,14 +43,14 @@ func TestProcedureRetireUntrustedHost(t *testing.T) {
 		unset SEATKEEPER_CONFIG
 		export SEATKEEPER_TOKEN_FILE=/mnt/admin/admin.token SEATKEEPER_ADDR=https://10.9.0.2:7800,https://10.9.0.3:7800,https://10.9.0.4:7800`)
 	p.sh(strings.Join(regexp.MustCompile(`seatkeeper token revoke \w+`).FindAllString(steps, -1), "\n"))
-	p.fails(on("seatkeeper token list --addr https://10.9.0.2:7800 --config "+adminConfig, 1), "unauthenticated")
+	p.fails(onMachines("seatkeeper token list --addr https://10.9.0.2:7800 --config "+adminConfig, 1), "unauthenticated")
 	p.sh("seatkeeper operator gossip rotate-key >gossip.key")
-	p.sh(on(editConfig(`s|^  key: .*|  key: $(cat /mnt/admin/gossip.key)|; s/^join:.*/join: [10.9.0.2:7802, 10.9.0.3:7802, 10.9.0.4:7802]/`)+restartNode, 2, 3, 4))
+	p.sh(onMachines(editConfig(`s|^  key: .*|  key: $(cat /mnt/admin/gossip.key)|; s/^join:.*/join: [10.9.0.2:7802, 10.9.0.3:7802, 10.9.0.4:7802]/`)+restartNode, 2, 3, 4))
 
 	install := func(from, to string) {
 		t.Helper()
-		p.sh(on("cat /mnt/admin/"+from+" >/etc/seatkeeper/"+to+"; systemctl reload seatkeeper", 2, 3, 4))
-		p.serves(3)
+		p.sh(onMachines("cat /mnt/admin/"+from+" >/etc/seatkeeper/"+to+"; systemctl reload seatkeeper", 2, 3, 4))
+		p.checkServing(3)
 	}
 	p.sh("seatkeeper tls ca create --dir next; cat next/ca.pem >>ca.pem")
 	install("ca.pem", "ca.pem")
@@ -58,9 +58,9 @@ func TestProcedureRetireUntrustedHost(t *testing.T) {
 	install("next/ca.pem", "ca.pem")
 	p.sh("cp next/ca.pem ca.pem")
 	p.sh(p.command("seatkeeper borrow rotate"))
-	p.until(p.command("seatkeeper token list"), "first admin token", 0)
+	p.waitForCount(p.command("seatkeeper token list"), "first admin token", 0)
 
-	p.says("seatkeeper doctor -q", nothingFound)
-	p.sh(on(powerCut+"; rm /var/log/journal;"+boot, 1))
-	p.says(on(journal, 1), "an administrator has retired it")
+	p.waitForOutput("seatkeeper doctor -q", nothingFound)
+	p.sh(onMachines(powerCut+"; rm /var/log/journal;"+boot, 1))
+	p.waitForOutput(onMachines(printJournal, 1), "an administrator has retired it")
 }

@@ -10,14 +10,14 @@ import (
 // The tests in this file follow the sections of docs/operate/disaster-recovery.md about reverted VMs and rehearsals.
 
 // revertToSnapshot restores the data directory that snapshotVMs has saved. The node is down afterward.
-const revert = powerCut + "; rm -r /var/lib/seatkeeper; cp -a /root/snapshot /var/lib/seatkeeper"
+const revertToSnapshot = powerCut + "; rm -r /var/lib/seatkeeper; cp -a /root/snapshot /var/lib/seatkeeper"
 
 // snapshotVMs saves the data directories of some nodes, one at a time.
 func (s *site) snapshotVMs(machines ...int) {
 	s.t.Helper()
 	for _, machine := range machines {
-		s.sh(on("systemctl stop seatkeeper; cp -a /var/lib/seatkeeper /root/snapshot; systemctl start seatkeeper", machine))
-		s.healthy(3)
+		s.sh(onMachines("systemctl stop seatkeeper; cp -a /var/lib/seatkeeper /root/snapshot; systemctl start seatkeeper", machine))
+		s.waitUntilHealthy(3)
 	}
 }
 
@@ -25,16 +25,16 @@ func TestProcedureRevertNodesSafely(t *testing.T) {
 	p := startProcedure(t, "Reverted VM snapshots")
 	doctor := p.command("seatkeeper doctor")
 	p.snapshotVMs(1, 2)
-	p.sh(applyLines("L-2", "mesh", "expiry: never"))
+	p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never"))
 	for _, machine := range []int{1, 2} {
-		p.says(doctor, nothingFound)
-		p.sh(on(revert+";"+boot, machine))
-		p.healthy(3)
+		p.waitForOutput(doctor, nothingFound)
+		p.sh(onMachines(revertToSnapshot+";"+boot, machine))
+		p.waitUntilHealthy(3)
 	}
-	p.says(doctor, nothingFound)
-	p.lead(1)
+	p.waitForOutput(doctor, nothingFound)
+	p.makeLeader(1)
 	p.sh(asClient("seatkeeper run mesh --timeout 1m -- true"))
-	p.serves(3)
+	p.checkServing(3)
 }
 
 func TestProcedureRevertedNodeIsHeldBack(t *testing.T) {
@@ -43,24 +43,24 @@ func TestProcedureRevertedNodeIsHeldBack(t *testing.T) {
 			p := startProcedure(t, "A node is held back")
 			doctor := p.command("seatkeeper doctor")
 			p.snapshotVMs(1, 3)
-			p.lead(2)
-			p.sh(applyLines("L-2", "mesh", "expiry: never"))
+			p.makeLeader(2)
+			p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never"))
 			// Node 2 responds to the other nodes, but cannot ask for their votes.
-			p.sh(on(revert, 1, 3) + "\n" + on("ip rule add dport 7801 prohibit", 2) + "\n" + on(boot, 1, 3))
-			p.says(doctor, "FAIL  cluster/held_back", "node-2")
+			p.sh(onMachines(revertToSnapshot, 1, 3) + "\n" + onMachines("ip rule add dport 7801 prohibit", 2) + "\n" + onMachines(boot, 1, 3))
+			p.waitForOutput(doctor, "FAIL  cluster/held_back", "node-2")
 			if outcome == "the member is reconnected" {
-				p.sh(on("ip rule del dport 7801", 2))
-				p.serves(3)
+				p.sh(onMachines("ip rule del dport 7801", 2))
+				p.checkServing(3)
 				p.succeeds("seatkeeper license list", "L-2")
-				p.until("seatkeeper status", "alarm", 0)
+				p.waitForCount("seatkeeper status", "alarm", 0)
 				return
 			}
-			p.sh(on(powerCut, 2) + "\n" + on("systemctl restart seatkeeper", 1, 3))
-			p.says(doctor, "FAIL  cluster/held_back", "node-2")
-			p.sh(on("systemctl stop seatkeeper", 3))
+			p.sh(onMachines(powerCut, 2) + "\n" + onMachines("systemctl restart seatkeeper", 1, 3))
+			p.waitForOutput(doctor, "FAIL  cluster/held_back", "node-2")
+			p.sh(onMachines("systemctl stop seatkeeper", 3))
 			p.recoverFrom(1)
-			p.isFenced("cad")
-			p.keepsSeat()
+			p.wantFenced("cad")
+			p.checkSeatKept()
 		})
 	}
 }
@@ -70,30 +70,30 @@ func TestProcedureNodeHasChangesThatOthersLost(t *testing.T) {
 		t.Run(choice, func(t *testing.T) {
 			p := startProcedure(t, "A node has changes that the others lost")
 			p.snapshotVMs(1, 3)
-			p.lead(2)
-			p.sh(applyLines("L-2", "mesh", "expiry: never"))
+			p.makeLeader(2)
+			p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never"))
 			p.sh(asClient("seatkeeper checkout cad --user lost"))
-			p.sh(on(revert, 1, 3) + "\n" + on("systemctl stop seatkeeper", 2) + "\n" + on(boot, 1, 3))
+			p.sh(onMachines(revertToSnapshot, 1, 3) + "\n" + onMachines("systemctl stop seatkeeper", 2) + "\n" + onMachines(boot, 1, 3))
 			p.sh(asClient("seatkeeper run cad --user bob --timeout 1m -- true"))
 
-			p.sh(on(boot, 2))
-			p.says(p.command("seatkeeper doctor"), "node-2", "/var/lib/seatkeeper/overwritten-")
-			p.says("seatkeeper status", "has lost leases", fenceAlarm)
-			p.isFenced("cad")
-			p.keepsSeat()
-			p.succeeds(on("cd /var/lib/seatkeeper;"+p.command("jq"), 2), "L-2")
+			p.sh(onMachines(boot, 2))
+			p.waitForOutput(p.command("seatkeeper doctor"), "node-2", "/var/lib/seatkeeper/overwritten-")
+			p.waitForOutput("seatkeeper status", "has lost leases", fenceAlarm)
+			p.wantFenced("cad")
+			p.checkSeatKept()
+			p.succeeds(onMachines("cd /var/lib/seatkeeper;"+p.command("jq"), 2), "L-2")
 			if choice == "replace the node" {
 				p.sh("seatkeeper license apply L-2.lic")
-				p.sh(on("systemctl stop seatkeeper;"+startEmpty, 2))
+				p.sh(onMachines("systemctl stop seatkeeper;"+startEmpty, 2))
 				p.replaceOnSameMachine(2)
-				p.healthy(3)
+				p.waitUntilHealthy(3)
 			} else {
-				p.sh(on("systemctl stop seatkeeper", 1, 3))
+				p.sh(onMachines("systemctl stop seatkeeper", 1, 3))
 				p.recoverFrom(2)
 				p.succeeds("seatkeeper leases", " lost ")
 			}
 			p.succeeds("seatkeeper license list", "L-2")
-			p.keepsSeat()
+			p.checkSeatKept()
 		})
 	}
 }
@@ -104,22 +104,22 @@ func TestProcedureRehearseRecovery(t *testing.T) {
 	production := strings.TrimSpace(p.sh(clusterID))
 	p.sh(asClient("seatkeeper run cad --user early -- true"))
 
-	p.sh(on("systemctl stop seatkeeper; cp -a /var/lib/seatkeeper /mnt/admin/data; systemctl start seatkeeper", 3))
-	p.sh(on("cp -a /mnt/admin/data /var/lib/seatkeeper; cp -a /mnt/node-3/etc/* /etc/seatkeeper;"+editConfig("/^join/!s/10.9.0.3/10.9.0.4/g"), 4))
-	p.sh(on(confirmed(p.command("seatkeeper operator recover"))+";"+p.command("systemctl start"), 4))
+	p.sh(onMachines("systemctl stop seatkeeper; cp -a /var/lib/seatkeeper /mnt/admin/data; systemctl start seatkeeper", 3))
+	p.sh(onMachines("cp -a /mnt/admin/data /var/lib/seatkeeper; cp -a /mnt/node-3/etc/* /etc/seatkeeper;"+editConfig("/^join/!s/10.9.0.3/10.9.0.4/g"), 4))
+	p.sh(onMachines(withConfirmation(p.command("seatkeeper operator recover"))+";"+p.command("systemctl start"), 4))
 	const onCopy = "export SEATKEEPER_ADDR=https://10.9.0.4:7800; "
-	p.says("("+onCopy+p.command("seatkeeper status")+")", " leader ", "rehearsal")
+	p.waitForOutput("("+onCopy+p.command("seatkeeper status")+")", " leader ", "rehearsal")
 	p.succeeds("("+onCopy+clusterID+";"+p.command("seatkeeper license list")+")", "rehearsal-"+production, "L-1")
 
 	p.backUp()
-	p.sh(on("seatkeeper init", 5))
+	p.sh(onMachines("seatkeeper init", 5))
 	const onTestCluster = "cd /mnt/admin; export SEATKEEPER_CONFIG=" + adminConfig + ";"
-	p.sh(on(onTestCluster+confirmed(p.command("seatkeeper snapshot restore")), 5))
-	p.says(on(onTestCluster+clusterID+"; seatkeeper license list;"+p.command("seatkeeper usage"), 5), "rehearsal-"+production, "L-1", " early ")
+	p.sh(onMachines(onTestCluster+withConfirmation(p.command("seatkeeper snapshot restore")), 5))
+	p.waitForOutput(onMachines(onTestCluster+clusterID+"; seatkeeper license list;"+p.command("seatkeeper usage"), 5), "rehearsal-"+production, "L-1", " early ")
 
 	// The copies can reach production, and the first one still has its gossip key and its join addresses.
-	p.sh(on("systemctl restart seatkeeper", 3, 4))
-	p.serves(3)
+	p.sh(onMachines("systemctl restart seatkeeper", 3, 4))
+	p.checkServing(3)
 	p.succeeds(clusterID, production)
-	p.says("seatkeeper doctor -q", nothingFound)
+	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }

@@ -136,10 +136,10 @@ func startProcedure(t *testing.T, title string) procedure {
 		t.Skip("slow: make test-procedures runs it")
 	}
 	s := newSite(t)
-	s.sh(on("mount -t tmpfs -o size=20g,mode=755 disk /var/lib", 1, 2, 3, 4, 5))
+	s.sh(onMachines("mount -t tmpfs -o size=20g,mode=755 disk /var/lib", 1, 2, 3, 4, 5))
 	s.initAndJoin()
-	s.healthy(3)
-	s.lead(1)
+	s.waitUntilHealthy(3)
+	s.makeLeader(1)
 	return s.procedure(title)
 }
 
@@ -160,48 +160,48 @@ const curlCheckout = `curl -s --cacert ca.pem -H "Authorization: Bearer $(cat cl
 	-d '{"session_id":"0123456789abcdef0123456789abcdef","session_secret":"a-secret-of-the-test","seq":1,"feature":"cad","user":"bob","host":"ws2"}'`
 
 // withConfirmation runs a command on a terminal, and answers its question.
-func confirmed(command string) string {
+func withConfirmation(command string) string {
 	return `echo yes | SHELL=/bin/sh script -qec "` + command + `" /dev/null`
 }
 
 // withToken makes a script that runs a command on a machine, with an access token of the given role.
 func withToken(role, command string, machine int) string {
 	return fmt.Sprintf("test -s %s.token || seatkeeper token create --role %[1]s >%[1]s.token\n", role) +
-		on("export SEATKEEPER_TOKEN_FILE=/mnt/admin/"+role+".token; "+command, machine)
+		onMachines("export SEATKEEPER_TOKEN_FILE=/mnt/admin/"+role+".token; "+command, machine)
 }
 
 // checkSeatKept verifies that ann's program is still running, and that the cluster receives its heartbeats.
-func (s *site) keepsSeat() {
+func (s *site) checkSeatKept() {
 	s.t.Helper()
 	elapse(s.t, siteProfile.Lifespan) // without a heartbeat, the lease is no longer active after this time
-	s.says("seatkeeper leases | grep ' ann '", " active ")
+	s.waitForOutput("seatkeeper leases | grep ' ann '", " active ")
 	s.sh("kill -0 $(cat ann.pid) || { cat ann.log; false; }")
 }
 
 // checkServing verifies that the cluster is healthy, that ann has kept her seat, and that another client gets one.
-func (s *site) serves(voters int) {
+func (s *site) checkServing(voters int) {
 	s.t.Helper()
-	s.healthy(voters)
-	s.keepsSeat()
+	s.waitUntilHealthy(voters)
+	s.checkSeatKept()
 	s.sh(asClient("seatkeeper run cad --user newcomer --timeout 1m -- true"))
 }
 
 // waitForPermanentExit waits until a node has exited with code 78, and has logged the reason.
-func (s *site) exitsPermanently(machine int, reason string) {
+func (s *site) waitForPermanentExit(machine int, reason string) {
 	s.t.Helper()
-	s.says(on("systemctl status seatkeeper", machine), "exited with 78", reason)
+	s.waitForOutput(onMachines("systemctl status seatkeeper", machine), "exited with 78", reason)
 }
 
 // memberID returns the ID that is stored in a machine's data directory.
 func (s *site) memberID(machine int) string {
 	s.t.Helper()
-	return strings.TrimPrefix(regexp.MustCompile(`node=[\w-]+`).FindString(s.says(on("grep ready: /var/log/journal", machine), "node=")), "node=")
+	return strings.TrimPrefix(regexp.MustCompile(`node=[\w-]+`).FindString(s.waitForOutput(onMachines("grep ready: /var/log/journal", machine), "node=")), "node=")
 }
 
 // blockPort makes a script that keeps machines from connecting to a port of the target, and a script that undoes it.
 func blockPort(port, target int, machines ...int) (block, unblock string) {
 	rule := fmt.Sprintf(" to 10.9.0.%d dport %d prohibit", target, port)
-	return on("ip rule add"+rule, machines...), on("ip rule del"+rule, machines...)
+	return onMachines("ip rule add"+rule, machines...), onMachines("ip rule del"+rule, machines...)
 }
 
 // useOwnCertificate replaces a node's automatic certificate with one that the administrator keeps in the directory pki.
@@ -209,5 +209,5 @@ func (s *site) useOwnCertificate(machine int) {
 	s.t.Helper()
 	name := fmt.Sprint("node-", machine)
 	s.sh(fmt.Sprintf("mkdir -p pki; cp ca.pem ca-key.pem pki; seatkeeper tls cert create %s --dir pki --host 10.9.0.%d\n", name, machine) + copyPair("pki/"+name, name))
-	s.sh(on(editConfig(`s|^  ca_key:.*|  cert: /etc/seatkeeper/node.pem\n  key: /etc/seatkeeper/node-key.pem|; /^  hosts:/d`)+restartNode, machine))
+	s.sh(onMachines(editConfig(`s|^  ca_key:.*|  cert: /etc/seatkeeper/node.pem\n  key: /etc/seatkeeper/node-key.pem|; /^  hosts:/d`)+restartNode, machine))
 }

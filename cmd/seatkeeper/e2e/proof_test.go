@@ -21,31 +21,31 @@ import (
 )
 
 // provedFeature is a license entry with one seat, whose lease outlasts a test without heartbeats.
-const provedBlock = "feature: proved\nversion: 1\ncount: 1\nexpiry: 2099-12-31\nserial: proved\nprofile: wan\nborrow: 24h\n"
+const provedFeature = "feature: proved\nversion: 1\ncount: 1\nexpiry: 2099-12-31\nserial: proved\nprofile: wan\nborrow: 24h\n"
 
 // verifyingProgram simulates a vendor's program that uses the JSON API. It has the vendor's public key built in, and verifies the
 // cluster's proof that its seat comes from a genuine license.
-type provingProgram struct {
+type verifyingProgram struct {
 	*webSession
 	verifier *proof.Verifier
 	marks    map[string]proof.Mark
 }
 
-func (s *story) newProgram(t *testing.T, user string, requireBound bool) *provingProgram {
+func (s *story) newVerifyingProgram(t *testing.T, user string, requireBound bool) *verifyingProgram {
 	t.Helper()
 	verifier, err := proof.NewVerifier([]string{string(readAll(t, filepath.Join(s.Dir, "vendor.verifier.key")))}, requireBound)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &provingProgram{s.newWeb(t, user, nil), verifier, map[string]proof.Mark{}}
+	return &verifyingProgram{s.newWebSession(t, user, nil), verifier, map[string]proof.Mark{}}
 }
 
 // startVerifyingProgram installs a license that is bound to the cluster, and returns a program that holds its seat.
-func (s *story) startProgram(t *testing.T) *provingProgram {
+func (s *story) startVerifyingProgram(t *testing.T) *verifyingProgram {
 	t.Helper()
-	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedBlock))
-	p := s.newProgram(t, "prover", true)
-	if err := p.takeProved(t, 0); err != nil {
+	s.mustSucceed(t, "license", "apply", s.signForCluster(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedFeature))
+	p := s.newVerifyingProgram(t, "prover", true)
+	if err := p.checkoutWithProof(t, 0); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -61,15 +61,15 @@ func (s *story) licenseRequest(t *testing.T) string {
 }
 
 // signForCluster signs a license that is bound to the cluster of a license request, and returns the name of its file.
-func (s *story) signFor(t *testing.T, request, keyFile, id, blocks string) string {
+func (s *story) signForCluster(t *testing.T, request, keyFile, id, blocks string) string {
 	t.Helper()
-	document := write(t, id+".txt", "seatkeeper-license/1\nlicense: "+id+"\nvendor: "+s.Vendor.Name+
+	document := writeTempFile(t, id+".txt", "seatkeeper-license/1\nlicense: "+id+"\nvendor: "+s.Vendor.Name+
 		"\ntenant: default\ncustomer: Miller & Sons\ncluster: any\nissued: 2026-01-01\n\n"+blocks)
-	s.does(t, "license", "sign", document, "--key", keyFile, "--for", write(t, "request.txt", request), "--out", document+".lic")
+	s.mustSucceed(t, "license", "sign", document, "--key", keyFile, "--for", writeTempFile(t, "request.txt", request), "--out", document+".lic")
 	return document + ".lic"
 }
 
-func (p *provingProgram) takeProved(t *testing.T, queueMs uint32) error {
+func (p *verifyingProgram) checkoutWithProof(t *testing.T, queueMs uint32) error {
 	t.Helper()
 	req := p.checkoutRequest(&pb.Item{Feature: "proved"})
 	req.Nonce, req.QueueMs = proof.NewNonce(), queueMs
@@ -77,28 +77,28 @@ func (p *provingProgram) takeProved(t *testing.T, queueMs uint32) error {
 	if r := p.do(t, "/v1/checkout", req, &answer); r != nil {
 		return &lease.Refusal{Reason: lease.Reason(r.Reason), Message: r.Message}
 	}
-	return p.judge(answer.Proof, req.Nonce, answer.Leases[0])
+	return p.verifyProof(answer.Proof, req.Nonce, answer.Leases[0])
 }
 
-func (p *provingProgram) heartbeat(t *testing.T) error {
+func (p *verifyingProgram) renewWithProof(t *testing.T) error {
 	t.Helper()
 	req := &pb.RenewRequest{SessionId: p.id, SessionSecret: p.secret, Nonce: proof.NewNonce(), KnownLicenses: p.verifier.Known()}
 	var answer pb.RenewResponse
 	if r := p.do(t, "/v1/renew", req, &answer); r != nil || len(answer.Leases) != 1 {
 		t.Fatalf("the program has lost its seat: %+v, %v", r, &answer)
 	}
-	return p.judge(answer.Proof, req.Nonce, answer.Leases[0])
+	return p.verifyProof(answer.Proof, req.Nonce, answer.Leases[0])
 }
 
 // mustRenewWithProof checks that the seat is still held and genuine, and that the cluster was not copied or rolled back.
-func (p *provingProgram) provesAgain(t *testing.T) {
+func (p *verifyingProgram) mustRenewWithProof(t *testing.T) {
 	t.Helper()
-	if err := p.heartbeat(t); err != nil {
+	if err := p.renewWithProof(t); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (p *provingProgram) judge(got *pb.Proof, nonce string, l *pb.Lease) error {
+func (p *verifyingProgram) verifyProof(got *pb.Proof, nonce string, l *pb.Lease) error {
 	st, err := p.verifier.Open(proof.Proof{Statement: got.GetStatement(), Licences: got.GetLicenses()}, nonce)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (p *provingProgram) judge(got *pb.Proof, nonce string, l *pb.Lease) error {
 	return err
 }
 
-func (p *provingProgram) borrowProved(t *testing.T) error {
+func (p *verifyingProgram) borrowWithProof(t *testing.T) error {
 	t.Helper()
 	var answer pb.BorrowResponse
 	req := &pb.BorrowRequest{Feature: "proved", TermMs: 24 * 3600 * 1000, Host: "laptop", SessionId: p.id, SessionSecret: p.secret, Prove: true}
@@ -123,7 +123,7 @@ func (p *provingProgram) borrowProved(t *testing.T) error {
 	return err
 }
 
-func wantVerdict(t *testing.T, what string, err error, reason lease.Reason) {
+func wantRefusalReason(t *testing.T, what string, err error, reason lease.Reason) {
 	t.Helper()
 	if r, ok := errors.AsType[*lease.Refusal](err); !ok || r.Reason != reason {
 		t.Errorf("%s: %v, want %s", what, err, reason)
@@ -139,9 +139,9 @@ func startTrusting(t *testing.T, keys func(s *story) []string) *story {
 	}
 	s := &story{Cluster: d, t: t}
 	if keys != nil {
-		configure(d.Nodes[0], t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, keys(s)...) })
+		updateNodeConfig(d.Nodes[0], t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, keys(s)...) })
 	}
-	t.Cleanup(s.end)
+	t.Cleanup(s.shutDown)
 	if err := errors.Join(d.Start(), d.WaitReady(t.Context())); err != nil {
 		t.Fatal(err)
 	}
@@ -157,10 +157,10 @@ func TestProofRejectsSeatsFromForgedLicense(t *testing.T) {
 	t.Parallel()
 	own := filepath.Join(t.TempDir(), "own")
 	s := startTrusting(t, func(s *story) []string {
-		s.does(t, "license", "keygen", s.Vendor.Name, "--out", own)
+		s.mustSucceed(t, "license", "keygen", s.Vendor.Name, "--out", own)
 		return []string{strings.TrimSpace(string(readAll(t, own+".verifier.key")))}
 	})
-	first, ann := s.startProgram(t), s.newProgram(t, "ann", true)
+	first, ann := s.startVerifyingProgram(t), s.newVerifyingProgram(t, "ann", true)
 	if _, out, _ := s.cli(t, "leases"); !strings.Contains(out, "bought") || !strings.Contains(out, "Miller & Sons") {
 		t.Errorf("leases does not show the seat's license and customer:\n%s", out)
 	}
@@ -173,20 +173,20 @@ func TestProofRejectsSeatsFromForgedLicense(t *testing.T) {
 		t.Fatalf("a second checkout of the only seat is not queued: %v", err)
 	}
 	first.checkin(t)
-	if err := ann.takeProved(t, wait.QueueMs); err != nil {
+	if err := ann.checkoutWithProof(t, wait.QueueMs); err != nil {
 		t.Fatalf("collecting the seat from the queue: %v", err)
 	}
 
-	million := strings.NewReplacer("count: 1", "count: 1000000", "serial: proved", "serial: more").Replace(provedBlock)
-	elsewhere := s.signFor(t, string(license.Request(license.KeyName(make([]byte, 32)), "other")), s.Vendor.SignerFile, "elsewhere", million)
+	million := strings.NewReplacer("count: 1", "count: 1000000", "serial: proved", "serial: more").Replace(provedFeature)
+	elsewhere := s.signForCluster(t, string(license.Request(license.KeyName(make([]byte, 32)), "other")), s.Vendor.SignerFile, "elsewhere", million)
 	if code, _, stderr := s.cli(t, "license", "apply", elsewhere); code == cli.ExitOK || !strings.Contains(stderr, "license request") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("a license for another cluster: %d, %s", code, stderr)
 	}
-	s.does(t, "license", "apply", s.signFor(t, s.licenseRequest(t), own+".signer.key", "a-printed", million))
-	bob := s.newProgram(t, "bob", false)
-	wantVerdict(t, "a forged seat", bob.takeProved(t, 0), lease.NotGenuine)
-	wantVerdict(t, "a forged seat, borrowed", bob.borrowProved(t), lease.NotGenuine)
-	if err := errors.Join(ann.heartbeat(t), ann.borrowProved(t)); err != nil {
+	s.mustSucceed(t, "license", "apply", s.signForCluster(t, s.licenseRequest(t), own+".signer.key", "a-printed", million))
+	bob := s.newVerifyingProgram(t, "bob", false)
+	wantRefusalReason(t, "a forged seat", bob.checkoutWithProof(t, 0), lease.NotGenuine)
+	wantRefusalReason(t, "a forged seat, borrowed", bob.borrowWithProof(t), lease.NotGenuine)
+	if err := errors.Join(ann.renewWithProof(t), ann.borrowWithProof(t)); err != nil {
 		t.Errorf("the purchased seat: %v", err)
 	}
 }
@@ -194,16 +194,16 @@ func TestProofRejectsSeatsFromForgedLicense(t *testing.T) {
 // A program detects that its cluster was replaced by a copy of the data directory. The copy has a higher Raft index than the
 // program has seen, so a comparison of indexes alone would not detect it.
 func TestProofDetectsCopiedDataDirectory(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startTrusting(t, nil)
-	program, n := s.startProgram(t), s.Nodes[0]
+	program, n := s.startVerifyingProgram(t), s.Nodes[0]
 	n.Kill()
-	command(t, "cp", "-a", n.Dir, n.Dir+".copy")
+	mustExec(t, "cp", "-a", n.Dir, n.Dir+".copy")
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	program.provesAgain(t)
+	program.mustRenewWithProof(t)
 	seen, _ := program.renew(t)
 
 	n.Kill()
@@ -216,10 +216,10 @@ func TestProofDetectsCopiedDataDirectory(t *testing.T) {
 		}
 		return nil
 	})
-	wantVerdict(t, "a heartbeat to the copy", program.heartbeat(t), lease.Forked)
+	wantRefusalReason(t, "a heartbeat to the copy", program.renewWithProof(t), lease.Forked)
 
 	backup := filepath.Join(t.TempDir(), "backup") // the error message recommends a backup and a restore
-	s.does(t, "snapshot", "save", backup)
-	s.does(t, "snapshot", "restore", "--yes", backup)
-	program.provesAgain(t)
+	s.mustSucceed(t, "snapshot", "save", backup)
+	s.mustSucceed(t, "snapshot", "restore", "--yes", backup)
+	program.mustRenewWithProof(t)
 }

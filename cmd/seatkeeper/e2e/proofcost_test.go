@@ -20,7 +20,7 @@ import (
 //
 //	go test ./cmd/seatkeeper/e2e -run '^$' -bench CheckoutProof -benchtime 3000x
 func BenchmarkCheckoutProof(b *testing.B) {
-	s := startStory(b, unshared("cad", 1, lease.DefaultProfile))
+	s := startStory(b, unsharedFeature("cad", 1, lease.DefaultProfile))
 	var sessions [2]*client.Session
 	for i, keys := range [][]string{nil, {string(readAll(b, filepath.Join(s.Dir, "vendor.verifier.key")))}} {
 		c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: keys, MarkFile: filepath.Join(s.Dir, "marks.json")})
@@ -36,7 +36,7 @@ func BenchmarkCheckoutProof(b *testing.B) {
 	for b.Loop() {
 		for i, session := range sessions {
 			began := time.Now()
-			held := take(b, session, "cad", 1)
+			held := mustCheckout(b, session, "cad", 1)
 			took[i] = append(took[i], time.Since(began))
 			if err := held.Close(); err != nil {
 				b.Fatal(err)

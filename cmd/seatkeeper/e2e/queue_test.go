@@ -15,7 +15,7 @@ import (
 )
 
 // queuedUsers lists the users that wait for seats, in the order of their arrival.
-var waitsFor = []struct {
+var queuedUsers = []struct {
 	user  string
 	seats int
 }{{"u1", 1}, {"u2", 1}, {"u3", 2}, {"u4", 1}, {"u5", 1}}
@@ -24,13 +24,13 @@ var waitsFor = []struct {
 // the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked seats.
 func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
-	s := startStory(t, unshared("cad", 2, patientProfile), unshared("solver", 2, patientProfile))
-	_, holder := s.sdk(t, "ann", nil, client.SessionConfig{})
-	take(t, holder, "cad", 2)
+	s := startStory(t, unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("solver", 2, longGraceProfile))
+	_, holder := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
+	mustCheckout(t, holder, "cad", 2)
 
-	got := make(chan string, len(waitsFor))
-	for i, w := range waitsFor {
-		_, session := s.sdk(t, w.user, nil, client.SessionConfig{})
+	got := make(chan string, len(queuedUsers))
+	for i, w := range queuedUsers {
+		_, session := s.newSDKSession(t, w.user, nil, client.SessionConfig{})
 		go func() {
 			_, err := session.CheckoutWait(t.Context(), 2*time.Minute, client.Item{Feature: "cad", Count: w.seats})
 			if err != nil {
@@ -40,7 +40,7 @@ func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 			got <- w.user
 			_ = session.Close(t.Context())
 		}()
-		eventually(t, w.user+" to be queued", func() error { return s.inLine(i + 1) })
+		eventually(t, w.user+" to be queued", func() error { return s.checkQueue(i + 1) })
 	}
 	if code, out, text := s.cli(t, "booking", "create", "job-1", "solver", "-n", "2", "--for", "5m", "--user", "zoe"); code != 0 {
 		t.Fatal(code, out, text)
@@ -51,7 +51,7 @@ func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 
 	old := s.leader(t)
 	old.Kill()
-	eventually(t, "another leader serves the same queue", func() error { return s.inLine(len(waitsFor)) })
+	eventually(t, "another leader serves the same queue", func() error { return s.checkQueue(len(queuedUsers)) })
 	if code, _, text := s.cli(t, "checkout", "solver"); code != cli.ExitNoSeat {
 		t.Errorf("checkout without the booking, after the kill: exit %d, %s", code, text)
 	}
@@ -64,11 +64,11 @@ func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	var order []string
-	for range waitsFor {
+	for range queuedUsers {
 		select {
 		case user := <-got:
 			order = append(order, user)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("after %v nobody gets a seat", order)
 		}
 	}
@@ -81,11 +81,11 @@ func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 	if err := old.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
 // checkQueue returns an error unless the queue consists of the first n queuedUsers, in order.
-func (s *story) inLine(n int) error {
+func (s *story) checkQueue(n int) error {
 	code, out, text := s.cli(s.t, "queue", "cad", "-o", "json")
 	if code != 0 {
 		return fmt.Errorf("exit %d: %s", code, text)
@@ -103,8 +103,8 @@ func (s *story) inLine(n int) error {
 		return fmt.Errorf("%d wait, want %d", len(answer.Places), n)
 	}
 	for i, p := range answer.Places {
-		if p.User != waitsFor[i].user || p.Position != i+1 {
-			return fmt.Errorf("queue entry %d is %+v, want %s", i+1, p, waitsFor[i].user)
+		if p.User != queuedUsers[i].user || p.Position != i+1 {
+			return fmt.Errorf("queue entry %d is %+v, want %s", i+1, p, queuedUsers[i].user)
 		}
 	}
 	return nil

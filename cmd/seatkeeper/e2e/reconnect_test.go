@@ -22,26 +22,26 @@ import (
 func TestReconnectTakesNoSecondSeat(t *testing.T) {
 	counts := map[string]int{"one": 1, "five": 5}
 	parts := map[string]func(*testing.T, *story, string, int){
-		"sdk": sdkReconnects, "curl": curlReconnects, "sdk-unheard": sdkUnheard, "curl-unheard": curlUnheard,
+		"sdk": testSDKReconnect, "curl": testHTTPReconnect, "sdk-unheard": testSDKLostResponse, "curl-unheard": testHTTPLostResponse,
 	}
-	features := []dev.SampleFeature{unshared("gone", 2, storyProfile), unshared("gone-sdk", 2, storyProfile), unshared("gone-election", 2, storyProfile)}
+	features := []dev.SampleFeature{unsharedFeature("gone", 2, shortProfile), unsharedFeature("gone-sdk", 2, shortProfile), unsharedFeature("gone-election", 2, shortProfile)}
 	for part := range parts {
 		for name, n := range counts {
-			features = append(features, unshared(part+"-"+name, 4*n, patientProfile))
+			features = append(features, unsharedFeature(part+"-"+name, 4*n, longGraceProfile))
 		}
 	}
 	s := startStory(t, features...)
-	stop := s.mostInUse(t)
+	stop := s.trackPeakUsage(t)
 	run := map[string]func(*testing.T){
-		"HTTP client never reconnects": func(t *testing.T) { neverBack(t, s, "gone", nil) },
-		"SDK client never reconnects":  func(t *testing.T) { sdkNeverBack(t, s) },
+		"HTTP client never reconnects": func(t *testing.T) { testVanishedClient(t, s, "gone", nil) },
+		"SDK client never reconnects":  func(t *testing.T) { testSDKCutOff(t, s) },
 	}
 	for part, story := range parts {
 		for name, n := range counts {
 			run[part+"-"+name] = func(t *testing.T) { story(t, s, part+"-"+name, n) }
 		}
 	}
-	together(t, run)
+	runConcurrently(t, run)
 	most := stop()
 	for part := range parts {
 		for name, n := range counts {
@@ -51,18 +51,18 @@ func TestReconnectTakesNoSecondSeat(t *testing.T) {
 		}
 	}
 	t.Run("client never reconnects and the leader is killed", func(t *testing.T) {
-		neverBack(t, s, "gone-election", func() { s.leader(t).Kill() })
+		testVanishedClient(t, s, "gone-election", func() { s.leader(t).Kill() })
 	})
 }
 
 // testSDKReconnect repeats a checkout with the SDK, once while the link is cut and once after it is restored. Both must return
 // the existing lease.
-func sdkReconnects(t *testing.T, s *story, feature string, count int) {
-	w := newWire(t, s)
-	c, session := s.sdk(t, feature, w.dial, client.SessionConfig{})
-	first := take(t, session, feature, count)
+func testSDKReconnect(t *testing.T, s *story, feature string, count int) {
+	w := newFaultyLink(t, s)
+	c, session := s.newSDKSession(t, feature, w.dial, client.SessionConfig{})
+	first := mustCheckout(t, session, feature, count)
 
-	if n := w.pull(); n == 0 {
+	if n := w.cutConnections(); n == 0 {
 		t.Fatal("there was no connection to cut")
 	}
 	meanwhile := make(chan error, 1)
@@ -73,15 +73,15 @@ func sdkReconnects(t *testing.T, s *story, feature string, count int) {
 		}
 		meanwhile <- err
 	}()
-	elapse(t, storyHeartbeat*3/2)
-	before := w.plug()
-	if again := take(t, session, feature, count); again.Ref() != first.Ref() {
+	elapse(t, shortHeartbeat*3/2)
+	before := w.allowNewConnections()
+	if again := mustCheckout(t, session, feature, count); again.Ref() != first.Ref() {
 		t.Errorf("lease %v, want %v", again.Ref(), first.Ref())
 	}
 	if err := <-meanwhile; err != nil {
 		t.Error(err)
 	}
-	if len(w.newPorts(before)) == 0 {
+	if len(w.clientAddrsAfter(before)) == 0 {
 		t.Error("the client did not reconnect from a new port")
 	}
 	if !first.Valid() {
@@ -100,22 +100,22 @@ func sdkReconnects(t *testing.T, s *story, feature string, count int) {
 
 // testHTTPReconnect repeats a checkout over new HTTP connections, with the session's ID and secret. It must return the existing
 // lease.
-func curlReconnects(t *testing.T, s *story, feature string, count int) {
-	w := newWire(t, s)
-	web := s.newWeb(t, feature, w.dial)
+func testHTTPReconnect(t *testing.T, s *story, feature string, count int) {
+	w := newFaultyLink(t, s)
+	web := s.newWebSession(t, feature, w.dial)
 	first := web.checkout(t, feature, count)
-	if n := w.pull(); n == 0 {
+	if n := w.cutConnections(); n == 0 {
 		t.Fatal("there was no connection to cut")
 	}
-	elapse(t, storyHeartbeat*3/2)
-	before := w.plug()
+	elapse(t, shortHeartbeat*3/2)
+	before := w.allowNewConnections()
 	web.reconnect(t, w.dial)
 	for range 2 { // each checkout has a new sequence number
 		if again := web.checkout(t, feature, count); again.Id != first.Id || again.FencingToken != first.FencingToken {
 			t.Errorf("lease %d token %d, want %d token %d", again.Id, again.FencingToken, first.Id, first.FencingToken)
 		}
 	}
-	if len(w.newPorts(before)) == 0 {
+	if len(w.clientAddrsAfter(before)) == 0 {
 		t.Error("the client did not reconnect from a new port")
 	}
 	if got, r := web.renew(t); r != nil || len(got.Leases) != 1 || got.Leases[0].Id != first.Id {
@@ -133,13 +133,13 @@ func curlReconnects(t *testing.T, s *story, feature string, count int) {
 }
 
 // testSDKLostResponse drops the response to a checkout. The SDK's retry must not take more seats.
-func sdkUnheard(t *testing.T, s *story, feature string, count int) {
-	w := newWire(t, s)
-	c, session := s.sdk(t, feature, w.dial, client.SessionConfig{})
+func testSDKLostResponse(t *testing.T, s *story, feature string, count int) {
+	w := newFaultyLink(t, s)
+	c, session := s.newSDKSession(t, feature, w.dial, client.SessionConfig{})
 	if _, err := c.Status(t.Context(), false); err != nil { // connects to the leader
 		t.Fatal(err)
 	}
-	w.muffle()
+	w.dropResponses()
 	got := make(chan error, 1)
 	go func() {
 		leases, err := session.Checkout(t.Context(), client.Item{Feature: feature, Count: count})
@@ -149,7 +149,7 @@ func sdkUnheard(t *testing.T, s *story, feature string, count int) {
 		got <- err
 	}()
 	s.waitInUse(t, feature, int32(count))
-	w.plug()
+	w.allowNewConnections()
 	if err := <-got; err != nil {
 		t.Fatal(err)
 	}
@@ -165,11 +165,11 @@ func sdkUnheard(t *testing.T, s *story, feature string, count int) {
 }
 
 // testHTTPLostResponse drops the response to a checkout. A retry with the same sequence number must get the original result.
-func curlUnheard(t *testing.T, s *story, feature string, count int) {
-	w := newWire(t, s)
-	web := s.newWeb(t, feature, w.dial)
+func testHTTPLostResponse(t *testing.T, s *story, feature string, count int) {
+	w := newFaultyLink(t, s)
+	web := s.newWebSession(t, feature, w.dial)
 	request := web.checkoutRequest(&pb.Item{Feature: feature, Count: int32(count)})
-	w.muffle()
+	w.dropResponses()
 	body, err := protojson.Marshal(request)
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func curlUnheard(t *testing.T, s *story, feature string, count int) {
 	if err := <-ended; err == nil {
 		t.Fatal("the response was not dropped")
 	}
-	w.plug()
+	w.allowNewConnections()
 	web.reconnect(t, w.dial)
 	var answer pb.CheckoutResponse
 	if r := web.do(t, "/v1/checkout", request, &answer); r != nil {
@@ -208,8 +208,8 @@ func curlUnheard(t *testing.T, s *story, feature string, count int) {
 
 // testVanishedClient checks that the seats of a client that sends no heartbeats are reclaimed within the guaranteed cluster time,
 // but not before the grace period is over. It calls meanwhile, if set, while the seats are still in use.
-func neverBack(t *testing.T, s *story, feature string, meanwhile func()) {
-	web, term := s.newWeb(t, feature, nil), s.status(t).Term
+func testVanishedClient(t *testing.T, s *story, feature string, meanwhile func()) {
+	web, term := s.newWebSession(t, feature, nil), s.status(t).Term
 	sent := time.Now()
 	web.checkout(t, feature, 2)
 	if meanwhile != nil {
@@ -217,24 +217,24 @@ func neverBack(t *testing.T, s *story, feature string, meanwhile func()) {
 	}
 	s.waitInUse(t, feature, 0)
 	free := time.Now()
-	if early := sent.Add(storyLifespan + storyGrace); free.Before(early) {
+	if early := sent.Add(shortTTL + shortGrace); free.Before(early) {
 		t.Errorf("free after %s, before the TTL and grace period were over", free.Sub(sent))
 	}
-	held, reason := s.endedOnce(t, feature)
-	if bound := reclaimedWithin(storyProfile, s.status(t).Term-term); held < storyLifespan+storyGrace || held > bound || reason != "missed_heartbeat" {
-		t.Errorf("free %s after its last heartbeat (%s), want %s to %s", held, reason, storyLifespan+storyGrace, bound)
+	held, reason := s.onlyEndedLease(t, feature)
+	if bound := reclaimedWithin(shortProfile, s.status(t).Term-term); held < shortTTL+shortGrace || held > bound || reason != "missed_heartbeat" {
+		t.Errorf("free %s after its last heartbeat (%s), want %s to %s", held, reason, shortTTL+shortGrace, bound)
 	}
 }
 
 // testSDKCutOff checks that an SDK client that is cut off permanently considers its lease lost before the cluster frees the seat.
-func sdkNeverBack(t *testing.T, s *story) {
+func testSDKCutOff(t *testing.T, s *story) {
 	const feature = "gone-sdk"
-	w := newWire(t, s)
-	_, session := s.sdk(t, feature, w.dial, client.SessionConfig{})
+	w := newFaultyLink(t, s)
+	_, session := s.newSDKSession(t, feature, w.dial, client.SessionConfig{})
 	before := s.status(t)
-	held := take(t, session, feature, 2)
+	held := mustCheckout(t, session, feature, 2)
 	lost := held.Lost()
-	w.pull()
+	w.cutConnections()
 	cut := s.status(t)
 	s.waitInUse(t, feature, 0)
 	if held.Valid() {
@@ -248,9 +248,9 @@ func sdkNeverBack(t *testing.T, s *story) {
 	if held.Reason() != lease.Reason(lease.ReleasedMissedHeartbeat.String()) {
 		t.Errorf("reason %q", held.Reason())
 	}
-	lasted, _ := s.endedOnce(t, feature)
+	lasted, _ := s.onlyEndedLease(t, feature)
 	after := lasted - time.Duration(cut.ClusterTimeMs-before.ClusterTimeMs)*time.Millisecond
-	if bound := reclaimedWithin(storyProfile, s.status(t).Term-before.Term); after > bound {
+	if bound := reclaimedWithin(shortProfile, s.status(t).Term-before.Term); after > bound {
 		t.Errorf("free only %s after the cut, want within %s", after, bound)
 	}
 }

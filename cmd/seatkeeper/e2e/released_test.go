@@ -47,7 +47,7 @@ var writeReleased = flag.Bool("released", false, "write the set of files of this
 var releasedProfile = lease.Profile{Lifespan: 20 * time.Second, Grace: 10 * time.Minute}
 
 var releasedFeatures = []dev.SampleFeature{
-	{Name: "cad", Version: "2026.0", Count: 10, Profile: profileOf(releasedProfile) + "\nshare: none", Borrow: "168h"},
+	{Name: "cad", Version: "2026.0", Count: 10, Profile: formatProfile(releasedProfile) + "\nshare: none", Borrow: "168h"},
 	{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"},
 	{Name: "gis/map", Version: "1.0", Count: 2, Profile: "default\n#@attribute: SN=4711"},
 }
@@ -79,7 +79,7 @@ func startReleased(t *testing.T, dir, store string) *story {
 		t.Fatal(err)
 	}
 	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
+	t.Cleanup(s.shutDown)
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func startReleased(t *testing.T, dir, store string) *story {
 // The current build must read the files of every release. A server starts from each data directory, regardless of the log_store
 // that wrote it, and clients resume from their state files.
 func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	sets, err := filepath.Glob(filepath.Join(releasedDir, "v*"))
 	if err != nil || len(sets) == 0 {
 		t.Fatalf("no sets in %s: %v", releasedDir, err)
@@ -111,13 +111,13 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 		}
 		for _, dir := range dirs {
 			store := strings.TrimSuffix(filepath.Base(dir), ".tar.gz")
-			t.Run(filepath.Base(set)+"/"+store, func(t *testing.T) { serveReleased(t, set, store) })
+			t.Run(filepath.Base(set)+"/"+store, func(t *testing.T) { checkReleasedDataDir(t, set, store) })
 		}
 	}
 }
 
 // checkReleasedDataDir starts a server on a released data directory, and checks that it continues as if it had just been stopped.
-func serveReleased(t *testing.T, set, store string) {
+func checkReleasedDataDir(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
 	s := startReleased(t, dir, store)
@@ -291,25 +291,25 @@ func TestWriteReleasedSet(t *testing.T) {
 	bound, err := license.SignFor(license.Format(l), []byte(request), string(readAll(t, s.Vendor.SignerFile)))
 	must(err)
 	must(os.WriteFile(path, bound, 0o600))
-	s.does(t, "license", "apply", "--replace", path)
-	s.does(t, "policy", "apply", write(t, "policy.yaml", releasedPolicy))
-	s.does(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
-	s.does(t, "checkin", "--state", filepath.Join(dir, "gone.json"))
+	s.mustSucceed(t, "license", "apply", "--replace", path)
+	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", releasedPolicy))
+	s.mustSucceed(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
+	s.mustSucceed(t, "checkin", "--state", filepath.Join(dir, "gone.json"))
 	if code, _, _ := s.cli(t, "checkout", "nothing", "--user", "bob", "--host", "ws-2"); code == cli.ExitOK {
 		t.Fatal("the checkout of an unlicensed feature succeeded")
 	}
 	s.writeVersion4(t)
 	s.writeVersion5(t)
-	s.fill(t)
-	s.does(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
-	s.does(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
+	s.forceSnapshot(t)
+	s.mustSucceed(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
+	s.mustSucceed(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
 	c, err := client.New(client.Config{Addresses: []string{s.Address()}})
 	must(err)
 	session, err := c.OpenSession(t.Context(), client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "ws-1"}, StateFile: filepath.Join(dir, "sdk.json")})
 	must(err)
 	_, err = session.Checkout(t.Context(), client.Item{Feature: "cad"})
 	must(err)
-	s.does(t, "snapshot", "save", filepath.Join(set, "backup.snap"))
+	s.mustSucceed(t, "snapshot", "save", filepath.Join(set, "backup.snap"))
 	session.Suspend()
 	s.Nodes[0].Kill() // the set must contain the files as a crash leaves them
 	<-s.Nodes[0].Exited
@@ -327,8 +327,8 @@ func versionOfSet(set string) int {
 
 // writeVersion4 stores the kinds of data that log version 4 added. readVersion4 checks that they are still there.
 func (s *story) writeVersion4(t *testing.T) {
-	s.does(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
-	s.does(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
+	s.mustSucceed(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
+	s.mustSucceed(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
 	waiting := &pb.BookingHoldRequest{Id: "job-2", User: "eve", Items: []*pb.Item{{Feature: "gis/map", Count: 1}}, ForMs: 60_000, QueueMs: 240_000}
 	if _, err := s.conn.Client.Queue().BookingHold(t.Context(), waiting); client.ReasonOf(err) != lease.InQueue {
 		t.Fatal("the second booking does not wait: ", err)
@@ -339,7 +339,7 @@ func (s *story) writeVersion4(t *testing.T) {
 }
 
 func (s *story) readVersion4(t *testing.T) {
-	s.does(t, "booking", "cancel", "job-1")
+	s.mustSucceed(t, "booking", "cancel", "job-1")
 	for command, want := range map[string]string{
 		"booking list": `"job-2"`, "leases": `"requested_version": "0.9"`, "policy show": `"per": "user"`, "license list": `"SN=4711"`,
 	} {
@@ -353,7 +353,7 @@ func (s *story) readVersion4(t *testing.T) {
 	}
 }
 
-func (s *story) does(t *testing.T, args ...string) {
+func (s *story) mustSucceed(t *testing.T, args ...string) {
 	t.Helper()
 	if code, out, stderr := s.cli(t, args...); code != cli.ExitOK {
 		t.Fatalf("seatkeeper %v: %d %s%s", args, code, out, stderr)
@@ -361,7 +361,7 @@ func (s *story) does(t *testing.T, args ...string) {
 }
 
 // forceSnapshot writes log entries until the node has taken a snapshot.
-func (s *story) fill(t *testing.T) {
+func (s *story) forceSnapshot(t *testing.T) {
 	t.Helper()
 	for range config.MinSnapshotEntries + 100 {
 		if _, err := s.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"}); client.ReasonOf(err) != lease.SessionUnknown {
@@ -378,7 +378,7 @@ func (s *story) fill(t *testing.T) {
 }
 
 // excludedFromSet lists the files that pack omits: the vendor's private signing key, and files that no release reads.
-var leftOut = []string{"vendor.signer.key", "node-1.yaml", "node-1.log", "gone.json", "gone.json.lock", "sdk.json.lock", "node-1/lock"}
+var excludedFromSet = []string{"vendor.signer.key", "node-1.yaml", "node-1.log", "gone.json", "gone.json.lock", "sdk.json.lock", "node-1/lock"}
 
 func pack(name, dir string) error {
 	var out bytes.Buffer
@@ -389,7 +389,7 @@ func pack(name, dir string) error {
 	w := tar.NewWriter(zip)
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(dir, path)
-		if err != nil || !d.Type().IsRegular() || slices.Contains(leftOut, rel) {
+		if err != nil || !d.Type().IsRegular() || slices.Contains(excludedFromSet, rel) {
 			return err
 		}
 		data, err := os.ReadFile(path)

@@ -22,24 +22,24 @@ func (s *story) writeVersion5(t *testing.T) {
 	oldKey, newKey := newKeyPair(t, "zeta"), newKeyPair(t, "zeta")
 	sign := func(name, id string, day int, text string) string {
 		document := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: zeta\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n%s\n", id, day, text)
-		s.does(t, "license", "sign", write(t, "order.txt", document), "--key", oldKey.signerFile, "--key", newKey.signerFile, "--out", filepath.Join(s.Dir, name))
+		s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", document), "--key", oldKey.signerFile, "--key", newKey.signerFile, "--out", filepath.Join(s.Dir, name))
 		return filepath.Join(s.Dir, name)
 	}
 	const entry = "\nversion: 1\ncount: 4\nexpiry: never\n"
-	s.does(t, "license", "apply", "--trust", oldKey.public, sign("final.lic", "Z-1", 1,
+	s.mustSucceed(t, "license", "apply", "--trust", oldKey.public, sign("final.lic", "Z-1", 1,
 		"final: yes\n\nfeature: render"+entry+"serial: 1\nend-at-expiry: yes\nmax-lease-time: 1h\nborrow-reclaim: off"))
-	s.does(t, "license", "apply", sign(withdrawnLicense, "Z-2", 1, "\nfeature: paint"+entry+"serial: 2"))
-	s.does(t, "license", "apply", "--replace", sign("revocation.lic", "Z-2", 2, "revoked: yes\nfinal: yes"))
-	s.does(t, "price", "set", "render", "1299.50")
-	s.does(t, "booking", "create", "job-3", "render=2", "--vendor", "zeta", "--for", "1h", "--job-user", "ann", "--job-host", "cn01", "--label", "wing flutter")
+	s.mustSucceed(t, "license", "apply", sign(withdrawnLicense, "Z-2", 1, "\nfeature: paint"+entry+"serial: 2"))
+	s.mustSucceed(t, "license", "apply", "--replace", sign("revocation.lic", "Z-2", 2, "revoked: yes\nfinal: yes"))
+	s.mustSucceed(t, "price", "set", "render", "1299.50")
+	s.mustSucceed(t, "booking", "create", "job-3", "render=2", "--vendor", "zeta", "--for", "1h", "--job-user", "ann", "--job-host", "cn01", "--label", "wing flutter")
 
-	server := lmstatFile{t, write(t, "lmstat.txt", ""), 10}
-	server.list("eve ws9")
+	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
+	server.setHolders("eve ws9")
 	mirror := server.startMirror(dev.Ready{Addresses: []string{s.Address()}})
 	s.waitInUse(t, "flow", 1)
 	mirror.signal(syscall.SIGKILL)
 	mirror.exitCode()
-	s.does(t, "usage", "import", "--zone", "UTC", write(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/1/2026
+	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/1/2026
  9:00:00 (flex) OUT: "imported" ann@ws1
 10:00:00 (flex) IN: "imported" ann@ws1
 `))
@@ -60,15 +60,15 @@ func (s *story) readVersion5(t *testing.T) {
 	if code, _, stderr := s.cli(t, "license", "apply", filepath.Join(s.Dir, withdrawnLicense)); code == cli.ExitOK || !strings.Contains(stderr, "final file") {
 		t.Errorf("applying the revoked license exits with %d: %s", code, stderr)
 	}
-	s.does(t, "license", "apply", "--replace", filepath.Join(s.Dir, "final.lic"))
-	s.does(t, "checkout", "render", "--booking", "job-3", "--user", "ann", "--host", "cn01")
+	s.mustSucceed(t, "license", "apply", "--replace", filepath.Join(s.Dir, "final.lic"))
+	s.mustSucceed(t, "checkout", "render", "--booking", "job-3", "--user", "ann", "--host", "cn01")
 }
 
 // initializedHost is the archive of a host after "seatkeeper init".
 const initializedHost = "init.tgz"
 
 // relocate replaces the directory and the ports in the host's settings.
-func (h *newHost) relocate(t *testing.T, from, to *newHost) {
+func (h *nodeHost) relocate(t *testing.T, from, to *nodeHost) {
 	pairs := []string{from.dir, to.dir}
 	for i := range 3 {
 		pairs = append(pairs, loopback(from.port+i), loopback(to.port+i))
@@ -81,13 +81,13 @@ func (h *newHost) relocate(t *testing.T, from, to *newHost) {
 }
 
 // archivedHost is the location that the archived settings refer to.
-var archivedHost = &newHost{dir: "/etc/seatkeeper", port: 7800}
+var archivedHost = &nodeHost{dir: "/etc/seatkeeper", port: 7800}
 
 func writeInitializedHost(t *testing.T, set string) {
 	h := newHosts(t, 1)[0]
-	h.must(h.command("init")...)
+	h.mustRun(h.setupArgs("init")...)
 	host, _ := os.Hostname()
-	h.edit(fmt.Sprintf("%q", host), `"node-1"`)
+	h.replaceInConfig(fmt.Sprintf("%q", host), `"node-1"`)
 	h.relocate(t, h, archivedHost)
 	if err := pack(filepath.Join(set, initializedHost), h.dir); err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func serveInitializedHost(t *testing.T, set string) {
 	first.relocate(t, archivedHost, first)
 	first.start()
 	first.waitForTolerance(0)
-	second.must(second.command("join", strings.TrimSpace(first.admin("token", "create", "--role", "join")))...)
+	second.mustRun(second.setupArgs("join", strings.TrimSpace(first.runAsAdmin("token", "create", "--role", "join")))...)
 	second.start()
-	first.waitFor("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 }

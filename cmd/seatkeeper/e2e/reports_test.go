@@ -21,7 +21,7 @@ import (
 )
 
 // reportRows runs a report as CSV and returns its rows by column name.
-func (s *story) export(t *testing.T, command string) (rows []map[string]string) {
+func (s *story) reportRows(t *testing.T, command string) (rows []map[string]string) {
 	t.Helper()
 	lines, err := csv.NewReader(strings.NewReader(s.expect(t, cli.ExitOK, command+" -o csv"))).ReadAll()
 	if err != nil {
@@ -38,12 +38,12 @@ func (s *story) export(t *testing.T, command string) (rows []map[string]string) 
 }
 
 // waitForReportRows waits until a report has exactly the wanted rows, in any order. Each row consists of the named columns.
-func (s *story) exports(t *testing.T, command, columns string, want ...string) {
+func (s *story) waitForReportRows(t *testing.T, command, columns string, want ...string) {
 	t.Helper()
 	slices.Sort(want)
 	eventually(t, command, func() error {
 		var got []string
-		for _, row := range s.export(t, command) {
+		for _, row := range s.reportRows(t, command) {
 			cells := strings.Fields(columns)
 			for i, name := range cells {
 				cells[i] = row[name]
@@ -92,17 +92,17 @@ func startWithTwoVendors(t *testing.T, features ...dev.SampleFeature) (s *story,
 			t.Fatal(err)
 		}
 	}
-	return startConfigured(t, d, features), write(t, "umbra.key", signer)
+	return startConfigured(t, d, features), writeTempFile(t, "umbra.key", signer)
 }
 
 // The test checks the usage, denial and cost reports that a site uses to decide how many seats to renew.
 func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 	t.Parallel()
-	s, umbraKey := startWithTwoVendors(t, licensed("cad", 2, longProfile), unshared("one", 1, longProfile), unshared("hpc", 2, longProfile), licensed("idle", 50, longProfile))
-	s.apply(t, s.sign(t, "tokens", reportedFeature("units", "100", "")+reportedFeature("cfd", "uncounted", "tokens: 20 of units")))
+	s, umbraKey := startWithTwoVendors(t, sampleFeature("cad", 2, longTTLProfile), unsharedFeature("one", 1, longTTLProfile), unsharedFeature("hpc", 2, longTTLProfile), sampleFeature("idle", 50, longTTLProfile))
+	s.applyLicenseFile(t, s.signFeatures(t, "tokens", reportedFeature("units", "100", "")+reportedFeature("cfd", "uncounted", "tokens: 20 of units")))
 	hold := func(req *pb.CheckoutRequest) (release func()) {
 		t.Helper()
-		if err := s.ask(t.Context(), req); err != nil {
+		if err := s.tryCheckout(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
 		return func() {
@@ -117,9 +117,9 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 		for _, user := range []string{"a", "b", "c", "d"} {
 			releases = append(releases, hold(&pb.CheckoutRequest{Feature: "cfd", User: user, Host: user}))
 		}
-		s.exports(t, "usage --feature units --peaks", "FEATURE PEAK", "units|80")
+		s.waitForReportRows(t, "usage --feature units --peaks", "FEATURE PEAK", "units|80")
 		releases[0]()
-		s.exports(t, "usage --feature units", "FEATURE USER PAID_BY DRAWN LICENSE", "cfd|a|units|20|tokens")
+		s.waitForReportRows(t, "usage --feature units", "FEATURE USER PAID_BY DRAWN LICENSE", "cfd|a|units|20|tokens")
 	})
 
 	t.Run("the parts of a shared seat add up", func(t *testing.T) {
@@ -131,12 +131,12 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 		for _, release := range slices.Backward(releases) {
 			release()
 		}
-		s.allAgree(t)
-		s.exports(t, "usage --feature cad", "PROJECT", "p1", "p2", "p3")
-		records := s.export(t, "usage --feature cad")
-		held := columnSum(t, s.export(t, "usage --feature cad --project p1"), "SECONDS") // the first lease outlasted the others
+		s.waitForSameState(t)
+		s.waitForReportRows(t, "usage --feature cad", "PROJECT", "p1", "p2", "p3")
+		records := s.reportRows(t, "usage --feature cad")
+		held := columnSum(t, s.reportRows(t, "usage --feature cad --project p1"), "SECONDS") // the first lease outlasted the others
 		for _, by := range []string{"feature", "project"} {
-			if got := columnSum(t, s.export(t, "usage --feature cad --by "+by), "SEAT_SECONDS"); math.Abs(got-held) > 0.1*held {
+			if got := columnSum(t, s.reportRows(t, "usage --feature cad --by "+by), "SEAT_SECONDS"); math.Abs(got-held) > 0.1*held {
 				t.Errorf("by %s, %.3f s are charged for one seat that was held for %.3f s", by, got, held)
 			}
 		}
@@ -148,18 +148,18 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 	t.Run("retries of a denied checkout count as one true denial", func(t *testing.T) {
 		hold(&pb.CheckoutRequest{Feature: "one", User: "ann", Host: "ws1"})
 		for range 20 {
-			if s.ask(t.Context(), &pb.CheckoutRequest{Feature: "one", User: "bob", Host: "ws2"}) == nil {
+			if s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "one", User: "bob", Host: "ws2"}) == nil {
 				t.Fatal("a second seat was granted")
 			}
 		}
-		s.exports(t, "denials --totals", "BY KEY DENIALS TRUE RETRIES VENDOR",
+		s.waitForReportRows(t, "denials --totals", "BY KEY DENIALS TRUE RETRIES VENDOR",
 			"all||20|1|19|", "feature|one|20|1|19|"+s.Vendor.Name, "reason|no_seats|20|1|19|", "user|bob|20|1|19|")
-		s.exports(t, "denials --true", "USER RETRY", "bob|no")
-		s.exports(t, "usage --feature one --peaks", "DENIALS DENIED_ATTEMPTS", "1|20")
+		s.waitForReportRows(t, "denials --true", "USER RETRY", "bob|no")
+		s.waitForReportRows(t, "usage --feature one --peaks", "DENIALS DENIED_ATTEMPTS", "1|20")
 	})
 
 	t.Run("days start at local midnight across a daylight saving change", func(t *testing.T) {
-		days := s.export(t, "usage --feature cad --since 2025-10-25 --concurrency 24h --zone Europe/Berlin")
+		days := s.reportRows(t, "usage --feature cad --since 2025-10-25 --concurrency 24h --zone Europe/Berlin")
 		for i, start := range []string{"2025-10-24T22:00:00Z", "2025-10-25T22:00:00Z", "2025-10-26T23:00:00Z"} {
 			if days[i]["START"] != start || days[i]["PEAK"] != "" {
 				t.Errorf("got %v, want a day without data that starts at %s", days[i], start)
@@ -172,7 +172,7 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 
 	t.Run("names that look like spreadsheet formulas are escaped", func(t *testing.T) {
 		hold(&pb.CheckoutRequest{Feature: "hpc", User: " =2+2", Host: "a;=3+3;"})()
-		s.exports(t, "usage --feature hpc", "USER HOST", "' =2+2|a;'=3+3;")
+		s.waitForReportRows(t, "usage --feature hpc", "USER HOST", "' =2+2|a;'=3+3;")
 	})
 
 	t.Run("prices give costs and savings", func(t *testing.T) {
@@ -180,8 +180,8 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 		s.expect(t, cli.ExitUsage, "price set idle 1,200", "thousands separator")
 		s.expect(t, cli.ExitOK, "price set idle 1200.50", s.Vendor.Name)
 		s.expect(t, cli.ExitOK, "price set idle 7 --version 99", "no installed license")
-		s.exports(t, "usage renewal --feature idle", "SEATS OBSERVED_DAYS RECOMMENDED ANNUAL_COST ANNUAL_SAVING", "50|0||60025.00|")
-		s.exports(t, "usage renewal --feature units", "SEATS PEAK USERS ANNUAL_COST", "100|80|4|")
+		s.waitForReportRows(t, "usage renewal --feature idle", "SEATS OBSERVED_DAYS RECOMMENDED ANNUAL_COST ANNUAL_SAVING", "50|0||60025.00|")
+		s.waitForReportRows(t, "usage renewal --feature units", "SEATS PEAK USERS ANNUAL_COST", "100|80|4|")
 		s.expect(t, cli.ExitOK, "price set cad 1000000000")
 		eventually(t, "the costs by project", func() error {
 			if out := s.expect(t, cli.ExitOK, "usage renewal --cost-by project"); strings.Count(out, "  p") < 3 {
@@ -192,18 +192,18 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 		s.expect(t, cli.ExitOK, "price remove cad")
 		s.expect(t, cli.ExitOK, "price remove idle --version 99.0")
 		s.expect(t, cli.ExitError1, "price remove cad", "there is no price")
-		s.exports(t, "price list", "FEATURE VERSION PRICE", "idle||1200.50")
+		s.waitForReportRows(t, "price list", "FEATURE VERSION PRICE", "idle||1200.50")
 	})
 
 	t.Run("two vendors of one feature get separate rows", func(t *testing.T) {
-		document := write(t, "umbra.txt", string(dev.SampleLicense("second", "umbra", []dev.SampleFeature{unshared("hpc", 3, longProfile)}, time.Now().AddDate(0, 0, -1))))
+		document := writeTempFile(t, "umbra.txt", string(dev.SampleLicense("second", "umbra", []dev.SampleFeature{unsharedFeature("hpc", 3, longTTLProfile)}, time.Now().AddDate(0, 0, -1))))
 		s.expect(t, cli.ExitOK, "license sign "+document+" --key "+umbraKey+" --out "+document+".lic")
-		s.apply(t, document+".lic")
+		s.applyLicenseFile(t, document+".lic")
 		for i := range 5 {
 			hold(&pb.CheckoutRequest{Feature: "hpc", User: fmt.Sprint("u", i), Host: "ws"})
 		}
-		s.exports(t, "usage --feature hpc --peaks", "TENANT VENDOR PEAK", "default|"+s.Vendor.Name+"|2", "default|umbra|3")
-		s.exports(t, "usage --vendor umbra --peaks", "FEATURE PEAK", "hpc|3")
+		s.waitForReportRows(t, "usage --feature hpc --peaks", "TENANT VENDOR PEAK", "default|"+s.Vendor.Name+"|2", "default|umbra|3")
+		s.waitForReportRows(t, "usage --vendor umbra --peaks", "FEATURE PEAK", "hpc|3")
 		s.expect(t, cli.ExitOK, "usage --peaks", "VENDOR")
 		s.expect(t, cli.ExitUsage, "price set hpc 5", "--vendor", "umbra")
 	})

@@ -19,9 +19,9 @@ import (
 // If all admin tokens are lost, "acl bootstrap --reset" creates a new one. The command proves access to the leader's machine by
 // writing a single-use reset file into the leader's data directory. Every other attempt must fail.
 func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 3, longProfile))
+	s := startStory(t, sampleFeature("cad", 3, longTTLProfile))
 	code, lost, stderr := s.cli(t, "acl", "bootstrap")
 	if code != 0 {
 		t.Fatal(stderr)
@@ -74,7 +74,7 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := func(id string, sum []byte) error {
-		_, err := s.access().AclBootstrap(t.Context(), &pb.AclBootstrapRequest{TokenId: id, TokenDigest: sum, ResetAdmin: true})
+		_, err := s.accessClient().AclBootstrap(t.Context(), &pb.AclBootstrapRequest{TokenId: id, TokenDigest: sum, ResetAdmin: true})
 		return err
 	}
 	if err := ask(mine, mySum); err == nil || !strings.Contains(err.Error(), "a different access token") {
@@ -133,4 +133,4 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 	}
 }
 
-func (s *story) access() pb.AccessClient { return s.conn.Client.Access() }
+func (s *story) accessClient() pb.AccessClient { return s.conn.Client.Access() }

@@ -192,7 +192,7 @@ func (c runCase) wantExit(p *process, want int) {
 
 func (c runCase) wantDeath(p *process, want syscall.Signal) {
 	c.Helper()
-	if p.exitCode(); p.diedOf() != want || p.cmd.ProcessState.Sys().(syscall.WaitStatus).CoreDump() {
+	if p.exitCode(); p.exitSignal() != want || p.cmd.ProcessState.Sys().(syscall.WaitStatus).CoreDump() {
 		c.Fatalf("%v, want signal: %v", p.cmd.ProcessState, want)
 	}
 }
@@ -321,7 +321,7 @@ func (c runCase) terminatesDescendantsAfterSIGKILL() {
 func (c runCase) leavesQueueAfterSIGKILL() {
 	runAt(c.ready, c.T, 0, "checkout", c.feature+"=2")
 	p := c.run("--wait 1h", "echo started")
-	p.waitToSay("waiting at position")
+	p.waitForStderr("waiting at position")
 	p.signal(syscall.SIGKILL)
 	eventually(c.T, "the queue to be empty", func() error {
 		if out := runAt(c.ready, c.T, 0, "queue", c.feature); strings.Contains(out, c.feature) {
@@ -538,7 +538,7 @@ func TestWaitingCommandsReportAnUnreachableCluster(t *testing.T) {
 		waiting = append(waiting, start(t, []string{"SEATKEEPER_ADDR=" + addr}, strings.Fields(line)...))
 	}
 	for _, p := range waiting {
-		p.waitToSay("seatkeeper: cannot reach " + addr + ", retrying (connection refused)\n")
+		p.waitForStderr("seatkeeper: cannot reach " + addr + ", retrying (connection refused)\n")
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 // A mockScheduler calls the integration scripts for a batch scheduler as the real scheduler would. It runs task 3 of job 41,
 // which requests $SEATS seats of solver, one seat of mesh and some memory.
-type standInScheduler struct {
+type mockScheduler struct {
 	name     string
 	commands map[string]string
 	// job sets the job's environment. starter is written before the job's command line.
@@ -27,10 +27,10 @@ type standInScheduler struct {
 	// requeue and abort are exit codes of the prolog.
 	requeue, abort int
 	// sensor is a command that reports the free seats. It prints sensorOutput when one seat of each feature is free.
-	sensor, sensed string
+	sensor, sensorOutput string
 }
 
-var standInSchedulers = []standInScheduler{{
+var mockSchedulers = []mockScheduler{{
 	name: "pbs",
 	commands: map[string]string{
 		"qstat": `[ "$*" = "-f 41[3].head" ] && printf '%s\n' "Job Id: $2" "    Resource_List.mem = 4gb" "    Resource_List.mesh = 1" \
@@ -40,7 +40,7 @@ var standInSchedulers = []standInScheduler{{
 	job:    `PBS_JOBID='41[3].head'`,
 	prolog: `pbs/prologue "$PBS_JOBID" $(id -un) staff`, starter: ". pbs/profile.sh;", epilog: `pbs/epilogue "$PBS_JOBID" $(id -un) staff`,
 	requeue: 2, abort: 1,
-	sensor: "pbs/free solver; pbs/free unknown", sensed: "1\n0\n",
+	sensor: "pbs/free solver; pbs/free unknown", sensorOutput: "1\n0\n",
 }, {
 	name:     "lsf",
 	commands: map[string]string{"bjobs": `printf '%s\n' '40 0 RUN' '41 3 RUN' '41 4 PEND'`, "sleep": `kill $PPID`},
@@ -48,8 +48,8 @@ var standInSchedulers = []standInScheduler{{
 		`LSB_EFFECTIVE_RSRCREQ="select[type == local] rusage[mem=4096.00,solver=$SEATS.00:duration=1m:mesh=1.00/job] span[hosts=1]"`,
 	prolog: "lsf/pre-exec", starter: ". lsf/starter;", epilog: "lsf/post-exec",
 	requeue: 1, abort: 99,
-	sensor: "LSF_RESOURCES='scratch mesh solver' lsf/elim.seatkeeper; LSF_RESOURCES=scratch ELIM_ABORT_VALUE=97 lsf/elim.seatkeeper; echo $?",
-	sensed: "2 solver 1 mesh 1\n97\n",
+	sensor:       "LSF_RESOURCES='scratch mesh solver' lsf/elim.seatkeeper; LSF_RESOURCES=scratch ELIM_ABORT_VALUE=97 lsf/elim.seatkeeper; echo $?",
+	sensorOutput: "2 solver 1 mesh 1\n97\n",
 }, {
 	name: "gridengine",
 	commands: map[string]string{"qstat": `if [ "$*" = "-j 41" ]; then
@@ -61,14 +61,14 @@ var standInSchedulers = []standInScheduler{{
 	job:    "SGE_JOB_SPOOL_DIR=$PWD",
 	prolog: "gridengine/prolog 41 3 $(id -un)", starter: "export $(cat environment);", epilog: "gridengine/epilog 41 3",
 	requeue: 99, abort: 100,
-	sensor: `printf '\nquit\n\n' | gridengine/load-sensor`, sensed: "begin\nglobal:solver:1\nglobal:mesh:1\nend\n",
+	sensor: `printf '\nquit\n\n' | gridengine/load-sensor`, sensorOutput: "begin\nglobal:solver:1\nglobal:mesh:1\nend\n",
 }}
 
 func TestSchedulerScriptsDelayJobsUntilSeatsAreBooked(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	onBothFarms(t, func(t *testing.T, f *farm) {
-		for _, s := range standInSchedulers {
+		for _, s := range mockSchedulers {
 			t.Run(s.name, func(t *testing.T) { s.runJob(t, f) })
 		}
 		t.Run("alternatives of LSF", func(t *testing.T) {
@@ -100,24 +100,24 @@ func TestSchedulerScriptsDelayJobsUntilSeatsAreBooked(t *testing.T) {
 	})
 }
 
-func (s standInScheduler) runJob(t *testing.T, f *farm) {
+func (s mockScheduler) runJob(t *testing.T, f *farm) {
 	for name, script := range s.commands {
-		f.standIn(name, `SEATS=$(cat "$FARM/requested" 2>/dev/null); `+script) // the scripts clean the environment
+		f.mockProgram(name, `SEATS=$(cat "$FARM/requested" 2>/dev/null); `+script) // the scripts clean the environment
 	}
 	step := func(seats string, want int, line string) {
 		t.Helper()
-		f.put("requested", seats)
+		f.writeScript("requested", seats)
 		f.sh(t, want, "export SEATS="+seats+"; export "+s.job+"; "+line)
 	}
 	leave := f.occupy(t, farmSeats-1)
-	if got := f.sh(t, 0, s.sensor); got != s.sensed {
-		t.Errorf("the sensor prints %q, want %q", got, s.sensed)
+	if got := f.sh(t, 0, s.sensor); got != s.sensorOutput {
+		t.Errorf("the sensor prints %q, want %q", got, s.sensorOutput)
 	}
-	f.settings("WAIT=10ms")
+	f.writeSettings("WAIT=10ms")
 	step("6", s.abort, s.prolog)
 	step("5", s.requeue, s.prolog)
 	step("5", 0, s.epilog)
-	f.settings("")
+	f.writeSettings("")
 	leave()
 	step("5", 0, "SEATKEEPER_ADDR=127.0.0.1:1 SEATKEEPER_TENANT=of-the-job PROGRAM=false SETTINGS=/dev/null FEATURES=none "+s.prolog)
 	f.waitFree(t, 0)
@@ -131,7 +131,7 @@ func (s standInScheduler) runJob(t *testing.T, f *farm) {
 // wantExtended runs a script and checks that it extends the only booking.
 func (f *farm) wantExtended(t *testing.T, script string) {
 	t.Helper()
-	f.settings("BOOK_FOR=2h")
+	f.writeSettings("BOOK_FOR=2h")
 	f.sh(t, 0, script)
 	list, err := f.conn.Client.Queue().BookingList(t.Context(), &pb.BookingListRequest{})
 	if err != nil || len(list.Bookings) != 1 || int64(list.Bookings[0].RemainingMs) < time.Hour.Milliseconds() {
@@ -141,14 +141,14 @@ func (f *farm) wantExtended(t *testing.T, script string) {
 
 // bookSlurmAlternatives uses a mock, because Debian's Slurm does not accept alternatives.
 func bookSlurmAlternatives(t *testing.T, f *farm) {
-	f.standIn("scontrol", `printf 'LicenseName=%s Total=5\n' solver solver@othersite`)
+	f.mockProgram("scontrol", `printf 'LicenseName=%s Total=5\n' solver solver@othersite`)
 	for _, c := range []struct{ requested, allocated, want string }{
 		{"solver:2|mesh", "mesh:1", "mesh 1\n"},
 		{"mesh:2|solver:2", "", "solver 2\n"},
 		{"solver,solver", "", "solver 2\n"},
 		{"solver@othersite,mesh", "", "mesh 1\n"},
 	} {
-		f.standIn("squeue", "echo "+c.allocated)
+		f.mockProgram("squeue", "echo "+c.allocated)
 		got := f.sh(t, 0, "export SLURM_CLUSTER_NAME=lab SLURM_JOB_ID=7 SLURM_JOB_USER=ann SLURM_JOB_LICENSES='"+c.requested+`'
 			slurm/prolog && seatkeeper booking list | awk 'NR > 1 { print $2, $4 }' && slurm/epilog`)
 		if got != c.want {
@@ -159,16 +159,16 @@ func bookSlurmAlternatives(t *testing.T, f *farm) {
 
 // bookReservedSeats reserves all seats for the project of a PBS job and an LSF job.
 func bookReservedSeats(t *testing.T, f *farm) {
-	f.settings("WAIT=10ms")
-	defer f.settings("")
-	f.put("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
+	f.writeSettings("WAIT=10ms")
+	defer f.writeSettings("")
+	f.writeScript("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
 	f.sh(t, 0, "seatkeeper policy apply policy.yaml")
 	defer f.sh(t, 0, "echo {} >policy.yaml; seatkeeper policy apply policy.yaml")
-	f.standIn("qselect", "echo 43.head")
-	f.standIn("qstat", `printf '%s\n' "Job Id: 43.head" " Job_Owner = ann@login" " project = wing" " Resource_List.select = 2:solver=2"`)
-	f.standIn("bjobs", `echo 'PEND|ann|wing|rusage[solver=4.00]'`)
-	f.standIn("bpost", `echo "$@" >"$FARM/posted"`)
-	f.standIn("sleep", "kill $PPID") // terminates the ELIM after its first report
+	f.mockProgram("qselect", "echo 43.head")
+	f.mockProgram("qstat", `printf '%s\n' "Job Id: 43.head" " Job_Owner = ann@login" " project = wing" " Resource_List.select = 2:solver=2"`)
+	f.mockProgram("bjobs", `echo 'PEND|ann|wing|rusage[solver=4.00]'`)
+	f.mockProgram("bpost", `echo "$@" >"$FARM/posted"`)
+	f.mockProgram("sleep", "kill $PPID") // terminates the ELIM after its first report
 	for _, line := range []string{
 		`[ "$(pbs/free solver)" = 5 ]`,
 		`pbs/prologue 43.head ann && seatkeeper booking list | grep 'solver.* 4 .*ann .*wing.*PBS job 43.head' && pbs/epilogue 43.head`,
@@ -182,15 +182,15 @@ func bookReservedSeats(t *testing.T, f *farm) {
 
 // bookWithPrefix checks that the prolog and the job agree on the name of the booking.
 func bookWithPrefix(t *testing.T, f *farm) {
-	f.put("prefix", "\ufeff# This is the site in the east.\r\neast-\r\n")
+	f.writeScript("prefix", "\ufeff# This is the site in the east.\r\neast-\r\n")
 	defer f.sh(t, 0, "rm prefix")
-	slurm := standInScheduler{
+	slurm := mockScheduler{
 		job:    "SLURM_CLUSTER_NAME=lab SLURM_JOB_ID=7 SLURM_JOB_USER=$(id -un) SLURM_JOB_LICENSES=solver",
 		prolog: "slurm/prolog", starter: "$(slurm/task-prolog);", epilog: "slurm/epilog",
 	}
-	for _, s := range append([]standInScheduler{slurm}, standInSchedulers...) {
+	for _, s := range append([]mockScheduler{slurm}, mockSchedulers...) {
 		for name, script := range s.commands {
-			f.standIn(name, "SEATS=1; "+script)
+			f.mockProgram(name, "SEATS=1; "+script)
 		}
 		got := f.sh(t, 0, "export SEATS=1; export "+s.job+"; "+s.prolog+"; "+s.starter+
 			` echo "$SEATKEEPER_BOOKING"; seatkeeper run solver --booking "$SEATKEEPER_BOOKING" -- true && `+s.epilog)
@@ -203,13 +203,13 @@ func bookWithPrefix(t *testing.T, f *farm) {
 
 // postponePBSJobs tests the prologue with a PBS server that does not let the execution host alter jobs.
 func postponePBSJobs(t *testing.T, f *farm) {
-	f.settings("WAIT=10ms")
-	defer f.settings("")
-	f.put("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
+	f.writeSettings("WAIT=10ms")
+	defer f.writeSettings("")
+	f.writeScript("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
 	f.sh(t, 0, "seatkeeper policy apply policy.yaml")
 	defer f.sh(t, 0, "echo {} >policy.yaml; seatkeeper policy apply policy.yaml")
-	f.standIn("qstat", `printf '%s\n' "Job Id: $2" " Resource_List.solver = 1"`)
-	f.standIn("qalter", `echo "$3" >>"$FARM/altered"; echo "qalter: Unauthorized Request" >&2; exit 1`)
+	f.mockProgram("qstat", `printf '%s\n' "Job Id: $2" " Resource_List.solver = 1"`)
+	f.mockProgram("qalter", `echo "$3" >>"$FARM/altered"; echo "qalter: Unauthorized Request" >&2; exit 1`)
 	if got := f.sh(t, 2, "pbs/prologue 44.head ann 2>&1"); !strings.Contains(got, "operators") {
 		t.Errorf("the prologue does not name the missing permission: %s", got)
 	}
@@ -222,10 +222,10 @@ func postponePBSJobs(t *testing.T, f *farm) {
 var extendedBookings = flag.Int("bookings", 20, "how many bookings the test of the scheduler scripts extends")
 
 func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	n := *extendedBookings
-	f := &farm{dir: t.TempDir(), story: startStory(t, unshared("solver", n+1, lease.DefaultProfile))}
+	f := &farm{dir: t.TempDir(), story: startStory(t, unsharedFeature("solver", n+1, lease.DefaultProfile))}
 	f.scriptEnv = []string{"SEATKEEPER_ADDR=" + f.Address()}
 	f.userEnv = f.scriptEnv
 	f.install(t)
@@ -242,9 +242,9 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 	if err := requests.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	f.standIn("qselect", fmt.Sprint("seq ", n+1)) // job 0 is not active, and the last job has no booking
-	f.standIn("counted", `echo >>"$FARM/processes"; exec seatkeeper "$@"`)
-	f.settings("BOOK_FOR=3h PROGRAM=counted")
+	f.mockProgram("qselect", fmt.Sprint("seq ", n+1)) // job 0 is not active, and the last job has no booking
+	f.mockProgram("counted", `echo >>"$FARM/processes"; exec seatkeeper "$@"`)
+	f.writeSettings("BOOK_FOR=3h PROGRAM=counted")
 	began := time.Now()
 	f.sh(t, 0, "pbs/extend && [ $(wc -l <processes) = 1 ]")
 	t.Logf("extended %d bookings in %v", n, time.Since(began))
@@ -264,8 +264,8 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 func bookEditions(t *testing.T, f *farm) {
 	const entry = "feature: cam\nversion: %s\nvariant: %s\ncount: %d\nserial: cam-%[3]d\nexpiry: never\n\n"
 	f.applyLicense(t, "editions", fmt.Sprintf(entry, "2024.0", "basic", 9)+fmt.Sprintf(entry, "2027.0", "basic", 3)+fmt.Sprintf(entry, "2027.0", "pro", 2))
-	f.settings("FEATURES='cam:VERSION=2027.0:VARIANT=basic campro=cam:VARIANT=pro'")
-	defer f.settings("")
+	f.writeSettings("FEATURES='cam:VERSION=2027.0:VARIANT=basic campro=cam:VARIANT=pro'")
+	defer f.writeSettings("")
 	f.sh(t, 0, `. ./jobs.sh; is_feature campro && book j1 ann "cam=2 campro" && [ "$(free_seats campro)" = 1 ]`)
 	if got, want := f.sh(t, 0, `printf '\nquit\n' | gridengine/load-sensor`), "begin\nglobal:cam:1\nglobal:campro:1\nend\n"; got != want {
 		t.Errorf("the load sensor reports\n%swant\n%s", got, want)
@@ -277,14 +277,14 @@ func bookEditions(t *testing.T, f *farm) {
 
 // syncRemoteLicenses tests slurm/sync with mocks of Slurm and slurmdbd, whose license count is two seats too low.
 func syncRemoteLicenses(t *testing.T, f *farm) {
-	f.standIn("sacctmgr", `case $* in
+	f.mockProgram("sacctmgr", `case $* in
 		*"show resource"*) cat "$FARM/count" ;;
 		*) echo "$@" >>"$FARM/changes" ;;
 	esac`)
-	f.put("count", "3\n")
-	f.standIn("squeue", "")
-	f.standIn("sinfo", "")
-	f.standIn("scontrol", `case $* in
+	f.writeScript("count", "3\n")
+	f.mockProgram("squeue", "")
+	f.mockProgram("sinfo", "")
+	f.mockProgram("scontrol", `case $* in
 		"show config") echo "ClusterName             = lab" ;;
 		*"show licenses") printf 'LicenseName=%s Total=3 Used=0 Free=3 Reserved=0 Remote=yes\n' other@db solver@db ;;
 		"show reservation"*) ;;
@@ -295,7 +295,7 @@ func syncRemoteLicenses(t *testing.T, f *farm) {
 	if got := f.sh(t, 0, "cat changes"); got != want {
 		t.Errorf("sync runs\n%swant\n%s", got, want)
 	}
-	f.put("count", "6\n") // this Slurm cluster has half of the site's licenses
+	f.writeScript("count", "6\n") // this Slurm cluster has half of the site's licenses
 	if got := f.sh(t, 0, "rm changes; slurm/sync; cat changes"); strings.Contains(got, "count=") {
 		t.Errorf("sync lowers the site's count of 6:\n%s", got)
 	}
@@ -310,7 +310,7 @@ func runPipeline(t *testing.T, f *farm, file string) {
 		}
 	}
 	if !f.mirrored {
-		f.standIn("solve", `[ -n "$SEATKEEPER_LEASE_ID" ]`)
+		f.mockProgram("solve", `[ -n "$SEATKEEPER_LEASE_ID" ]`)
 	}
 	leave := f.occupy(t, farmSeats)
 	step := f.shell(t.Context(), "MODEL=true; "+regexp.MustCompile(`.*seatkeeper run .*`).FindString(text))

@@ -17,10 +17,10 @@ import (
 // TestDashboardRendersPagesForManualScreenshots shows a small site with the sample history in the dashboard of a real cluster.
 // "make screenshots" saves the pages in docs/images.
 func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	cad, solver, mesh := unshared("cad", 10, longProfile), unshared("solver", 5, longProfile), unshared("mesh", 2, longProfile)
+	cad, solver, mesh := unsharedFeature("cad", 10, longTTLProfile), unsharedFeature("solver", 5, longTTLProfile), unsharedFeature("mesh", 2, longTTLProfile)
 	cad.Version, solver.Version, mesh.Version = "2026.0", "2026.0", "1.0" // as in the sample history
 	s := startStory(t, cad, solver, mesh)
 	defer p.leave()
@@ -33,7 +33,7 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	ask := func(feature, team string, n int, want lease.Reason) {
 		t.Helper()
 		user := fmt.Sprintf("%s-%02d", team, n)
-		err := s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws-" + user, Project: "turbine"})
+		err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws-" + user, Project: "turbine"})
 		if (err == nil) != (want == "") || err != nil && client.ReasonOf(err) != want {
 			t.Fatalf("%s for %s: %v", feature, user, err)
 		}
@@ -50,9 +50,9 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	if code, _, stderr := s.cli(t, "kill", "--user", "analysis-07", "--yes"); code != 0 {
 		t.Fatal(stderr)
 	}
-	p.look(1500, 640, false) // wide enough for the costs of 13 months
+	p.setDisplay(1500, 640, false) // wide enough for the costs of 13 months
 	if sample {
-		p.inZone(os.Getenv("TZ"))
+		p.setTimeZone(os.Getenv("TZ"))
 	}
 	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
 	for _, page := range []struct{ url, file, shows string }{
@@ -64,8 +64,8 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 		{"user?name=analysis-07&days=7", "user", "revoked by an operator"},
 	} {
 		p.script(`location.hash = %q`, page.url)
-		p.see("main", page.shows)
-		p.loaded()
+		p.waitForText("main", page.shows)
+		p.waitForReports()
 		if page.file != "" {
 			p.screenshot(page.file)
 		}

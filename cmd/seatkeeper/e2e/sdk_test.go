@@ -36,10 +36,10 @@ func startSite(t *testing.T, dir string, features ...string) *story {
 		t.Fatal(err)
 	}
 	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
+	t.Cleanup(s.shutDown)
 	var lines []dev.SampleFeature
 	for _, name := range features {
-		f := unshared(name, 10, patientProfile)
+		f := unsharedFeature(name, 10, longGraceProfile)
 		f.Borrow = "8784h"
 		lines = append(lines, f)
 	}
@@ -62,13 +62,13 @@ func (s *story) awaitClusterKey(t *testing.T) {
 }
 
 // vendorClientConfig returns the SDK configuration of a program that has the public key of the test cluster's vendor built in.
-func (s *story) vendorsProgram(t *testing.T) client.Config {
+func (s *story) vendorClientConfig(t *testing.T) client.Config {
 	return client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: []string{s.Vendor.VerifierKey},
 		RefuseForked: true, MarkFile: filepath.Join(t.TempDir(), "clusters.json")}
 }
 
 // runProgramOnce checks out a seat of cad and checks it in, as a program would whose address list has the given clusters.
-func runOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*story) error {
+func runProgramOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*story) error {
 	cfg.Addresses, session.BorrowFolder = nil, cmp.Or(session.BorrowFolder, t.TempDir())
 	for _, s := range sites {
 		cfg.Addresses = append(cfg.Addresses, s.Address())
@@ -81,7 +81,7 @@ func runOnce(t *testing.T, cfg client.Config, session client.SessionConfig, site
 }
 
 // postWithNonce sends the agent a request for this process, with a new nonce for the proof.
-func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, nonce string) {
+func (a *agentProcess) postWithNonce(t *testing.T, path, fields string) (body []byte, nonce string) {
 	t.Helper()
 	nonce = proof.NewNonce()
 	resp, err := a.http.Post("http://agent"+path, "application/json", strings.NewReader(fmt.Sprintf(`{%s"pid":%d,"nonce":%q}`, fields, os.Getpid(), nonce)))
@@ -98,11 +98,11 @@ func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, n
 // A customer has created a key in the vendor's name and made a cluster trust it. Programs must reject that cluster's seats
 // online, offline and through the agent. The same steps must succeed on a cluster with the vendor's real license.
 func TestSDKRejectsForgedLicenseOnlineOfflineAndThroughAgent(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	honest, forged := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "cad")
-	cfg := honest.vendorsProgram(t)
-	if err := runOnce(t, cfg, client.SessionConfig{}, forged, honest); err != nil {
+	cfg := honest.vendorClientConfig(t)
+	if err := runProgramOnce(t, cfg, client.SessionConfig{}, forged, honest); err != nil {
 		t.Errorf("with both clusters in the address list: %v", err)
 	}
 	verifier, err := proof.NewVerifier(cfg.VendorKeys, false)
@@ -121,42 +121,42 @@ func TestSDKRejectsForgedLicenseOnlineOfflineAndThroughAgent(t *testing.T) {
 				t.Errorf("%s: got %v, want %q", what, err, want)
 			}
 		}
-		expect("online", verdict, runOnce(t, cfg, client.SessionConfig{}, s))
+		expect("online", verdict, runProgramOnce(t, cfg, client.SessionConfig{}, s))
 		s.waitInUse(t, "cad", 0)
 
 		a := s.startAgent(t)
 		const cad = `"feature":"cad","user":"ann",`
-		checkin := func() { a.must(t, "/v1/checkin", fmt.Sprintf(`{"pid":%d}`, os.Getpid())) }
-		body, nonce := a.proved(t, "/v1/checkout", cad)
+		checkin := func() { a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"pid":%d}`, os.Getpid())) }
+		body, nonce := a.postWithNonce(t, "/v1/checkout", cad)
 		seat, err := behind.Checkout(body, nonce, time.Now())
 		expect("behind the agent", verdict, err)
 		_, err = behind.Checkout(body, proof.NewNonce(), time.Now())
 		expect("replayed", lease.NotGenuine, err)
 		_, err = behind.Checkout([]byte(`{"valid":true,"leases":[{"feature":"cad","valid":true}]}`), nonce, time.Now())
 		expect("a response without a proof", lease.NotGenuine, err)
-		body, nonce = a.proved(t, "/v1/renew", "")
+		body, nonce = a.postWithNonce(t, "/v1/renew", "")
 		expect("renewed", verdict, behind.Renewal(seat, body, nonce, time.Now()))
 		checkin()
 
-		if code, _, stderr := s.cli(t, "borrow", "cad", "--for", "2000h", "--user", "ann", "--host", "ws1", "--folder", a.borrowFolder()); code != 0 {
+		if code, _, stderr := s.cli(t, "borrow", "cad", "--for", "2000h", "--user", "ann", "--host", "ws1", "--folder", a.borrowDir()); code != 0 {
 			t.Fatal(stderr)
 		}
 		s.Nodes[0].Kill()
-		expect("offline", verdict, runOnce(t, cfg, client.SessionConfig{BorrowFolder: a.borrowFolder(), Principal: lease.Principal{User: "ann", Host: "ws1"}}, s))
-		body, nonce = a.proved(t, "/v1/checkout", cad)
+		expect("offline", verdict, runProgramOnce(t, cfg, client.SessionConfig{BorrowFolder: a.borrowDir(), Principal: lease.Principal{User: "ann", Host: "ws1"}}, s))
+		body, nonce = a.postWithNonce(t, "/v1/checkout", cad)
 		seat, err = behind.Checkout(body, nonce, time.Now())
 		expect("offline behind the agent", verdict, err)
 		a.signal(os.Kill)
 		a.exitCode()
-		a.again(t)
-		body, nonce = a.proved(t, "/v1/renew", "")
+		a.launch(t)
+		body, nonce = a.postWithNonce(t, "/v1/renew", "")
 		expect("offline after the agent's restart", verdict, behind.Renewal(seat, body, nonce, time.Now()))
 		checkin()
 	}
 }
 
 func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	first := startSite(t, t.TempDir(), "cad")
 	if err := first.Stop(); err != nil {
@@ -168,17 +168,17 @@ func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
 	}
 	one, other := startSite(t, first.Dir), startSite(t, dir)
 	for _, order := range [][2]*story{{one, other}, {other, one}} {
-		cfg := first.vendorsProgram(t)
-		if err := runOnce(t, cfg, client.SessionConfig{}, order[0]); err != nil {
+		cfg := first.vendorClientConfig(t)
+		if err := runProgramOnce(t, cfg, client.SessionConfig{}, order[0]); err != nil {
 			t.Fatal(err)
 		}
-		if err := runOnce(t, cfg, client.SessionConfig{}, order[1]); !errors.Is(err, client.ErrForked) {
+		if err := runProgramOnce(t, cfg, client.SessionConfig{}, order[1]); !errors.Is(err, client.ErrForked) {
 			t.Errorf("the next run, against the other copy: %v", err)
 		}
 		order[1].waitInUse(t, "cad", 0)
 		var reported error
 		cfg.RefuseForked, cfg.OnForked = false, func(err error) { reported = err }
-		if err := runOnce(t, cfg, client.SessionConfig{}, order[1]); err != nil || !errors.Is(reported, client.ErrForked) {
+		if err := runProgramOnce(t, cfg, client.SessionConfig{}, order[1]); err != nil || !errors.Is(reported, client.ErrForked) {
 			t.Errorf("a program that does not refuse: %v, reported %v", err, reported)
 		}
 	}
@@ -187,13 +187,13 @@ func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
 // The SDK must never report a single cluster as copied or rolled back, even across a leader kill and a restore. Concurrent
 // sessions share one stream, so their responses can arrive out of order.
 func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	const sessions = 8
-	s := startStory(t, unshared("cad", sessions, patientProfile))
+	s := startStory(t, unsharedFeature("cad", sessions, longGraceProfile))
 	s.awaitClusterKey(t)
-	cfg := s.vendorsProgram(t)
-	cfg.CallTimeout = patience
+	cfg := s.vendorClientConfig(t)
+	cfg.CallTimeout = waitTimeout
 	c, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	take(t, session, "mesh", 1)
+	mustCheckout(t, session, "mesh", 1)
 	var backup bytes.Buffer
 	if err := s.conn.Client.SaveSnapshot(t.Context(), &backup); err != nil {
 		t.Fatal(err)
@@ -242,7 +242,7 @@ func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
 }
 
 func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	ours, theirs := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "mesh")
 	both := []string{ours.Address(), theirs.Address()}
@@ -276,7 +276,7 @@ func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
 
 // The program in testdata/released/sdk uses every name that the first release's SDK exported.
 func TestProgramWrittenForFirstSDKWorksUnchanged(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "cad")
 	const source = "./testdata/released/sdk"

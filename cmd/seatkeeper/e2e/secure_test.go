@@ -39,7 +39,7 @@ type secureStory struct {
 }
 
 // runTLSCommand runs a "seatkeeper tls" command in the directory of the cluster's certificates.
-func (s *secureStory) mint(args ...string) {
+func (s *secureStory) runTLSCommand(args ...string) {
 	s.t.Helper()
 	if code, out, stderr := run(s.t, nil, append(args, "--dir", s.pki)...); code != 0 {
 		s.t.Fatalf("seatkeeper %s: %d %s%s", strings.Join(args, " "), code, out, stderr)
@@ -47,7 +47,7 @@ func (s *secureStory) mint(args ...string) {
 }
 
 // clientEnv returns the environment of a client with the named certificate and an access token. Either may be empty.
-func (s *secureStory) settings(name, token string) map[string]string {
+func (s *secureStory) clientEnv(name, token string) map[string]string {
 	var list []string
 	for _, n := range s.Nodes {
 		list = append(list, "https://"+n.API)
@@ -85,9 +85,9 @@ func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *se
 	}
 	d := newCluster(t, binary, 3)
 	s := &secureStory{Cluster: d, t: t, pki: filepath.Join(d.Dir, "pki")}
-	s.mint("tls", "ca", "create")
+	s.runTLSCommand("tls", "ca", "create")
 	for _, n := range d.Nodes {
-		s.mint("tls", "cert", "create", n.Name)
+		s.runTLSCommand("tls", "cert", "create", n.Name)
 		l, err := config.Load(n.Config, clitest.NoEnv, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -105,7 +105,7 @@ func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *se
 			t.Fatal(err)
 		}
 	}
-	s.mint("tls", "cert", "create", "ann", "--client")
+	s.runTLSCommand("tls", "cert", "create", "ann", "--client")
 	t.Cleanup(func() {
 		if err := s.Stop(); err != nil {
 			t.Error(err)
@@ -124,7 +124,7 @@ func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *se
 }
 
 // waitForLeader waits until all three nodes are voters and one is the leader, and returns the leader.
-func (s *secureStory) ready(env map[string]string) *dev.Node {
+func (s *secureStory) waitForLeader(env map[string]string) *dev.Node {
 	s.t.Helper()
 	var leader *dev.Node
 	eventually(s.t, "three voters and a leader", func() error {
@@ -154,7 +154,7 @@ func (s *secureStory) ready(env map[string]string) *dev.Node {
 }
 
 // certificateSerial returns the serial number of the certificate that a node presents.
-func (s *secureStory) shownBy(n *dev.Node) string {
+func (s *secureStory) certificateSerial(n *dev.Node) string {
 	s.t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(s.pki, "ann.pem"), filepath.Join(s.pki, "ann-key.pem"))
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *secureStory) roots() *x509.CertPool {
 }
 
 // replaceCertificate replaces a node's certificate and key files with new ones.
-func (s *secureStory) replace(n *dev.Node) {
+func (s *secureStory) replaceCertificate(n *dev.Node) {
 	s.t.Helper()
 	fresh := filepath.Join(s.pki, "fresh")
 	if err := os.MkdirAll(fresh, 0o700); err != nil {
@@ -204,9 +204,9 @@ func (s *secureStory) replace(n *dev.Node) {
 func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startSecure(t, nil)
-	ann := s.settings("ann", "")
-	s.ready(ann)
-	s.applyLicense(ann, licensed("cad", 10, patientProfile))
+	ann := s.clientEnv("ann", "")
+	s.waitForLeader(ann)
+	s.applyLicense(ann, sampleFeature("cad", 10, longGraceProfile))
 
 	// A client without a certificate or without TLS is rejected, with a one-line error that gives the reason.
 	var turned sync.WaitGroup
@@ -215,7 +215,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 		env  map[string]string
 		want string
 	}{
-		"no certificate": {s.settings("", ""), "certificate required"},
+		"no certificate": {s.clientEnv("", ""), "certificate required"},
 		"plain text":     {map[string]string{"SEATKEEPER_ADDR": s.Nodes[0].API}, "https://"},
 	} {
 		turned.Go(func() {
@@ -242,19 +242,19 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	}
 
 	// A follower redirects HTTP clients to the leader's HTTPS address.
-	s.curl(ann)
+	s.checkoutOverHTTP(ann)
 
 	// Every node gets a new certificate. The first node reloads it on SIGHUP, and the others detect the change by themselves.
 	for i, n := range s.Nodes {
-		before := s.shownBy(n)
-		s.replace(n)
+		before := s.certificateSerial(n)
+		s.replaceCertificate(n)
 		if i == 0 {
 			if err := n.Cmd.Process.Signal(syscall.SIGHUP); err != nil {
 				t.Fatal(err)
 			}
 		}
 		eventually(t, n.Name+" to present its new certificate", func() error {
-			if now := s.shownBy(n); now == before {
+			if now := s.certificateSerial(n); now == before {
 				return errors.New("it still presents " + now)
 			}
 			return nil
@@ -262,7 +262,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	}
 
 	turned.Wait()
-	leader := s.ready(ann) // elections happen on a busy machine
+	leader := s.waitForLeader(ann) // elections happen on a busy machine
 	// After the leader is killed, the other nodes connect to each other with their new certificates.
 	if err := leader.Cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -289,7 +289,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 }
 
 // checkoutOverHTTP checks out a seat with the JSON API through each node, and checks it in again.
-func (s *secureStory) curl(env map[string]string) {
+func (s *secureStory) checkoutOverHTTP(env map[string]string) {
 	s.t.Helper()
 	pair, err := tls.LoadX509KeyPair(env["SEATKEEPER_CLIENT_CERT"], env["SEATKEEPER_CLIENT_KEY"])
 	if err != nil {
@@ -299,7 +299,7 @@ func (s *secureStory) curl(env map[string]string) {
 	defer transport.CloseIdleConnections()
 	for _, n := range s.Nodes {
 		var answer pb.CheckoutResponse
-		eventually(s.t, "a checkout through "+n.Name, func() error { return s.post(transport, env["SEATKEEPER_TOKEN"], n, &answer) })
+		eventually(s.t, "a checkout through "+n.Name, func() error { return s.postCheckout(transport, env["SEATKEEPER_TOKEN"], n, &answer) })
 		back := map[string]string{"SEATKEEPER_SESSION_SECRET": answer.Session.Secret}
 		for k, v := range env {
 			back[k] = v
@@ -309,7 +309,7 @@ func (s *secureStory) curl(env map[string]string) {
 }
 
 // postCheckout sends a checkout to a node. It returns an error only if there was no leader, in which case nothing has changed.
-func (s *secureStory) post(transport http.RoundTripper, token string, n *dev.Node, answer *pb.CheckoutResponse) error {
+func (s *secureStory) postCheckout(transport http.RoundTripper, token string, n *dev.Node, answer *pb.CheckoutResponse) error {
 	s.t.Helper()
 	req, err := http.NewRequest("POST", "https://"+n.API+"/v1/checkout", strings.NewReader(`{"feature":"cad","user":"ann","host":"h"}`))
 	if err != nil {
@@ -353,13 +353,13 @@ func (s *secureStory) applyLicense(env map[string]string, features ...dev.Sample
 }
 
 func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startSecure(t, func(c *config.Config) {
 		c.ACL.Required, c.TLS.BindUser = true, true
 		c.Audit.File, c.Log.Level = c.DataDir+".jsonl", "debug"
 	})
-	ann := func(token string) map[string]string { return s.settings("ann", token) }
+	ann := func(token string) map[string]string { return s.clientEnv("ann", token) }
 	eventually(t, "a leader that requires access tokens", func() error {
 		if code, _, stderr := run(t, ann(""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
 			return fmt.Errorf("%d %s", code, stderr)
@@ -373,7 +373,7 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	}
 	out, _ := s.cli(0, ann(""), "acl", "bootstrap")
 	admin := keep("admin token", out)
-	s.ready(ann(admin))
+	s.waitForLeader(ann(admin))
 	if _, stderr := s.cli(77, ann(""), "acl", "bootstrap"); !strings.Contains(stderr, "authentication is already enabled") {
 		t.Errorf("a second bootstrap: %s", stderr)
 	}
@@ -383,7 +383,7 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	}
 	client, viewer := create("--role", "client", "--user", "ann"), create("--role", "viewer")
 	vendor := create("--role", "vendor", "--description", "acme's robot")
-	s.applyLicense(ann(vendor), licensed("cad", 10, patientProfile))
+	s.applyLicense(ann(vendor), sampleFeature("cad", 10, longGraceProfile))
 
 	// Requests outside a token's role or user are rejected with an explanation.
 	s.cli(77, ann(""), "status")
@@ -393,23 +393,23 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	if _, stderr := s.cli(77, ann(client), "checkout", "cad", "--user", "bob"); !strings.Contains(stderr, `your credentials are scoped to user "ann"`) {
 		t.Errorf("a checkout for another user: %s", stderr)
 	}
-	s.mint("tls", "cert", "create", "bob", "--client")
-	if _, stderr := s.cli(77, s.settings("bob", client), "checkout", "cad"); !strings.Contains(stderr, "use a token and a certificate of the same user") {
+	s.runTLSCommand("tls", "cert", "create", "bob", "--client")
+	if _, stderr := s.cli(77, s.clientEnv("bob", client), "checkout", "cad"); !strings.Contains(stderr, "use a token and a certificate of the same user") {
 		t.Errorf("ann's token with bob's certificate: %s", stderr)
 	}
-	s.curl(ann(client))
+	s.checkoutOverHTTP(ann(client))
 	state := filepath.Join(s.Dir, "ann.seat")
 	s.cli(0, ann(client), "checkout", "cad", "--state", state, "--user", "ann")
 	held, err := os.ReadFile(state)
 	if err != nil {
 		t.Fatal(err)
 	}
-	secrets["session secret"] = between(string(held), `"session_secret": "`, `"`)
+	secrets["session secret"] = textBetween(string(held), `"session_secret": "`, `"`)
 
 	// A new leader knows every access token, and which ones were revoked.
 	id := strings.Split(viewer, "_")[1]
 	s.cli(0, ann(admin), "token", "revoke", id)
-	leader := s.ready(ann(admin))
+	leader := s.waitForLeader(ann(admin))
 	if err := leader.Cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -427,17 +427,17 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	if _, stderr := s.cli(2, ann(admin), "token", "revoke", client); strings.Contains(stderr, client) {
 		t.Errorf("the refusal shows the token: %s", stderr)
 	}
-	s.leaksNone(secrets)
+	s.checkNoLeaks(secrets)
 }
 
-func between(text, before, after string) string {
+func textBetween(text, before, after string) string {
 	_, rest, _ := strings.Cut(text, before)
 	found, _, _ := strings.Cut(rest, after)
 	return found
 }
 
 // checkNoLeaks checks that no secret appears in logs, data directories, the output of "config show" or process arguments.
-func (s *secureStory) leaksNone(secrets map[string]string) {
+func (s *secureStory) checkNoLeaks(secrets map[string]string) {
 	s.t.Helper()
 	key, err := os.ReadFile(filepath.Join(s.Dir, "gossip.key"))
 	if err != nil {

@@ -126,7 +126,7 @@ func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := write(t, "z.lic", string(signed))
+	file := writeTempFile(t, "z.lic", string(signed))
 	runAt(ready, t, 77, "license", "apply", file)
 
 	config, err := os.ReadFile(ready.Nodes[0].Config)
@@ -203,7 +203,7 @@ func TestSIGHUPReloadsPerTenantInFlightLimit(t *testing.T) {
 }
 
 func TestDevClusterKeepsLeasesAcrossRestart(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	port := takePorts(t)
 	dir := t.TempDir()
 	args := []string{"dev", "--nodes", "1", "--port", fmt.Sprint(port), "--data-dir", dir, "-o", "json"}

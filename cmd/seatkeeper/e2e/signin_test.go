@@ -31,7 +31,7 @@ func startProvider(t *testing.T, s *story, otherPages ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "provider")
 	goBuild(t, "../../../tools/provider", "-o", binary, ".")
-	cmd := exec.CommandContext(t.Context(), binary, write(t, "users.json", `{
+	cmd := exec.CommandContext(t.Context(), binary, writeTempFile(t, "users.json", `{
 		"1": {"ID": "1", "Username": "zoë", "Password": "pw", "FirstName": "cad-team", "LastName": "default"},
 		"2": {"ID": "2", "Username": "eve", "Password": "pw", "FirstName": "guests", "LastName": "default"}}`))
 	for _, n := range s.Nodes {
@@ -70,13 +70,13 @@ func turnOnSignIn(t *testing.T, s *story, issuer string) {
 }
 
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startLogged(t, licensed("cad", 3, longProfile))
+	s := startLogged(t, sampleFeature("cad", 3, longTTLProfile))
 	defer p.leave()
 	issuer := startProvider(t, s)
-	s.mustTake(t, "cad", "ann")
+	s.mustCheckoutAs(t, "cad", "ann")
 	_, admin, _ := s.cli(t, "acl", "bootstrap")
 	turnOnSignIn(t, s, issuer)
 	as := func(token string, args ...string) (int, string) {
@@ -99,9 +99,9 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	}
 
 	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/?code=planted&state=guessed"))
-	p.see("#door .error", "was not started in this tab")
+	p.waitForText("#door .error", "was not started in this tab")
 	signIn("eve")
-	p.see("#door .error", "eve has no role in this cluster")
+	p.waitForText("#door .error", "eve has no role in this cluster")
 	p.screenshot("door-provider")
 
 	var page string
@@ -109,8 +109,8 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 		page = "http://" + n.API + "/ui/#leases?search=ann"
 		p.do(chromedp.Navigate(page))
 		signIn("zoë")
-		p.see("tbody tr", "ann")
-		p.see("body", "zoë")
+		p.waitForText("tbody tr", "ann")
+		p.waitForText("body", "zoë")
 		p.waitFor("the page that was asked for", `!location.search.includes('code') && location.hash.includes('search=ann')`)
 	}
 	token := eval[string](p, `localStorage.getItem('seatkeeper-token')`)
@@ -119,7 +119,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 			t.Errorf("%v as an operator of one tenant: %d, %s", forbidden, code, out)
 		}
 	}
-	if code, out := as(token, "policy", "apply", write(t, "policy.yaml", "exclude:\n  - user: eve\n")); code != 0 {
+	if code, out := as(token, "policy", "apply", writeTempFile(t, "policy.yaml", "exclude:\n  - user: eve\n")); code != 0 {
 		t.Fatal(out)
 	}
 	for _, n := range s.Nodes {
@@ -134,7 +134,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 
 	second := secondTab(p)
 	second.do(chromedp.Navigate(page))
-	second.see("tbody tr", "ann")
+	second.waitForText("tbody tr", "ann")
 	second.do(chromedp.Click(chromedp.ID("leave")))
 	second.waitFor("the dialog", signedOut)
 	p.waitFor("the first tab to show nothing", `!document.body.innerText.includes('ann-host')`)
@@ -147,7 +147,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 }
 
 func TestDoctorFailsIfNodeHasWrongOIDCIssuer(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"issuer": "http://%s"}`, r.Host) }))
 	defer provider.Close()
@@ -156,8 +156,8 @@ func TestDoctorFailsIfNodeHasWrongOIDCIssuer(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
-	edit(d.Nodes[0], t, func(c *config.Config) {
+	t.Cleanup(s.shutDown)
+	editNodeConfig(d.Nodes[0], t, func(c *config.Config) {
 		c.ACL.Required, c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Admins = true, provider.URL+"/", "seatkeeper", []string{"it"}
 	})
 	if err := d.Start(); err != nil {

@@ -35,7 +35,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	inFull(t)
+	skipIfShort(t)
 	if exec.Command("unshare", "--net", "--mount", "ip", "link", "add", "lan", "type", "bridge").Run() != nil {
 		t.Skip("needs root, namespaces and iproute2")
 	}
@@ -79,7 +79,7 @@ func (s *site) resolveTo(network string) {
 
 // try runs commands in the administrator's shell, which remembers exported variables.
 func (s *site) try(script string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nsenter", fmt.Sprint("--target=", s.pid), "--net", "--mount", fmt.Sprintf("--pid=/proc/%d/ns/pid_for_children", s.pid),
 		"sh", "-ec", "cd /mnt/admin; . ./exported\n"+script+"\nexport -p >exported")
@@ -102,7 +102,7 @@ func (s *site) sh(script string) string {
 }
 
 // onMachines returns a script that runs commands on each of the machines. In the commands, $i is the machine's number.
-func on(script string, machines ...int) string {
+func onMachines(script string, machines ...int) string {
 	var lines []string
 	for _, i := range machines {
 		lines = append(lines, fmt.Sprintf("ssh node-%d 'i=%[1]d; %s'", i, strings.ReplaceAll(script, "'", `'\''`)))
@@ -114,7 +114,7 @@ func on(script string, machines ...int) string {
 func editConfig(script string) string { return `sed -i "` + script + `" ` + nodeConfig }
 
 // waitForCount repeats a script until it succeeds and its output contains the text exactly the given number of times.
-func (s *site) until(script, text string, times int) {
+func (s *site) waitForCount(script, text string, times int) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("%q %d times", text, times), func() error {
 		out, err := s.try(script)
@@ -129,7 +129,7 @@ func (s *site) until(script, text string, times int) {
 }
 
 // waitForOutput repeats commands, which may fail, until their output contains all the texts. It returns that output.
-func (s *site) says(script string, texts ...string) (out string) {
+func (s *site) waitForOutput(script string, texts ...string) (out string) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprintf("%q", texts), func() error {
 		out, _ = s.try(script)
@@ -163,11 +163,11 @@ func containsAll(out string, texts []string) bool {
 }
 
 // waitUntilHealthy waits until the cluster is healthy with the given number of voters, and checks that ann still has her seat.
-func (s *site) healthy(voters int) {
+func (s *site) waitUntilHealthy(voters int) {
 	s.t.Helper()
-	s.until("seatkeeper operator autopilot state", fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", voters/2), 1)
-	s.until("seatkeeper status", " follower ", voters-1)
-	s.until("seatkeeper leases", " ann ", 1)
+	s.waitForCount("seatkeeper operator autopilot state", fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", voters/2), 1)
+	s.waitForCount("seatkeeper status", " follower ", voters-1)
+	s.waitForCount("seatkeeper leases", " ann ", 1)
 }
 
 // step runs a part of a test and logs how long it takes.
@@ -202,7 +202,7 @@ func (s *site) blocks(title string) []string {
 }
 
 // inlineCommand returns the first inline command of a section that begins with prefix.
-func (s *site) quote(title, prefix string) string {
+func (s *site) inlineCommand(title, prefix string) string {
 	s.t.Helper()
 	codes := regexp.MustCompile("(?s)```.*?```|`[^`]*`").FindAllString(s.section(title), -1)
 	at := slices.IndexFunc(codes, func(code string) bool { return strings.HasPrefix(code, "`"+prefix) })
@@ -217,10 +217,10 @@ func (s *site) quote(title, prefix string) string {
 func (s *site) install(changes ...string) {
 	s.t.Helper()
 	// The longer Raft timeout prevents elections in the middle of a command on a busy machine.
-	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})), "raft: {", "raft: {timeout: 1s, ")...).Replace
+	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(sampleFeature("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})), "raft: {", "raft: {timeout: 1s, ")...).Replace
 	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
 	s.sh(adapt(blocks[0] + blocks[1]))
-	s.until(on("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
+	s.waitForCount(onMachines("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
 	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")
 }
 
@@ -231,21 +231,21 @@ func (s *site) signLicense(features ...dev.SampleFeature) string {
 	if err := vendor.MakeVendor(); err != nil {
 		s.t.Fatal(err)
 	}
-	document := write(s.t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))))
+	document := writeTempFile(s.t, "floating.txt", string(dev.SampleLicense("L-1", dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))))
 	s.sh("seatkeeper license sign " + document + " --out floating.lic --key " + vendor.Vendor.SignerFile)
 	return vendor.Vendor.VerifierKey
 }
 
 // addMachineByHand follows the manual's section "Add a machine by hand".
-func (s *site) setUp(machine int) {
+func (s *site) addMachineByHand(machine int) {
 	s.t.Helper()
 	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Add a machine by hand"), "")+
 		"\nSEATKEEPER_ADDR=$SEATKEEPER_ADDR,https://node-4.example.com:7800", "node-4", fmt.Sprint("node-", machine)))
 }
 
 // makeLeader makes a machine the leader.
-func (s *site) lead(machine int) {
+func (s *site) makeLeader(machine int) {
 	s.t.Helper()
 	name := fmt.Sprint("node-", machine)
-	s.until("seatkeeper operator raft transfer-leader "+name+" || true; seatkeeper operator autopilot state", "Leader: "+name, 1)
+	s.waitForCount("seatkeeper operator raft transfer-leader "+name+" || true; seatkeeper operator autopilot state", "Leader: "+name, 1)
 }

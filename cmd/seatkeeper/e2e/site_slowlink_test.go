@@ -24,10 +24,10 @@ func (s *site) signLargeLicense(id string) int {
 	}
 	var features []dev.SampleFeature
 	for i := range 1000 {
-		features = append(features, licensed(fmt.Sprintf("%s-%050d", strings.ToLower(id), i), 5, lease.Profile{Lifespan: time.Minute, Grace: time.Minute}))
+		features = append(features, sampleFeature(fmt.Sprintf("%s-%050d", strings.ToLower(id), i), 5, lease.Profile{Lifespan: time.Minute, Grace: time.Minute}))
 	}
 	text := dev.SampleLicense(id, dev.DevVendorName, features, time.Now().AddDate(0, 0, -1))
-	s.sh("rm -f large.lic; seatkeeper license sign " + write(s.t, "large.txt", string(text)) + " --out large.lic --key " + vendor.Vendor.SignerFile)
+	s.sh("rm -f large.lic; seatkeeper license sign " + writeTempFile(s.t, "large.txt", string(text)) + " --out large.lic --key " + vendor.Vendor.SignerFile)
 	return len(text)
 }
 
@@ -57,13 +57,13 @@ func (s *site) lastIndex(machine int) (index int) {
 func TestSiteNodeCatchesUpOverSlowLink(t *testing.T) {
 	s := newSite(t)
 	s.install()
-	s.healthy(3)
-	s.lead(1)
-	s.sh(on("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /"), 3))
+	s.waitUntilHealthy(3)
+	s.makeLeader(1)
+	s.sh(onMachines("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /"), 3))
 	size := s.signLargeLicense("L-2")
 	s.sh("for i in 1 2 3 4 5 6; do seatkeeper license apply large.lic --replace; done")
 	sent := s.limitTrafficTo(3)
-	s.sh(on("systemctl start seatkeeper", 3))
+	s.sh(onMachines("systemctl start seatkeeper", 3))
 	s.step("catch up", func() {
 		goal := s.lastIndex(1)
 		eventually(t, "node 3 has the leader's log", func() error {
@@ -75,7 +75,7 @@ func TestSiteNodeCatchesUpOverSlowLink(t *testing.T) {
 		})
 	})
 	t.Logf("%d bytes sent for six licenses of %d bytes", sent(), size)
-	s.until("seatkeeper members | grep node-3 | grep -c 'yes$'", "1", 1)
+	s.waitForCount("seatkeeper members | grep node-3 | grep -c 'yes$'", "1", 1)
 	if out, _ := s.try("seatkeeper doctor"); strings.Contains(out, "lag/stalled") || !strings.Contains(out, "marked as a tie-breaker: node-3") {
 		t.Errorf("doctor:\n%s", out)
 	}

@@ -15,43 +15,43 @@ import (
 
 var dnsLate = flag.Duration("dns-late", 2*time.Second, "how long DNS stays away after a site's power cut")
 
-const journal = "cat /var/log/journal"
+const printJournal = "cat /var/log/journal"
 
 // singleNodeChanges are the replacements that make site.install set up a single node.
-var alone = []string{" node-2.example.com node-3.example.com", "", "bootstrap_expect: 3\njoin", "bootstrap_expect: 1\n#join"}
+var singleNodeChanges = []string{" node-2.example.com node-3.example.com", "", "bootstrap_expect: 3\njoin", "bootstrap_expect: 1\n#join"}
 
 func TestSiteComesBackAfterAPowerCut(t *testing.T) {
 	s := newSite(t)
-	s.sh(on("mkdir /var/disk /var/lib/seatkeeper; mount -t tmpfs disk /var/disk; mount --bind /var/disk /var/lib/seatkeeper", 1))
+	s.sh(onMachines("mkdir /var/disk /var/lib/seatkeeper; mount -t tmpfs disk /var/disk; mount --bind /var/disk /var/lib/seatkeeper", 1))
 	s.install()
-	s.healthy(3)
+	s.waitUntilHealthy(3)
 
 	// After the power cut, DNS is unavailable for all nodes. In addition, node 1 lacks its disk, node 2 lacks its network
 	// address, and the clock of node 3 is behind.
-	s.sh(on("systemctl power-cut", 1, 2, 3) + "\n: >/etc/hosts")
-	s.sh(on("umount /var/lib/seatkeeper", 1))
-	s.sh(on("ip address flush eth0; "+editConfig("s/0.0.0.0/10.9.0.2/"), 2))
+	s.sh(onMachines("systemctl power-cut", 1, 2, 3) + "\n: >/etc/hosts")
+	s.sh(onMachines("umount /var/lib/seatkeeper", 1))
+	s.sh(onMachines("ip address flush eth0; "+editConfig("s/0.0.0.0/10.9.0.2/"), 2))
 	s.redateCertificate("node-3", *dnsLate+2*time.Second)
-	s.sh(on("systemctl boot", 1, 2, 3))
-	s.until(on("grep -m1 'waiting to start' /var/log/journal", 1, 2, 3), "\n", 3)
-	s.sh(on("systemctl stop seatkeeper; systemctl boot; ip address add 10.9.0.2/16 dev eth0", 2))
+	s.sh(onMachines("systemctl boot", 1, 2, 3))
+	s.waitForCount(onMachines("grep -m1 'waiting to start' /var/log/journal", 1, 2, 3), "\n", 3)
+	s.sh(onMachines("systemctl stop seatkeeper; systemctl boot; ip address add 10.9.0.2/16 dev eth0", 2))
 	elapse(t, *dnsLate)
 	s.step("from DNS to a leader", func() {
 		s.resolveTo("10.9.0")
-		s.until("seatkeeper leases", " ann ", 1)
+		s.waitForCount("seatkeeper leases", " ann ", 1)
 	})
-	if files := s.sh(on("ls -A /var/lib/seatkeeper", 1)); files != "" {
+	if files := s.sh(onMachines("ls -A /var/lib/seatkeeper", 1)); files != "" {
 		t.Fatalf("the node created new data in the mount point of its missing disk:\n%s", files)
 	}
-	s.sh(on("mount --bind /var/disk /var/lib/seatkeeper", 1))
-	s.healthy(3)
+	s.sh(onMachines("mount --bind /var/disk /var/lib/seatkeeper", 1))
+	s.waitUntilHealthy(3)
 
-	s.lead(1)
+	s.makeLeader(1)
 	s.sh("ip link set node-3 nomaster")
-	s.until("seatkeeper members", " failed ", 1)
+	s.waitForCount("seatkeeper members", " failed ", 1)
 	s.step("from a healed partition to a correct status", func() {
 		s.sh("ip link set node-3 master lan")
-		s.until("seatkeeper status", " follower ", 2)
+		s.waitForCount("seatkeeper status", " follower ", 2)
 	})
 }
 
@@ -85,94 +85,94 @@ func copyPair(pair, machine string) string {
 func TestSiteFollowsItsHostNamesToNewAddresses(t *testing.T) {
 	s := newSite(t)
 	s.install()
-	s.healthy(3)
-	s.sh(on("systemctl power-cut; ip address flush eth0; ip address add 10.9.1.$i/16 dev eth0; systemctl boot", 1, 2, 3))
-	s.until(on(journal, 1, 2, 3), " ready:", 3)
+	s.waitUntilHealthy(3)
+	s.sh(onMachines("systemctl power-cut; ip address flush eth0; ip address add 10.9.1.$i/16 dev eth0; systemctl boot", 1, 2, 3))
+	s.waitForCount(onMachines(printJournal, 1, 2, 3), " ready:", 3)
 	s.step("from corrected names to a healthy cluster", func() {
 		s.resolveTo("10.9.1")
-		s.until(on(journal, 1, 2, 3), "advertised host name resolves to a new address", 3)
-		s.healthy(3)
+		s.waitForCount(onMachines(printJournal, 1, 2, 3), "advertised host name resolves to a new address", 3)
+		s.waitUntilHealthy(3)
 	})
 }
 
 func TestSiteGrowsFromOneNodeToFive(t *testing.T) {
 	s := newSite(t)
-	s.install(alone...)
+	s.install(singleNodeChanges...)
 	s.step("one to three", func() {
-		s.sh(on(editConfig("s/expect: 1/expect: 3/; s/#join/join/"), 1))
-		s.setUp(2)
-		s.setUp(3)
-		s.healthy(3)
+		s.sh(onMachines(editConfig("s/expect: 1/expect: 3/; s/#join/join/"), 1))
+		s.addMachineByHand(2)
+		s.addMachineByHand(3)
+		s.waitUntilHealthy(3)
 	})
 	s.step("three to five", func() {
-		s.sh(on(editConfig("s/expect: 3/expect: 5/"), 1, 2, 3))
-		s.setUp(4)
-		s.setUp(5)
-		s.healthy(5)
+		s.sh(onMachines(editConfig("s/expect: 3/expect: 5/"), 1, 2, 3))
+		s.addMachineByHand(4)
+		s.addMachineByHand(5)
+		s.waitUntilHealthy(5)
 	})
 }
 
 func TestSiteServesFromALargeDiskThatIs95PercentFull(t *testing.T) {
 	s := newSite(t)
 	// The image is sparse, and fallocate writes nothing into it.
-	if _, err := s.try(on(`truncate -s 200G /var/image; mkfs.ext4 -q -m 0 -N 1000 -O ^has_journal,^resize_inode /var/image
+	if _, err := s.try(onMachines(`truncate -s 200G /var/image; mkfs.ext4 -q -m 0 -N 1000 -O ^has_journal,^resize_inode /var/image
 		mount -o loop /var/image /var/lib`, 1)); err != nil {
 		t.Skip("needs a loop device: ", err)
 	}
-	s.until(on("fallocate -l 189G /var/lib/other; df /var/lib", 1), " 95% ", 1)
-	s.install(alone...)
-	s.until("seatkeeper checkout cad --user bob --host ws2; seatkeeper status", "alarm", 0)
+	s.waitForCount(onMachines("fallocate -l 189G /var/lib/other; df /var/lib", 1), " 95% ", 1)
+	s.install(singleNodeChanges...)
+	s.waitForCount("seatkeeper checkout cad --user bob --host ws2; seatkeeper status", "alarm", 0)
 }
 
 func TestSiteRoutineMaintenanceWorksAsDocumented(t *testing.T) {
 	const auditLog = "/var/log/seatkeeper/audit"
 	s := newSite(t)
 	s.install("acl: {", "audit: {file: "+auditLog+"}\nlog: {format: json}\nacl: {")
-	s.healthy(3)
-	s.until(on(journal, 1), ":{}", 0)
+	s.waitUntilHealthy(3)
+	s.waitForCount(onMachines(printJournal, 1), ":{}", 0)
 	s.step("lost tokens", func() {
-		s.lead(2)
-		s.sh(on(s.blocks("Recover from lost admin tokens")[0]+" >/root/admin.token", 2))
+		s.makeLeader(2)
+		s.sh(onMachines(s.blocks("Recover from lost admin tokens")[0]+" >/root/admin.token", 2))
 	})
 	s.step("certificate and audit log", func() {
 		const page = "Rotate certificates"
-		s.sh("(cd pki; " + s.quote(page, "seatkeeper tls") + ")\n" + copyPair("pki/node-1", "node-1"))
-		s.sh(on("mv "+auditLog+" /var/log/old;"+s.quote(page, "systemctl"), 1))
-		s.until(on("seatkeeper audit verify /var/log/old "+auditLog, 1), "ok:", 1)
-		s.until(on(journal, 1), "config reloaded", 1)
-		s.until(on(journal, 1), "failed to reload", 0)
+		s.sh("(cd pki; " + s.inlineCommand(page, "seatkeeper tls") + ")\n" + copyPair("pki/node-1", "node-1"))
+		s.sh(onMachines("mv "+auditLog+" /var/log/old;"+s.inlineCommand(page, "systemctl"), 1))
+		s.waitForCount(onMachines("seatkeeper audit verify /var/log/old "+auditLog, 1), "ok:", 1)
+		s.waitForCount(onMachines(printJournal, 1), "config reloaded", 1)
+		s.waitForCount(onMachines(printJournal, 1), "failed to reload", 0)
 	})
-	s.sh(s.quote("Upgrade a cluster", "seatkeeper operator upgrade"))
-	s.sh(s.quote("Upgrade a cluster", "seatkeeper snapshot"))
+	s.sh(s.inlineCommand("Upgrade a cluster", "seatkeeper operator upgrade"))
+	s.sh(s.inlineCommand("Upgrade a cluster", "seatkeeper snapshot"))
 	s.step("two clusters share a gossip key", func() {
-		setUp, rotate := s.blocks("Add a machine by hand"), s.quote("Two clusters share their gossip", "seatkeeper")
+		setUp, rotate := s.blocks("Add a machine by hand"), s.inlineCommand("Two clusters share their gossip", "seatkeeper")
 		s.sh(setUp[0] + "\nsed -i 's/expect: 3/expect: 1/; s/^join/#join/' node-4.yaml" + setUp[1])
-		s.until(on("seatkeeper health --config "+nodeConfig, 4), "\n", 1)
-		s.sh(on(editConfig("s/expect: 1/expect: 0/; s/#join/join/")+"; systemctl restart seatkeeper", 4))
-		s.until("seatkeeper status", "belongs to another cluster", 1)
+		s.waitForCount(onMachines("seatkeeper health --config "+nodeConfig, 4), "\n", 1)
+		s.sh(onMachines(editConfig("s/expect: 1/expect: 0/; s/#join/join/")+"; systemctl restart seatkeeper", 4))
+		s.waitForCount("seatkeeper status", "belongs to another cluster", 1)
 		s.sh(rotate)
-		s.until("seatkeeper status", "belongs to another cluster", 0)
+		s.waitForCount("seatkeeper status", "belongs to another cluster", 0)
 
 		keys := s.sh("seatkeeper operator gossip list-keys")
-		s.sh(on("systemctl stop seatkeeper", 3))
+		s.sh(onMachines("systemctl stop seatkeeper", 3))
 		if out, err := s.try(rotate); err == nil || !strings.Contains(out, "start or remove it") {
 			t.Errorf("a rotation without node-3: %s", out)
 		}
-		s.sh(on("systemctl start seatkeeper", 3)) // with the old key in its config
-		s.healthy(3)
-		s.until("seatkeeper operator gossip list-keys", keys, 1)
-		s.until(on("SEATKEEPER_TOKEN_FILE=/root/admin.token seatkeeper doctor -q --config "+nodeConfig+" || true", 2), "WARN  gossip/key", 1)
+		s.sh(onMachines("systemctl start seatkeeper", 3)) // with the old key in its config
+		s.waitUntilHealthy(3)
+		s.waitForCount("seatkeeper operator gossip list-keys", keys, 1)
+		s.waitForCount(onMachines("SEATKEEPER_TOKEN_FILE=/root/admin.token seatkeeper doctor -q --config "+nodeConfig+" || true", 2), "WARN  gossip/key", 1)
 	})
 	s.step("another CA", func() {
-		trust := "\nfor i in 1 2 3; do scp pki/ca.pem node-$i:/etc/seatkeeper/ca.pem; done\n" + on("chown seatkeeper: /etc/seatkeeper/*; systemctl reload seatkeeper", 1, 2, 3)
+		trust := "\nfor i in 1 2 3; do scp pki/ca.pem node-$i:/etc/seatkeeper/ca.pem; done\n" + onMachines("chown seatkeeper: /etc/seatkeeper/*; systemctl reload seatkeeper", 1, 2, 3)
 		s.sh("seatkeeper tls ca create --dir next; cat next/ca.pem >>pki/ca.pem" + trust)
 		s.sh("for i in 1 2 3; do seatkeeper tls cert create node-$i --dir next --host node-$i.example.com; " + copyPair("next/node-$i", "node-$i") + "; done")
 		s.sh("cp next/ca.pem pki" + trust)
-		s.healthy(3)
+		s.waitUntilHealthy(3)
 	})
 	s.step("configuration mistakes", func() {
-		s.sh(on(editConfig("/trusted_keys/d")+"; systemctl reload seatkeeper", 1, 2, 3))
-		s.until("! seatkeeper license apply floating.lic", "seatkeeper license trust", 1)
-		s.until(on("chown root "+nodeConfig+"; ! systemctl restart seatkeeper", 3), "chown seatkeeper: "+nodeConfig, 1)
+		s.sh(onMachines(editConfig("/trusted_keys/d")+"; systemctl reload seatkeeper", 1, 2, 3))
+		s.waitForCount("! seatkeeper license apply floating.lic", "seatkeeper license trust", 1)
+		s.waitForCount(onMachines("chown root "+nodeConfig+"; ! systemctl restart seatkeeper", 3), "chown seatkeeper: "+nodeConfig, 1)
 	})
 }

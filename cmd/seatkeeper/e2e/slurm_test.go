@@ -46,7 +46,7 @@ var slurmPrograms = []string{"slurmctld", "slurmd", "sbatch", "munged"}
 
 // SEATKEEPER_SLURM_JOBS sets the number of jobs that compete for the seats. "make test-slurm" uses 500.
 func TestSlurmStartsNoJobBeforeItsSeatsAreBooked(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	if os.Getenv("IN_FARM_NAMESPACES") == "" {
 		t.Parallel()
 		rerunInNamespaces(t, slurmPrograms...)
@@ -58,10 +58,10 @@ func TestSlurmStartsNoJobBeforeItsSeatsAreBooked(t *testing.T) {
 	}
 	onBothFarms(t, func(t *testing.T, f *farm) {
 		startSlurm(t, f)
-		t.Run("many jobs", func(t *testing.T) { slurmRunsMany(t, f, jobs) })
+		t.Run("many jobs", func(t *testing.T) { testSlurmManyJobs(t, f, jobs) })
 		if !f.mirrored {
-			t.Run("many refused jobs", func(t *testing.T) { slurmRefusesMany(t, f, jobs) })
-			t.Run("requeued, killed, refused", func(t *testing.T) { slurmRequeues(t, f) })
+			t.Run("many refused jobs", func(t *testing.T) { testSlurmManyDeniedJobs(t, f, jobs) })
+			t.Run("requeued, killed, refused", func(t *testing.T) { testSlurmRequeue(t, f) })
 		}
 	})
 }
@@ -96,21 +96,21 @@ func startSlurm(t *testing.T, f *farm) {
 
 // configureSlurm writes slurm.conf and starts munged, which all of Slurm's programs need.
 func configureSlurm(t *testing.T, f *farm, conf string) {
-	f.put("slurm.conf", strings.ReplaceAll(conf, "FARM", f.dir))
+	f.writeScript("slurm.conf", strings.ReplaceAll(conf, "FARM", f.dir))
 	f.sh(t, 0, "umask 077; mkdir state spool; head -c 128 /dev/urandom >munge.key")
 	f.scriptEnv = append(slices.Clip(f.scriptEnv), "export SLURM_CONF="+f.dir+"/slurm.conf") // Slurm does not pass it to the prolog
-	f.settings("")
-	f.daemon(t, "munged --foreground --force --key-file=$PWD/munge.key --socket=$PWD/munge --pid-file=$PWD/munge.pid --seed-file=$PWD/munge.seed", "test -S munge")
+	f.writeSettings("")
+	f.startDaemon(t, "munged --foreground --force --key-file=$PWD/munge.key --socket=$PWD/munge --pid-file=$PWD/munge.pid --seed-file=$PWD/munge.seed", "test -S munge")
 }
 
 func startSlurmDaemons(t *testing.T, f *farm) {
-	f.daemon(t, "slurmctld -D", "scontrol ping | grep UP")
-	f.daemon(t, "slurmd -D", "sinfo --noheader --format=%t | grep -x idle")
+	f.startDaemon(t, "slurmctld -D", "scontrol ping | grep UP")
+	f.startDaemon(t, "slurmd -D", "sinfo --noheader --format=%t | grep -x idle")
 }
 
 // testSlurmManyJobs submits jobs that run two programs each, while all seats are in use outside Slurm. After the seats are
 // released, every job must succeed, and no more jobs may run at once than there are seats.
-func slurmRunsMany(t *testing.T, f *farm, jobs int) {
+func testSlurmManyJobs(t *testing.T, f *farm, jobs int) {
 	leave := f.occupy(t, farmSeats)
 	f.sh(t, 0, fmt.Sprintf(`touch steps; sbatch --array=1-%d --licenses=other:1,solver --output=/dev/null \
 		--wrap='echo begins >>steps; solve sleep 0.3 && solve true; echo ends=$? >>steps'`, jobs))
@@ -136,7 +136,7 @@ func slurmRunsMany(t *testing.T, f *farm, jobs int) {
 }
 
 // testSlurmManyDeniedJobs submits jobs that can never get their seats. Each prolog's exit races with Slurm, which kills it.
-func slurmRefusesMany(t *testing.T, f *farm, jobs int) {
+func testSlurmManyDeniedJobs(t *testing.T, f *farm, jobs int) {
 	array := strings.TrimSpace(f.sh(t, 0, fmt.Sprintf("sbatch --parsable --array=1-%d --licenses=solver:%d --output=/dev/null --wrap='touch ran'", jobs, farmSeats+1)))
 	tasks := "squeue --noheader --array --states=all --jobs=" + array + " --Format='State:0 ,RestartCnt:0'"
 	for n := 1; n <= jobs; n += 10 {
@@ -148,9 +148,9 @@ func slurmRefusesMany(t *testing.T, f *farm, jobs int) {
 	f.sh(t, 0, "test ! -e ran")
 }
 
-func slurmRequeues(t *testing.T, f *farm) {
+func testSlurmRequeue(t *testing.T, f *farm) {
 	leave := f.occupy(t, farmSeats-1)
-	f.settings("WAIT=10ms")
+	f.writeSettings("WAIT=10ms")
 	submit := func(licenses, script string) string {
 		return strings.TrimSpace(f.sh(t, 0, "sbatch --parsable --output=/dev/null --licenses="+licenses+" --wrap='"+script+"'"))
 	}
@@ -184,7 +184,7 @@ func TestSlurmAppliesSamePolicyAsRunCommand(t *testing.T) {
 	}
 	f := startSecureFarm(t)
 	startSlurm(t, f.farm)
-	f.settings("WAIT=10ms")
+	f.writeSettings("WAIT=10ms")
 	f.comparePolicies(t, realScheduler{
 		submit:    `slurm/sync; sbatch --parsable --output=/dev/null --comment=mine --account=wing --licenses=solver:$SEATS job`,
 		cycle:     `slurm/sync`,
@@ -195,7 +195,7 @@ func TestSlurmAppliesSamePolicyAsRunCommand(t *testing.T) {
 		reason:    `scontrol show job $JOB | grep 'Comment=mine '`,
 	})
 	t.Run("outage", func(t *testing.T) {
-		f.settings("WAIT=10ms SEATKEEPER_TIMEOUT=1s")
+		f.writeSettings("WAIT=10ms SEATKEEPER_TIMEOUT=1s")
 		for _, n := range f.Nodes {
 			n.Kill()
 		}

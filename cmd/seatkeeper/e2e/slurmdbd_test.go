@@ -28,11 +28,11 @@ StorageUser=root
 func startSlurmWithDatabase(t *testing.T, f *farm) {
 	const database = " --no-defaults --user=root --datadir=$PWD/database --innodb-log-file-size=8M --innodb-flush-log-at-trx-commit=0"
 	configureSlurm(t, f, slurmConf+slurmAccounting)
-	f.put("slurmdbd.conf", strings.ReplaceAll(slurmdbdConf, "FARM", f.dir))
+	f.writeScript("slurmdbd.conf", strings.ReplaceAll(slurmdbdConf, "FARM", f.dir))
 	f.sh(t, 0, "chmod 600 slurmdbd.conf && mariadb-install-db"+database)
-	f.daemon(t, "mariadbd"+database+" --skip-grant-tables --bind-address=127.0.0.1 --socket=$PWD/mariadb --log-error=$PWD/mariadbd.log",
+	f.startDaemon(t, "mariadbd"+database+" --skip-grant-tables --bind-address=127.0.0.1 --socket=$PWD/mariadb --log-error=$PWD/mariadbd.log",
 		"grep 'ready for connections' mariadbd.log")
-	f.daemon(t, "slurmdbd -D", "sacctmgr show cluster")
+	f.startDaemon(t, "slurmdbd -D", "sacctmgr show cluster")
 	f.sh(t, 0, "sacctmgr --immediate add cluster lab && sacctmgr --immediate add cluster annex")
 	startSlurmDaemons(t, f)
 }
@@ -49,7 +49,7 @@ func TestSlurmRemoteLicensesAreBookedAndSynced(t *testing.T) {
 	const entry = "version: 1.0\ncount: 10\nexpiry: never\n\n"
 	f.applyLicense(t, "remote", "feature: FlowSim\nserial: flow\n"+entry+"feature: shared\nserial: shared\n"+entry)
 	startSlurmWithDatabase(t, f)
-	f.settings("FEATURES='FlowSim shared unlisted'")
+	f.writeSettings("FEATURES='FlowSim shared unlisted'")
 	for _, resource := range []string{
 		"name=FlowSim count=10 cluster=lab percentallowed=100",
 		"name=shared count=10 cluster=lab,annex percentallowed=50",

@@ -24,10 +24,10 @@ var surfaceOf = flag.String("surface-of", "", "record the surface of this commit
 
 // nonPublicReportNames matches the released Go names that aggregated a server's reports, and that may be removed. The manual
 // never listed them as public, and no package for vendors exposes them.
-var serverReports = regexp.MustCompile(`^go (usage\.|lease\.(SumUsage|Usage(Sum|By|Point|Groups)|By|Concurrency|Unserved|ServedWithin|Denial(Record|ID)|(Book|Frozen)\.UsageGroups))`)
+var nonPublicReportNames = regexp.MustCompile(`^go (usage\.|lease\.(SumUsage|Usage(Sum|By|Point|Groups)|By|Concurrency|Unserved|ServedWithin|Denial(Record|ID)|(Book|Frozen)\.UsageGroups))`)
 
 // neverServedPath is in the first release's list only because the dashboard probed for it. No node ever served it.
-const neverServed = "path /v1/borrows"
+const neverServedPath = "path /v1/borrows"
 
 // A release's surface is its public interface: commands, flags, config keys, routes, metrics, and Go and C declarations. The
 // current build must keep every item that testdata/released lists for an earlier release.
@@ -36,10 +36,10 @@ func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	if *surfaceOf != "" {
 		recordSurface(t, *surfaceOf)
 	}
-	today := surface(t, "../../..", programUnderTest(t))
-	for _, list := range textsOf(t, "testdata/released/*/surface.txt") {
+	today := publicSurface(t, "../../..", programUnderTest(t))
+	for _, list := range readSourceFiles(t, "testdata/released/*/surface.txt") {
 		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
-			if _, there := slices.BinarySearch(today, item); !there && item != neverServed && !serverReports.MatchString(item) {
+			if _, there := slices.BinarySearch(today, item); !there && item != neverServedPath && !nonPublicReportNames.MatchString(item) {
 				t.Errorf("%s was released and is gone: leave an alias", item)
 			}
 		}
@@ -53,20 +53,20 @@ func recordSurface(t *testing.T, commit string) {
 		t.Fatalf("%s already exists, and a released set is never changed", file)
 	}
 	recorded := map[string]bool{}
-	for _, list := range textsOf(t, releasedDir+"/*/surface.txt") {
+	for _, list := range readSourceFiles(t, releasedDir+"/*/surface.txt") {
 		for item := range strings.SplitSeq(list, "\n") {
 			recorded[item] = true
 		}
 	}
 	binary := releasedBuild(t, commit)
-	added := slices.DeleteFunc(surface(t, filepath.Dir(binary), binary), func(item string) bool { return recorded[item] })
+	added := slices.DeleteFunc(publicSurface(t, filepath.Dir(binary), binary), func(item string) bool { return recorded[item] })
 	if err := os.WriteFile(file, []byte(strings.Join(added, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // publicSurface returns the sorted public interface of a source tree and of the program that was built from it.
-func surface(t *testing.T, root, program string) (list []string) {
+func publicSurface(t *testing.T, root, program string) (list []string) {
 	collect := func(text, pattern, form string) {
 		re := regexp.MustCompile(pattern)
 		for _, at := range re.FindAllStringSubmatchIndex(text, -1) {
@@ -84,35 +84,35 @@ func surface(t *testing.T, root, program string) (list []string) {
 	}
 	pages := t.TempDir()
 	output("man", pages)
-	for file, text := range textsOf(t, pages+"/*.1") {
+	for file, text := range readSourceFiles(t, pages+"/*.1") {
 		command := strings.TrimSuffix(filepath.Base(file), ".1")
 		own, _, _ := strings.Cut(text, "OPTIONS INHERITED")
 		list = append(list, "command "+command)
 		collect(own, `\\fB(-[\w-]+)\\fP`, "flag "+command+" $1")
 	}
 	collect(output("config", "show"), `(?m)^([a-z]\S*) `, "key $1")
-	for _, text := range textsOf(t, root+"/docs/reference/metrics.md") { // another test compares it with running nodes
+	for _, text := range readSourceFiles(t, root+"/docs/reference/metrics.md") { // another test compares it with running nodes
 		collect(text, "(?m)^\\| `(seatkeeper_\\w+)` \\| (\\w+)", "metric $1 $2")
 	}
-	for _, text := range textsOf(t, root+"/rpc/proto/gateway.yaml") {
+	for _, text := range readSourceFiles(t, root+"/rpc/proto/gateway.yaml") {
 		collect(text, `(get|put|post|patch|delete): "?(/[^"{,} ]+)`, "route $1 $2")
 		collect(text, `(?:get|post): "?(/[^"{,} ]+)`, "path $1")
 	}
-	for _, text := range textsOf(t, root+"/rpc/*.go", root+"/rpc/agent/*.go", root+"/rpc/console/*.go", root+"/rpc/diagnosis/*.go") {
+	for _, text := range readSourceFiles(t, root+"/rpc/*.go", root+"/rpc/agent/*.go", root+"/rpc/console/*.go", root+"/rpc/diagnosis/*.go") {
 		collect(text, `"(?:[A-Z]+ )?(/(?:v1/|\.well-known/|debug/|livez|readyz|metrics|ui/)[\w/.-]*)"`, "path $1")
 	}
-	for _, text := range textsOf(t, root+"/rpc/proto/seatkeeper/v1/*.proto") {
+	for _, text := range readSourceFiles(t, root+"/rpc/proto/seatkeeper/v1/*.proto") {
 		for _, block := range regexp.MustCompile(`(?ms)^(?:message|service|enum) (\w+) \{$(.*?)^\}`).FindAllStringSubmatch(text, -1) {
 			collect(block[2], `(?m)^ +rpc (\w+)`, "call "+block[1]+".$1")
 			collect(block[2], `(?m)^ +(\w[^=/\n]* = \d+)`, "field "+block[1]+" $1")
 		}
 	}
-	for _, text := range textsOf(t, root+"/cmd/seatkeeper/internal/notify/conditions.go", root+"/cmd/seatkeeper/internal/notify/hook.go") {
+	for _, text := range readSourceFiles(t, root+"/cmd/seatkeeper/internal/notify/conditions.go", root+"/cmd/seatkeeper/internal/notify/hook.go") {
 		collect(text, `kind\w+ += "(\w+)"`, "notification kind $1")
 		collect(text, `json:"(\w+)`, "notification field $1")
 		collect(text, `"(SEATKEEPER_NOTICE_\w+)=`, "notification variable $1")
 	}
-	for _, text := range textsOf(t, root+"/cmd/seatkeeper/internal/gate/*.go") {
+	for _, text := range readSourceFiles(t, root+"/cmd/seatkeeper/internal/gate/*.go") {
 		collect(text, `"(seatkeeper\.dev/[\w-]+)"`, "annotation $1")
 	}
 	list = append(list, cDeclarations(t, root)...)
@@ -144,7 +144,7 @@ func cDeclarations(t *testing.T, root string) (list []string) {
 }
 
 // readSourceFiles returns the contents of the files that match the patterns, by file name. It skips test files.
-func textsOf(t *testing.T, patterns ...string) map[string]string {
+func readSourceFiles(t *testing.T, patterns ...string) map[string]string {
 	texts := map[string]string{}
 	for _, pattern := range patterns {
 		names, err := filepath.Glob(pattern)
@@ -181,7 +181,7 @@ func (s sourceImporter) Import(path string) (*types.Package, error) {
 	if s.known[path] == nil {
 		set := token.NewFileSet()
 		var files []*ast.File
-		for name, text := range textsOf(s.t, filepath.Join(s.root, dir, "*.go")) {
+		for name, text := range readSourceFiles(s.t, filepath.Join(s.root, dir, "*.go")) {
 			file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
 			if err != nil {
 				s.t.Fatal(err)

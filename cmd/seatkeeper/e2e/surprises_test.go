@@ -18,7 +18,7 @@ import (
 
 // commandCases are command lines whose meaning is easy to get wrong. They run in order on one cluster. Each pattern must match
 // the output, in which the lines from stderr begin with "err: ".
-var surprises = []struct {
+var commandCases = []struct {
 	name, script string
 	code         int
 	patterns     []string
@@ -89,19 +89,19 @@ var surprises = []struct {
 }
 
 func TestCLIHandlesFlagPipeAndTypoEdgeCases(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	if _, err := exec.LookPath("script"); err != nil {
 		t.Skip("the terminal cases need script, from util-linux")
 	}
 	s := startSecure(t, nil)
-	settings := s.settings("ann", "")
-	leader := s.ready(settings)
+	settings := s.clientEnv("ann", "")
+	leader := s.waitForLeader(settings)
 	token, _ := s.cli(0, settings, "acl", "bootstrap")
 	settings["SEATKEEPER_TOKEN"] = strings.TrimSpace(token)
-	laptop := licensed("laptop", 2, lease.Profiles["default"])
+	laptop := sampleFeature("laptop", 2, lease.Profiles["default"])
 	laptop.Borrow = "168h"
-	s.applyLicense(settings, laptop, licensed("cad", 10, lease.Profiles["default"]), licensed("mesh", 2, lease.Profiles["default"]))
+	s.applyLicense(settings, laptop, sampleFeature("cad", 10, lease.Profiles["default"]), sampleFeature("mesh", 2, lease.Profiles["default"]))
 	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
 	settings["SEATKEEPER_ADDR"], settings["LICENSE"], settings["CONFIG"] = "https://"+follower.API, filepath.Join(s.Dir, "story.lic"), follower.Config
 
@@ -114,7 +114,7 @@ func TestCLIHandlesFlagPipeAndTypoEdgeCases(t *testing.T) {
 	for name, value := range settings {
 		env = append(env, name+"="+value)
 	}
-	for _, c := range surprises {
+	for _, c := range commandCases {
 		var stderr strings.Builder
 		cmd := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", c.script)
 		cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &stderr

@@ -23,20 +23,20 @@ import (
 )
 
 // installUmbraLicense installs a license with seats of mesh for a second tenant, umbra.
-func (s *story) licenseUmbra(t *testing.T, count int) {
+func (s *story) installUmbraLicense(t *testing.T, count int) {
 	t.Helper()
-	document := dev.SampleLicense("lic-umbra", s.Vendor.Name, []dev.SampleFeature{licensed("mesh", count, longProfile)}, time.Now().AddDate(0, 0, -1))
+	document := dev.SampleLicense("lic-umbra", s.Vendor.Name, []dev.SampleFeature{sampleFeature("mesh", count, longTTLProfile)}, time.Now().AddDate(0, 0, -1))
 	umbra := strings.Replace(string(document), "tenant: "+lease.DefaultTenant, "tenant: umbra", 1)
-	s.apply(t, s.signed(t, write(t, "umbra.txt", umbra)))
+	s.applyLicenseFile(t, s.signDocument(t, writeTempFile(t, "umbra.txt", umbra)))
 }
 
 // A tenant may have 60 requests in flight by default. Its 50 concurrent clients must therefore never be rejected as overloaded,
 // even while another tenant occasionally checks out a seat.
 func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	const clients, each = 50, 60
-	s := startStory(t, licensed("cad", 10, longProfile))
-	s.licenseUmbra(t, clients)
+	s := startStory(t, sampleFeature("cad", 10, longTTLProfile))
+	s.installUmbraLicense(t, clients)
 	leader := s.leader(t)
 	var served atomic.Int64
 	// asks repeatedly checks out a seat of a tenant and checks it in.
@@ -101,12 +101,12 @@ func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
 // Clients send requests for thousands of tenants that have no license, with a new name each time. No request of a real tenant may
 // be rejected meanwhile, and the tenant commands must show the unknown tenants separately from the real ones.
 func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
-	inFull(t)
-	s := startStory(t, licensed("cad", 100, longProfile))
-	s.licenseUmbra(t, 3)
+	skipIfShort(t)
+	s := startStory(t, sampleFeature("cad", 100, longTTLProfile))
+	s.installUmbraLicense(t, 3)
 	leader := s.leader(t)
 
-	stop := s.quiet(t)
+	stop := s.startNormalClient(t)
 	const askers, each = 48, 60
 	var answered, turnedAway atomic.Int64
 	var g errgroup.Group

@@ -18,7 +18,7 @@ import (
 )
 
 // unsharedEntry returns a license entry for a feature that never expires and whose seats are not shared.
-func block(feature string, count int, lines ...string) string {
+func unsharedEntry(feature string, count int, lines ...string) string {
 	return fmt.Sprintf("feature: %s\nversion: 1\ncount: %d\nexpiry: never\nserial: %[1]s\nshare: none\n%[3]s\n", feature, count, strings.Join(lines, "\n"))
 }
 
@@ -45,7 +45,7 @@ func wantWords(t *testing.T, what, text string, words ...string) {
 const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
 
 func TestReleasedSDKsAcceptNewLicenseTerms(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	for _, commit := range sdkReleases {
 		t.Run(commit[:7], func(t *testing.T) {
@@ -56,9 +56,9 @@ func TestReleasedSDKsAcceptNewLicenseTerms(t *testing.T) {
 
 func acceptsTheNewVendorTerms(t *testing.T, program string) {
 	s := startSite(t, t.TempDir(), "other")
-	s.applyLicense(t, "terms", block("cad", 1, newTerms))
+	s.applyLicense(t, "terms", unsharedEntry("cad", 1, newTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
-	s.expect(t, 0, "policy apply "+write(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
+	s.expect(t, 0, "policy apply "+writeTempFile(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
 
 	cmd := exec.CommandContext(t.Context(), program, s.Address(), s.Vendor.VerifierKey, t.TempDir())
 	cmd.Env = dev.WithoutSettings(os.Environ())
@@ -71,13 +71,13 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 // The leader runs the current build, while the followers keep the cluster at log version 4. Requests and license terms that need
 // a newer log version must be rejected, and all others must work.
 func TestUpgradedLeaderRejectsNewFeaturesAtLogVersion4(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startRelease(t, version4Release)
-	s.applyLicense(t, "plain", block("cad", 10, "borrow: 96h"))
+	s.applyLicense(t, "plain", unsharedEntry("cad", 10, "borrow: 96h"))
 	_, version, _ := run(t, nil, "version")
-	upgraded := s.leaderLast(t)[0]
-	s.upgrade(t, upgraded, programUnderTest(t), strings.Fields(version)[1], thisVersion)
+	upgraded := s.nodesLeaderLast(t)[0]
+	s.upgradeNode(t, upgraded, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
 	eventually(t, "the upgraded node leads", func() error {
 		if s.leader(t) == upgraded {
 			return nil
@@ -89,8 +89,8 @@ func TestUpgradedLeaderRejectsNewFeaturesAtLogVersion4(t *testing.T) {
 	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true") // as every program with vendor keys does
 	s.checkInKeepsABorrowedSeat(t)
 
-	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + block("mesh", 1, newTerms)
-	s.expect(t, cli.ExitError1, "license apply "+s.signed(t, write(t, "terms.txt", document)), string(client.NotUpgraded))
+	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + unsharedEntry("mesh", 1, newTerms)
+	s.expect(t, cli.ExitError1, "license apply "+s.signDocument(t, writeTempFile(t, "terms.txt", document)), string(client.NotUpgraded))
 }
 
 // checkInKeepsABorrowedSeat checks that a check-in does not release borrowed seats. It needs 10 free seats of cad.
@@ -108,10 +108,10 @@ func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
 func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "cad")
-	s.applyLicense(t, "terms", block("lingers", 9, "linger: 1h", "borrow: 24h")+block("plain", 9)+block("capped", 9)+
-		block("twice", 4)+strings.NewReplacer("version: 1", "version: 2", "serial: ", "serial: 2").Replace(block("twice", 4))+
-		block("solver", 5, "profile: lifespan 4s grace 2s"))
-	s.expect(t, 0, "policy apply "+write(t, "policy.yaml", "max: [{feature: capped, per: user, seats: 1}]\nlinger: [{feature: plain, user: eve, time: 1h}]\n"))
+	s.applyLicense(t, "terms", unsharedEntry("lingers", 9, "linger: 1h", "borrow: 24h")+unsharedEntry("plain", 9)+unsharedEntry("capped", 9)+
+		unsharedEntry("twice", 4)+strings.NewReplacer("version: 1", "version: 2", "serial: ", "serial: 2").Replace(unsharedEntry("twice", 4))+
+		unsharedEntry("solver", 5, "profile: lifespan 4s grace 2s"))
+	s.expect(t, 0, "policy apply "+writeTempFile(t, "policy.yaml", "max: [{feature: capped, per: user, seats: 1}]\nlinger: [{feature: plain, user: eve, time: 1h}]\n"))
 
 	t.Run("check-in of a borrowed seat", s.checkInKeepsABorrowedSeat)
 
@@ -137,7 +137,7 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 	})
 
 	t.Run("a repeated checkout after a kill", func(t *testing.T) {
-		w := s.newWeb(t, "ann", nil)
+		w := s.newWebSession(t, "ann", nil)
 		req := w.checkoutRequest(&pb.Item{Feature: "plain", Count: 1})
 		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r != nil {
 			t.Fatal(r)
@@ -153,9 +153,9 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 	})
 
 	t.Run("wait_ms when a policy limit is reached", func(t *testing.T) {
-		holder, w := s.newWeb(t, "ann", nil), s.newWeb(t, "ann", nil)
+		holder, w := s.newWebSession(t, "ann", nil), s.newWebSession(t, "ann", nil)
 		holder.checkout(t, "capped", 1)
-		ask := func(waitMs int) (*refusalBody, error) {
+		ask := func(waitMs int) (*errorResponse, error) {
 			return post(t.Context(), w.http, s.Address(), "/v1/checkout", fmt.Sprintf(`{"feature":"capped","user":"ann","wait_ms":%d}`, waitMs), &pb.CheckoutResponse{})
 		}
 		began := time.Now()
@@ -202,7 +202,7 @@ func TestCommandsSelectSeatsByVariantAndVendor(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, t.TempDir(), "other")
 	edition := func(name string) string {
-		return strings.Replace(block("cad", 3, "borrow: 24h", "variant: "+name), "serial: ", "serial: "+name, 1)
+		return strings.Replace(unsharedEntry("cad", 3, "borrow: 24h", "variant: "+name), "serial: ", "serial: "+name, 1)
 	}
 	s.applyLicense(t, "editions", edition("basic")+edition("pro"))
 	pro, folder := " --variant pro --vendor "+s.Vendor.VerifierKey, " --folder "+t.TempDir()
@@ -210,7 +210,7 @@ func TestCommandsSelectSeatsByVariantAndVendor(t *testing.T) {
 	s.expect(t, 0, "borrow cad --for 1h"+pro+folder)
 	s.expect(t, 0, "booking create job cad --for 1h"+pro)
 	s.expect(t, cli.ExitNoSeat, "preview cad"+pro)
-	if free := s.expect(t, 0, "free cad --variant pro --vendor "+write(t, "vendor.key", s.Vendor.VerifierKey)); free != "0\n" {
+	if free := s.expect(t, 0, "free cad --variant pro --vendor "+writeTempFile(t, "vendor.key", s.Vendor.VerifierKey)); free != "0\n" {
 		t.Errorf("free seats of the variant: %q", free)
 	}
 	s.expect(t, cli.ExitNoSeat, "run cad"+pro+" -- true", "2 of 3 in use", "1 booked")

@@ -21,21 +21,21 @@ import (
 // threat is a test cluster that requires access tokens. Its default connection uses the admin token.
 type threat struct {
 	*story
-	admin string
+	adminAccessToken string
 }
 
 // connectWithNewToken creates an access token with the given "token create" flags, and returns a connection that uses it.
-func (s *threat) as(t *testing.T, args ...string) *cli.Conn {
+func (s *threat) connectWithNewToken(t *testing.T, args ...string) *cli.Conn {
 	t.Helper()
-	code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.admin},
+	code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.adminAccessToken},
 		append([]string{"token", "create"}, args...)...)
 	if code != 0 {
 		t.Fatal(stderr)
 	}
-	return s.with(t, strings.TrimSpace(out))
+	return s.connectWithToken(t, strings.TrimSpace(out))
 }
 
-func (s *threat) with(t *testing.T, token string) *cli.Conn {
+func (s *threat) connectWithToken(t *testing.T, token string) *cli.Conn {
 	t.Helper()
 	c, err := cli.DialCluster(config.Client{Addr: s.Address(), Token: token}, cli.CallTimeout)
 	if err != nil {
@@ -60,31 +60,31 @@ func wantReason(t *testing.T, what string, err error, reasons ...lease.Reason) {
 // Requests with stolen, guessed, forged or replayed credentials must not change the leases and licenses of legitimate users. All
 // subtests share one cluster.
 func TestStolenForgedOrReplayedCredentialsChangeNothing(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	lendable := unshared("laptop", 2, longProfile)
+	lendable := unsharedFeature("laptop", 2, longTTLProfile)
 	lendable.Borrow = "24h"
-	s := &threat{story: startStory(t, unshared("cad", 5, longProfile), unshared("solver", 2, longProfile), lendable)}
+	s := &threat{story: startStory(t, unsharedFeature("cad", 5, longTTLProfile), unsharedFeature("solver", 2, longTTLProfile), lendable)}
 	code, out, stderr := s.cli(t, "acl", "bootstrap")
 	if code != 0 {
 		t.Fatal(stderr)
 	}
-	s.admin = strings.TrimSpace(out)
+	s.adminAccessToken = strings.TrimSpace(out)
 	s.conn.Close()
-	s.conn = s.with(t, s.admin)
-	t.Run("a session is hijacked", s.hijack)
-	t.Run("requests are replayed", s.replay)
-	t.Run("a borrow token is replayed", s.replayBorrowed)
-	t.Run("the wrong tenant", s.wrongTenant)
-	t.Run("the wrong role", s.wrongRole)
-	t.Run("an access token is guessed", s.guessedTokens)
-	t.Run("a license is forged", s.forgedLicenses)
+	s.conn = s.connectWithToken(t, s.adminAccessToken)
+	t.Run("a session is hijacked", s.testSessionHijack)
+	t.Run("requests are replayed", s.testRequestReplay)
+	t.Run("a borrow token is replayed", s.testBorrowTokenReplay)
+	t.Run("the wrong tenant", s.testWrongTenant)
+	t.Run("the wrong role", s.testWrongRole)
+	t.Run("an access token is guessed", s.testGuessedTokens)
+	t.Run("a license is forged", s.testForgedLicenses)
 }
 
 // testSessionHijack checks that session and lease IDs are useless without the session secret. The IDs are not secret, because
 // operators can list them.
-func (s *threat) hijack(t *testing.T) {
-	ann, eve := s.as(t, "--role", "client", "--user", "ann"), s.as(t, "--role", "client", "--user", "eve")
+func (s *threat) testSessionHijack(t *testing.T) {
+	ann, eve := s.connectWithNewToken(t, "--role", "client", "--user", "ann"), s.connectWithNewToken(t, "--role", "client", "--user", "eve")
 	mine, err := ann.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Host: "ws1"})
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func (s *threat) hijack(t *testing.T) {
 		}
 	}
 	// Eve cannot check in another user's lease from her own session.
-	_, err = eve.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: hers.Session.Id, SessionSecret: hers.Session.Secret, Seq: 2, Refs: []*pb.LeaseRef{ref(held)}})
+	_, err = eve.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: hers.Session.Id, SessionSecret: hers.Session.Secret, Seq: 2, Refs: []*pb.LeaseRef{leaseRefOf(held)}})
 	wantReason(t, "check-in of another user's lease", err, lease.Fenced)
 	_, err = eve.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann"})
 	wantReason(t, "checkout in another user's name", err, lease.Forbidden)
@@ -123,8 +123,8 @@ func (s *threat) hijack(t *testing.T) {
 
 // testRequestReplay repeats complete requests, including their session secret and access token, as an eavesdropper could without
 // TLS. Recorded TLS traffic needs no test, because each connection has its own keys and early data is not accepted.
-func (s *threat) replay(t *testing.T) {
-	ann := s.as(t, "--role", "client", "--user", "ann")
+func (s *threat) testRequestReplay(t *testing.T) {
+	ann := s.connectWithNewToken(t, "--role", "client", "--user", "ann")
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ func (s *threat) replay(t *testing.T) {
 	if n := s.inUse(t, "solver"); n != 1 {
 		t.Errorf("after an old check-in %d seats are in use, want 1", n)
 	}
-	eve := s.as(t, "--role", "client", "--user", "eve")
+	eve := s.connectWithNewToken(t, "--role", "client", "--user", "eve")
 	stolen := take(4)
 	stolen.User = "ann"
 	_, err = eve.Seats.Checkout(t.Context(), stolen)
@@ -174,8 +174,8 @@ func (s *threat) replay(t *testing.T) {
 }
 
 // testBorrowTokenReplay checks that a returned borrow token cannot be used again, and does not affect other users' seats.
-func (s *threat) replayBorrowed(t *testing.T) {
-	ann, bob := s.as(t, "--role", "client", "--user", "ann"), s.as(t, "--role", "client", "--user", "bob")
+func (s *threat) testBorrowTokenReplay(t *testing.T) {
+	ann, bob := s.connectWithNewToken(t, "--role", "client", "--user", "ann"), s.connectWithNewToken(t, "--role", "client", "--user", "bob")
 	lend := func(c *cli.Conn, host string) *pb.BorrowResponse {
 		t.Helper()
 		x, err := pb.NewBorrowingClient(c.Client).Borrow(t.Context(), &pb.BorrowRequest{Feature: "laptop", Host: host, TermMs: uint64(time.Hour.Milliseconds())})
@@ -213,9 +213,9 @@ func (s *threat) replayBorrowed(t *testing.T) {
 	}
 }
 
-func (s *threat) wrongTenant(t *testing.T) {
-	ann := s.as(t, "--role", "client", "--user", "ann")
-	other, boss := s.as(t, "--role", "client", "--only-tenant", "other"), s.as(t, "--role", "operator", "--only-tenant", "other")
+func (s *threat) testWrongTenant(t *testing.T) {
+	ann := s.connectWithNewToken(t, "--role", "client", "--user", "ann")
+	other, boss := s.connectWithNewToken(t, "--role", "client", "--only-tenant", "other"), s.connectWithNewToken(t, "--role", "operator", "--only-tenant", "other")
 	mine, err := ann.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Host: "ws1"})
 	if err != nil {
 		t.Fatal(err)
@@ -242,8 +242,8 @@ func (s *threat) wrongTenant(t *testing.T) {
 	}
 }
 
-func (s *threat) wrongRole(t *testing.T) {
-	ann, viewer, vendor := s.as(t, "--role", "client"), s.as(t, "--role", "viewer"), s.as(t, "--role", "vendor")
+func (s *threat) testWrongRole(t *testing.T) {
+	ann, viewer, vendor := s.connectWithNewToken(t, "--role", "client"), s.connectWithNewToken(t, "--role", "viewer"), s.connectWithNewToken(t, "--role", "vendor")
 	_, err := ann.Cluster.Kill(t.Context(), &pb.KillRequest{User: "ann"})
 	wantReason(t, "a client kills", err, lease.Forbidden)
 	_, err = viewer.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad"})
@@ -256,8 +256,8 @@ func (s *threat) wrongRole(t *testing.T) {
 	wantReason(t, "a viewer changes the policy", err, lease.Forbidden)
 }
 
-func (s *threat) guessedTokens(t *testing.T) {
-	id := strings.Split(s.admin, "_")[1]
+func (s *threat) testGuessedTokens(t *testing.T) {
+	id := strings.Split(s.adminAccessToken, "_")[1]
 	guesses := map[string]string{
 		"an admin's id, another secret": "skt_" + id + "_" + strings.Repeat("0", 64),
 		"an admin's id alone":           id,
@@ -265,20 +265,20 @@ func (s *threat) guessedTokens(t *testing.T) {
 		"an unknown token":              "skt_0123456789abcdef_" + strings.Repeat("1", 64),
 	}
 	for what, text := range guesses {
-		_, err := s.with(t, text).Cluster.Leases(t.Context(), &pb.LeasesRequest{})
+		_, err := s.connectWithToken(t, text).Cluster.Leases(t.Context(), &pb.LeasesRequest{})
 		wantReason(t, what, err, "unauthenticated")
 		if err != nil && strings.Contains(err.Error(), text) && len(text) > 16 {
 			t.Errorf("%s: the refusal shows what was sent: %v", what, err)
 		}
 	}
-	_, err := s.with(t, "").Cluster.Leases(t.Context(), &pb.LeasesRequest{})
+	_, err := s.connectWithToken(t, "").Cluster.Leases(t.Context(), &pb.LeasesRequest{})
 	wantReason(t, "no token", err, "unauthenticated")
 }
 
-func (s *threat) forgedLicenses(t *testing.T) {
+func (s *threat) testForgedLicenses(t *testing.T) {
 	before := s.status(t).Pools
 	features := "feature: cad\nversion: 1.0\ncount: 5\nexpiry: never\nserial: F-1\n"
-	good := s.sign(t, "L-forged", features)
+	good := s.signFeatures(t, "L-forged", features)
 	text, err := os.ReadFile(good)
 	if err != nil {
 		t.Fatal(err)
@@ -296,12 +296,12 @@ func (s *threat) forgedLicenses(t *testing.T) {
 		"more seats than were signed":           write("more.lic", bytes.Replace(text, []byte("count: 5"), []byte("count: 500"), 1)),
 		"another tenant than was signed":        write("tenant.lic", bytes.Replace(text, []byte("tenant: default"), []byte("tenant: mine"), 1)),
 		"no signature":                          write("none.lic", text[:bytes.LastIndex(bytes.TrimSpace(text), []byte("\n"))+1]),
-		"a vendor that nobody trusts":           s.signedBy(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: evil\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), "evil"),
-		"an unknown key with the vendor's name": s.signedBy(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: "+s.Vendor.Name+"\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), s.Vendor.Name),
-		"signed for another cluster":            s.signed(t, bound),
+		"a vendor that nobody trusts":           s.signWithUnknownKey(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: evil\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), "evil"),
+		"an unknown key with the vendor's name": s.signWithUnknownKey(t, write("doc.txt", []byte("seatkeeper-license/1\nlicense: L-x\nvendor: "+s.Vendor.Name+"\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"+features)), s.Vendor.Name),
+		"signed for another cluster":            s.signDocument(t, bound),
 	}
 	for what, file := range files {
-		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.admin}, "license", "apply", file)
+		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.adminAccessToken}, "license", "apply", file)
 		if code == 0 || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%s: exit code %d, %q", what, code, stderr)
 		}
@@ -313,7 +313,7 @@ func (s *threat) forgedLicenses(t *testing.T) {
 }
 
 // signWithUnknownKey signs a license with a new key that the cluster does not trust.
-func (s *threat) signedBy(t *testing.T, document, vendor string) string {
+func (s *threat) signWithUnknownKey(t *testing.T, document, vendor string) string {
 	t.Helper()
 	key, out := filepath.Join(t.TempDir(), "key"), document+".lic"
 	if code, _, stderr := s.cli(t, "license", "keygen", vendor, "--out", key); code != 0 {

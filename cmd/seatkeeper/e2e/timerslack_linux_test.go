@@ -35,11 +35,11 @@ func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the timer slack", func() error { return slackOf(d.Nodes[0].PID(), want) })
+	eventually(t, "the timer slack", func() error { return checkTimerSlack(d.Nodes[0].PID(), want) })
 }
 
 // checkTimerSlack returns an error if a thread of a running process does not have the wanted timer slack.
-func slackOf(pid int, want time.Duration) error {
+func checkTimerSlack(pid int, want time.Duration) error {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
 	if err != nil || len(threads) < 3 {
 		return fmt.Errorf("threads %v, %v", threads, err)

@@ -23,9 +23,9 @@ import (
 // An application is a program that runs under "seatkeeper run", in a separate client process.
 type application struct {
 	*process
-	program   int // the command that "run" has started
-	session   string
-	id, token uint64
+	programPID int // the command that "run" has started
+	session    string
+	id, token  uint64
 }
 
 // startApplication starts a program that holds one seat until it is terminated.
@@ -34,18 +34,18 @@ func (s *story) startApplication(t *testing.T, feature, state string) *applicati
 	p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "run", feature, "--state", state, "--user", feature, "--host", "ws", "--",
 		"sh", "-c", "echo $$ $SEATKEEPER_SESSION_ID $SEATKEEPER_LEASE_ID $SEATKEEPER_FENCING_TOKEN; exec sleep 600")
 	a := &application{process: p}
-	if _, err := fmt.Sscan(p.line(), &a.program, &a.session, &a.id, &a.token); err != nil {
+	if _, err := fmt.Sscan(p.line(), &a.programPID, &a.session, &a.id, &a.token); err != nil {
 		t.Fatal(err)
 	}
 	// Nothing else terminates the program if its parent dies early.
-	t.Cleanup(func() { _ = syscall.Kill(a.program, syscall.SIGKILL) })
+	t.Cleanup(func() { _ = syscall.Kill(a.programPID, syscall.SIGKILL) })
 	return a
 }
 
 // crash kills the program and the process that holds its seat, so that the seat is not checked in.
 func (a *application) crash() {
 	a.signal(syscall.SIGKILL)
-	_ = syscall.Kill(a.program, syscall.SIGKILL)
+	_ = syscall.Kill(a.programPID, syscall.SIGKILL)
 	<-a.exited
 }
 
@@ -59,7 +59,7 @@ func (a *application) quit() {
 }
 
 // waitForLeaseState waits until a feature's only lease is in the wanted state, and returns the lease.
-func (s *story) stateOf(t *testing.T, feature string, want lease.State) *pb.LeaseEntry {
+func (s *story) waitForLeaseState(t *testing.T, feature string, want lease.State) *pb.LeaseEntry {
 	t.Helper()
 	var found *pb.LeaseEntry
 	eventually(t, fmt.Sprintf("a lease of %s that is %s", feature, want), func() error {
@@ -75,22 +75,22 @@ func (s *story) stateOf(t *testing.T, feature string, want lease.State) *pb.Leas
 
 // The subtests follow a lease and its fencing token through missed heartbeats, crashes, seat sharing and revocation.
 func TestLeaseLifecycleCoversExpiryCrashSharingAndKill(t *testing.T) {
-	s := startStory(t, unshared("beat", 2, lease.Profile{Lifespan: storyLifespan, Grace: 3 * storyGrace}), unshared("app", 2, patientProfile),
-		unshared("crash", 2, patientProfile), licensed("shared", 2, lease.DefaultProfile), licensed("loop", 2, lease.DefaultProfile), unshared("killed", 2, patientProfile))
+	s := startStory(t, unsharedFeature("beat", 2, lease.Profile{Lifespan: shortTTL, Grace: 3 * shortGrace}), unsharedFeature("app", 2, longGraceProfile),
+		unsharedFeature("crash", 2, longGraceProfile), sampleFeature("shared", 2, lease.DefaultProfile), sampleFeature("loop", 2, lease.DefaultProfile), unsharedFeature("killed", 2, longGraceProfile))
 	eventually(t, "the latest log version", func() error {
 		if st, err := s.conn.Cluster.Status(t.Context(), &pb.StatusRequest{}); err != nil || st.LogVersion < lease.LatestLogVersion {
 			return fmt.Errorf("log version %d, %v", st.GetLogVersion(), err)
 		}
 		return nil
 	})
-	stop := s.mostInUse(t)
-	together(t, map[string]func(*testing.T){
-		"missed heartbeats":            func(t *testing.T) { missedHeartbeats(t, s) },
-		"missed heartbeats in the SDK": func(t *testing.T) { missedBySDK(t, s) },
-		"crash":                        func(t *testing.T) { crashAndRestart(t, s) },
-		"crashes in a row":             func(t *testing.T) { crashInARow(t, s) },
-		"four sessions share a seat":   func(t *testing.T) { fourShare(t, s) },
-		"kill":                         func(t *testing.T) { killFreesAtOnce(t, s) },
+	stop := s.trackPeakUsage(t)
+	runConcurrently(t, map[string]func(*testing.T){
+		"missed heartbeats":            func(t *testing.T) { testMissedHeartbeats(t, s) },
+		"missed heartbeats in the SDK": func(t *testing.T) { testSDKMissedHeartbeats(t, s) },
+		"crash":                        func(t *testing.T) { testCrashAndRestart(t, s) },
+		"crashes in a row":             func(t *testing.T) { testRepeatedCrashes(t, s) },
+		"four sessions share a seat":   func(t *testing.T) { testSeatSharing(t, s) },
+		"kill":                         func(t *testing.T) { testKillFreesSeat(t, s) },
 	})
 	second := map[string]int32{"shared": 1, "loop": 1} // the fifth session of one user takes a second seat
 	for feature, most := range stop() {
@@ -102,10 +102,10 @@ func TestLeaseLifecycleCoversExpiryCrashSharingAndKill(t *testing.T) {
 
 // testMissedHeartbeats checks that a lease without heartbeats enters its grace period, in which its seat stays in use. A
 // heartbeat in the grace period makes the lease active again. Without one, the lease expires.
-func missedHeartbeats(t *testing.T, s *story) {
-	web := s.newWeb(t, "beat", nil)
+func testMissedHeartbeats(t *testing.T, s *story) {
+	web := s.newWebSession(t, "beat", nil)
 	held := web.checkout(t, "beat", 1)
-	entry := s.stateOf(t, "beat", lease.Expiring)
+	entry := s.waitForLeaseState(t, "beat", lease.Expiring)
 	if entry.Id != held.Id || entry.FencingToken != held.FencingToken || entry.RemainingMs != 0 || s.inUse(t, "beat") != 1 {
 		t.Errorf("in its grace period the lease is %v, %d seats in use", entry, s.inUse(t, "beat"))
 	}
@@ -114,11 +114,11 @@ func missedHeartbeats(t *testing.T, s *story) {
 	}
 	answer, refusal := web.renew(t)
 	if refusal != nil || len(answer.Leases) != 1 || answer.Leases[0].Id != held.Id || answer.Leases[0].FencingToken != held.FencingToken ||
-		answer.Leases[0].State != "active" || answer.Leases[0].RemainingMs < uint32(storyHeartbeat.Milliseconds()) {
+		answer.Leases[0].State != "active" || answer.Leases[0].RemainingMs < uint32(shortHeartbeat.Milliseconds()) {
 		t.Fatalf("a heartbeat in the grace period returns %v %+v", answer, refusal)
 	}
-	s.stateOf(t, "beat", lease.Active)
-	s.stateOf(t, "beat", lease.Expiring)
+	s.waitForLeaseState(t, "beat", lease.Active)
+	s.waitForLeaseState(t, "beat", lease.Expiring)
 	s.waitInUse(t, "beat", 0)
 	if web.verify(t, held.Id, held.FencingToken) {
 		t.Error("the fencing token is still valid after the grace period")
@@ -133,11 +133,11 @@ func missedHeartbeats(t *testing.T, s *story) {
 }
 
 // testSDKMissedHeartbeats checks the state changes that the SDK reports when its link is cut for longer than the lease TTL.
-func missedBySDK(t *testing.T, s *story) {
-	w := newWire(t, s)
+func testSDKMissedHeartbeats(t *testing.T, s *story) {
+	w := newFaultyLink(t, s)
 	changes := make(chan client.Change, 10)
-	_, session := s.sdk(t, "app", w.dial, client.SessionConfig{OnStateChange: func(c client.Change) { changes <- c }})
-	held := take(t, session, "app", 1)
+	_, session := s.newSDKSession(t, "app", w.dial, client.SessionConfig{OnStateChange: func(c client.Change) { changes <- c }})
+	held := mustCheckout(t, session, "app", 1)
 	ref := held.Ref()
 	next := func(from, to client.State) {
 		t.Helper()
@@ -146,25 +146,25 @@ func missedBySDK(t *testing.T, s *story) {
 			if c.From != from || c.To != to || c.Reason != "" {
 				t.Errorf("notified of a change from %s to %s (%s), want %s to %s", c.From, c.To, c.Reason, from, to)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("never notified of a change from %s to %s", from, to)
 		}
 	}
-	w.pull()
+	w.cutConnections()
 	next(client.Active, client.Expiring)
 	if !held.Valid() {
 		t.Error("the lease is not valid in its grace period")
 	}
-	w.plug()
+	w.allowNewConnections()
 	next(client.Expiring, client.Active)
-	if held.Ref() != ref || s.stateOf(t, "app", lease.Active).Id != uint64(ref.ID) {
+	if held.Ref() != ref || s.waitForLeaseState(t, "app", lease.Active).Id != uint64(ref.ID) {
 		t.Errorf("the lease is %v, want %v", held.Ref(), ref)
 	}
 }
 
 // testCrashAndRestart checks that an application that crashes and restarts in time resumes the same lease, with the same fencing
 // token.
-func crashAndRestart(t *testing.T, s *story) {
+func testCrashAndRestart(t *testing.T, s *story) {
 	state := filepath.Join(t.TempDir(), "crash.json")
 	first := s.startApplication(t, "crash", state)
 	first.crash()
@@ -188,7 +188,7 @@ func crashAndRestart(t *testing.T, s *story) {
 
 // testRepeatedCrashes crashes an application four times, with a new session each time. The four abandoned leases share one seat,
 // and the fifth start immediately gets a second seat.
-func crashInARow(t *testing.T, s *story) {
+func testRepeatedCrashes(t *testing.T, s *story) {
 	for range 4 {
 		s.startApplication(t, "loop", filepath.Join(t.TempDir(), "state.json")).crash()
 	}
@@ -203,12 +203,12 @@ func crashInARow(t *testing.T, s *story) {
 }
 
 // testSeatSharing checks that four sessions of one user on one host share one seat, and that a fifth takes another seat.
-func fourShare(t *testing.T, s *story) {
+func testSeatSharing(t *testing.T, s *story) {
 	ann := client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "ws1"}}
 	var clients []*client.Client
 	for i := range 4 {
-		c, session := s.sdk(t, "ann", nil, ann)
-		held := take(t, session, "shared", 1)
+		c, session := s.newSDKSession(t, "ann", nil, ann)
+		held := mustCheckout(t, session, "shared", 1)
 		if got := held.Seats(); len(got) != 1 || got[0] != 1 {
 			t.Errorf("session %d has seats %v, want the one they share", i+1, got)
 		}
@@ -217,8 +217,8 @@ func fourShare(t *testing.T, s *story) {
 	if n := s.inUse(t, "shared"); n != 1 {
 		t.Errorf("four sessions use %d seats, want 1", n)
 	}
-	c, fifth := s.sdk(t, "ann", nil, ann)
-	if got := take(t, fifth, "shared", 1).Seats(); len(got) != 1 || got[0] != 2 {
+	c, fifth := s.newSDKSession(t, "ann", nil, ann)
+	if got := mustCheckout(t, fifth, "shared", 1).Seats(); len(got) != 1 || got[0] != 2 {
 		t.Errorf("the fifth has seats %v, want the next one", got)
 	}
 	if n := s.inUse(t, "shared"); n != 2 {
@@ -241,9 +241,9 @@ func fourShare(t *testing.T, s *story) {
 }
 
 // testKillFreesSeat checks that "seatkeeper kill" frees a seat immediately, and that the next heartbeat notifies the holder.
-func killFreesAtOnce(t *testing.T, s *story) {
-	_, session := s.sdk(t, "eve", nil, client.SessionConfig{})
-	held := take(t, session, "killed", 1)
+func testKillFreesSeat(t *testing.T, s *story) {
+	_, session := s.newSDKSession(t, "eve", nil, client.SessionConfig{})
+	held := mustCheckout(t, session, "killed", 1)
 	lost, token := held.Lost(), held.Token()
 	if code, out, stderr := s.cli(t, "kill", "--feature", "killed", "--user", "eve"); code != 0 {
 		t.Fatalf("kill: %d %s %s", code, out, stderr)
@@ -253,21 +253,21 @@ func killFreesAtOnce(t *testing.T, s *story) {
 	}
 	select {
 	case <-lost:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the holder is never notified")
 	}
 	// The reason shows that the SDK learned of the loss from a heartbeat response. A timeout would give another reason.
 	if held.Valid() || held.Reason() != lease.Reason(lease.ReleasedByAdmin.String()) {
 		t.Errorf("valid %v, reason %q", held.Valid(), held.Reason())
 	}
-	if again := take(t, session, "killed", 1); again.Token() <= token {
+	if again := mustCheckout(t, session, "killed", 1); again.Token() <= token {
 		t.Errorf("token %d, want above %d", again.Token(), token)
 	}
 	if err := session.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	web := s.newWeb(t, "eve", nil)
+	web := s.newWebSession(t, "eve", nil)
 	mine := web.checkout(t, "killed", 1)
 	if code, out, stderr := s.cli(t, "kill", "--lease", strconv.FormatUint(mine.Id, 10)); code != 0 {
 		t.Fatalf("kill: %d %s %s", code, out, stderr)
@@ -278,17 +278,19 @@ func killFreesAtOnce(t *testing.T, s *story) {
 	}
 }
 
-func ref(l *pb.Lease) *pb.LeaseRef { return &pb.LeaseRef{Id: l.Id, FencingToken: l.FencingToken} }
+func leaseRefOf(l *pb.Lease) *pb.LeaseRef {
+	return &pb.LeaseRef{Id: l.Id, FencingToken: l.FencingToken}
+}
 
 // A zombie is a client that was paused while its seat was granted to another client, and that does not know it. Its requests must
 // be rejected, and must not affect the new holder.
 func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
-	s := startStory(t, unshared("process", 1, storyProfile), unshared("short", 1, storyProfile), unshared("long", 1, lease.DefaultProfile), unshared("older", 2, patientProfile))
-	stop := s.mostInUse(t)
-	together(t, map[string]func(*testing.T){
-		"a paused process":                          func(t *testing.T) { pausedProcess(t, s) },
-		"a session that outlives one of its leases": func(t *testing.T) { sessionLivesOn(t, s) },
-		"an older run of a session":                 func(t *testing.T) { olderRun(t, s) },
+	s := startStory(t, unsharedFeature("process", 1, shortProfile), unsharedFeature("short", 1, shortProfile), unsharedFeature("long", 1, lease.DefaultProfile), unsharedFeature("older", 2, longGraceProfile))
+	stop := s.trackPeakUsage(t)
+	runConcurrently(t, map[string]func(*testing.T){
+		"a paused process":                          func(t *testing.T) { testPausedProcess(t, s) },
+		"a session that outlives one of its leases": func(t *testing.T) { testSessionOutlivesLease(t, s) },
+		"an older run of a session":                 func(t *testing.T) { testSessionTakeover(t, s) },
 	})
 	for feature, most := range stop() {
 		if want := map[string]int32{"shared": 2, "loop": 2}[feature]; most != max(1, want) {
@@ -298,7 +300,7 @@ func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
 }
 
 // testPausedProcess stops a client with SIGSTOP until its lease has expired and a successor has the seat, and then resumes it.
-func pausedProcess(t *testing.T, s *story) {
+func testPausedProcess(t *testing.T, s *story) {
 	state := filepath.Join(t.TempDir(), "zombie.json")
 	zombie := s.startApplication(t, "process", state)
 	saved, err := os.ReadFile(state)
@@ -306,8 +308,8 @@ func pausedProcess(t *testing.T, s *story) {
 		t.Fatal(err)
 	}
 	zombie.signalJob(syscall.SIGSTOP)
-	_, successor := s.sdk(t, "next", nil, client.SessionConfig{})
-	leases, err := successor.CheckoutWait(t.Context(), patience, client.Item{Feature: "process"})
+	_, successor := s.newSDKSession(t, "next", nil, client.SessionConfig{})
+	leases, err := successor.CheckoutWait(t.Context(), waitTimeout, client.Item{Feature: "process"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -334,7 +336,7 @@ func pausedProcess(t *testing.T, s *story) {
 	verify(uint64(next.ID()), uint64(next.Token()), cli.ExitOK)
 
 	// Send requests directly, with the zombie's credentials and every lease reference that it knows or could guess.
-	web := s.newWeb(t, "zombie", nil)
+	web := s.newWebSession(t, "zombie", nil)
 	var old seats.Session // the state files of "run" and "checkout" use the same names for these fields
 	if err := json.Unmarshal(saved, &old); err != nil || old.Secret == "" {
 		t.Fatalf("state file %s: %v", saved, err)
@@ -355,8 +357,8 @@ func pausedProcess(t *testing.T, s *story) {
 
 // testSessionOutlivesLease lets one lease of a session expire and go to a successor, while another lease keeps the session open.
 // No request of that session may affect the successor.
-func sessionLivesOn(t *testing.T, s *story) {
-	zombie, next := s.newWeb(t, "slow", nil), s.newWeb(t, "next", nil)
+func testSessionOutlivesLease(t *testing.T, s *story) {
+	zombie, next := s.newWebSession(t, "slow", nil), s.newWebSession(t, "next", nil)
 	var both pb.CheckoutResponse
 	if r := zombie.do(t, "/v1/checkout", zombie.checkoutRequest(&pb.Item{Feature: "short"}, &pb.Item{Feature: "long"}), &both); r != nil {
 		t.Fatalf("%+v", r)
@@ -378,12 +380,12 @@ func sessionLivesOn(t *testing.T, s *story) {
 	if mine.FencingToken <= old.FencingToken {
 		t.Errorf("the successor's token %d is not above %d", mine.FencingToken, old.FencingToken)
 	}
-	for _, target := range []*pb.LeaseRef{ref(old), {Id: old.Id}, ref(mine), {Id: mine.Id}, {Id: old.Id, FencingToken: mine.FencingToken}, {Id: mine.Id, FencingToken: old.FencingToken}} {
+	for _, target := range []*pb.LeaseRef{leaseRefOf(old), {Id: old.Id}, leaseRefOf(mine), {Id: mine.Id}, {Id: old.Id, FencingToken: mine.FencingToken}, {Id: mine.Id, FencingToken: old.FencingToken}} {
 		if _, r := zombie.checkin(t, target); r == nil || r.Status != 409 || r.Reason != "fenced" || r.Code != "ABORTED" {
 			t.Errorf("the zombie's check-in of %v returns %+v, want fenced", target, r)
 		}
 	}
-	renewed, r := zombie.renew(t, ref(old))
+	renewed, r := zombie.renew(t, leaseRefOf(old))
 	if r != nil || len(renewed.Leases) != 1 || renewed.Leases[0].Feature != "long" || len(renewed.Lost) != 1 || renewed.Lost[0].Id != old.Id || renewed.Lost[0].Reason != "missed_heartbeat" {
 		t.Errorf("the zombie's heartbeat returns %v %+v", renewed, r)
 	}
@@ -404,7 +406,7 @@ func sessionLivesOn(t *testing.T, s *story) {
 }
 
 // testSessionTakeover lets a second process take over the session of a paused one. The first process is fenced when it resumes.
-func olderRun(t *testing.T, s *story) {
+func testSessionTakeover(t *testing.T, s *story) {
 	dir := t.TempDir()
 	state, moved := filepath.Join(dir, "state.json"), filepath.Join(dir, "moved.json")
 	old := s.startApplication(t, "older", state)

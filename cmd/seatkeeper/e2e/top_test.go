@@ -14,9 +14,9 @@ import (
 
 // One session of "seatkeeper top" shows new checkouts, follows a leader change, and revokes a lease.
 func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, licensed("cad", 10, longProfile), licensed("mesh", 2, longProfile))
+	s := startStory(t, sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile))
 	old := s.leader(t)
 	screen := clitest.OpenTop(t, &top.Cluster{Conn: s.conn})
 	screen.See("leader "+old.Name, "3 of 3 nodes online", "no seats are checked out")
@@ -45,5 +45,5 @@ func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
 		t.Errorf("%d seats of cad in use, want ann's", n)
 	}
 	screen.Type("q")
-	screen.WaitFinished(t, teatest.WithFinalTimeout(patience))
+	screen.WaitFinished(t, teatest.WithFinalTimeout(waitTimeout))
 }

@@ -38,11 +38,11 @@ type collector struct {
 	address string
 
 	mu    sync.Mutex
-	spans map[string][]collected // by trace ID
-	text  strings.Builder        // everything that was received, to search it for secrets
+	spans map[string][]collectedSpan // by trace ID
+	text  strings.Builder            // everything that was received, to search it for secrets
 }
 
-type collected struct {
+type collectedSpan struct {
 	*tracepb.Span
 	node string // "" for the client
 }
@@ -53,7 +53,7 @@ func startCollector(t *testing.T) *collector {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &collector{address: l.Addr().String(), spans: map[string][]collected{}}
+	c := &collector{address: l.Addr().String(), spans: map[string][]collectedSpan{}}
 	srv := grpc.NewServer()
 	collectorpb.RegisterTraceServiceServer(srv, c)
 	go func() { _ = srv.Serve(l) }()
@@ -75,7 +75,7 @@ func (c *collector) Export(_ context.Context, r *collectorpb.ExportTraceServiceR
 		for _, scope := range of.ScopeSpans {
 			for _, s := range scope.Spans {
 				id := hex.EncodeToString(s.TraceId)
-				c.spans[id] = append(c.spans[id], collected{s, node})
+				c.spans[id] = append(c.spans[id], collectedSpan{s, node})
 			}
 		}
 	}
@@ -84,12 +84,12 @@ func (c *collector) Export(_ context.Context, r *collectorpb.ExportTraceServiceR
 
 // waitForTrace waits until a trace contains the wanted paths. A path lists a span and its ancestors as "child < parent", and ends
 // with "(far)" if a node's span has a parent that was not collected. Every span of the client must have its parent in the trace.
-func (c *collector) whole(t *testing.T, trace string, want ...string) {
+func (c *collector) waitForTrace(t *testing.T, trace string, want ...string) {
 	t.Helper()
 	eventually(t, "the whole trace", func() error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		by := map[string]collected{}
+		by := map[string]collectedSpan{}
 		for _, s := range c.spans[trace] {
 			by[string(s.SpanId)] = s
 		}
@@ -138,11 +138,11 @@ func startTraced(t *testing.T, to *collector) *story {
 			t.Fatal(err)
 		}
 	}
-	return startConfigured(t, d, []dev.SampleFeature{licensed("cad", 10, patientProfile)})
+	return startConfigured(t, d, []dev.SampleFeature{sampleFeature("cad", 10, longGraceProfile)})
 }
 
 func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	to := startCollector(t)
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "100") // milliseconds
 	s := startTraced(t, to)
@@ -167,7 +167,7 @@ func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	span.End()
-	to.whole(t, span.SpanContext().TraceID().String(), "application", call+" < application", call+" < "+call+" < application",
+	to.waitForTrace(t, span.SpanContext().TraceID().String(), "application", call+" < application", call+" < "+call+" < application",
 		"seatkeeper.admission"+of, "seatkeeper.batch"+of, "raft.commit"+of, "fsm.apply"+of)
 
 	// Send an HTTP request with a traceparent header to a follower, which forwards it to the leader.
@@ -185,11 +185,11 @@ func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 		req.Header.Set("X-Seatkeeper-Forward", "1")
 		req.Header.Set("Authorization", "Bearer token-of-the-traces")
 		req.Header.Set("traceparent", "00-"+trace+"-b7ad6b7169203331-01")
-		mustJSON(t, send(t, req), &answer)
+		mustJSON(t, mustSend(t, req), &answer)
 		break
 	}
 	const forwarded = call + " < seatkeeper.forward < " + call + " < (far)"
-	to.whole(t, trace, forwarded, "raft.commit < "+forwarded, "fsm.apply < "+forwarded)
+	to.waitForTrace(t, trace, forwarded, "raft.commit < "+forwarded, "fsm.apply < "+forwarded)
 
 	// An untraced request creates no spans, and no span contains a user's identity or credentials.
 	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "eve"); code != 0 {
@@ -212,7 +212,7 @@ func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 }
 
 // mustSend sends a request, checks that the status is 200, and returns the response body.
-func send(t *testing.T, req *http.Request) string {
+func mustSend(t *testing.T, req *http.Request) string {
 	t.Helper()
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -237,7 +237,7 @@ func TestTracingIsOffWithoutEndpointAndRejectsInvalidConfig(t *testing.T) {
 		"{otlp_endpoint: nowhere}": "otlp_endpoint", "{otlp_endpoint: 'https://user:pass@host:4317'}": "otlp_endpoint", "{otlp_endpoint: 'ftp://host'}": "otlp_endpoint",
 		"{otlp_endpoint: 'collector:4317'}": "", "{otlp_endpoint: 'https://collector:4317', sample_ratio: 0.5}": "",
 	} {
-		l, err := config.Load(write(t, "c.yaml", "tracing: "+text+"\n"), clitest.NoEnv, nil)
+		l, err := config.Load(writeTempFile(t, "c.yaml", "tracing: "+text+"\n"), clitest.NoEnv, nil)
 		if err == nil {
 			err = l.Check()
 		}

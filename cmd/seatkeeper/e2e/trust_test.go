@@ -20,9 +20,9 @@ import (
 // hold an admin token and the address of a follower.
 func startWithoutKeys(t *testing.T) (s *secureStory, admin map[string]string) {
 	s = startSecure(t, func(c *config.Config) { c.TrustedKeys = nil })
-	leader := s.ready(s.settings("ann", ""))
-	token, _ := s.cli(0, s.settings("ann", ""), "acl", "bootstrap")
-	admin = s.settings("ann", strings.TrimSpace(token))
+	leader := s.waitForLeader(s.clientEnv("ann", ""))
+	token, _ := s.cli(0, s.clientEnv("ann", ""), "acl", "bootstrap")
+	admin = s.clientEnv("ann", strings.TrimSpace(token))
 	for _, n := range s.Nodes {
 		if n != leader {
 			admin["SEATKEEPER_ADDR"] = "https://" + n.API
@@ -51,7 +51,7 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	_, otherKey, _ := license.GenerateKey("acme")
 	id, _ := license.KeyID(key)
 	sign := func(name, from, to string) string {
-		document := dev.SampleLicense(name, "acme", []dev.SampleFeature{licensed("cad", 10, patientProfile)}, time.Now().AddDate(0, 0, -1))
+		document := dev.SampleLicense(name, "acme", []dev.SampleFeature{sampleFeature("cad", 10, longGraceProfile)}, time.Now().AddDate(0, 0, -1))
 		file, err := license.Sign([]byte(strings.Replace(string(document), from, to, 1)), signer)
 		if err != nil {
 			t.Fatal(err)
@@ -81,7 +81,7 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	}
 	for _, scope := range [][]string{{"--role", "operator"}, {"--role", "vendor", "--vendor", "acme"}, {"--role", "admin", "--tenant", "default"}} {
 		token, _ := s.cli(0, admin, append([]string{"token", "create"}, scope...)...)
-		env := s.settings("ann", strings.TrimSpace(token))
+		env := s.clientEnv("ann", strings.TrimSpace(token))
 		says(77, env, "may not make", "license", "trust", key)
 		says(77, env, "may not make", "license", "untrust", key)
 		says(77, env, "may not make", "license", "apply", file, "--trust", key)

@@ -18,7 +18,7 @@ import (
 
 // runPageCommands starts a development cluster as "make dev" does, and runs a page's commands in a second shell. It changes only
 // their ports and directory. It returns their output, with an extra line for each command that failed.
-func followPage(t *testing.T, commands string) string {
+func runPageCommands(t *testing.T, commands string) string {
 	t.Helper()
 	for _, tool := range []string{"bash", "curl", "openssl"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -28,7 +28,7 @@ func followPage(t *testing.T, commands string) string {
 	dir, devPort, ownPort := t.TempDir(), takePorts(t), takePorts(t)
 	// The manual recommends this Raft timeout for a busy machine. An election would change what the commands print.
 	const patient = "SEATKEEPER_RAFT_TIMEOUT=1s"
-	startShell(t, patient).typed(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))
+	startShell(t, patient).execute(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))
 	eventually(t, "make dev to be ready", func() error {
 		if out, _ := os.ReadFile(filepath.Join(dir, "dev.log")); !strings.Contains(string(out), "SEATKEEPER_ADDR") {
 			return errors.New(string(out))
@@ -43,8 +43,8 @@ func followPage(t *testing.T, commands string) string {
 		return strconv.Itoa(port - 7900 + ownPort)
 	})
 	commands = strings.ReplaceAll(commands, "/tmp/tutorial", filepath.Join(dir, "tutorial"))
-	script := write(t, "typed.sh", "trap 'echo \"exit code $? of $BASH_COMMAND\"' ERR\n"+commands)
-	return startShell(t, patient).typed(fmt.Sprintf("bash %q 2>&1", script))
+	script := writeTempFile(t, "typed.sh", "trap 'echo \"exit code $? of $BASH_COMMAND\"' ERR\n"+commands)
+	return startShell(t, patient).execute(fmt.Sprintf("bash %q 2>&1", script))
 }
 
 // wantPrinted checks the number of failed commands, and that the output contains the texts in the given order.
@@ -75,7 +75,7 @@ func TestReadmeCommandsPrintDocumentedOutput(t *testing.T) {
 			shown.WriteString(line)
 		}
 	}
-	printed := followPage(t, commands.String())
+	printed := runPageCommands(t, commands.String())
 	wantPrinted(t, printed, 1, "LEASE")
 	// Session IDs, secrets, fencing tokens and remaining times differ from run to run.
 	normalize := func(text string) string {
@@ -95,7 +95,7 @@ func TestReadmeCommandsPrintDocumentedOutput(t *testing.T) {
 }
 
 func TestTutorialCommandsWorkAsDocumented(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	var blocks strings.Builder
 	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(readAll(t, "../../../docs/start/tutorial.md")), -1) {
@@ -105,6 +105,6 @@ func TestTutorialCommandsWorkAsDocumented(t *testing.T) {
 	if !ok {
 		t.Fatal("the tutorial does not begin with make dev")
 	}
-	wantPrinted(t, followPage(t, commands), 1, "HANDLE", "SEATKEEPER_FENCING_TOKEN=", `"heartbeat_ms"`, `"reason":"removed_by_admin"`,
+	wantPrinted(t, runPageCommands(t, commands), 1, "HANDLE", "SEATKEEPER_FENCING_TOKEN=", `"heartbeat_ms"`, `"reason":"removed_by_admin"`,
 		"max_reached", fmt.Sprintf("exit code %d of seatkeeper run", cli.ExitError1), "eve", "cluster.backup", "acme-1", "unreachable")
 }

@@ -26,12 +26,12 @@ const (
 	// upgradeClients is large enough that some client is always about to check out or check in.
 	upgradeClients = 15
 	// currentLogVersion is the highest log version that this build supports. The next build supports nextLogVersion.
-	thisVersion = fsm.LatestVersion
-	nextVersion = thisVersion + 1
+	currentLogVersion = fsm.LatestVersion
+	nextLogVersion    = currentLogVersion + 1
 )
 
 // buildNextVersion builds a simulated next release, which supports one more command, and returns the path of its binary.
-func nextBuild(t *testing.T) string {
+func buildNextVersion(t *testing.T) string {
 	t.Helper()
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("the next version is built from source: no go command here")
@@ -42,7 +42,7 @@ func nextBuild(t *testing.T) string {
 }
 
 // postNote sends a node the command that only the next version supports.
-func note(t *testing.T, n *dev.Node) (status int, r refusalBody) {
+func postNote(t *testing.T, n *dev.Node) (status int, r errorResponse) {
 	t.Helper()
 	resp, err := http.Post("http://"+n.API+"/v1/note?text=hello", "", nil) // follows redirects
 	if err != nil {
@@ -63,64 +63,64 @@ func note(t *testing.T, n *dev.Node) (status int, r refusalBody) {
 // seat is lost or granted twice. The new command is rejected, with the names of the old nodes, until all nodes support it. After
 // that, a downgrade is rejected.
 func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	next := nextBuild(t)
-	s := startStory(t, unshared("crowd", crowdSeats, crowdProfile))
-	c, end := s.crowdOf(t, upgradeClients)
+	next := buildNextVersion(t)
+	s := startStory(t, unsharedFeature("crowd", workloadSeats, workloadProfile))
+	c, end := s.startWorkload(t, upgradeClients)
 	defer end() // even if the test fails
-	c.waitActs(t, 100)
+	c.waitForOperations(t, 100)
 
-	left, order := append([]*dev.Node(nil), s.Nodes...), s.leaderLast(t)
+	left, order := append([]*dev.Node(nil), s.Nodes...), s.nodesLeaderLast(t)
 	for _, n := range order {
-		s.upgrade(t, n, next, "next", nextVersion)
-		left = without(left, n)
-		c.waitActs(t, 50)
+		s.upgradeNode(t, n, next, "next", nextLogVersion)
+		left = withoutNode(left, n)
+		c.waitForOperations(t, 50)
 		if len(left) > 0 {
-			refusedUntilUpgraded(t, n, left)
-			if st := s.status(t); st.LogVersion != thisVersion {
+			waitForNotUpgraded(t, n, left)
+			if st := s.status(t); st.LogVersion != currentLogVersion {
 				t.Errorf("the cluster is at log version %d while %d nodes do not understand the next", st.LogVersion, len(left))
 			}
 		}
 	}
 	eventually(t, "the log version to rise", func() error {
-		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != nextVersion {
+		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != nextLogVersion {
 			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
 		}
 		return nil
 	})
 	eventually(t, "the new command", func() error {
-		if code, r := note(t, order[0]); code != http.StatusOK {
+		if code, r := postNote(t, order[0]); code != http.StatusOK {
 			return fmt.Errorf("%d %s", code, r.Message)
 		}
 		return nil
 	})
-	c.waitActs(t, 50)
+	c.waitForOperations(t, 50)
 	end()
-	s.allAgree(t)
-	c.checkCharges(t)
-	s.showsUpgraded(t)
-	s.refusesDowngrade(t, order[0], next)
-	c.checkCharges(t)
-	t.Logf("%d operations, %d denials because no seat was free", c.acts.Load(), c.denied)
+	s.waitForSameState(t)
+	c.checkSeatsInUse(t)
+	s.checkUpgradeReported(t)
+	s.checkDowngradeRejected(t, order[0], next)
+	c.checkSeatsInUse(t)
+	t.Logf("%d operations, %d denials because no seat was free", c.operations.Load(), c.denied)
 }
 
 // startWorkload starts clients that hold, renew, or repeatedly check out and in, until end is called.
-func (s *story) crowdOf(t *testing.T, clients int) (c *crowd, end func()) {
+func (s *story) startWorkload(t *testing.T, clients int) (c *workload, end func()) {
 	t.Helper()
-	c = &crowd{t: t, s: s, stop: make(chan struct{}), holder: map[int]string{}, held: map[string]*client.Lease{}}
+	c = &workload{t: t, s: s, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var wg sync.WaitGroup
 	for i := range clients {
 		user := fmt.Sprintf("user%d", i)
-		_, session := s.sdk(t, user, nil, client.SessionConfig{})
+		_, session := s.newSDKSession(t, user, nil, client.SessionConfig{})
 		wg.Go(func() {
 			switch i % 3 {
 			case 0:
-				c.hold(user, session)
+				c.keepHolding(user, session)
 			case 1:
-				c.renew(user, session)
+				c.keepRenewing(user, session)
 			default:
-				c.comeAndGo(user, session, i)
+				c.checkOutAndIn(user, session, i)
 			}
 		})
 	}
@@ -128,14 +128,14 @@ func (s *story) crowdOf(t *testing.T, clients int) (c *crowd, end func()) {
 }
 
 // nodesLeaderLast returns the nodes in the order of a rolling upgrade: the followers first, and then the leader.
-func (s *story) leaderLast(t *testing.T) []*dev.Node {
+func (s *story) nodesLeaderLast(t *testing.T) []*dev.Node {
 	t.Helper()
 	leader := s.leader(t)
-	return append(without(s.Nodes, leader), leader)
+	return append(withoutNode(s.Nodes, leader), leader)
 }
 
 // upgradeNode follows the runbook: it stops a node, starts it with another binary, and waits until it has caught up.
-func (s *story) upgrade(t *testing.T, n *dev.Node, binary, version string, understands uint32) {
+func (s *story) upgradeNode(t *testing.T, n *dev.Node, binary, version string, understands uint32) {
 	t.Helper()
 	n.Signal(cli.TerminateSignal)
 	<-n.Exited
@@ -165,10 +165,10 @@ func (s *story) upgrade(t *testing.T, n *dev.Node, binary, version string, under
 }
 
 // waitForNotUpgraded sends the new command until it is rejected with an error that names exactly the nodes that are not upgraded.
-func refusedUntilUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
+func waitForNotUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
 	t.Helper()
 	eventually(t, "an error that names the nodes to upgrade", func() error {
-		code, r := note(t, n)
+		code, r := postNote(t, n)
 		if code == http.StatusOK {
 			t.Fatalf("a command that %s does not know was served", old[0].Name)
 		}
@@ -187,7 +187,7 @@ func refusedUntilUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
 	})
 }
 
-func without(list []*dev.Node, n *dev.Node) (out []*dev.Node) {
+func withoutNode(list []*dev.Node, n *dev.Node) (out []*dev.Node) {
 	for _, x := range list {
 		if x != n {
 			out = append(out, x)
@@ -197,11 +197,11 @@ func without(list []*dev.Node, n *dev.Node) (out []*dev.Node) {
 }
 
 // waitForOperations waits until the clients have completed the given number of additional operations.
-func (c *crowd) waitActs(t *testing.T, more int64) {
+func (c *workload) waitForOperations(t *testing.T, more int64) {
 	t.Helper()
-	goal := c.acts.Load() + more
+	goal := c.operations.Load() + more
 	eventually(t, fmt.Sprintf("%d more operations", more), func() error {
-		if n := c.acts.Load(); n < goal {
+		if n := c.operations.Load(); n < goal {
 			return fmt.Errorf("%d to go", goal-n)
 		}
 		return nil
@@ -209,17 +209,17 @@ func (c *crowd) waitActs(t *testing.T, more int64) {
 }
 
 // checkUpgradeReported checks that the commands and metrics that show versions report the completed upgrade.
-func (s *story) showsUpgraded(t *testing.T) {
+func (s *story) checkUpgradeReported(t *testing.T) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "upgrade", "-o", "json")
 	var state operator.UpgradeState
-	if err := json.Unmarshal([]byte(stdout), &state); code != cli.ExitOK || err != nil || !state.Done || state.LogVersion != nextVersion || len(state.Nodes) != 3 {
+	if err := json.Unmarshal([]byte(stdout), &state); code != cli.ExitOK || err != nil || !state.Done || state.LogVersion != nextLogVersion || len(state.Nodes) != 3 {
 		t.Errorf("operator upgrade: %d, %v, %s%s", code, err, stdout, stderr)
 	}
 	if code, stdout, _ := s.cli(t, "members"); code != cli.ExitOK || strings.Count(stdout, "next") != 3 {
 		t.Errorf("members: %d\n%s", code, stdout)
 	}
-	if code, stdout, _ := s.cli(t, "status"); code != cli.ExitOK || !strings.Contains(stdout, fmt.Sprint("log version ", nextVersion)) {
+	if code, stdout, _ := s.cli(t, "status"); code != cli.ExitOK || !strings.Contains(stdout, fmt.Sprint("log version ", nextLogVersion)) {
 		t.Errorf("status: %d\n%s", code, stdout)
 	}
 	for _, n := range s.Nodes {
@@ -230,8 +230,8 @@ func (s *story) showsUpgraded(t *testing.T) {
 			}
 			defer resp.Body.Close()
 			text, err := io.ReadAll(resp.Body)
-			if err == nil && (!strings.Contains(string(text), fmt.Sprintf("\nseatkeeper_cluster_log_version %d\n", nextVersion)) || !strings.Contains(string(text), fmt.Sprintf("\nseatkeeper_cluster_log_version_understood %d\n", nextVersion))) {
-				err = fmt.Errorf("no log version of %d in it", nextVersion)
+			if err == nil && (!strings.Contains(string(text), fmt.Sprintf("\nseatkeeper_cluster_log_version %d\n", nextLogVersion)) || !strings.Contains(string(text), fmt.Sprintf("\nseatkeeper_cluster_log_version_understood %d\n", nextLogVersion))) {
+				err = fmt.Errorf("no log version of %d in it", nextLogVersion)
 			}
 			return err
 		})
@@ -239,7 +239,7 @@ func (s *story) showsUpgraded(t *testing.T) {
 }
 
 // checkDowngradeRejected checks that the old build rejects an upgraded node's data directory and the upgraded cluster's backups.
-func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
+func (s *story) checkDowngradeRejected(t *testing.T, n *dev.Node, next string) {
 	t.Helper()
 	old := programUnderTest(t)
 	eventually(t, "the log-version file in the data directory", func() error {
@@ -253,7 +253,7 @@ func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 		t.Fatal(err)
 	}
 	<-n.Exited
-	if code, line := n.Cmd.ProcessState.ExitCode(), n.LastLog(); code != cli.ExitError1 || !strings.Contains(line, fmt.Sprintf("%s uses log version %d, but this build supports only up to %d", n.Dir, nextVersion, thisVersion)) {
+	if code, line := n.Cmd.ProcessState.ExitCode(), n.LastLog(); code != cli.ExitError1 || !strings.Contains(line, fmt.Sprintf("%s uses log version %d, but this build supports only up to %d", n.Dir, nextLogVersion, currentLogVersion)) {
 		t.Errorf("the old build exits with %d: %s", code, line)
 	}
 	file := filepath.Join(t.TempDir(), "next.backup")
@@ -262,7 +262,7 @@ func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 	}
 	for _, args := range [][]string{{"inspect", file}, {"restore", "--yes", file}} {
 		code, _, stderr := s.cli(t, append([]string{"snapshot"}, args...)...)
-		if code != cli.ExitError1 || !strings.Contains(stderr, fmt.Sprintf("the backup needs log version %d, but this build supports only up to %d", nextVersion, thisVersion)) || strings.Count(stderr, "\n") != 1 {
+		if code != cli.ExitError1 || !strings.Contains(stderr, fmt.Sprintf("the backup needs log version %d, but this build supports only up to %d", nextLogVersion, currentLogVersion)) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("snapshot %s with the old build: %d, %s", args[0], code, stderr)
 		}
 	}
@@ -274,5 +274,5 @@ func (s *story) refusesDowngrade(t *testing.T, n *dev.Node, next string) {
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s.allAgree(t)
+	s.waitForSameState(t)
 }

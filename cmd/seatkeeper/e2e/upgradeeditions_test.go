@@ -32,9 +32,9 @@ func seatOfEdition(name string) client.Item {
 
 func (s *story) occupyEditions(t *testing.T) *busyEditions {
 	const entry = "feature: cad\nversion: 1\nvariant: %s\nserial: %[1]s\ncount: %d\nshare: none\nprofile: %s\nexpiry: never\n\n"
-	s.applyLicense(t, "editions", fmt.Sprintf(entry, "basic", 3, profileOf(crowdProfile))+fmt.Sprintf(entry, "pro", 4, profileOf(crowdProfile)))
-	s.does(t, "booking", "create", "plain", "cad", "--variant", "basic", "--for", "1h", "--user", "ida")
-	s.does(t, "booking", "create", "job", "cad=2", "--variant", "pro", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
+	s.applyLicense(t, "editions", fmt.Sprintf(entry, "basic", 3, formatProfile(workloadProfile))+fmt.Sprintf(entry, "pro", 4, formatProfile(workloadProfile)))
+	s.mustSucceed(t, "booking", "create", "plain", "cad", "--variant", "basic", "--for", "1h", "--user", "ida")
+	s.mustSucceed(t, "booking", "create", "job", "cad=2", "--variant", "pro", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
 	_, err := s.conn.Client.Queue().BookingCreate(t.Context(), &pb.BookingCreateRequest{Id: "both", ForMs: uint64(time.Hour.Milliseconds()), Items: []*pb.Item{
 		{Feature: "cad", Count: 1, Accept: &pb.Accept{Variant: "basic"}},
 		{Feature: "cad", Count: 1, Accept: &pb.Accept{Variant: "pro"}},
@@ -60,7 +60,7 @@ func (s *story) occupyEditions(t *testing.T) *busyEditions {
 
 func (e *busyEditions) take(t *testing.T, user, edition, booking string) {
 	t.Helper()
-	_, session := e.s.sdk(t, user, nil, client.SessionConfig{Booking: booking})
+	_, session := e.s.newSDKSession(t, user, nil, client.SessionConfig{Booking: booking})
 	leases, err := session.Checkout(t.Context(), seatOfEdition(edition))
 	if err != nil {
 		t.Fatalf("checkout of %s: %v", user, err)
@@ -70,7 +70,7 @@ func (e *busyEditions) take(t *testing.T, user, edition, booking string) {
 
 // wait starts a checkout that waits. Its channel is closed without a lease if the checkout fails.
 func (e *busyEditions) wait(t *testing.T, user, edition string) {
-	_, session := e.s.sdk(t, user, nil, client.SessionConfig{})
+	_, session := e.s.newSDKSession(t, user, nil, client.SessionConfig{})
 	granted := make(chan *client.Lease, 1)
 	e.waiters[user] = granted
 	go func() {
@@ -132,7 +132,7 @@ func (e *busyEditions) checkNothingWasLost(t *testing.T) {
 
 // checkJobs checks out seats from the bookings that were created before the upgrade.
 func (e *busyEditions) checkJobs(t *testing.T) {
-	e.s.does(t, "booking", "extend", "both", "--for", "2h")
+	e.s.mustSucceed(t, "booking", "extend", "both", "--for", "2h")
 	e.checkIn(t, "app") // the seat returns to the booking, although others wait for it
 	e.take(t, "step1", "pro", "job")
 	e.take(t, "step2", "pro", "job")
@@ -179,7 +179,7 @@ func (e *busyEditions) collect(t *testing.T, user, edition string) {
 			t.Fatalf("%s has not got a seat of %s", user, edition)
 		}
 		e.held[user] = l
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("%s is still waiting", user)
 	}
 }

@@ -72,7 +72,7 @@ func goBuild(t *testing.T, dir string, args ...string) {
 }
 
 // firstReleaseConfigKeys are the config keys of the first release that a small cluster needs.
-var keysOfTheFirstRelease = []string{"name", "cluster_name", "data_dir", "api", "raft", "gossip", "join", "bootstrap_expect", "trusted_keys"}
+var firstReleaseConfigKeys = []string{"name", "cluster_name", "data_dir", "api", "raft", "gossip", "join", "bootstrap_expect", "trusted_keys"}
 
 // writeForRelease reduces a node's config file to keys that the first release knows, and appends some lines.
 func writeForRelease(t *testing.T, n *dev.Node, lines ...string) {
@@ -85,7 +85,7 @@ func writeForRelease(t *testing.T, n *dev.Node, lines ...string) {
 	if err := yaml.Unmarshal(text, &all); err != nil {
 		t.Fatal(err)
 	}
-	for _, key := range keysOfTheFirstRelease {
+	for _, key := range firstReleaseConfigKeys {
 		few[key] = all[key]
 	}
 	for section, keys := range map[string][]string{"api": {"bind"}, "raft": {"bind"}, "gossip": {"bind", "key"}} {
@@ -114,7 +114,7 @@ func startRelease(t *testing.T, commit string, configLines ...string) *story {
 		writeForRelease(t, n, configLines...)
 	}
 	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.end)
+	t.Cleanup(s.shutDown)
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func startRelease(t *testing.T, commit string, configLines ...string) *story {
 
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have bookings.
 func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startRelease(t, latestRelease)
 	editions := s.occupyEditions(t)
@@ -137,19 +137,19 @@ func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
 	editions.checkNothingWasLost(t)
 	editions.checkJobs(t)
 	editions.checkWaitersAreServed(t)
-	s.allAgree(t)
+	s.waitForSameState(t)
 }
 
 func TestRollingUpgradeFromLogVersion4LosesNoSeats(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	startRelease(t, version4Release).rollingUpgradeFrom(t, 4)
 }
 
 func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
-	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", crowdSeats, profileOf(crowdProfile)))
-	s.applyLicense(t, "proved", provedBlock)
-	program := s.newProgram(t, "prover", false)
+	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", workloadSeats, formatProfile(workloadProfile)))
+	s.applyLicense(t, "proved", provedFeature)
+	program := s.newVerifyingProgram(t, "prover", false)
 	program.checkout(t, "proved", 1)
 	s.upgradeUnderLoad(t, logVersion, program)
 }
@@ -158,10 +158,10 @@ func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 // checkouts that used to succeed, so a node that switched to it alone would diverge. All nodes must therefore switch at once,
 // when the last one is upgraded. No seat may be lost or granted twice.
 func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	s := startRelease(t, firstRelease)
-	profile := "profile: " + profileOf(crowdProfile) + "\nexpiry: never\n"
+	profile := "profile: " + formatProfile(workloadProfile) + "\nexpiry: never\n"
 	s.applyLicense(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
 	s.applyLicense(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
 	if code, _, stderr := s.cli(t, "license", "remove", "first"); code != cli.ExitOK {
@@ -176,8 +176,8 @@ func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
 		t.Fatal(stderr)
 	}
 
-	s.applyLicense(t, "proved", provedBlock)
-	program := s.newProgram(t, "prover", false)
+	s.applyLicense(t, "proved", provedFeature)
+	program := s.newVerifyingProgram(t, "prover", false)
 	program.checkout(t, "proved", 1)
 
 	s.upgradeUnderLoad(t, 1, program)
@@ -186,31 +186,31 @@ func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
 // upgradeUnderLoad replaces the nodes of a cluster at log version from with this build, one at
 // a time, while clients check the feature "crowd" out and in. No seat may be lost or granted
 // twice, and program must still be able to verify its seat afterwards.
-func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *provingProgram) {
-	c, end := s.crowdOf(t, upgradeClients)
+func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingProgram) {
+	c, end := s.startWorkload(t, upgradeClients)
 	defer end()
-	c.waitActs(t, 100)
+	c.waitForOperations(t, 100)
 	_, version, _ := run(t, nil, "version")
-	for _, n := range s.leaderLast(t) {
+	for _, n := range s.nodesLeaderLast(t) {
 		if st := s.status(t); st.LogVersion != from {
 			t.Errorf("log version %d before all are upgraded", st.LogVersion)
 		}
-		s.upgrade(t, n, programUnderTest(t), strings.Fields(version)[1], thisVersion)
-		c.waitActs(t, 50)
+		s.upgradeNode(t, n, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
+		c.waitForOperations(t, 50)
 	}
 	eventually(t, "the log version to rise", func() error {
-		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != thisVersion {
+		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != currentLogVersion {
 			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
 		}
 		return nil
 	})
-	program.provesAgain(t)
-	s.does(t, "license", "request")
-	program.provesAgain(t) // the proof now uses the cluster's key
-	c.waitActs(t, 100)
+	program.mustRenewWithProof(t)
+	s.mustSucceed(t, "license", "request")
+	program.mustRenewWithProof(t) // the proof now uses the cluster's key
+	c.waitForOperations(t, 100)
 	end()
-	s.allAgree(t)
-	c.checkCharges(t)
+	s.waitForSameState(t)
+	c.checkSeatsInUse(t)
 }
 
 // applyLicense signs and installs a license with the given entries.

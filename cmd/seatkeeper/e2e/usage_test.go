@@ -53,7 +53,7 @@ func startLogged(t *testing.T, features ...dev.SampleFeature) *story {
 func auditFile(n *dev.Node) string { return n.Dir + ".jsonl" }
 
 // tryCheckoutAs checks out a seat in a new session, and returns a function that checks it in.
-func (s *story) take(t *testing.T, feature, user string) (giveBack func(), err error) {
+func (s *story) tryCheckoutAs(t *testing.T, feature, user string) (giveBack func(), err error) {
 	t.Helper()
 	answer, err := s.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: user + "-host", Project: "p-" + user})
 	if err != nil {
@@ -67,9 +67,9 @@ func (s *story) take(t *testing.T, feature, user string) (giveBack func(), err e
 	}, nil
 }
 
-func (s *story) mustTake(t *testing.T, feature, user string) func() {
+func (s *story) mustCheckoutAs(t *testing.T, feature, user string) func() {
 	t.Helper()
-	giveBack, err := s.take(t, feature, user)
+	giveBack, err := s.tryCheckoutAs(t, feature, user)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,19 +79,19 @@ func (s *story) mustTake(t *testing.T, feature, user string) func() {
 // All nodes must report the same usage, denials and debug log, with each event exactly once, even though the leader is killed and
 // another node is restarted during the test.
 func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := startLogged(t, unshared("cad", 10, lease.DefaultProfile), unshared("mesh", 1, lease.DefaultProfile))
+	s := startLogged(t, unsharedFeature("cad", 10, lease.DefaultProfile), unsharedFeature("mesh", 1, lease.DefaultProfile))
 	churn := func(n int) {
 		for i := range n {
-			s.mustTake(t, "cad", "user"+strconv.Itoa(i%7))()
+			s.mustCheckoutAs(t, "cad", "user"+strconv.Itoa(i%7))()
 		}
 	}
-	ann := s.mustTake(t, "cad", "ann")
-	bob := s.mustTake(t, "mesh", "bob")
+	ann := s.mustCheckoutAs(t, "cad", "ann")
+	bob := s.mustCheckoutAs(t, "mesh", "bob")
 	churn(600) // enough to trigger a snapshot
 	for _, user := range []string{"eve", "kim"} {
-		if _, err := s.take(t, "mesh", user); client.ReasonOf(err) != "no_seats" {
+		if _, err := s.tryCheckoutAs(t, "mesh", user); client.ReasonOf(err) != "no_seats" {
 			t.Fatalf("%s asks for the last seat: %v", user, err)
 		}
 	}
@@ -104,8 +104,8 @@ func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 		return err
 	})
 	bob()
-	eve := s.mustTake(t, "mesh", "eve") // eve gets a seat after her earlier denial
-	lmstatWithOneDown(t, s, killed)
+	eve := s.mustCheckoutAs(t, "mesh", "eve") // eve gets a seat after her earlier denial
+	checkLmstatWithNodeDown(t, s, killed)
 	churn(20)
 	if err := killed.Start(); err != nil {
 		t.Fatal(err)
@@ -131,14 +131,14 @@ func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 	churn(10)
 	eve()
 	ann()
-	s.allAgree(t)
+	s.waitForSameState(t)
 
 	const used = 600 + 20 + 10 + 3
 	var first []string
 	for i, n := range s.Nodes {
 		told := []string{
-			get(t, n, "/v1/usage?page_size=1000"), get(t, n, "/v1/denials"),
-			get(t, n, "/v1/usage/sums?by=user"), movesOf(t, filepath.Join(n.Dir, "debug.log"), used),
+			httpGet(t, n, "/v1/usage?page_size=1000"), httpGet(t, n, "/v1/denials"),
+			httpGet(t, n, "/v1/usage/sums?by=user"), debugLogEvents(t, filepath.Join(n.Dir, "debug.log"), used),
 		}
 		if got := strings.Count(told[0], `"lease_id"`); got != used {
 			t.Errorf("%s has %d usage records, want %d", n.Name, got, used)
@@ -159,10 +159,10 @@ func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 	if code, out, stderr := s.cli(t, "denials", "--true", "-o", "csv"); code != cli.ExitOK || strings.Count(out, "\n") != 2 || !strings.Contains(out, "kim") {
 		t.Errorf("true denials: %d %s%s", code, out, stderr)
 	}
-	verifyAuditsOf(t, s)
+	verifyAuditLogs(t, s)
 }
 
-func verifyAuditsOf(t *testing.T, s *story) {
+func verifyAuditLogs(t *testing.T, s *story) {
 	t.Helper()
 	args := []string{"audit", "verify"}
 	for _, n := range s.Nodes {
@@ -185,13 +185,13 @@ func verifyAuditsOf(t *testing.T, s *story) {
 }
 
 // checkLmstatWithNodeDown parses the output of "lmstat -a" as monitoring tools do, while one node is down.
-func lmstatWithOneDown(t *testing.T, s *story, down *dev.Node) {
+func checkLmstatWithNodeDown(t *testing.T, s *story, down *dev.Node) {
 	t.Helper()
 	var out string
 	eventually(t, "lmstat -a with "+down.Name+" down", func() error {
 		var code int
 		var stderr string
-		if code, out, stderr = s.cli(t, "lmutil", "lmstat", "-a", "-c", flexList(s)); code != cli.ExitOK {
+		if code, out, stderr = s.cli(t, "lmutil", "lmstat", "-a", "-c", flexNetServerList(s)); code != cli.ExitOK {
 			return fmt.Errorf("exit code %d: %s%s", code, out, stderr)
 		}
 		c, err := consumer.Read(out)
@@ -212,7 +212,7 @@ func lmstatWithOneDown(t *testing.T, s *story, down *dev.Node) {
 }
 
 // flexNetServerList returns the nodes as a port@host list, which is the format of FlexNet's -c option.
-func flexList(s *story) string {
+func flexNetServerList(s *story) string {
 	var list []string
 	for _, n := range s.Nodes {
 		host, port, _ := strings.Cut(n.API, ":")
@@ -221,7 +221,7 @@ func flexList(s *story) string {
 	return strings.Join(list, ",")
 }
 
-func get(t *testing.T, n *dev.Node, path string) string {
+func httpGet(t *testing.T, n *dev.Node, path string) string {
 	t.Helper()
 	answer, err := http.Get("http://" + n.API + path)
 	if err != nil {
@@ -239,7 +239,7 @@ var flexLine = regexp.MustCompile(`^(\d{1,2}):(\d\d):(\d\d) \((\w+)\) (OUT|IN|DE
 
 // debugLogEvents waits until a debug log records the given number of leases, and validates it as log analyzers do. It returns all
 // lines except for the TIMESTAMP lines.
-func movesOf(t *testing.T, path string, leases int) string {
+func debugLogEvents(t *testing.T, path string, leases int) string {
 	t.Helper()
 	var moves strings.Builder
 	eventually(t, fmt.Sprintf("%d leases in %s", leases, path), func() error {

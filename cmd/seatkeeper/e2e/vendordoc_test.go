@@ -20,7 +20,7 @@ import (
 // The test writes every file in docs/integrate/vendors.md and runs every command. It uses its own port, and replaces "go mod
 // tidy", which needs the network, with commands that resolve the imports from the module cache.
 func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
-	inFull(t)
+	skipIfShort(t)
 	t.Parallel()
 	root, err := filepath.Abs("../../..")
 	if err != nil {
@@ -40,7 +40,7 @@ func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
 	sh := startShell(t, "SEATKEEPER_ADDR="+loopback(port), "GOFLAGS=-buildvcs=false -vet=off "+os.Getenv("GOFLAGS"))
 	succeeds := func(line string) {
 		t.Helper()
-		if out := sh.typed(line + "\necho exit code $?"); !strings.Contains(out, "exit code 0\n") {
+		if out := sh.execute(line + "\necho exit code $?"); !strings.Contains(out, "exit code 0\n") {
 			t.Fatalf("%s\n%s%s", line, out, sh.err.String())
 		}
 	}

@@ -13,34 +13,34 @@ import (
 // A faultyLink is a TCP proxy between one client and the nodes, which can simulate a pulled network cable. After a cut, the
 // existing connections carry no more data, but their sockets stay open without a FIN or RST. To reconnect, the client must open
 // new connections.
-type wire struct {
-	front map[string]string // the proxy's address for each node's address
+type faultyLink struct {
+	proxyAddrs map[string]string // the proxy's address for each node's address
 
-	mu      sync.Mutex
-	cut     bool // new connections hang
-	mute    bool // responses are dropped on all connections
-	spans   []*span
-	waiting []net.Conn // connections that arrived while the link was cut
-	ports   []string   // the client's address of each connection that was proxied
+	mu           sync.Mutex
+	cut          bool // new connections hang
+	mute         bool // responses are dropped on all connections
+	proxied      []*proxiedConn
+	stalledConns []net.Conn // connections that arrived while the link was cut
+	clientAddrs  []string   // the client's address of each connection that was proxied
 }
 
 // A proxiedConn is one connection through a faultyLink.
-type span struct {
-	near, far net.Conn
-	up, down  bool
-	closed    bool
+type proxiedConn struct {
+	clientConn, nodeConn        net.Conn
+	passRequests, passResponses bool
+	closed                      bool
 }
 
-func newWire(t *testing.T, s *story) *wire {
+func newFaultyLink(t *testing.T, s *story) *faultyLink {
 	t.Helper()
-	w := &wire{front: map[string]string{}}
+	w := &faultyLink{proxyAddrs: map[string]string{}}
 	for _, n := range s.Nodes {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { l.Close() })
-		w.front[n.API] = l.Addr().String()
+		w.proxyAddrs[n.API] = l.Addr().String()
 		go w.accept(l, n.API)
 	}
 	t.Cleanup(w.close)
@@ -48,30 +48,30 @@ func newWire(t *testing.T, s *story) *wire {
 }
 
 // dial connects to a node through the proxy.
-func (w *wire) dial(ctx context.Context, address string) (net.Conn, error) {
-	front, ok := w.front[address]
+func (w *faultyLink) dial(ctx context.Context, address string) (net.Conn, error) {
+	front, ok := w.proxyAddrs[address]
 	if !ok {
 		return nil, fmt.Errorf("%s is not the address of a node", address)
 	}
 	return (&net.Dialer{}).DialContext(ctx, "tcp", front)
 }
 
-func (w *wire) accept(l net.Listener, node string) {
+func (w *faultyLink) accept(l net.Listener, node string) {
 	for {
 		near, err := l.Accept()
 		if err != nil {
 			return
 		}
-		w.join(near, node)
+		w.connectToNode(near, node)
 	}
 }
 
 // connectToNode proxies a client's connection to a node. While the link is cut, the connection hangs instead.
-func (w *wire) join(near net.Conn, node string) {
+func (w *faultyLink) connectToNode(near net.Conn, node string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.cut {
-		w.waiting = append(w.waiting, near)
+		w.stalledConns = append(w.stalledConns, near)
 		return
 	}
 	far, err := net.Dial("tcp", node)
@@ -79,16 +79,16 @@ func (w *wire) join(near net.Conn, node string) {
 		near.Close()
 		return
 	}
-	s := &span{near: near, far: far, up: true, down: !w.mute}
-	w.spans = append(w.spans, s)
-	w.ports = append(w.ports, near.RemoteAddr().String())
-	go w.pass(s, near, far, &s.up)
-	go w.pass(s, far, near, &s.down)
+	s := &proxiedConn{clientConn: near, nodeConn: far, passRequests: true, passResponses: !w.mute}
+	w.proxied = append(w.proxied, s)
+	w.clientAddrs = append(w.clientAddrs, near.RemoteAddr().String())
+	go w.copyWhileOpen(s, near, far, &s.passRequests)
+	go w.copyWhileOpen(s, far, near, &s.passResponses)
 }
 
 // copyWhileOpen copies bytes in one direction until one side closes or the connection is cut. After a cut, it leaves both sockets
 // open.
-func (w *wire) pass(s *span, from, to net.Conn, open *bool) {
+func (w *faultyLink) copyWhileOpen(s *proxiedConn, from, to net.Conn, open *bool) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
@@ -112,12 +112,12 @@ func (w *wire) pass(s *span, from, to net.Conn, open *bool) {
 }
 
 // cutConnections cuts both directions, and returns the number of connections that it leaves half-open.
-func (w *wire) pull() (halfOpen int) {
+func (w *faultyLink) cutConnections() (halfOpen int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut = true
-	for _, s := range w.spans {
-		s.up, s.down = false, false
+	for _, s := range w.proxied {
+		s.passRequests, s.passResponses = false, false
 		if !s.closed {
 			halfOpen++
 		}
@@ -126,42 +126,42 @@ func (w *wire) pull() (halfOpen int) {
 }
 
 // dropResponses lets requests through, but drops all responses.
-func (w *wire) muffle() {
+func (w *faultyLink) dropResponses() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mute = true
-	for _, s := range w.spans {
-		s.down = false
+	for _, s := range w.proxied {
+		s.passResponses = false
 	}
 }
 
 // allowNewConnections lets new connections through, while the old ones stay half-open. It returns the number of connections that
 // were proxied so far.
-func (w *wire) plug() (before int) {
+func (w *faultyLink) allowNewConnections() (before int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut, w.mute = false, false
-	for _, s := range w.spans {
-		s.up, s.down = false, false
+	for _, s := range w.proxied {
+		s.passRequests, s.passResponses = false, false
 	}
-	return len(w.ports)
+	return len(w.clientAddrs)
 }
 
 // clientAddrsAfter returns the client's addresses of the connections after the first n.
-func (w *wire) newPorts(n int) []string {
+func (w *faultyLink) clientAddrsAfter(n int) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.ports[n:]
+	return w.clientAddrs[n:]
 }
 
-func (w *wire) close() {
+func (w *faultyLink) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, s := range w.spans {
-		s.near.Close()
-		s.far.Close()
+	for _, s := range w.proxied {
+		s.clientConn.Close()
+		s.nodeConn.Close()
 	}
-	for _, c := range w.waiting {
+	for _, c := range w.stalledConns {
 		c.Close()
 	}
 }

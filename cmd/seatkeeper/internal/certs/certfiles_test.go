@@ -58,7 +58,7 @@ func (p pki) issue(name string, curve elliptic.Curve, change func(*x509.Certific
 	return p.write(name, cert, key, err)
 }
 
-func (p pki) node(t config.TLS) *config.Config {
+func (p pki) nodeConfig(t config.TLS) *config.Config {
 	c := config.Default()
 	c.BootstrapExpect, c.TLS, c.TLS.CA = 3, t, p.ca
 	return &c
@@ -98,7 +98,7 @@ func TestUnusableNodeCertificateIsRejectedAndTheOldOneIsKept(t *testing.T) {
 	} {
 		p := newPKI(t)
 		cert, key := p.issue("node", elliptic.P256(), unchanged)
-		c := p.node(config.TLS{Cert: cert, Key: key})
+		c := p.nodeConfig(config.TLS{Cert: cert, Key: key})
 		running := p.open(c)
 		p.issue("node", bad.curve, bad.change)
 		_, atStart := Open(c, hclog.NewNullLogger())
@@ -116,7 +116,7 @@ func TestUnusableNodeCertificateIsRejectedAndTheOldOneIsKept(t *testing.T) {
 func TestSingleNodeCertificateDoesNotNeedClientAuthUsage(t *testing.T) {
 	p := newPKI(t)
 	cert, key := p.issue("node", elliptic.P256(), onlyFor(x509.ExtKeyUsageServerAuth))
-	c := p.node(config.TLS{Cert: cert, Key: key})
+	c := p.nodeConfig(config.TLS{Cert: cert, Key: key})
 	c.BootstrapExpect = 1
 	if err := p.connect(p.open(c), "localhost"); err != nil {
 		t.Error(err)
@@ -130,7 +130,7 @@ func TestAPICertificateIsServedOnlyForItsOwnNames(t *testing.T) {
 			c.DNSNames, c.IPAddresses, c.ExtKeyUsage = []string{"licenses.example.com", "*.seatkeeper"}, nil, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 		}
 		cert, key := corporate.issue("api", elliptic.P256(), web)
-		f := cluster.open(cluster.node(config.TLS{CAKey: cluster.key, APICert: cert, APIKey: key}))
+		f := cluster.open(cluster.nodeConfig(config.TLS{CAKey: cluster.key, APICert: cert, APIKey: key}))
 		for name, trusted := range map[string]pki{"licenses.example.com": corporate, "localhost": cluster, config.DefaultPeerName: cluster} {
 			if err := trusted.connect(f, name); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -151,7 +151,7 @@ func TestAPICertificateIsServedOnlyForItsOwnNames(t *testing.T) {
 func TestNodeReissuesItsCertificateBeforeExpiryAndOnConfigChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPKI(t)
-		c := p.node(config.TLS{CAKey: p.key})
+		c := p.nodeConfig(config.TLS{CAKey: p.key})
 		f := p.open(c)
 		for _, step := range []struct {
 			later   time.Duration

@@ -9,8 +9,8 @@ import (
 
 func TestOnlyClientsMayUseTLS12(t *testing.T) {
 	p := newPKI(t)
-	usual := p.open(p.node(config.TLS{CAKey: p.key}))
-	strict := p.open(p.node(config.TLS{CAKey: p.key, MinVersion: config.TLS13}))
+	usual := p.open(p.nodeConfig(config.TLS{CAKey: p.key}))
+	strict := p.open(p.nodeConfig(config.TLS{CAKey: p.key, MinVersion: config.TLS13}))
 	roots, _ := ReadRoots(p.ca)
 	client := func(version uint16, suites ...uint16) *tls.Config {
 		return &tls.Config{RootCAs: roots, ServerName: config.DefaultPeerName, MinVersion: version, MaxVersion: version, CipherSuites: suites}

@@ -30,9 +30,9 @@ func TestConcurrencyReportHasNoDataWhereAFeatureIsNotLogged(t *testing.T) {
 	claim := s.Apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "p", StaleAfter: time.Hour}).Claim
 	s.Apply(lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "old", Claim: claim, Complete: true, Pools: []lease.ExternalChange{poolOn("eu", "cad"), poolOn("us", "cam")}})
 	s.Pass(time.Hour)
-	s.load(Options{Server: "eu"}, logOf("acme", "cad", "16:00:00"))
-	s.load(Options{Server: "us"}, logOf("acme", "cam", "12:00:00"))
-	s.load(Options{}, logOf("omega", "fea", "09:30:00"))
+	s.importLogs(Options{Server: "eu"}, logOf("acme", "cad", "16:00:00"))
+	s.importLogs(Options{Server: "us"}, logOf("acme", "cam", "12:00:00"))
+	s.importLogs(Options{}, logOf("omega", "fea", "09:30:00"))
 	for range 2 { // query the raw records first, and then the daily summary
 		for feature, want := range map[string]string{
 			"cad":    "0.5 0.0 0.0 0.0 -",

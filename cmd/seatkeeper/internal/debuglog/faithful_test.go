@@ -9,11 +9,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-const morning = " 8:00:00 (lmgrd) TIMESTAMP 2/10/2025\n"
+const morningTimestamp = " 8:00:00 (lmgrd) TIMESTAMP 2/10/2025\n"
 
 func TestRequestsForUnsupportedFeaturesAreNotCountedAsUnmetDemand(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{}, morning+` 8:25:00 (acme) UNSUPPORTED: "cad" (PORT_AT_HOST_PLUS   ) eve@ws5  (License server system does not support this feature. (-18,327))
+	s.importLogs(Options{}, morningTimestamp+` 8:25:00 (acme) UNSUPPORTED: "cad" (PORT_AT_HOST_PLUS   ) eve@ws5  (License server system does not support this feature. (-18,327))
  9:00:00 (acme) OUT: "cad" ann@ws1
 10:00:00 (acme) IN: "cad" ann@ws1
 `)
@@ -27,7 +27,7 @@ func TestRequestsForUnsupportedFeaturesAreNotCountedAsUnmetDemand(t *testing.T) 
 
 func TestUpgradeLinesChangeTheSizeOfACheckout(t *testing.T) {
 	s := newSite(t, march)
-	summary := s.load(Options{}, morning+` 9:00:00 (acme) OUT: "cores" hal@n4  (4 licenses)
+	summary := s.importLogs(Options{}, morningTimestamp+` 9:00:00 (acme) OUT: "cores" hal@n4  (4 licenses)
 10:00:00 (acme) UPGRADE: "cores" hal@n4  (4->12 licenses)
 10:00:00 (acme) UPGRADE: "mesh" hal@n4  (1->2 licenses)
 12:00:00 (acme) IN: "cores" hal@n4  (12 licenses)
@@ -38,7 +38,7 @@ func TestUpgradeLinesChangeTheSizeOfACheckout(t *testing.T) {
 }
 
 func TestUnknownUsageLinesAreReported(t *testing.T) {
-	summary := newSite(t, march).load(Options{}, monday+`23:10:00 (acme) TRANSFER: "cad" ann@ws1
+	summary := newSite(t, march).importLogs(Options{}, mondayLog+`23:10:00 (acme) TRANSFER: "cad" ann@ws1
 23:20:00 (acme) WARNING: "cad" expires soon
 23:30:00 (acme) UPGRADE: "cad" ann@ws1
 `)
@@ -47,7 +47,7 @@ func TestUnknownUsageLinesAreReported(t *testing.T) {
 	}
 }
 
-const cyrillicLog = morning + ` 9:00:00 (acme) OUT: "cad" Иван@ws1
+const cyrillicLog = morningTimestamp + ` 9:00:00 (acme) OUT: "cad" Иван@ws1
  9:00:00 (acme) OUT: "cad" Олег@ws1
 10:00:00 (acme) IN: "cad" Олег@ws1
 11:00:00 (acme) IN: "cad" Иван@ws1
@@ -55,7 +55,7 @@ const cyrillicLog = morning + ` 9:00:00 (acme) OUT: "cad" Иван@ws1
 
 func TestUserNamesInAnUnknownCodePageStayDistinct(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{}, must(charmap.Windows1251.NewEncoder().String(cyrillicLog)))
+	s.importLogs(Options{}, must(charmap.Windows1251.NewEncoder().String(cyrillicLog)))
 	s.wantSums("user", "%C8%E2%E0%ED 1 120m 1 0/0, %CE%EB%E5%E3 1 60m 1 0/0")
 }
 
@@ -66,7 +66,7 @@ func TestImportRejectsRlmLogsAsUnsupported(t *testing.T) {
 		"02/10 08:00 (rlm) RLM License Server Version 14.1BL3\n",
 		"02/10 08:05 (acme) OUT: cad v1.0 by ann@ws1\n",
 	} {
-		if _, err := s.try(Options{}, s.write("rlm.log", log)); err == nil || !strings.Contains(err.Error(), "RLM") {
+		if _, err := s.tryImport(Options{}, s.write("rlm.log", log)); err == nil || !strings.Contains(err.Error(), "RLM") {
 			t.Errorf("%q: %v", log, err)
 		}
 	}
@@ -78,9 +78,9 @@ func TestNamesAreDecodedWithTheGivenCodePage(t *testing.T) {
 		e := must(ParseEncoding(codePage))
 		line := " 9:00:00 (acme) OUT: \"cad\" " + name + "@ws1\n"
 		// The second client sends its name in UTF-8.
-		log := morning + must(e.NewEncoder().String(line)) + line + "10:00:00 (lmgrd) x\n"
-		s.want("1", s.load(Options{DryRun: true}, log).UnknownEncoding)
-		s.want("0", s.load(Options{Encoding: e}, log).UnknownEncoding)
+		log := morningTimestamp + must(e.NewEncoder().String(line)) + line + "10:00:00 (lmgrd) x\n"
+		s.want("1", s.importLogs(Options{DryRun: true}, log).UnknownEncoding)
+		s.want("0", s.importLogs(Options{Encoding: e}, log).UnknownEncoding)
 		s.wantSums("user", strings.TrimSpace(name)+" 2 120m 2 0/0")
 	}
 	for _, name := range []string{"klingon", "utf-16le", "iso-2022-kr"} {

@@ -19,7 +19,7 @@ import (
 )
 
 // followerSite is a site with a debug log file for Follow to read. It must be used in a synctest bubble.
-type followed struct {
+type followerSite struct {
 	*site
 	path    string
 	zone    *time.Location
@@ -29,13 +29,13 @@ type followed struct {
 	output  strings.Builder // of the follower's logger
 }
 
-func newFollowed(t *testing.T) *followed {
+func newFollowed(t *testing.T) *followerSite {
 	s := newSite(t, time.Now())
-	return &followed{site: s, path: filepath.Join(s.dir, "lmgrd.log"), zone: time.UTC}
+	return &followerSite{site: s, path: filepath.Join(s.dir, "lmgrd.log"), zone: time.UTC}
 }
 
 // pass advances both the synctest clock and the cluster's clock.
-func (s *followed) pass(d time.Duration) {
+func (s *followerSite) pass(d time.Duration) {
 	for ; d > 0; d -= 10 * time.Second {
 		time.Sleep(10 * time.Second)
 		s.Pass(10 * time.Second)
@@ -44,7 +44,7 @@ func (s *followed) pass(d time.Duration) {
 }
 
 // log appends lines with the current time.
-func (s *followed) log(lines ...string) {
+func (s *followerSite) log(lines ...string) {
 	f := must(os.OpenFile(s.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
 	defer f.Close()
 	for _, text := range lines {
@@ -52,7 +52,7 @@ func (s *followed) log(lines ...string) {
 	}
 }
 
-func (s *followed) start() (stop func()) {
+func (s *followerSite) start() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	done := make(chan error)
 	go func() {
@@ -62,14 +62,14 @@ func (s *followed) start() (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func (s *followed) Write(p []byte) (int, error) {
+func (s *followerSite) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.output.WriteString(strings.ReplaceAll(string(p), s.dir+string(filepath.Separator), ""))
 }
 
 // wantLogged checks how often the follower has logged a text.
-func (s *followed) wantLogged(times int, text string) {
+func (s *followerSite) wantLogged(times int, text string) {
 	s.t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +79,7 @@ func (s *followed) wantLogged(times int, text string) {
 }
 
 // importLag returns the time between the end of the imported period and now.
-func (s *followed) uncovered() time.Duration {
+func (s *followerSite) importLag() time.Duration {
 	state := must(pb.NewDebugLogsClient(s.conn).DebugLogState(s.t.Context(), &pb.DebugLogStateRequest{Source: &pb.DebugLogSource{Vendor: "acme"}}))
 	return time.Since(time.UnixMilli(state.Imported[len(state.Imported)-1].ToMs))
 }
@@ -154,10 +154,10 @@ func TestFollowExtendsTheImportedPeriodWhileTheLogIsIdle(t *testing.T) {
 		s.write("lmgrd.log", quietLog)
 		defer s.start()()
 		synctest.Wait()
-		s.want("30s", s.uncovered())
+		s.want("30s", s.importLag())
 		for range 5 {
-			if s.pass(70 * time.Second); s.uncovered() > writeDelay+idleInterval {
-				t.Errorf("the last %v are not covered", s.uncovered())
+			if s.pass(70 * time.Second); s.importLag() > writeDelay+idleInterval {
+				t.Errorf("the last %v are not covered", s.importLag())
 			}
 		}
 	})
@@ -191,7 +191,7 @@ func TestTimeZoneProblemsNameTheZoneAndTheRemedy(t *testing.T) {
 		const mirror = ": if the server is in another time zone, set TZ to that zone for the mirror"
 
 		s.zone = time.FixedZone("America/Chicago", -6*3600)
-		_, err := s.try(Options{Zone: s.zone}, s.path)
+		_, err := s.tryImport(Options{Zone: s.zone}, s.path)
 		s.want("cannot import "+s.path+": the log ends in the future, at 2000-01-02 12:30:00 in the time zone America/Chicago: if the server is in another time zone, name that zone with --zone", err)
 		stop := s.start()
 		s.pass(time.Minute)

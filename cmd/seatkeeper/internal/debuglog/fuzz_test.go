@@ -14,14 +14,14 @@ import (
 )
 
 // requestChecker is a mock cluster that checks each append request against the rules that the API documents.
-type checker struct {
+type requestChecker struct {
 	grpc.ClientConnInterface
 	t    *testing.T
 	ends []int64          // the end of the period that each import has sent so far
 	open []map[int64]bool // the starts of each import's open checkouts
 }
 
-func (c *checker) Invoke(_ context.Context, _ string, req, reply any, _ ...grpc.CallOption) error {
+func (c *requestChecker) Invoke(_ context.Context, _ string, req, reply any, _ ...grpc.CallOption) error {
 	r, ok := req.(*pb.DebugLogAppendRequest)
 	if !ok {
 		state := reply.(*pb.DebugLogStateResponse)
@@ -62,7 +62,7 @@ func FuzzImport(f *testing.F) {
 	first, second, _ := strings.Cut(restartsLog, "\n11:")
 	f.Add(first, "11:"+second)
 	f.Add(queueLog, restartsLog)
-	f.Add(monday, tuesday)
+	f.Add(mondayLog, tuesdayLog)
 	f.Add("\xff\xfe8\x00:\x00", "\x1f\x8b")
 	zone, dir := must(time.LoadLocation("Europe/Berlin")), f.TempDir()
 	f.Fuzz(func(t *testing.T, a, b string) {
@@ -72,13 +72,13 @@ func FuzzImport(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		_, _ = Import(t.Context(), Options{Client: &checker{t: t}, Zone: zone, Server: "lic1"}, paths)
+		_, _ = Import(t.Context(), Options{Client: &requestChecker{t: t}, Zone: zone, Server: "lic1"}, paths)
 	})
 }
 
 // FuzzParseLine checks that every usage line that parseLine accepts has values that the cluster would accept too.
 func FuzzParseLine(f *testing.F) {
-	for text := range strings.Lines(restartsLog + queueLog + tuesday) {
+	for text := range strings.Lines(restartsLog + queueLog + tuesdayLog) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

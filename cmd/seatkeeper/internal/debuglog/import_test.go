@@ -21,42 +21,42 @@ var march = utc("2025-03-01 12:00:00")
 // mondayLog, tuesdayLog and lastLog are three consecutive log files. The user "old" checked out a seat before the first file
 // begins, and ann holds her seat throughout the second file. threeFileSums is the usage of each user across all three.
 const (
-	monday = `20:00:00 (acme) OUT: "cad" ann@ws1
+	mondayLog = `20:00:00 (acme) OUT: "cad" ann@ws1
 21:00:00 (acme) IN: "cad" old@ws0
 22:00:00 (lmgrd) TIMESTAMP 2/10/2025
 23:00:00 (acme) OUT: "cad" bob@ws2  (2 licenses) 
 `
-	tuesday = `23:00:00 (acme) DENIED: "cad" eve@ws5  (Licensed number of users already reached. (-4,342))
+	tuesdayLog = `23:00:00 (acme) DENIED: "cad" eve@ws5  (Licensed number of users already reached. (-4,342))
 23:01:00 (acme) DENIED: "cad" eve@ws5  (Licensed number of users already reached. (-4,342))
  1:00:00 (acme) IN: "cad" bob@ws2  (2 licenses) 
  4:00:00 (lmgrd) TIMESTAMP 2/11/2025
 `
-	later = ` 6:00:00 (acme) IN: "cad" ann@ws1  (INACTIVE)
+	lastLog = ` 6:00:00 (acme) IN: "cad" ann@ws1  (INACTIVE)
 10:00:00 (lmgrd) TIMESTAMP 2/11/2025
 `
-	threeFiles = "ann 1 600m 1 0/0, bob 1 240m 2 0/0, eve 0 0m 0 1/2, old 0 60m 1 0/0"
+	threeFileSums = "ann 1 600m 1 0/0, bob 1 240m 2 0/0, eve 0 0m 0 1/2, old 0 60m 1 0/0"
 )
 
 func TestUsageIsTheSameRegardlessOfImportOrderAndOverlap(t *testing.T) {
-	utf16 := must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(tuesday, "\n", "\r\n")))
+	utf16 := must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(tuesdayLog, "\n", "\r\n")))
 	for name, imports := range map[string][][]string{
-		"one file":             {{monday + tuesday + later}},
-		"in any order":         {{later, monday, tuesday}},
-		"twice":                {{monday, tuesday, later}, {tuesday, later, monday}},
-		"overlapping":          {{monday + tuesday, tuesday + later, monday, monday}},
-		"one after the other":  {{monday}, {tuesday}, {later}},
-		"growing":              {{monday}, {monday + tuesday}, {monday + tuesday + later}},
-		"overlapping imports":  {{monday + tuesday}, {tuesday + later}},
-		"older file afterward": {{later}, {tuesday, monday}},
-		"saved on Windows":     {{"\ufeff" + monday, utf16, strings.Repeat("\x00", 3*maxLine) + later, ""}},
+		"one file":             {{mondayLog + tuesdayLog + lastLog}},
+		"in any order":         {{lastLog, mondayLog, tuesdayLog}},
+		"twice":                {{mondayLog, tuesdayLog, lastLog}, {tuesdayLog, lastLog, mondayLog}},
+		"overlapping":          {{mondayLog + tuesdayLog, tuesdayLog + lastLog, mondayLog, mondayLog}},
+		"one after the other":  {{mondayLog}, {tuesdayLog}, {lastLog}},
+		"growing":              {{mondayLog}, {mondayLog + tuesdayLog}, {mondayLog + tuesdayLog + lastLog}},
+		"overlapping imports":  {{mondayLog + tuesdayLog}, {tuesdayLog + lastLog}},
+		"older file afterward": {{lastLog}, {tuesdayLog, mondayLog}},
+		"saved on Windows":     {{"\ufeff" + mondayLog, utf16, strings.Repeat("\x00", 3*maxLine) + lastLog, ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, march)
 			for _, logs := range imports {
-				s.load(Options{}, logs...)
+				s.importLogs(Options{}, logs...)
 				s.maintain()
 			}
-			s.wantSums("user", threeFiles)
+			s.wantSums("user", threeFileSums)
 			s.wantSums("", "cad 2 900m 3 1/2")
 		})
 	}
@@ -81,7 +81,7 @@ what is this
 
 func TestLicenseServerRestartEndsOpenCheckouts(t *testing.T) {
 	s := newSite(t, march)
-	summary := s.load(Options{}, restartsLog)
+	summary := s.importLogs(Options{}, restartsLog)
 	// The second restart follows a crash, so the open checkouts end at the last line that the server logged before the crash.
 	s.want("ann 10T09:00-10T10:00 missed_heartbeat, ann 10T10:30-10T11:00 missed_heartbeat, bob 10T09:00-10T11:00 missed_heartbeat",
 		strings.Join(sorted(strings.Split(s.leases(), ", ")), ", "))
@@ -97,8 +97,8 @@ func TestLicenseServerRestartEndsCheckoutsFromAnEarlierImport(t *testing.T) {
 	const after = "12:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n13:00:00 (acme) OUT: \"cad\" kim@ws3\n13:20:00 (lmgrd) x\n"
 	for _, second := range []string{before + after, after} {
 		s := newSite(t, march)
-		s.load(Options{}, before+"11:10:00 (lmgrd) x\n")
-		s.load(Options{}, strings.Replace(second, "12:00:00", "11:10:00 (lmgrd) x\n12:00:00", 1))
+		s.importLogs(Options{}, before+"11:10:00 (lmgrd) x\n")
+		s.importLogs(Options{}, strings.Replace(second, "12:00:00", "11:10:00 (lmgrd) x\n12:00:00", 1))
 		s.want("ann 2 100m 1 0/0, kim 1 20m 1 0/0", s.sums(&pb.UsageSumsRequest{By: "user", Vendor: "acme"}))
 	}
 }
@@ -119,7 +119,7 @@ const queueLog = ` 8:00:00 (lmgrd) TIMESTAMP 2/10/2025
 
 func TestImportCountsQueuedRequestsAndPartialCheckins(t *testing.T) {
 	s := newSite(t, march)
-	s.want("2", s.load(Options{}, queueLog).Vendors[0].Waits)
+	s.want("2", s.importLogs(Options{}, queueLog).Vendors[0].Waits)
 	s.wantSums("", "cad 4 180m 4 0/0")
 	// Two requests had to wait while four seats were in use. A feature without a pool has unknown seats.
 	pools := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{})).Pools
@@ -144,14 +144,14 @@ func gapsOf(c *pb.Coverage) string {
 
 func TestMissingLogFileIsReportedAsACoverageGap(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{}, monday, later)
+	s.importLogs(Options{}, mondayLog, lastLog)
 	s.wantSums("user", "ann 1 180m 1 0/0, bob 1 0m 2 0/0, old 0 60m 1 0/0")
 	r := must(s.reports.UsageSums(t.Context(), &pb.UsageSumsRequest{From: "2025-02-01T00:00:00Z"}))
 	s.want("not_started 02-01T00:00 02-10T20:00, not_logged 02-10T23:00 02-11T06:00, not_logged 02-11T10:00 03-01T12:00 false", gapsOf(r.Coverage), r.Truncated)
 	other := must(s.reports.UsageSums(t.Context(), &pb.UsageSumsRequest{Tenant: "other", From: "2025-02-01T00:00:00Z"}))
 	s.want("not_started 02-01T00:00 03-01T12:00 0", gapsOf(other.Coverage), len(other.Sums))
-	s.load(Options{Replace: true}, monday, tuesday, later)
-	s.wantSums("user", threeFiles)
+	s.importLogs(Options{Replace: true}, mondayLog, tuesdayLog, lastLog)
+	s.wantSums("user", threeFileSums)
 	s.want("old 10T19:59-10T21:00 normal, bob 10T23:00-11T01:00 normal, ann 10T20:00-11T06:00 timeout", s.leases())
 }
 
@@ -161,7 +161,7 @@ func TestLicenseServerDowntimeIsReportedAsACoverageGap(t *testing.T) {
 		return fmt.Sprintf(" 8:00:00 (lmgrd) FlexNet Licensing (v11) started on lic (linux) (2/%d/2025)\n", day) +
 			" 9:00:00 (acme) OUT: \"cad\" ann@ws1\n10:00:00 (acme) IN: \"cad\" ann@ws1\n"
 	}
-	s.load(Options{}, run(3)+run(20))
+	s.importLogs(Options{}, run(3)+run(20))
 	s.wantSums("user", "ann 2 120m 1 0/0")
 	r := must(s.reports.UsageSums(t.Context(), &pb.UsageSumsRequest{From: "2025-02-04T00:00:00Z", To: "2025-02-20T09:00:00Z"}))
 	s.want("not_logged 02-04T00:00 02-20T08:00", gapsOf(r.Coverage))
@@ -170,7 +170,7 @@ func TestLicenseServerDowntimeIsReportedAsACoverageGap(t *testing.T) {
 func TestImportedUsageIsAttributedToPolicyGroups(t *testing.T) {
 	s := newSite(t, march)
 	s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Groups: []lease.PolicyGroup{{Name: "design", Members: []string{"ann", "bob"}}}}})
-	s.load(Options{Prefix: "eu_"}, monday+tuesday+later)
+	s.importLogs(Options{Prefix: "eu_"}, mondayLog+tuesdayLog+lastLog)
 	s.wantSums("group", "eu_cad 0 60m 1 1/2, design 2 840m 3 0/0")
 }
 
@@ -179,7 +179,7 @@ func TestAFileWithoutADateIsDatedByItsModificationTime(t *testing.T) {
 	path := s.write("log", "23:00:00 (acme) OUT: \"cad\" ann@ws1\n 1:00:00 (acme) IN: \"cad\" ann@ws1\n")
 	for _, modified := range []string{"2025-02-11 09:00:00", "2025-02-11 01:00:01"} {
 		s.check(os.Chtimes(path, utc(modified), utc(modified)))
-		if _, err := s.try(Options{}, path); errors.Is(err, errNoDate) != strings.Contains(modified, "09:") {
+		if _, err := s.tryImport(Options{}, path); errors.Is(err, errNoDate) != strings.Contains(modified, "09:") {
 			t.Errorf("%s: %v", modified, err)
 		} else if err != nil && !strings.HasSuffix(err.Error(), "leave the file out, or set its modification time to the date and time of its last line") {
 			t.Errorf("the error does not say what to do: %v", err)
@@ -197,25 +197,25 @@ func TestUnusableLogsAreRefusedBeforeAnythingIsImported(t *testing.T) {
 	}
 	for want, logs := range map[string][]string{
 		"own debug log":          {own},
-		"ends in the future":     {monday},
+		"ends in the future":     {mondayLog},
 		"not a FlexNet debug":    {host("lic1"), "SERVER lic1 ANY\n"},
 		"each host's files":      {host("lic1"), host("lic2")},
 		"remove NOLOG IN":        {host("lic1") + strings.Repeat(" 9:00:00 (x) OUT: \"cad\" ann@ws1\n", manyLines)},
 		"cannot import " + s.dir: {host("lic1"), "\x1f\x8b\x08\x00\x00"},
 	} {
 		paths := []string{s.write("a", logs[0]), s.write("b", logs[len(logs)-1])}
-		if _, err := s.try(Options{}, paths...); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := s.tryImport(Options{}, paths...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	s.wantSums("", "")
-	s.load(Options{Server: "lic1"}, own)
+	s.importLogs(Options{Server: "lic1"}, own)
 	s.wantSums("", "cad 1 35m 1 0/0")
 }
 
 func TestRetentionAppliesToImportedRecords(t *testing.T) {
 	s := newSite(t, utc("2025-02-14 12:00:00"), history.Retention{RecordDays: 3})
-	s.want("5", s.load(Options{}, monday+tuesday+later).Vendors[0].TooOld)
+	s.want("5", s.importLogs(Options{}, mondayLog+tuesdayLog+lastLog).Vendors[0].TooOld)
 	const kept = "ann 0 360m 1 0/0, bob 0 120m 2 0/0"
 	s.wantSums("user", kept)
 	s.Pass(48 * time.Hour)
@@ -236,12 +236,12 @@ func TestImportedRecordsAreTheSameOnAllNodesAndInBackups(t *testing.T) {
 	s := newSite(t, march)
 	leader, follower := s.store.Load(), s.newStore(history.Retention{})
 	// The follower fetches each part of a day as it is imported.
-	for _, log := range []string{monday, tuesday, later} {
-		s.load(Options{}, log)
+	for _, log := range []string{mondayLog, tuesdayLog, lastLog} {
+		s.importLogs(Options{}, log)
 		s.maintain()
 		s.fetch(follower)
 	}
-	s.load(Options{Replace: true}, tuesday, later, monday)
+	s.importLogs(Options{Replace: true}, tuesdayLog, lastLog, mondayLog)
 	want := s.leases()
 	s.fetch(follower)
 	replacement, restored := s.newStore(history.Retention{}), s.newStore(history.Retention{})
@@ -252,7 +252,7 @@ func TestImportedRecordsAreTheSameOnAllNodesAndInBackups(t *testing.T) {
 	}
 	for _, store := range []*history.Store{leader, follower, replacement, restored} {
 		s.store.Store(store)
-		s.wantSums("user", threeFiles)
+		s.wantSums("user", threeFileSums)
 		s.want(want, s.leases())
 	}
 }
@@ -260,26 +260,26 @@ func TestImportedRecordsAreTheSameOnAllNodesAndInBackups(t *testing.T) {
 func TestAnImportContinuesAfterTheLeaderHasChanged(t *testing.T) {
 	s := newSite(t, march)
 	follower := s.newStore(history.Retention{})
-	s.load(Options{}, monday)
+	s.importLogs(Options{}, mondayLog)
 	s.fetch(follower)
-	s.load(Options{}, tuesday) // this import never reaches the follower node
+	s.importLogs(Options{}, tuesdayLog) // this import never reaches the follower node
 	old := s.store.Swap(follower)
-	s.load(Options{}, tuesday, later)
-	s.wantSums("user", threeFiles)
+	s.importLogs(Options{}, tuesdayLog, lastLog)
+	s.wantSums("user", threeFileSums)
 	s.fetch(old)
 	s.store.Store(old)
 	s.fetch(follower)
-	s.wantSums("user", threeFiles)
+	s.wantSums("user", threeFileSums)
 	s.store.Store(follower)
-	s.wantSums("user", threeFiles)
+	s.wantSums("user", threeFileSums)
 }
 
 func TestDenialIsNotUnmetDemandIfALaterImportShowsACheckout(t *testing.T) {
 	s := newSite(t, march)
 	const denial = "23:00:00 (lmgrd) TIMESTAMP 2/10/2025\n23:50:00 (acme) DENIED: \"cad\" eve@ws5  (No seats. (-4,342))\n 0:05:00 (lmgrd) x\n"
-	s.load(Options{}, denial)
+	s.importLogs(Options{}, denial)
 	s.wantSums("", "cad 0 0m 0 1/1")
-	s.load(Options{}, denial+" 0:10:00 (acme) OUT: \"cad\" eve@ws5\n 0:20:00 (acme) IN: \"cad\" eve@ws5\n")
+	s.importLogs(Options{}, denial+" 0:10:00 (acme) OUT: \"cad\" eve@ws5\n 0:20:00 (acme) IN: \"cad\" eve@ws5\n")
 	s.wantSums("", "cad 1 10m 1 0/1")
 }
 
@@ -294,7 +294,7 @@ func TestTheSizeLimitAppliesToImportedRecords(t *testing.T) {
 		}
 	}
 	for range 2 {
-		s.load(Options{}, log.String())
+		s.importLogs(Options{}, log.String())
 		s.wantSums("", "cad 0 0m 0 2800/2800")
 		r := must(s.reports.Denials(t.Context(), &pb.DenialsRequest{From: "2025-02-10T08:00:00Z", Totals: true}))
 		if kept := r.Totals.Denials; kept == 0 || kept == days*perDay || r.Coverage.Gaps[0].Reason != "expired" {

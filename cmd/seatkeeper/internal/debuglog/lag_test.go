@@ -18,7 +18,7 @@ import (
 const logStart = " 7:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n"
 
 // annCheckouts returns a polled update in which the given checkouts of the user ann end and begin.
-func annHolds(ended []uint64, begun ...uint64) lease.ExternalChange {
+func annCheckouts(ended []uint64, begun ...uint64) lease.ExternalChange {
 	c := pool("27000@lic1", ended)
 	for _, id := range begun {
 		c.Begun = append(c.Begun, lease.ExternalCheckout{ID: id, User: "ann", Host: "ws", Count: 1})
@@ -38,19 +38,19 @@ func TestCheckoutIsCountedOnceWhileTheLogLagsBehindPolling(t *testing.T) {
 	start := func(t *testing.T, at string) (*site, *mirror) {
 		s := newSite(t, utc("2025-02-10 "+at))
 		m := s.startMirror(3 * time.Hour)
-		m.poll(0, annHolds(nil))
+		m.poll(0, annCheckouts(nil))
 		return s, m
 	}
 	t.Run("polling sees the checkout and the checkin after the log", func(t *testing.T) {
 		s, m := start(t, "08:00:00")
 		log := logStart + "8:00:10" + out
-		m.poll(30*time.Second, annHolds(nil, 1))
-		s.load(Options{}, log)
+		m.poll(30*time.Second, annCheckouts(nil, 1))
+		s.importLogs(Options{}, log)
 		s.wantCheckouts("1 0 1")
 		s.Pass(10*time.Minute - 10*time.Second)
-		s.load(Options{}, log+"8:10:10"+in)
+		s.importLogs(Options{}, log+"8:10:10"+in)
 		s.wantCheckouts("1 1 1")
-		m.poll(10*time.Second, annHolds([]uint64{1}))
+		m.poll(10*time.Second, annCheckouts([]uint64{1}))
 		s.wantCheckouts("1 1 1")
 		s.wantSums("", "cad 1 10m 1 0/0")
 
@@ -67,33 +67,33 @@ func TestCheckoutIsCountedOnceWhileTheLogLagsBehindPolling(t *testing.T) {
 	})
 	t.Run("the mirror starts after the last line", func(t *testing.T) {
 		s, m := start(t, "08:00:00")
-		m.poll(0, annHolds(nil, 1))
-		s.load(Options{}, logStart+"7:10:00"+out+"7:59:30 (lmgrd) TIMESTAMP 2/10/2025\n")
+		m.poll(0, annCheckouts(nil, 1))
+		s.importLogs(Options{}, logStart+"7:10:00"+out+"7:59:30 (lmgrd) TIMESTAMP 2/10/2025\n")
 		s.Pass(time.Second)
 		s.wantCheckouts("1 0 1")
 	})
 	t.Run("further checkouts of the same user count", func(t *testing.T) {
 		s, m := start(t, "08:00:00")
-		m.poll(30*time.Second, annHolds(nil, 1))
-		s.load(Options{}, logStart+"8:00:10"+out)
-		m.poll(30*time.Second, annHolds(nil, 2))
+		m.poll(30*time.Second, annCheckouts(nil, 1))
+		s.importLogs(Options{}, logStart+"8:00:10"+out)
+		m.poll(30*time.Second, annCheckouts(nil, 2))
 		s.wantCheckouts("2 0 2")
-		m.poll(30*time.Second, annHolds([]uint64{1, 2}))
+		m.poll(30*time.Second, annCheckouts([]uint64{1, 2}))
 		s.wantCheckouts("2 2 2")
 	})
 	t.Run("the program restarts between two polls", func(t *testing.T) {
 		s, m := start(t, "08:00:00")
-		m.poll(30*time.Second, annHolds(nil, 1))
-		m.poll(30*time.Second, annHolds([]uint64{1}, 2))
-		s.load(Options{}, logStart+"8:00:10"+out+"8:00:40"+in+"8:00:45"+out)
+		m.poll(30*time.Second, annCheckouts(nil, 1))
+		m.poll(30*time.Second, annCheckouts([]uint64{1}, 2))
+		s.importLogs(Options{}, logStart+"8:00:10"+out+"8:00:40"+in+"8:00:45"+out)
 		s.wantCheckouts("2 1 2")
 	})
 	t.Run("midnight passes between the log line and the poll", func(t *testing.T) {
 		s, m := start(t, "23:59:00")
-		m.poll(70*time.Second, annHolds(nil, 1))
-		s.load(Options{}, logStart+"23:59:50"+out)
+		m.poll(70*time.Second, annCheckouts(nil, 1))
+		s.importLogs(Options{}, logStart+"23:59:50"+out)
 		s.wantCheckouts("1 0 1")
-		m.poll(time.Hour, annHolds([]uint64{1}))
+		m.poll(time.Hour, annCheckouts([]uint64{1}))
 		s.Pass(48 * time.Hour)
 		s.wantSums("", "cad 1 60m 1 0/0")
 	})
@@ -107,19 +107,19 @@ func TestRenewalReportIsALowerBoundOnlyIfTheLogHasALongGap(t *testing.T) {
 	const use = "7:10:00 (acme) OUT: \"cad\" ann@ws\n7:20:00 (acme) IN: \"cad\" ann@ws\n"
 	s := newSite(t, utc("2025-02-10 08:00:00"))
 	m := s.startMirror(time.Hour)
-	m.poll(0, annHolds(nil))
-	s.load(Options{}, logStart+use+"7:59:30 (lmgrd) TIMESTAMP 2/10/2025\n")
+	m.poll(0, annCheckouts(nil))
+	s.importLogs(Options{}, logStart+use+"7:59:30 (lmgrd) TIMESTAMP 2/10/2025\n")
 	m.poll(8 * time.Second)
 	s.want("false", s.renewalOfCad().LowerBound)
 	m.poll(10 * time.Minute) // the log is no longer followed
 	s.want("true", s.renewalOfCad().LowerBound)
 
-	s.load(Options{}, logStart+use+"8:07:00 (lmgrd) TIMESTAMP 2/10/2025\n")
+	s.importLogs(Options{}, logStart+use+"8:07:00 (lmgrd) TIMESTAMP 2/10/2025\n")
 	s.want("false", s.renewalOfCad().LowerBound)
 	for range 14 {
 		m.poll(30 * time.Minute)
 	}
-	s.load(Options{}, strings.Replace(logStart, " 7:00", "15:09", 1)+"15:09:30 (acme) OUT: \"cad\" bob@ws\n")
+	s.importLogs(Options{}, strings.Replace(logStart, " 7:00", "15:09", 1)+"15:09:30 (acme) OUT: \"cad\" bob@ws\n")
 	s.want("true", s.renewalOfCad().LowerBound)
 }
 
@@ -127,7 +127,7 @@ func TestRenewalRecommendationRequires21DaysOfMirroredUsage(t *testing.T) {
 	s := newSite(t, utc("2025-02-01 08:00:00"))
 	s.Pass(10 * 24 * time.Hour)
 	m := s.startMirror(3 * time.Hour)
-	m.poll(0, annHolds(nil))
+	m.poll(0, annCheckouts(nil))
 	m.poll(time.Second)
 	r := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{}))
 	s.want("true true", r.Pools[0].Recommended == nil, strings.Contains(strings.Join(r.Notes, " "), "less than 21 days"))
@@ -141,8 +141,8 @@ func TestRenewalRecommendationRequires21DaysOfMirroredUsage(t *testing.T) {
 
 func TestHoursAtCapacityAreUnknownIfTheSeatCountIsUnknown(t *testing.T) {
 	s := newSite(t, utc("2025-02-11 12:00:00"))
-	s.startMirror(time.Hour).poll(0, annHolds(nil))
-	s.load(Options{}, lic1Log)
+	s.startMirror(time.Hour).poll(0, annCheckouts(nil))
+	s.importLogs(Options{}, lic1Log)
 	s.want("true", s.renewalOfCad().GetHoursAtCapacity() > 0)
 	s.ApplyAfter(time.Minute, lease.RemoveMirror{Tenant: lease.DefaultTenant, Name: "m"})
 	s.want("true true", s.renewalOfCad().SeatsUnknown, s.renewalOfCad().HoursAtCapacity == nil)

@@ -78,7 +78,7 @@ func mirroredSite(t *testing.T, servers ...string) *site {
 func TestACheckoutCountsOnceIfBothTheLogAndPollingSawIt(t *testing.T) {
 	s := mirroredSite(t)
 	s.wantSums("user", "ann 1 180m 1 0/0, job 1 60m 1 0/0")
-	s.want("27000@lic1", s.load(Options{}, lic1Log).Vendors[0].Server)
+	s.want("27000@lic1", s.importLogs(Options{}, lic1Log).Vendors[0].Server)
 	const want = "ann 1 181m 1 0/0, eve 0 0m 0 1/1, job 1 58m 1 0/0, kim 1 2m 1 0/0, old 1 90m 3 0/0"
 	const leases = "old 10T07:00-10T07:30 normal, kim 10T09:10-10T09:12 normal, job 10T09:01-10T09:59 normal, ann 10T09:00-10T12:00 normal"
 	for range 2 {
@@ -104,9 +104,9 @@ func TestACheckoutCountsOnceIfBothTheLogAndPollingSawIt(t *testing.T) {
 func TestALogThatWasImportedBeforeTheMirrorStartedIsNotImportedAgain(t *testing.T) {
 	for _, server := range []string{"", "LIC1.example.com"} {
 		s := newSite(t, utc("2025-02-10 12:00:00"))
-		s.load(Options{Server: server}, lic1Log)
+		s.importLogs(Options{Server: server}, lic1Log)
 		s.startMirror(time.Hour).poll(0, pool("27000@lic0,27000@lic1,27000@lic2", nil))
-		s.load(Options{Mirror: "m"}, lic1Log)
+		s.importLogs(Options{Mirror: "m"}, lic1Log)
 		s.wantSums("", "cad 4 271m 3 1/1")
 	}
 }
@@ -118,7 +118,7 @@ func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 		s := newSite(t, utc("2025-02-11 12:00:00"))
 		s.startMirror(time.Hour).poll(0, pools...)
 		s.Apply(lease.SetPrices{Tenant: lease.DefaultTenant, Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Vendor: "acme", Feature: "cad"}, Cents: 28 * 1200}}})
-		s.load(Options{}, lic1Log)
+		s.importLogs(Options{}, lic1Log)
 		s.want("02-10T07:00 acme cad seats=3 peak=3 full=0.53 denials=1 lower=true", s.renewal(""))
 		// A seat costs 1 for each day of February, and the period has 29 hours.
 		costs := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{CostBy: "project"})).Costs
@@ -129,11 +129,11 @@ func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 func TestImportedLogDoesNotReplacePolledUsageOfAnotherServer(t *testing.T) {
 	s := mirroredSite(t, "27000@lic2")
 	_, withoutHost, _ := strings.Cut(lic1Log, "\n")
-	if _, err := s.try(Options{}, s.write("log", withoutHost)); err == nil || !strings.Contains(err.Error(), "27000@lic1, 27000@lic2") {
+	if _, err := s.tryImport(Options{}, s.write("log", withoutHost)); err == nil || !strings.Contains(err.Error(), "27000@lic1, 27000@lic2") {
 		t.Errorf("a log of an unknown server: %v", err)
 	}
-	s.load(Options{}, lic1Log)
-	s.want("0", s.load(Options{Server: "lic1"}, withoutHost).Vendors[0].Checkouts)
+	s.importLogs(Options{}, lic1Log)
+	s.want("0", s.importLogs(Options{Server: "lic1"}, withoutHost).Vendors[0].Checkouts)
 	s.wantSums("user", "ann 1 181m 1 0/0, bob 1 180m 1 0/0, eve 0 0m 0 1/1, job 1 58m 1 0/0, kim 1 2m 1 0/0, old 1 90m 3 0/0")
 	r := must(s.reports.Denials(t.Context(), &pb.DenialsRequest{Feature: "cad"}))
 	s.want("polled 27000@lic2 02-10T09:00 02-10T12:00, polled 27000@lic1 02-10T11:00 02-10T12:00", gapsOf(r.Coverage))
@@ -163,7 +163,7 @@ func TestReportsAreLowerBoundsWhereNoLogCoversAMirroredPool(t *testing.T) {
 	s.want("", gapsOf(must(s.reports.Denials(t.Context(), &pb.DenialsRequest{Feature: "native"})).Coverage))
 	s.want("", gapsOf(must(s.reports.Denials(t.Context(), &pb.DenialsRequest{Tenant: "other"})).Coverage))
 
-	s.load(Options{}, strings.ReplaceAll(lic1Log, "2/10", "2/9"), lic1Log)
+	s.importLogs(Options{}, strings.ReplaceAll(lic1Log, "2/10", "2/9"), lic1Log)
 	s.want("02-09T07:00 acme cad seats=3 peak=3 full=0.53 denials=1 lower=false", s.renewal("2025-02-10T00:00:00Z"))
 	s.want("02-09T07:00 acme cad seats=3 peak=3 full=1.07 denials=2 lower=false", s.renewal(logged))
 	s.want("false 2", s.plan(logged).LowerBound, s.plan(logged).TrueDenials)
@@ -201,6 +201,6 @@ func TestImportedUsageIsCountedDuringAClusterOutage(t *testing.T) {
 	s.Outage(4 * time.Hour)
 	s.ApplyAfter(time.Hour, simulated.CheckIn(c))
 	s.Pass(24 * time.Hour)
-	s.load(Options{}, lic1Log)
+	s.importLogs(Options{}, lic1Log)
 	s.wantSums("", "cad 4 271m 3 1/1, native 1 180m 1 0/0")
 }

@@ -20,7 +20,7 @@ func (s *site) imports(tenant string) []*pb.DebugLogImport {
 }
 
 // listed describes the imports as "TENANT VENDOR SERVER HOST FROM-TO MISSING".
-func (s *site) listed(tenant string) string {
+func (s *site) describeImports(tenant string) string {
 	var rows []string
 	format := func(at millis) string { return time.UnixMilli(at).UTC().Format("02T15:04") }
 	for _, x := range s.imports(tenant) {
@@ -31,10 +31,10 @@ func (s *site) listed(tenant string) string {
 
 func TestImportsAreListedByTenant(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{Server: "eu"}, monday)
-	s.load(Options{Server: "us", Tenant: "lab"}, later)
-	s.want("lab acme us  11T06:00-11T10:00 false", s.listed("lab"))
-	s.want("default acme eu  10T20:00-10T23:00 false, lab acme us  11T06:00-11T10:00 false", s.listed(""))
+	s.importLogs(Options{Server: "eu"}, mondayLog)
+	s.importLogs(Options{Server: "us", Tenant: "lab"}, lastLog)
+	s.want("lab acme us  11T06:00-11T10:00 false", s.describeImports("lab"))
+	s.want("default acme eu  10T20:00-10T23:00 false, lab acme us  11T06:00-11T10:00 false", s.describeImports(""))
 	s.want(march.String(), time.UnixMilli(s.imports("")[0].ImportedMs).UTC().Truncate(time.Second))
 }
 
@@ -53,12 +53,12 @@ func (s *site) sync() {
 
 func TestDryRunImportReturnsTheSameSummaryAndStoresNothing(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{}, monday)
-	before := s.listed("")
+	s.importLogs(Options{}, mondayLog)
+	before := s.describeImports("")
 	s.records.Store(0)
-	preview := s.load(Options{DryRun: true}, monday, tuesday, later)
-	s.want(before+" 0", s.listed(""), s.records.Load())
-	s.want(fmt.Sprint(preview), s.load(Options{}, monday, tuesday, later))
+	preview := s.importLogs(Options{DryRun: true}, mondayLog, tuesdayLog, lastLog)
+	s.want(before+" 0", s.describeImports(""), s.records.Load())
+	s.want(fmt.Sprint(preview), s.importLogs(Options{}, mondayLog, tuesdayLog, lastLog))
 }
 
 func TestRemovingAnImportRestoresTheRecordsThatItReplaced(t *testing.T) {
@@ -67,24 +67,24 @@ func TestRemovingAnImportRestoresTheRecordsThatItReplaced(t *testing.T) {
 	const logged = "ann 1 181m 1 0/0, eve 0 0m 0 1/1, job 1 58m 1 0/0, kim 1 2m 1 0/0, old 1 90m 3 0/0"
 	s.Pass(48 * time.Hour)
 	s.wantSums("user", polled)
-	s.load(Options{}, lic1Log)
+	s.importLogs(Options{}, lic1Log)
 	s.wantSums("user", logged)
-	s.load(Options{Replace: true}, strings.ReplaceAll(lic1Log, "kim", "lee"))
+	s.importLogs(Options{Replace: true}, strings.ReplaceAll(lic1Log, "kim", "lee"))
 	s.wantSums("user", strings.ReplaceAll(logged, "kim", "lee"))
 	imports := s.imports("")
 	s.remove("", imports[1].Id)
 	s.wantSums("user", logged)
 	s.remove("", imports[0].Id)
 	s.wantSums("user", polled)
-	s.want("", s.listed(""))
-	s.load(Options{}, lic1Log)
+	s.want("", s.describeImports(""))
+	s.importLogs(Options{}, lic1Log)
 	s.wantSums("user", logged)
 }
 
 func TestImportRemovalRejectsUnknownIDsAndOtherTenants(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{}, monday)
-	s.load(Options{Tenant: "lab"}, monday)
+	s.importLogs(Options{}, mondayLog)
+	s.importLogs(Options{Tenant: "lab"}, mondayLog)
 	own, other := s.imports("default")[0].Id, s.imports("lab")[0].Id
 	for _, ids := range [][]int64{nil, {other}, {own, 7}} {
 		if _, err := s.tryRemove("", ids...); err == nil {
@@ -92,11 +92,11 @@ func TestImportRemovalRejectsUnknownIDsAndOtherTenants(t *testing.T) {
 		}
 	}
 	s.want("1", len(s.remove("", own, own).Removed))
-	s.want("lab acme   10T20:00-10T23:00 false", s.listed(""))
+	s.want("lab acme   10T20:00-10T23:00 false", s.describeImports(""))
 }
 
 // usersInSQLCopy exports the history to an SQLite file, and returns the users in its records and summaries.
-func (s *site) copied() (users string) {
+func (s *site) usersInSQLCopy() (users string) {
 	path := filepath.Join(s.t.TempDir(), "copy.db")
 	db := must(history.NewCopy(path))
 	s.backUp(db.Add)
@@ -114,8 +114,8 @@ func TestRemovedImportStaysRemovedOnEveryNodeAndAfterARestore(t *testing.T) {
 	leader, follower := s.store.Load(), s.newStore(history.Retention{})
 	downDir := t.TempDir()
 	down := s.Open(history.Config{Dir: downDir})
-	s.load(Options{}, strings.ReplaceAll(hourOf("beta sim kim@c"), "2/10/", "2/9/"))
-	s.load(Options{}, monday+tuesday+later)
+	s.importLogs(Options{}, strings.ReplaceAll(oneHourLog("beta sim kim@c"), "2/10/", "2/9/"))
+	s.importLogs(Options{}, mondayLog+tuesdayLog+lastLog)
 	s.fetch(follower)
 	s.fetch(down)
 	s.Close(down)
@@ -124,7 +124,7 @@ func TestRemovedImportStaysRemovedOnEveryNodeAndAfterARestore(t *testing.T) {
 	before := must(leader.Inventory(t.Context()))
 
 	s.remove("", s.imports("")[1].Id)
-	s.want("kim", s.copied())
+	s.want("kim", s.usersInSQLCopy())
 	returned := s.Open(history.Config{Dir: downDir})
 	t.Cleanup(returned.Close)
 	restored := s.newStore(history.Retention{})
@@ -156,8 +156,8 @@ func TestRemovedImportStaysRemovedOnEveryNodeAndAfterARestore(t *testing.T) {
 
 func TestImportRemovalKeepsTheSummariesOfExpiredRecords(t *testing.T) {
 	s := newSite(t, utc("2025-02-12 12:00:00"), history.Retention{RecordDays: 3})
-	s.load(Options{}, hourOf("beta sim kim@c"))
-	s.load(Options{}, monday+tuesday+later)
+	s.importLogs(Options{}, oneHourLog("beta sim kim@c"))
+	s.importLogs(Options{}, mondayLog+tuesdayLog+lastLog)
 	s.maintain()
 	s.Pass(48 * time.Hour)
 	s.maintain()
@@ -170,15 +170,18 @@ func TestImportRemovalKeepsTheSummariesOfExpiredRecords(t *testing.T) {
 
 func TestNodeReportsAGapAndAnAlarmForLostImportedRecords(t *testing.T) {
 	for name, cure := range map[string]func(*site){
-		"remove":       func(s *site) { s.remove("", s.imports("")[0].Id) },
-		"import again": func(s *site) { s.load(Options{}, monday, tuesday, later); s.wantSums("user", threeFiles) },
+		"remove": func(s *site) { s.remove("", s.imports("")[0].Id) },
+		"import again": func(s *site) {
+			s.importLogs(Options{}, mondayLog, tuesdayLog, lastLog)
+			s.wantSums("user", threeFileSums)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, march)
 			empty := s.newStore(history.Retention{})    // has only what replaying the Raft log gives
 			must(s.store.Load().Inventory(t.Context())) // waits for the database
 			s.fetch(empty)
-			s.load(Options{}, monday, tuesday, later)
+			s.importLogs(Options{}, mondayLog, tuesdayLog, lastLog)
 			s.sync()
 			s.want("<nil>", s.store.Load().LostLogs())
 			s.store.Store(empty)
@@ -193,7 +196,7 @@ func TestNodeReportsAGapAndAnAlarmForLostImportedRecords(t *testing.T) {
 			if err := empty.LostLogs(); err == nil || !strings.Contains(err.Error(), "between 2025-02-10 20:00:00 and 2025-02-11 10:00:00") {
 				t.Errorf("the alarm is %v", err)
 			}
-			s.want("default acme   10T20:00-11T10:00 true", s.listed(""))
+			s.want("default acme   10T20:00-11T10:00 true", s.describeImports(""))
 			cure(s)
 			s.want("false <nil>", strings.Contains(gaps(), lost), empty.LostLogs())
 		})

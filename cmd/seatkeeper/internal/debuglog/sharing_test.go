@@ -14,7 +14,7 @@ import (
 func sharing(rules ...string) Sharing { return must(ParseSharing(rules)) }
 
 // usageLines returns one OUT or IN log line for each holder. A holder is written as "VENDOR FEATURE USER@HOST".
-func sessions(clock, word string, holders ...string) (log string) {
+func usageLines(clock, word string, holders ...string) (log string) {
 	for _, h := range holders {
 		fields := strings.Fields(h)
 		log += fmt.Sprintf("%s (%s) %s: %q %s\n", clock, fields[0], word, fields[1], fields[2])
@@ -23,12 +23,12 @@ func sessions(clock, word string, holders ...string) (log string) {
 }
 
 // oneHourLog returns a log in which each holder has a seat from 9:00 to 10:00.
-func hourOf(holders ...string) string {
-	return morning + sessions(" 9:00:00", "OUT", holders...) + sessions("10:00:00", "IN", holders...)
+func oneHourLog(holders ...string) string {
+	return morningTimestamp + usageLines(" 9:00:00", "OUT", holders...) + usageLines("10:00:00", "IN", holders...)
 }
 
 func TestSharingRulesDetermineWhichCheckoutsShareASeat(t *testing.T) {
-	log := hourOf("acme cad ann@a", "acme cad ann@a", "acme cad ann@b", "acme cad ann@c", "acme cad bob@a",
+	log := oneHourLog("acme cad ann@a", "acme cad ann@a", "acme cad ann@b", "acme cad ann@c", "acme cad bob@a",
 		"acme fem ann@a", "acme fem ann@a", "beta sim ann@a", "beta sim ann@a")
 	for rules, want := range map[string]string{
 		"":                             "cad 5 300m 5 0/0, fem 2 120m 2 0/0, sim 2 120m 2 0/0",
@@ -37,7 +37,7 @@ func TestSharingRulesDetermineWhichCheckoutsShareASeat(t *testing.T) {
 		"acme:fem=none acme=User host": "cad 5 120m 2 0/0, fem 2 120m 2 0/0, sim 2 60m 1 0/0",
 	} {
 		s := newSite(t, march)
-		s.load(Options{Sharing: sharing(strings.Fields(rules)...), Prefix: "eu_"}, log)
+		s.importLogs(Options{Sharing: sharing(strings.Fields(rules)...), Prefix: "eu_"}, log)
 		s.wantSums("", "eu_"+strings.ReplaceAll(want, ", ", ", eu_"))
 	}
 }
@@ -52,18 +52,18 @@ func TestInvalidSharingRulesAreRefused(t *testing.T) {
 
 func TestImportSummaryReportsMissingAndUnusedSharingRules(t *testing.T) {
 	s := newSite(t, march)
-	log := hourOf("acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "beta sim ann@a", "beta sim ann@a")
-	summary := s.load(Options{DryRun: true, Sharing: sharing("acme:cda=user", "beta=user")}, log)
+	log := oneHourLog("acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "acme cad ann@a", "beta sim ann@a", "beta sim ann@a")
+	summary := s.importLogs(Options{DryRun: true, Sharing: sharing("acme:cda=user", "beta=user")}, log)
 	s.want("&{cad ann a 5} <nil> [acme:cda]", summary.Vendors[0].Parallel, summary.Vendors[1].Parallel, summary.UnusedRules)
-	s.want("<nil>", s.load(Options{DryRun: true, Sharing: sharing("none")}, log).Vendors[0].Parallel)
+	s.want("<nil>", s.importLogs(Options{DryRun: true, Sharing: sharing("none")}, log).Vendors[0].Parallel)
 }
 
 func TestSeatsAreNotSharedBetweenServersOrTenants(t *testing.T) {
 	s := newSite(t, march)
-	log := hourOf("acme cad ann@a", "acme cad ann@a")
+	log := oneHourLog("acme cad ann@a", "acme cad ann@a")
 	for _, o := range []Options{{Server: "eu"}, {Server: "us"}, {Server: "eu", Tenant: "lab"}} {
 		o.Sharing = sharing("user")
-		s.load(o, log)
+		s.importLogs(o, log)
 	}
 	numbers := map[uint32]int{}
 	for _, r := range must(pb.NewClusterClient(s.conn).Usage(t.Context(), &pb.UsageRequest{})).Records {
@@ -77,21 +77,21 @@ func TestSeatsAreNotSharedBetweenServersOrTenants(t *testing.T) {
 }
 
 func TestSeatSharingContinuesAcrossAResumedImport(t *testing.T) {
-	first := morning + sessions(" 8:30:00", "OUT", "acme cad kim@c") + sessions(" 9:00:00", "OUT", "acme cad ann@a") +
-		sessions(" 9:30:00", "IN", "acme cad kim@c") + "10:00:00 (lmgrd) x\n"
-	second := "10:00:00 (lmgrd) TIMESTAMP 2/10/2025\n" + sessions("11:00:00", "OUT", "acme cad bob@b", "acme cad lee@d", "acme cad ann@a") +
-		sessions("12:00:00", "IN", "acme cad bob@b", "acme cad lee@d", "acme cad ann@a", "acme cad ann@a")
+	first := morningTimestamp + usageLines(" 8:30:00", "OUT", "acme cad kim@c") + usageLines(" 9:00:00", "OUT", "acme cad ann@a") +
+		usageLines(" 9:30:00", "IN", "acme cad kim@c") + "10:00:00 (lmgrd) x\n"
+	second := "10:00:00 (lmgrd) TIMESTAMP 2/10/2025\n" + usageLines("11:00:00", "OUT", "acme cad bob@b", "acme cad lee@d", "acme cad ann@a") +
+		usageLines("12:00:00", "IN", "acme cad bob@b", "acme cad lee@d", "acme cad ann@a", "acme cad ann@a")
 	for _, newLeader := range []bool{false, true} {
 		for _, grown := range []string{second, first + second} {
 			s := newSite(t, march)
 			o := Options{Sharing: sharing("user+host")}
-			s.load(o, first)
+			s.importLogs(o, first)
 			if newLeader {
 				follower := s.newStore(history.Retention{})
 				s.fetch(follower)
 				s.store.Store(follower)
 			}
-			s.load(o, grown)
+			s.importLogs(o, grown)
 			s.wantSums("", "cad 5 360m 3 0/0")
 		}
 	}
@@ -99,7 +99,7 @@ func TestSeatSharingContinuesAcrossAResumedImport(t *testing.T) {
 
 func TestSharedCheckoutsUseTheLargestSeatCountAfterAnUpgrade(t *testing.T) {
 	s := newSite(t, march)
-	s.load(Options{Sharing: sharing("user")}, morning+sessions(" 9:00:00", "OUT", "acme cad ann@a", "acme cad ann@a")+
+	s.importLogs(Options{Sharing: sharing("user")}, morningTimestamp+usageLines(" 9:00:00", "OUT", "acme cad ann@a", "acme cad ann@a")+
 		"10:00:00 (acme) UPGRADE: \"cad\" ann@a  (1->3 licenses)\n11:00:00 (lmgrd) x\n")
 	s.wantSums("", "cad 3 240m 3 0/0")
 }
@@ -108,11 +108,11 @@ func TestSeatSharingIsDetectedFromAVerboseLog(t *testing.T) {
 	line := func(feature, flag string) string {
 		return ` 9:00:00 (acme) OUT: "` + feature + `" ann@a ^^^ 1.0 ann 10.0.0.1 29865 0x12CE 1 4 NULL 11 19 2025-02-10 09:00:00 ` + flag + " ^^^\n"
 	}
-	log := morning + line("cad", "0") + line("cad", "1") + line("fem", "0") + line("fem", "0") + "10:00:00 (lmgrd) x\n"
+	log := morningTimestamp + line("cad", "0") + line("cad", "1") + line("fem", "0") + line("fem", "0") + "10:00:00 (lmgrd) x\n"
 	s := newSite(t, march)
-	s.load(Options{}, log)
+	s.importLogs(Options{}, log)
 	s.wantSums("", "cad 2 60m 1 0/0, fem 2 120m 2 0/0")
-	s.load(Options{Replace: true, Sharing: sharing("none")}, log)
+	s.importLogs(Options{Replace: true, Sharing: sharing("none")}, log)
 	s.wantSums("", "cad 2 120m 2 0/0, fem 2 120m 2 0/0")
 }
 

@@ -109,16 +109,16 @@ func newSite(t *testing.T, start time.Time, retention ...history.Retention) *sit
 		Dial:  func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) },
 		Clock: func() client.Instant { return client.Instant(time.Now().UnixNano()) }}))
 	t.Cleanup(func() { _, _ = sdk.Close(t.Context()), server.Shutdown(t.Context()) })
-	s.conn, s.reports = counting{sdk, s}, pb.NewHistoryClient(sdk)
+	s.conn, s.reports = countingConn{sdk, s}, pb.NewHistoryClient(sdk)
 	return s
 }
 
-type counting struct {
+type countingConn struct {
 	grpc.ClientConnInterface
 	s *site
 }
 
-func (c counting) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+func (c countingConn) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
 	if r, ok := req.(*pb.DebugLogAppendRequest); ok {
 		c.s.records.Add(int64(len(r.Checkouts) + len(r.Denials)))
 	}
@@ -169,19 +169,19 @@ func (s *site) write(name, text string) string {
 	return path
 }
 
-func (s *site) try(o Options, paths ...string) (*Summary, error) {
+func (s *site) tryImport(o Options, paths ...string) (*Summary, error) {
 	o.Client, o.Zone = s.conn, cmp.Or(o.Zone, time.UTC)
 	return Import(s.t.Context(), o, paths)
 }
 
 // importLogs writes each text to a file and imports the files. It fails the test on an error.
-func (s *site) load(o Options, logs ...string) *Summary {
+func (s *site) importLogs(o Options, logs ...string) *Summary {
 	s.t.Helper()
 	var paths []string
 	for i, text := range logs {
 		paths = append(paths, s.write(fmt.Sprint("log", i), text))
 	}
-	summary, err := s.try(o, paths...)
+	summary, err := s.tryImport(o, paths...)
 	s.check(err)
 	return summary
 }

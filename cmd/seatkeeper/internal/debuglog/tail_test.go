@@ -16,7 +16,7 @@ import (
 )
 
 // copyTruncate rotates the log as the copytruncate option of logrotate does. It makes no copy if the suffix is empty.
-func (s *followed) copyTruncate(suffix string) {
+func (s *followerSite) copyTruncate(suffix string) {
 	data := must(os.ReadFile(s.path))
 	if suffix == ".1.gz" {
 		var zipped bytes.Buffer

@@ -24,7 +24,7 @@ var (
 )
 
 // expectedUsage is the actual usage of one feature of the simulated server, which an import of its log must reproduce.
-type truth struct {
+type expectedUsage struct {
 	seats, inUse                           int
 	peak, checkouts, attempts, trueDenials int
 	seatSeconds                            int64
@@ -32,10 +32,10 @@ type truth struct {
 
 // generateLog writes the debug log of a simulated server to rotated files, and compresses every second file. A denied user
 // retries four times, and then gives up for two hours.
-func generate(dir string, from, to time.Time, perDay int) (paths []string, features []*truth) {
+func generateLog(dir string, from, to time.Time, perDay int) (paths []string, features []*expectedUsage) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 5 {
-		features = append(features, &truth{seats: 3 + perDay*(i+1)/150})
+		features = append(features, &expectedUsage{seats: 3 + perDay*(i+1)/150})
 	}
 	type request struct {
 		feature, user, count, tries int
@@ -142,13 +142,13 @@ func TestImportOfAGeneratedLogMatchesTheSimulatedUsage(t *testing.T) {
 	zone := must(time.LoadLocation("America/Chicago"))
 	end := time.Date(2025, 11, 5, 15, 0, 0, 0, zone)
 	s := newSite(t, end.Add(time.Hour))
-	paths, features := generate(s.dir, time.Date(2025, 11, 5-*days, 0, 0, 0, 0, zone), end, *perDay)
+	paths, features := generateLog(s.dir, time.Date(2025, 11, 5-*days, 0, 0, 0, 0, zone), end, *perDay)
 	slices.Reverse(paths)
 	for round := range 2 {
 		var heap uint64
 		var sampled int64
 		began, sent := time.Now(), s.records.Load()
-		summary, err := s.try(Options{Zone: zone, Progress: func(done, total int64) {
+		summary, err := s.tryImport(Options{Zone: zone, Progress: func(done, total int64) {
 			if done-sampled > total/20 {
 				heap, sampled = max(heap, liveHeap()), done
 			}

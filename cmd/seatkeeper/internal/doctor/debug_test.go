@@ -16,11 +16,11 @@ import (
 
 // chainField matches the hash chain field that ends each line of an audit log file. Lines replayed from a data directory do
 // not have it.
-var chains = regexp.MustCompile(`,"chain":"[0-9a-f]{64}"}`)
+var chainField = regexp.MustCompile(`,"chain":"[0-9a-f]{64}"}`)
 
 // stoppedNode starts and stops a node, and returns its data directory and audit log file. The returned function restarts the
 // node, calls its argument while the node is running, and stops the node again.
-func appliedDir(t *testing.T) (dir, file string, while func(func())) {
+func stoppedNode(t *testing.T) (dir, file string, while func(func())) {
 	t.Helper()
 	dir, file = filepath.Join(t.TempDir(), "n"), filepath.Join(t.TempDir(), "applied.jsonl")
 	cfg := cluster.Config{Name: "n", DataDir: dir, AuditLog: file, RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
@@ -49,7 +49,7 @@ func appliedDir(t *testing.T) (dir, file string, while func(func())) {
 }
 
 func TestDebugLogCommandPrintsTheAppliedRaftEntries(t *testing.T) {
-	dir, file, while := appliedDir(t)
+	dir, file, while := stoppedNode(t)
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestDebugLogCommandPrintsTheAppliedRaftEntries(t *testing.T) {
 		t.Errorf("exit code %d, %s, the file is\n%s\nshown\n%s", code, stderr, text, fromFile)
 	}
 	code, fromDir, stderr := clitest.Run(t, nil, "debug", "log", "--data-dir", dir)
-	if code != 0 || !strings.Contains(fromDir, `"lead":{"node":"n-`) || !strings.HasSuffix(chains.ReplaceAllString(fromFile, "}"), fromDir) {
+	if code != 0 || !strings.Contains(fromDir, `"lead":{"node":"n-`) || !strings.HasSuffix(chainField.ReplaceAllString(fromFile, "}"), fromDir) {
 		t.Errorf("exit code %d, %s, the file says\n%s\nreplayed\n%s", code, stderr, fromFile, fromDir)
 	}
 	if code, out, _ := clitest.Run(t, nil, "debug", "log", "--file", file, "--from", "1000"); code != 0 || strings.Contains(out, `"index"`) {

@@ -42,9 +42,9 @@ func writeYAML(t *testing.T, file string, v any) {
 func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	t.Parallel()
 	w := newDoctorWorld(t)
-	w.nodes[2].who.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)} // a low percentage, but plenty of space
+	w.nodes[2].response.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)} // a low percentage, but plenty of space
 	for _, n := range w.nodes {
-		n.who.HistoryTrouble = "it has a gap" // a gap on all nodes is normal after a restore into a new cluster
+		n.response.HistoryTrouble = "it has a gap" // a gap on all nodes is normal after a restore into a new cluster
 	}
 	renewed := &pb.PoolStatus{Feature: "mesh", Version: "1", Total: 1, Free: proto.Int32(1), Expiry: time.Now().Add(time.Hour).Format(time.RFC3339)}
 	w.pools = append(w.pools, renewed)
@@ -62,13 +62,13 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 
 // plantedFault is a fault to inject into a healthy cluster, and the finding that doctor must report for it.
 type plantedFault struct {
-	name         string
-	plant        func(w *doctorWorld)
-	level, check string
-	what, do     string // substrings of the finding's description and of its remedy
-	code         int
-	first        bool   // the finding must be the first one in the report
-	not          string // a check that must not fail, because its advice would be misleading
+	name          string
+	plant         func(w *doctorWorld)
+	level, check  string
+	what, do      string // substrings of the finding's description and of its remedy
+	code          int
+	reportedFirst bool   // the finding must be the first one in the report
+	mustNotFail   string // a check that must not fail, because its advice would be misleading
 }
 
 var plantedFaults = []plantedFault{
@@ -79,7 +79,7 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "name", what: "the name no-such-host.invalid does not resolve on this host", do: "DNS or /etc/hosts", code: 1},
 	{name: "node that accepts connections but never responds", plant: func(w *doctorWorld) { w.nodes[1].silent = true },
 		level: doctor.LevelFail, check: "api", what: "does not respond", do: "restart", code: 1},
-	{name: "another service on the API port", plant: func(w *doctorWorld) { w.nodes[1].foreign = true },
+	{name: "another service on the API port", plant: func(w *doctorWorld) { w.nodes[1].otherService = true },
 		level: doctor.LevelFail, check: "api", what: "not a Seatkeeper node", do: "7800", code: 1},
 	{name: "all nodes down", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
@@ -92,28 +92,28 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "api", what: "the other nodes can reach its Raft port", do: "api.bind", code: 1},
 
 	// TLS, with real certificates.
-	{name: "wrong DNS name", plant: func(w *doctorWorld) { w.secure(w.namedOnly("other.example.com")) },
+	{name: "wrong DNS name", plant: func(w *doctorWorld) { w.enableTLS(w.certForNames("other.example.com")) },
 		level: doctor.LevelFail, check: "tls/name", what: "is not valid for 127.0.0.1; its names are: other.example.com", do: "--host 127.0.0.1", code: 1},
 	{name: "expired certificate", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "late"}, time.Hour, time.Now().Add(-48*time.Hour))
-		w.secure(pair)
+		w.enableTLS(pair)
 	}, level: doctor.LevelFail, check: "tls/dates", what: "expired on", do: "tls cert renew", code: 1},
 	{name: "certificate that is about to expire", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "soon"}, 240*time.Hour+time.Minute, time.Now())
-		w.secure(pair)
+		w.enableTLS(pair)
 	}, level: doctor.LevelWarn, check: "tls/dates", what: "expires in 10 days", do: "tls cert renew"},
 	{name: "certificate that is not valid yet", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "early"}, 9000*time.Hour, time.Now().Add(48*time.Hour))
-		w.secure(pair)
+		w.enableTLS(pair)
 	}, level: doctor.LevelFail, check: "tls/dates", what: "not valid before", do: "clock of this machine"},
 	{name: "certificate of another CA", plant: func(w *doctorWorld) {
 		_, ca, key := newDoctorCA(w.t, w.dir, "other")
 		pair, _, _ := w.cert(ca, key, certs.Kind{Name: "stranger"}, 9000*time.Hour, time.Now())
-		w.secure(pair)
+		w.enableTLS(pair)
 	}, level: doctor.LevelFail, check: "tls/chain", what: `signed by "Test other"`, do: "SEATKEEPER_CACERT", code: 1},
 	{name: "plain text to a TLS port", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
-		w.secure(pair)
+		w.enableTLS(pair)
 		delete(w.env, "SEATKEEPER_CACERT")
 		w.env["SEATKEEPER_ADDR"] = w.nodes[0].address
 	}, level: doctor.LevelFail, check: "tls", what: "requires TLS, but was contacted without it", do: "add https://", code: cli.ExitUnreachable},
@@ -121,7 +121,7 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelFail, check: "tls", what: "does not use TLS", do: "remove https://", code: cli.ExitUnreachable},
 	{name: "client certificate missing", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
-		w.secure(pair)
+		w.enableTLS(pair)
 		roots := x509.NewCertPool()
 		roots.AddCert(w.ca)
 		for _, n := range w.nodes {
@@ -130,14 +130,14 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "tls/client", what: "requires a client certificate", do: "SEATKEEPER_CLIENT_CERT", code: cli.ExitUnreachable},
 
 	{name: "failed TLS handshake", plant: func(w *doctorWorld) {
-		w.secure(tls.Certificate{})
+		w.enableTLS(tls.Certificate{})
 		for _, n := range w.nodes {
 			n.tls = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, errors.New("none") }}
 		}
 	}, level: doctor.LevelFail, check: "tls", what: "TLS handshake with", do: "doctor --config FILE", code: cli.ExitUnreachable},
 	{name: "missing CA file on the client", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
-		w.secure(pair)
+		w.enableTLS(pair)
 		w.env["SEATKEEPER_CACERT"] = filepath.Join(w.dir, "nosuch.pem")
 	}, level: doctor.LevelFail, check: "tls/client", what: "nosuch.pem", do: "SEATKEEPER_CACERT", code: cli.ExitUnreachable},
 
@@ -154,18 +154,18 @@ var plantedFaults = []plantedFault{
 	// Authentication and authorization.
 	{name: "token missing", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.refuse = clitest.ProblemError(codes.Unauthenticated, "unauthenticated", `this cluster requires an access token; send it as "Authorization: Bearer TOKEN"`)
+			n.examineErr = clitest.ProblemError(codes.Unauthenticated, "unauthenticated", `this cluster requires an access token; send it as "Authorization: Bearer TOKEN"`)
 		}
 	}, level: doctor.LevelFail, check: "token", what: "requires an access token", do: "SEATKEEPER_TOKEN", code: 1},
 	{name: "token with an insufficient role", plant: func(w *doctorWorld) {
-		w.nodes[0].refuse = clitest.ProblemError(codes.PermissionDenied, "forbidden", "a token with the role viewer may not do this")
+		w.nodes[0].examineErr = clitest.ProblemError(codes.PermissionDenied, "forbidden", "a token with the role viewer may not do this")
 	}, level: doctor.LevelFail, check: "token", what: "role viewer", do: "role operator", code: 1},
 
 	// Cluster membership and replication.
 	{name: "no quorum", plant: func(w *doctorWorld) {
 		w.nodes[1].closed, w.nodes[2].closed, w.leaderless = true, true, true
-		w.nodes[0].who.RaftState.State, w.nodes[0].who.RaftState.Leader = "candidate", ""
-		for _, p := range w.nodes[0].who.Probes {
+		w.nodes[0].response.RaftState.State, w.nodes[0].response.RaftState.Leader = "candidate", ""
+		for _, p := range w.nodes[0].response.Probes {
 			p.Error = "connection refused"
 		}
 	}, level: doctor.LevelFail, check: "quorum", what: "no leader: 1 of 3 voters reachable, but a quorum is 2", do: "start the missing nodes", code: 1},
@@ -178,26 +178,26 @@ var plantedFaults = []plantedFault{
 		}
 	}, level: doctor.LevelFail, check: "reach", what: "node-3-00000003 is unreachable from all other nodes on all ports", do: "start the node", code: 1},
 	{name: "new node that went down before it became a member", plant: func(w *doctorWorld) {
-		w.nodes[0].who.Probes = append(w.nodes[0].who.Probes, &pb.PeerProbe{Id: "node-9-00000009", Port: "raft", Address: "10.0.0.9:7801", Error: "connection refused"})
+		w.nodes[0].response.Probes = append(w.nodes[0].response.Probes, &pb.PeerProbe{Id: "node-9-00000009", Port: "raft", Address: "10.0.0.9:7801", Error: "connection refused"})
 	}, level: doctor.LevelFail, check: "reach", what: "node-9-00000009 is unreachable from all other nodes on all ports", do: "start the node", code: 1},
 	{name: "voter that is unreachable from this host", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelWarn, check: "quorum", what: "is the leader, but not all 3 voters are reachable from this host; unreachable: node-3-00000003", do: "the cluster needs 2 of 3", code: 1},
 	{name: "one direction blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "raft").Error = "i/o timeout" },
 		level: doctor.LevelFail, check: "reach/raft", what: "node-2 cannot reach node-1 at Raft", do: "one direction is blocked; allow connections from node-2", code: 1},
 	{name: "node whose Raft address has changed", plant: func(w *doctorWorld) {
-		w.nodes[0].who.Raft, w.probe(1, 0, "raft").Error = &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}, "i/o timeout"
-	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 10.0.0.7:7801, but node-2 still tries to reach it at 127.", do: "join", not: "reach/raft"},
+		w.nodes[0].response.Raft, w.probe(1, 0, "raft").Error = &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}, "i/o timeout"
+	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 10.0.0.7:7801, but node-2 still tries to reach it at 127.", do: "join", mustNotFail: "reach/raft"},
 	{name: "gossip sent to a node's former IP address", plant: func(w *doctorWorld) {
 		for _, port := range []string{"gossip_tcp", "gossip_udp"} {
 			w.probe(1, 0, port).Address, w.probe(1, 0, port).Error = "10.0.0.7:7802", "i/o timeout"
 		}
-	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 127.0.0.1, but node-2 still tries to reach it at 10.0.0.7:7802", do: "restart it", not: "reach/gossip_tcp"},
+	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 127.0.0.1, but node-2 still tries to reach it at 10.0.0.7:7802", do: "restart it", mustNotFail: "reach/gossip_tcp"},
 	{name: "MTU black hole", plant: func(w *doctorWorld) {
 		w.probe(1, 0, "raft").DropsLargePackets, w.probe(0, 1, "raft").Error = true, "i/o timeout"
 	},
-		level: doctor.LevelFail, check: "reach/mtu", what: "small packets from node-2 reach node-1", do: "the same MTU", not: "reach/raft"},
+		level: doctor.LevelFail, check: "reach/mtu", what: "small packets from node-2 reach node-1", do: "the same MTU", mustNotFail: "reach/raft"},
 	{name: "cloned machine with a duplicate node ID", plant: func(w *doctorWorld) {
-		w.nodes[2].who.Id, w.nodes[2].who.Raft = w.nodes[1].who.Id, &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}
+		w.nodes[2].response.Id, w.nodes[2].response.Raft = w.nodes[1].response.Id, &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}
 	}, level: doctor.LevelFail, check: "cluster/name", what: "two nodes have the ID node-2-00000002", do: "stop the clone"},
 	{name: "gossip by UDP blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "gossip_udp").Error = "no answer by UDP" },
 		level: doctor.LevelFail, check: "reach/gossip_udp", what: "node-2 cannot reach node-1", do: "UDP as well as TCP", code: 1},
@@ -207,123 +207,127 @@ var plantedFaults = []plantedFault{
 		}
 	}, level: doctor.LevelFail, check: "reach/distance", what: "the round-trip time from node-2 to node-1 is 300ms", do: "less than raft.timeout (200ms); reduce the latency, or raise raft.timeout", code: 1},
 	{name: "node with a shorter Raft timeout", plant: func(w *doctorWorld) {
-		w.nodes[0].who.RaftState.TimeoutMs, w.nodes[2].who.RaftState.TimeoutMs = 1000, 1000
+		w.nodes[0].response.RaftState.TimeoutMs, w.nodes[2].response.RaftState.TimeoutMs = 1000, 1000
 	}, level: doctor.LevelWarn, check: "raft/timeout", what: "1s on node-1, node-3; 200ms on node-2", do: "same raft.timeout"},
 	{name: "no leader although all voters are reachable", plant: func(w *doctorWorld) {
 		w.leaderless = true
 		for _, n := range w.nodes {
-			n.who.RaftState.State, n.who.RaftState.Leader = "candidate", ""
+			n.response.RaftState.State, n.response.RaftState.Leader = "candidate", ""
 		}
 	}, level: doctor.LevelFail, check: "quorum", what: "no leader, although all voters (3) are reachable", do: "the other findings", code: 1},
-	{name: "lagging follower", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagWarn + 1 },
+	{name: "lagging follower", plant: func(w *doctorWorld) { w.nodes[0].response.RaftState.CommitIndex = 100 + doctor.LagWarn + 1 },
 		level: doctor.LevelWarn, check: "lag", what: "node-2 is 5001 entries behind", do: "disk and its network connection"},
-	{name: "follower that lags far behind", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagFail + 1 },
+	{name: "follower that lags far behind", plant: func(w *doctorWorld) { w.nodes[0].response.RaftState.CommitIndex = 100 + doctor.LagFail + 1 },
 		level: doctor.LevelFail, check: "lag", what: "entries behind", do: "restart", code: 1},
-	{name: "follower without contact to the leader", plant: func(w *doctorWorld) { w.nodes[2].who.RaftState.LastContactMs = 9000 },
+	{name: "follower without contact to the leader", plant: func(w *doctorWorld) { w.nodes[2].response.RaftState.LastContactMs = 9000 },
 		level: doctor.LevelWarn, check: "lag", what: "node-3 has not heard from the leader for 9s", do: "Raft port"},
-	{name: "voter that does not advance", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[2].StalledMs = 80_000 },
+	{name: "voter that does not advance", plant: func(w *doctorWorld) { w.nodes[0].response.RaftState.Members[2].StalledMs = 80_000 },
 		level: doctor.LevelWarn, check: "lag/stalled", what: "node-3 has not advanced for 1m20s", do: "Raft port"},
 	{name: "follower that is receiving a snapshot", plant: func(w *doctorWorld) {
-		w.nodes[0].who.RaftState.Members[2].Receiving, w.nodes[2].who.RaftState.LastContactMs = true, 60_000
+		w.nodes[0].response.RaftState.Members[2].Receiving, w.nodes[2].response.RaftState.LastContactMs = true, 60_000
 	}, level: doctor.LevelWarn, check: "lag", what: "is catching up", do: "wait"},
-	{name: "tie-breaker as the leader", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.Members[0].TieBreaker = true },
+	{name: "tie-breaker as the leader", plant: func(w *doctorWorld) { w.nodes[0].response.RaftState.Members[0].TieBreaker = true },
 		level: doctor.LevelWarn, check: "raft/tie-breaker", what: "node-1 is a tie-breaker, but it is the leader", do: "has caught up"},
 	{name: "only tie-breakers", plant: func(w *doctorWorld) {
-		for _, m := range w.nodes[0].who.RaftState.Members {
+		for _, m := range w.nodes[0].response.RaftState.Members {
 			m.TieBreaker = true
 		}
 	}, level: doctor.LevelWarn, check: "raft/tie-breaker", what: "all voters are tie-breakers", do: "remove raft.tie_breaker"},
-	{name: "wrong cluster at an address", plant: func(w *doctorWorld) { w.nodes[2].who.ClusterId = "c9" },
+	{name: "wrong cluster at an address", plant: func(w *doctorWorld) { w.nodes[2].response.ClusterId = "c9" },
 		level: doctor.LevelFail, check: "cluster", what: "belongs to cluster c9, but the others belong to c1", do: "--addr", code: 1},
 	{name: "another node at a node's API address", plant: func(w *doctorWorld) { w.probe(0, 1, "api").AnsweredId = "node-7-00000007" },
 		level: doctor.LevelFail, check: "cluster", what: "found node-7-00000007", do: "api.advertise", code: 1},
 	{name: "node that has not joined a cluster", plant: func(w *doctorWorld) {
-		w.nodes[2].who.RaftState.Members, w.nodes[2].who.ClusterId, w.nodes[2].who.GossipMembers = nil, "", []string{"node-3-00000003"}
+		w.nodes[2].response.RaftState.Members, w.nodes[2].response.ClusterId, w.nodes[2].response.GossipMembers = nil, "", []string{"node-3-00000003"}
 	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "gossip.key", code: 1},
 	{name: "node that cannot join because its Raft port is blocked", plant: func(w *doctorWorld) {
-		w.nodes[2].who.RaftState.Members, w.nodes[2].who.ClusterId = nil, ""
+		w.nodes[2].response.RaftState.Members, w.nodes[2].response.ClusterId = nil, ""
 		w.probe(0, 2, "raft").Error, w.probe(1, 2, "raft").Error = "connection refused", "connection refused"
 		w.probe(0, 2, "api").ClusterId, w.probe(1, 2, "api").ClusterId = "", ""
-	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "node-1 cannot reach this node's Raft address 127.", code: 1, not: "cluster"},
-	{name: "wrong gossip key", plant: func(w *doctorWorld) { w.nodes[2].who.GossipKeyId = "ffff" },
+	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "node-1 cannot reach this node's Raft address 127.", code: 1, mustNotFail: "cluster"},
+	{name: "wrong gossip key", plant: func(w *doctorWorld) { w.nodes[2].response.GossipKeyId = "ffff" },
 		level: doctor.LevelFail, check: "gossip/key", what: "aa11 on node-1, node-2; ffff on node-3", do: "same gossip.key", code: 1},
 	{name: "old version that cannot be examined", plant: func(w *doctorWorld) { w.nodes[2].old = true },
 		level: doctor.LevelWarn, check: "version", what: "too old to be examined", do: "upgrade"},
-	{name: "versions that differ", plant: func(w *doctorWorld) { w.nodes[2].who.Version = "v0" },
+	{name: "versions that differ", plant: func(w *doctorWorld) { w.nodes[2].response.Version = "v0" },
 		level: doctor.LevelWarn, check: "version", what: "v0 on node-3; v1 on node-1, node-2", do: "finish the upgrade"},
 	{name: "node of an older build", plant: func(w *doctorWorld) {
 		for i, n := range w.nodes {
-			n.who.LogVersion, n.who.LogVersionUnderstood = 3, uint32(4-i/2)
+			n.response.LogVersion, n.response.LogVersionUnderstood = 3, uint32(4-i/2)
 		}
 	}, level: doctor.LevelWarn, check: "version/log", what: "node-3 supports log version 3, but other nodes support 4; the cluster stays at version 3", do: "operator upgrade"},
 	{name: "log version upgrade blocked by a stopped node", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.who.LogVersion, n.who.LogVersionUnderstood = 3, 4
+			n.response.LogVersion, n.response.LogVersionUnderstood = 3, 4
 		}
 		w.nodes[2].closed = true
 	}, level: doctor.LevelWarn, check: "version/log", what: "the log stays at version 3 although all reachable nodes support 4; the cluster is waiting for node-3", do: "start the node", code: 1},
-	{name: "token that expires soon", plant: func(w *doctorWorld) { w.tokenEnds(100 * time.Hour) },
+	{name: "token that expires soon", plant: func(w *doctorWorld) { w.addExpiringToken(100 * time.Hour) },
 		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expires in 4 days", do: "token create --role client"},
-	{name: "expired token", plant: func(w *doctorWorld) { w.tokenEnds(-time.Hour) },
+	{name: "expired token", plant: func(w *doctorWorld) { w.addExpiringToken(-time.Hour) },
 		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expired on", do: "token revoke ab12"},
 	{name: "one voter among three", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.who.RaftState.Members[1].Voter, n.who.RaftState.Members[2].Voter = false, false
+			n.response.RaftState.Members[1].Voter, n.response.RaftState.Members[2].Voter = false, false
 		}
 	}, level: doctor.LevelWarn, check: "quorum", what: "only one of 3 members is a voter", do: "autopilot state"},
 	{name: "even number of voters", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.who.RaftState.Members[2].Voter = false
+			n.response.RaftState.Members[2].Voter = false
 		}
 	}, level: doctor.LevelWarn, check: "quorum", what: "2 voters tolerate no more node failures (0) than 1 would", do: "three or five"},
 
 	{name: "unreachable join address", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.who.Probes = append(n.who.Probes, &pb.PeerProbe{Address: "10.0.0.9:7802", Port: "gossip_tcp", Error: "no route to host"})
+			n.response.Probes = append(n.response.Probes, &pb.PeerProbe{Address: "10.0.0.9:7802", Port: "gossip_tcp", Error: "no route to host"})
 		}
 	}, level: doctor.LevelWarn, check: "reach/join", what: "no node is reachable at the join address 10.0.0.9:7802", do: "from join"},
 
 	// The nodes' hosts: clocks, disks, limits and alarms.
-	{name: "clock off by minutes", plant: func(w *doctorWorld) { w.nodes[1].ahead = 3 * time.Minute },
+	{name: "clock off by minutes", plant: func(w *doctorWorld) { w.nodes[1].clockOffset = 3 * time.Minute },
 		level: doctor.LevelFail, check: "clock", what: "node-2 is 3m0", do: "chronyc", code: 1},
-	{name: "clock off by seconds", plant: func(w *doctorWorld) { w.nodes[1].ahead = -20 * time.Second },
+	{name: "clock off by seconds", plant: func(w *doctorWorld) { w.nodes[1].clockOffset = -20 * time.Second },
 		level: doctor.LevelWarn, check: "clock", what: "behind", do: "chronyc"},
 	{name: "clock off on the local host", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
-			n.ahead = time.Hour
+			n.clockOffset = time.Hour
 		}
 	}, level: doctor.LevelWarn, check: "clock", what: "the clock of this machine is 1h0m0", do: "chronyc"},
-	{name: "clock that runs fast", plant: func(w *doctorWorld) { w.nodes[1].fast = 1.4 },
+	{name: "clock that runs fast", plant: func(w *doctorWorld) { w.nodes[1].clockRate = 1.4 },
 		level: doctor.LevelFail, check: "clock/rate", what: "as fast on node-2", do: "transfer-leader", code: 1},
-	{name: "slow disk", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 60_000 },
+	{name: "slow disk", plant: func(w *doctorWorld) { w.nodes[0].response.Disk.FsyncMedianUs = 60_000 },
 		level: doctor.LevelWarn, check: "disk/sync", what: "node-1: fsync latency is 60ms", do: "SSD"},
-	{name: "disk too slow for a leader", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 600_000 },
+	{name: "disk too slow for a leader", plant: func(w *doctorWorld) { w.nodes[0].response.Disk.FsyncMedianUs = 600_000 },
 		level: doctor.LevelFail, check: "disk/sync", what: "lose its leadership", do: "SSD", code: 1},
-	{name: "full disk", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.FreeBytes = 3 << 30 },
+	{name: "full disk", plant: func(w *doctorWorld) { w.nodes[1].response.Disk.FreeBytes = 3 << 30 },
 		level: doctor.LevelFail, check: "disk/space", what: "3.0 GiB free of 100.0 GiB (3 %)", do: "free space", code: 1},
 	{name: "disk full to the last byte", plant: func(w *doctorWorld) {
-		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.Error = 0, "write /d/disk.probe: no space left on device"
-	}, level: doctor.LevelFail, check: "disk/space", what: "0 KiB free of 100.0 GiB (0 %)", do: "free space", code: 1, first: true},
-	{name: "disk without inodes", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "open /d/disk.probe: no space left on device" },
+		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.Error = 0, "write /d/disk.probe: no space left on device"
+	}, level: doctor.LevelFail, check: "disk/space", what: "0 KiB free of 100.0 GiB (0 %)", do: "free space", code: 1, reportedFirst: true},
+	{name: "disk without inodes", plant: func(w *doctorWorld) { w.nodes[1].response.Disk.Error = "open /d/disk.probe: no space left on device" },
 		level: doctor.LevelFail, check: "disk/space", what: "cannot create files", do: "df -i", code: 1},
 	{name: "disk below the configured free space threshold", plant: func(w *doctorWorld) {
-		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.NearlyFull = 20<<30, proto.Bool(true)
+		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 20<<30, proto.Bool(true)
 	}, level: doctor.LevelFail, check: "disk/space", what: "20.0 GiB free of 100.0 GiB (20 %)", do: "free space", code: 1},
 	{name: "disk that is filling up", plant: func(w *doctorWorld) {
-		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.NearlyFull = 7<<30, proto.Bool(false)
+		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 7<<30, proto.Bool(false)
 	}, level: doctor.LevelWarn, check: "disk/space", what: "7.0 GiB free of 100.0 GiB (7 %)", do: "free space"},
-	{name: "disk that hangs", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "the disk did not respond within 3s and may be hung" },
+	{name: "disk that hangs", plant: func(w *doctorWorld) {
+		w.nodes[1].response.Disk.Error = "the disk did not respond within 3s and may be hung"
+	},
 		level: doctor.LevelFail, check: "disk", what: "may be hung", do: "dmesg", code: 1},
-	{name: "low open file limit", plant: func(w *doctorWorld) { w.nodes[1].who.Limits.OpenFiles = 1024 },
+	{name: "low open file limit", plant: func(w *doctorWorld) { w.nodes[1].response.Limits.OpenFiles = 1024 },
 		level: doctor.LevelWarn, check: "limits", what: "node-2 can open 1024 files", do: "LimitNOFILE"},
 	{name: "low open file limit that reduces the connection limit",
-		plant: func(w *doctorWorld) { w.nodes[1].who.Limits = &pb.ProcessLimits{OpenFiles: 1024, Connections: 524} },
+		plant: func(w *doctorWorld) {
+			w.nodes[1].response.Limits = &pb.ProcessLimits{OpenFiles: 1024, Connections: 524}
+		},
 		level: doctor.LevelWarn, check: "limits", what: "limits it to 524 connections", do: "LimitNOFILE"},
-	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].who.Alarms = []string{"the calendar jumped"} },
+	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].response.Alarms = []string{"the calendar jumped"} },
 		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/reference/alarms.md"},
-	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].who.HistoryTrouble = "it has a gap" },
+	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].response.HistoryTrouble = "it has a gap" },
 		level: doctor.LevelWarn, check: "history", what: "on node-2 is incomplete", do: "another node"},
-	{name: "no gossip received from a peer", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },
+	{name: "no gossip received from a peer", plant: func(w *doctorWorld) { w.nodes[1].response.RaftState.Members[2].Health = "failed" },
 		level: doctor.LevelWarn, check: "gossip", what: "node-2 receives no gossip from node-3", do: "gossip port"},
 
 	// Licenses.
@@ -378,7 +382,7 @@ var plantedFaults = []plantedFault{
 	{name: "bound to loopback only", plant: func(w *doctorWorld) {
 		w.nodes[1].closed = true
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.BootstrapExpect, c.Join = 3, []string{"10.9.9.9:7802"} })}
-	}, level: doctor.LevelFail, check: "bind", what: "bound to loopback only: node-1", do: "api.bind: 0.0.0.0:7800", code: 1, first: true},
+	}, level: doctor.LevelFail, check: "bind", what: "bound to loopback only: node-1", do: "api.bind: 0.0.0.0:7800", code: 1, reportedFirst: true},
 	{name: "bad config", plant: func(w *doctorWorld) {
 		file := filepath.Join(w.dir, "bad.yaml")
 		if err := os.WriteFile(file, []byte("name: node-1\nbootstrap_expct: 3\n"), 0o600); err != nil {
@@ -415,7 +419,7 @@ var plantedFaults = []plantedFault{
 	{name: "certificate that another CA signed", plant: func(w *doctorWorld) {
 		_, ca, key := newDoctorCA(w.t, w.dir, "other")
 		_, cert, certKey := w.cert(ca, key, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
-		w.ownTLS(cert, certKey, filepath.Join(w.dir, "ca.pem"))
+		w.useNodeTLSFiles(cert, certKey, filepath.Join(w.dir, "ca.pem"))
 	}, level: doctor.LevelFail, check: "tls/chain", what: "is not signed by the CA in", do: "the same CA", code: cli.ExitUnreachable},
 	{name: "certificate that does not name the advertised host", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
@@ -426,11 +430,11 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "tls/name", what: "is not valid for seats.invalid, the advertised API host", do: "--host seats.invalid", code: cli.ExitUnreachable},
 	{name: "missing key file", plant: func(w *doctorWorld) {
 		_, cert, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
-		w.ownTLS(cert, filepath.Join(w.dir, "nosuch-key.pem"), filepath.Join(w.dir, "ca.pem"))
+		w.useNodeTLSFiles(cert, filepath.Join(w.dir, "nosuch-key.pem"), filepath.Join(w.dir, "ca.pem"))
 	}, level: doctor.LevelFail, check: "tls/mode", what: "nosuch-key.pem", do: "install the file", code: cli.ExitUnreachable},
 	{name: "missing CA file on the node", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
-		w.ownTLS(cert, key, filepath.Join(w.dir, "nosuch-ca.pem"))
+		w.useNodeTLSFiles(cert, key, filepath.Join(w.dir, "nosuch-ca.pem"))
 	}, level: doctor.LevelFail, check: "tls/files", what: "nosuch-ca.pem", do: "set tls.ca to the cluster's CA certificate", code: cli.ExitUnreachable},
 	{name: "group-writable config", plant: func(w *doctorWorld) {
 		file := w.config(nil)
@@ -458,7 +462,7 @@ var plantedFaults = []plantedFault{
 }
 
 // useNodeTLSFiles makes doctor check a local node config that names the given TLS files.
-func (w *doctorWorld) ownTLS(cert, key, ca string) {
+func (w *doctorWorld) useNodeTLSFiles(cert, key, ca string) {
 	w.args = []string{"--config", w.config(func(c *config.Config) { c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, key, ca })}
 	w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
 }
@@ -493,10 +497,10 @@ func TestDoctorReportsEachInjectedFaultWithARemedy(t *testing.T) {
 			if !clitest.HasFinding(r, f.level, f.check, f.what, f.do) {
 				t.Errorf("no finding %s %s with %q and the remedy %q in\n%s", f.level, f.check, f.what, f.do, r)
 			}
-			if f.not != "" && clitest.HasFinding(r, doctor.LevelFail, f.not, "", "") {
-				t.Errorf("the check %s also failed, but must not:\n%s", f.not, r)
+			if f.mustNotFail != "" && clitest.HasFinding(r, doctor.LevelFail, f.mustNotFail, "", "") {
+				t.Errorf("the check %s also failed, but must not:\n%s", f.mustNotFail, r)
 			}
-			if f.first && (len(r.Findings) == 0 || r.Findings[0].Check != f.check) {
+			if f.reportedFirst && (len(r.Findings) == 0 || r.Findings[0].Check != f.check) {
 				t.Errorf("the finding is not the first in the report:\n%s", r)
 			}
 			want := f.code

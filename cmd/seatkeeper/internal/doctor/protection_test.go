@@ -14,11 +14,11 @@ func TestDoctorWarnsAboutMissingBackupsAndMissingVoters(t *testing.T) {
 	backups := func(ages ...time.Duration) func(*doctorWorld) {
 		return func(w *doctorWorld) {
 			for _, n := range w.nodes {
-				n.who.UptimeMs = 24 * 3_600_000
-				n.who.Backups = &pb.BackupStatus{Dir: "/b", EveryMs: 3_600_000}
+				n.response.UptimeMs = 24 * 3_600_000
+				n.response.Backups = &pb.BackupStatus{Dir: "/b", EveryMs: 3_600_000}
 			}
 			for i, age := range ages {
-				w.nodes[i].who.Backups.NewestAgeMs = new(uint64(age.Milliseconds()))
+				w.nodes[i].response.Backups.NewestAgeMs = new(uint64(age.Milliseconds()))
 			}
 		}
 	}
@@ -27,11 +27,11 @@ func TestDoctorWarnsAboutMissingBackupsAndMissingVoters(t *testing.T) {
 		plant              func(*doctorWorld)
 		level, check, what string
 	}{
-		{"backups are off", func(w *doctorWorld) { w.nodes[0].who.Backups = &pb.BackupStatus{} }, doctor.LevelWarn, "backup", "no automatic backups"},
+		{"backups are off", func(w *doctorWorld) { w.nodes[0].response.Backups = &pb.BackupStatus{} }, doctor.LevelWarn, "backup", "no automatic backups"},
 		{"no backup", backups(), doctor.LevelWarn, "backup", "no reachable node has"},
 		{"an old backup", backups(3 * time.Hour), doctor.LevelWarn, "backup", "3h0m0s old"},
 		{"a recent backup on a former leader", backups(9*time.Hour, time.Minute), doctor.LevelOK, "backup", "1m0s old, and is in /b on node-2"},
-		{"missing voters", func(w *doctorWorld) { w.nodes[0].who.WantedVoters = 5 }, doctor.LevelWarn, "quorum/missing", "3 of 5 voters have joined"},
+		{"missing voters", func(w *doctorWorld) { w.nodes[0].response.WantedVoters = 5 }, doctor.LevelWarn, "quorum/missing", "3 of 5 voters have joined"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

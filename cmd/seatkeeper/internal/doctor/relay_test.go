@@ -15,7 +15,7 @@ import (
 // addressee returns the node that must serve a call that n received: the node that the call names if n relays calls, or else n.
 func (n *doctorNode) addressee(ctx context.Context) *doctorNode {
 	for _, other := range n.w.nodes {
-		if n.relays && slices.Contains(metadata.ValueFromIncomingContext(ctx, "x-seatkeeper-node"), other.who.Id) {
+		if n.relays && slices.Contains(metadata.ValueFromIncomingContext(ctx, "x-seatkeeper-node"), other.response.Id) {
 			return other
 		}
 	}
@@ -26,7 +26,7 @@ func TestDoctorExaminesUnreachableNodesThroughARelayNode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []plantedFault{
 		{name: "healthy", plant: func(*doctorWorld) {}, level: doctor.LevelOK, check: "quorum", what: "all voters (3) are reachable"},
-		{name: "wrong clock", plant: func(w *doctorWorld) { w.nodes[2].ahead = time.Hour }, level: doctor.LevelFail, check: "clock", what: "node-3", code: 1},
+		{name: "wrong clock", plant: func(w *doctorWorld) { w.nodes[2].clockOffset = time.Hour }, level: doctor.LevelFail, check: "clock", what: "node-3", code: 1},
 		{name: "only one address is blocked", plant: func(w *doctorWorld) { w.nodes[1].closed = false }, level: doctor.LevelWarn, check: "api", what: "the address of node-3"},
 		{name: "older release", plant: func(w *doctorWorld) { w.nodes[0].relays = false }, level: doctor.LevelWarn, check: "version", what: "cannot relay"},
 		{name: "listed address", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] += "," + w.nodes[2].address },

@@ -39,21 +39,21 @@ type doctorNode struct {
 	pb.UnimplementedDiagnosisServer
 	pb.UnimplementedClusterServer
 
-	w       *doctorWorld
-	who     *pb.ExamineResponse
-	ahead   time.Duration // how far the wall clock is ahead
-	fast    float64       // the rate of the monotonic clock, which times leases; 1 is correct
-	refuse  error         // the error that Examine returns, if any
-	old     bool          // runs an old version without the Diagnosis service
-	closed  bool          // its port is closed
-	relays  bool          // serves calls that are addressed to other nodes
-	silent  bool          // accepts connections but never responds
-	foreign bool          // an unrelated web server listens on its port
-	stalled atomic.Bool   // all peer probes time out in its next response
-	tls     *tls.Config
+	w            *doctorWorld
+	response     *pb.ExamineResponse
+	clockOffset  time.Duration // how far the wall clock is ahead
+	clockRate    float64       // the rate of the monotonic clock, which times leases; 1 is correct
+	examineErr   error         // the error that Examine returns, if any
+	old          bool          // runs an old version without the Diagnosis service
+	closed       bool          // its port is closed
+	relays       bool          // serves calls that are addressed to other nodes
+	silent       bool          // accepts connections but never responds
+	otherService bool          // an unrelated web server listens on its port
+	stalled      atomic.Bool   // all peer probes time out in its next response
+	tls          *tls.Config
 
 	address string
-	born    time.Time
+	started time.Time
 }
 
 func (n *doctorNode) Examine(ctx context.Context, _ *pb.ExamineRequest) (*pb.ExamineResponse, error) {
@@ -62,19 +62,19 @@ func (n *doctorNode) Examine(ctx context.Context, _ *pb.ExamineRequest) (*pb.Exa
 		return nil, status.Error(codes.Unimplemented, "unknown service seatkeeper.v1.Diagnosis")
 	}
 	if n.stalled.Swap(false) {
-		who := proto.CloneOf(n.who)
+		who := proto.CloneOf(n.response)
 		for _, p := range who.Probes {
 			p.Error = "i/o timeout"
 		}
 		return who, nil
 	}
-	return n.who, n.refuse
+	return n.response, n.examineErr
 }
 
 func (n *doctorNode) Clock(ctx context.Context, _ *pb.ClockRequest) (*pb.ClockResponse, error) {
 	n = n.addressee(ctx)
-	mono := time.Duration(float64(time.Since(n.born)) * n.fast)
-	return &pb.ClockResponse{Id: n.who.Id, WallNs: time.Now().Add(n.ahead).UnixNano(), MonoNs: uint64(mono)}, nil
+	mono := time.Duration(float64(time.Since(n.started)) * n.clockRate)
+	return &pb.ClockResponse{Id: n.response.Id, WallNs: time.Now().Add(n.clockOffset).UnixNano(), MonoNs: uint64(mono)}, nil
 }
 
 func (n *doctorNode) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
@@ -85,7 +85,7 @@ func (n *doctorNode) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.L
 }
 
 func (n *doctorNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	return &pb.StatusResponse{Leader: n.w.nodes[0].who.Id, Pools: n.w.pools}, nil
+	return &pb.StatusResponse{Leader: n.w.nodes[0].response.Id, Pools: n.w.pools}, nil
 }
 
 func (n *doctorNode) Usage(context.Context, *pb.UsageRequest) (*pb.UsageResponse, error) {
@@ -115,14 +115,14 @@ func newDoctorWorld(t *testing.T) *doctorWorld {
 		pools:    []*pb.PoolStatus{{Feature: "cad", Version: "1", Total: 5, InUse: 1}}}
 	w.caPEM, w.ca, w.caKey = newDoctorCA(t, w.dir, "ca")
 	for i := range 3 {
-		w.nodes = append(w.nodes, &doctorNode{w: w, fast: 1, born: time.Now(), who: &pb.ExamineResponse{
+		w.nodes = append(w.nodes, &doctorNode{w: w, clockRate: 1, started: time.Now(), response: &pb.ExamineResponse{
 			Id: fmt.Sprintf("node-%d-0000000%d", i+1, i+1), Name: fmt.Sprintf("node-%d", i+1), Version: "v1", ClusterId: "c1", ClusterName: "seatkeeper",
 			RaftState: &pb.RaftState{State: "follower", Term: 3, Leader: "node-1-00000001", CommitIndex: 100, AppliedIndex: 100, Heard: true, LastContactMs: 20},
 			Disk:      &pb.DiskProbe{Dir: "/d", FreeBytes: 60 << 30, TotalBytes: 100 << 30, Fsyncs: 8, FsyncMedianUs: 900, FsyncMaxUs: 2000},
 			Limits:    &pb.ProcessLimits{OpenFiles: 65536, Connections: 10000}, GossipKeyId: "aa11",
 		}})
 	}
-	w.nodes[0].who.RaftState.State = "leader"
+	w.nodes[0].response.RaftState.State = "leader"
 	return w
 }
 
@@ -164,7 +164,7 @@ func (w *doctorWorld) cert(ca *x509.Certificate, key crypto.Signer, kind certs.K
 }
 
 // enableTLS makes every node serve TLS with the given certificate, and makes the client trust the test CA.
-func (w *doctorWorld) secure(pair tls.Certificate) {
+func (w *doctorWorld) enableTLS(pair tls.Certificate) {
 	for _, n := range w.nodes {
 		n.tls = &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2", "http/1.1"}}
 	}
@@ -172,7 +172,7 @@ func (w *doctorWorld) secure(pair tls.Certificate) {
 }
 
 // certForNames returns a certificate from the test CA that is valid only for the given DNS names.
-func (w *doctorWorld) namedOnly(names ...string) tls.Certificate {
+func (w *doctorWorld) certForNames(names ...string) tls.Certificate {
 	t := certs.CertTemplate("odd", time.Hour*24*365, time.Now())
 	t.DNSNames, t.ExtKeyUsage, t.BasicConstraintsValid = names, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, true
 	pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "scratch"}, time.Hour, time.Now())
@@ -192,28 +192,28 @@ func (w *doctorWorld) listen() []net.Listener {
 			w.t.Fatal(err)
 		}
 		n.address = l.Addr().String()
-		n.who.Api = &pb.NodeEndpoint{Bind: "0.0.0.0:7800", Advertise: n.address}
+		n.response.Api = &pb.NodeEndpoint{Bind: "0.0.0.0:7800", Advertise: n.address}
 		list = append(list, l)
 	}
 	for _, n := range w.nodes {
 		for _, m := range w.nodes {
-			n.who.RaftState.Members = append(n.who.RaftState.Members, &pb.RaftMember{Id: m.who.Id, Address: "10.0.0.1:7801", Voter: true, ApiAddress: m.address, Health: "alive"})
+			n.response.RaftState.Members = append(n.response.RaftState.Members, &pb.RaftMember{Id: m.response.Id, Address: "10.0.0.1:7801", Voter: true, ApiAddress: m.address, Health: "alive"})
 			if m == n {
 				continue
 			}
 			for port := range doctor.PortNames {
-				n.who.Probes = append(n.who.Probes, &pb.PeerProbe{Id: m.who.Id, Address: m.address, Port: port, ClusterId: "c1", AnsweredId: m.who.Id})
+				n.response.Probes = append(n.response.Probes, &pb.PeerProbe{Id: m.response.Id, Address: m.address, Port: port, ClusterId: "c1", AnsweredId: m.response.Id})
 			}
 		}
-		slices.SortFunc(n.who.Probes, func(a, b *pb.PeerProbe) int { return strings.Compare(a.Id+a.Port, b.Id+b.Port) })
+		slices.SortFunc(n.response.Probes, func(a, b *pb.PeerProbe) int { return strings.Compare(a.Id+a.Port, b.Id+b.Port) })
 	}
 	return list
 }
 
 // probe returns the result of one node's probe of a port on another node. The node indexes from and to start at 0.
 func (w *doctorWorld) probe(from, to int, port string) *pb.PeerProbe {
-	for _, p := range w.nodes[from].who.Probes {
-		if p.Id == w.nodes[to].who.Id && p.Port == port {
+	for _, p := range w.nodes[from].response.Probes {
+		if p.Id == w.nodes[to].response.Id && p.Port == port {
 			return p
 		}
 	}
@@ -222,9 +222,9 @@ func (w *doctorWorld) probe(from, to int, port string) *pb.PeerProbe {
 }
 
 // addExpiringToken makes all nodes report an access token that expires after the given duration.
-func (w *doctorWorld) tokenEnds(left time.Duration) {
+func (w *doctorWorld) addExpiringToken(left time.Duration) {
 	for _, n := range w.nodes {
-		n.who.TokensEnding = []*pb.TokenEnd{{Id: "ab12", Role: "client", Expires: time.Now().Add(left).Format(time.RFC3339)}}
+		n.response.TokensEnding = []*pb.TokenEnd{{Id: "ab12", Role: "client", Expires: time.Now().Add(left).Format(time.RFC3339)}}
 	}
 }
 
@@ -246,12 +246,12 @@ func (w *doctorWorld) serve(l net.Listener, n *doctorNode) {
 	protocols.SetUnencryptedHTTP2(true)
 	s := &http.Server{Protocols: &protocols, ErrorLog: log.New(io.Discard, "", 0), TLSConfig: n.tls, Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		switch {
-		case n.foreign:
+		case n.otherService:
 			http.Error(rw, "<h1>It works!</h1>", http.StatusOK)
 		case r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
 			g.ServeHTTP(rw, r)
 		default:
-			_ = json.NewEncoder(rw).Encode(doctor.HealthSeen{Node: n.who.Id, ClusterID: n.who.ClusterId, Version: n.who.Version})
+			_ = json.NewEncoder(rw).Encode(doctor.HealthSeen{Node: n.response.Id, ClusterID: n.response.ClusterId, Version: n.response.Version})
 		}
 	})}
 	go func() {

@@ -13,14 +13,14 @@ import (
 )
 
 // randomLedger applies random commands of all kinds to a lease.Ledger.
-type ledger struct {
+type randomLedger struct {
 	rnd   *rand.Rand
 	b     *lease.Ledger
 	index uint64
 	held  []lease.Ref
 }
 
-func (l *ledger) do(c lease.Command) lease.Reply {
+func (l *randomLedger) do(c lease.Command) lease.Reply {
 	l.index++
 	r := l.b.Apply(l.index, c)
 	for _, x := range r.Leases {
@@ -29,7 +29,7 @@ func (l *ledger) do(c lease.Command) lease.Reply {
 	return r
 }
 
-func (l *ledger) entitlements() []lease.Entitlement {
+func (l *randomLedger) entitlements() []lease.Entitlement {
 	line := func(name, version string, count int, share lease.ShareRule, terms lease.Terms) lease.Entitlement {
 		return lease.Entitlement{Feature: name, Version: version, Count: count, Serial: name + version, Profile: lease.DefaultProfile, Share: share, Terms: terms}
 	}
@@ -46,11 +46,11 @@ func (l *ledger) entitlements() []lease.Entitlement {
 	return list
 }
 
-func (l *ledger) license() lease.InstallLicense {
+func (l *randomLedger) license() lease.InstallLicense {
 	return lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: l.entitlements()}, Replace: true}
 }
 
-func (l *ledger) policy() lease.ApplyPolicy {
+func (l *randomLedger) policy() lease.ApplyPolicy {
 	ann := lease.Subject{Type: lease.SubjectUser, Name: "u1"}
 	rules := []lease.Rule{
 		{Kind: lease.RuleReserve, Feature: "cad", Who: ann, Seats: 1 + l.rnd.IntN(3)}, {Kind: lease.RuleReserve, Feature: "units", Who: ann, Seats: 2},
@@ -59,7 +59,7 @@ func (l *ledger) policy() lease.ApplyPolicy {
 	return lease.ApplyPolicy{Policy: lease.Policy{Rules: rules[l.rnd.IntN(3):]}, Expected: lease.AnyVersion}
 }
 
-func (l *ledger) step() {
+func (l *randomLedger) step() {
 	n := byte(1 + l.rnd.IntN(12))
 	s := lease.SessionRef{ID: lease.SessionID{n}, Incarnation: 1}
 	who := lease.Principal{User: fmt.Sprint("u", n%4), Host: fmt.Sprint("h", n%2)}
@@ -95,7 +95,7 @@ func (l *ledger) step() {
 }
 
 // state converts the ledger's contents to the API responses that lmstat would receive.
-func (l *ledger) state() *lmState {
+func (l *randomLedger) state() *lmState {
 	s := &lmState{now: l.b.Calendar().Time(), status: &pb.StatusResponse{Leader: "n", LogVersion: l.b.LogVersion, Nodes: []*pb.NodeStatus{{Id: "node-1", Address: "127.0.0.1:7800", Role: "leader"}}}}
 	for _, p := range l.b.Pools("") {
 		x := &pb.PoolStatus{Feature: p.Feature, Version: p.Version, Vendor: p.Vendor, Total: int32(p.Total), InUse: int32(p.InUse), Reserved: int32(p.Reserved),
@@ -132,7 +132,7 @@ func TestLmstatCountsMatchTheLedgerAfterRandomCommands(t *testing.T) {
 	}
 	seen := map[string]int{}
 	for seed := range uint64(20) {
-		l := &ledger{rnd: rand.New(rand.NewPCG(seed, 21)), b: lease.NewLedger()}
+		l := &randomLedger{rnd: rand.New(rand.NewPCG(seed, 21)), b: lease.NewLedger()}
 		l.b.Advance(0, lease.DateOf(time.Date(2026, 2, 10, 11, 0, 0, 0, time.UTC)))
 		l.do(l.license())
 		l.do(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})

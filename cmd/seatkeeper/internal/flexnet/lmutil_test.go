@@ -63,7 +63,7 @@ func TestProgramNameSelectsTheFlexNetTool(t *testing.T) {
 }
 
 // describeSearchPath resolves a license search path. It describes each entry by its server addresses or its FlexNet error code.
-func pathOf(t *testing.T, list string) string {
+func describeSearchPath(t *testing.T, list string) string {
 	cfg, err := config.Load("", os.LookupEnv, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestFlexNetSearchPathsResolveToServerAddresses(t *testing.T) {
 		t.TempDir():                          "-1",
 		"local.lic":                          "-13",
 	} {
-		if got := pathOf(t, list); got != want {
+		if got := describeSearchPath(t, list); got != want {
 			t.Errorf("-c %s: %q, want %q", list, got, want)
 		}
 	}
@@ -127,7 +127,7 @@ func TestServersAreReadFromFlexNetEnvironmentVariables(t *testing.T) {
 		{"SEATKEEPER_ADDR", "c:3", "c:3"},
 	} {
 		t.Setenv(c.name, c.value)
-		if got := pathOf(t, ""); got != c.want {
+		if got := describeSearchPath(t, ""); got != c.want {
 			t.Errorf("after %s=%s: %s, want %s", c.name, c.value, got, c.want)
 		}
 	}

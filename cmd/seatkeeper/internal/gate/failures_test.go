@@ -32,11 +32,11 @@ func (w *world) get(path string, status int) string {
 
 func TestGateReleasesSeatsIfThePodPatchIsRejected(t *testing.T) {
 	for _, status := range []int{http.StatusForbidden, http.StatusUnprocessableEntity, http.StatusInternalServerError} {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.rejects("PATCH .*/a$", status)
 			w.Create("a", "cad=2")
 			w.Create("b", "cad=2")
-			w.start(immortal)
+			w.start(neverKilled)
 			w.want("b", 1, 0)
 			w.wantText(w.Events("a"), "AdmissionFailed")
 			w.reject.Store(nil)
@@ -54,12 +54,12 @@ func TestPodsKeepTheirSeatsDuringAShortAPIServerOutage(t *testing.T) {
 			want   string
 			queued int
 		}{{10 * time.Second, "a-0 a-1", 1}, {45 * time.Second, "b", 0}} {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				w.rejects("PATCH .*/a-", status)
 				w.CreateJob("a", 2, "cad")
 				w.CreatePodsOf("a", "0", "1")
 				w.Create("b", "cad=2")
-				w.start(immortal)
+				w.start(neverKilled)
 				time.Sleep(c.outage)
 				w.reject.Store(nil)
 				time.Sleep(10 * time.Second)
@@ -70,11 +70,11 @@ func TestPodsKeepTheirSeatsDuringAShortAPIServerOutage(t *testing.T) {
 }
 
 func TestAPatchThatTimesOutAndIsAppliedLaterKeepsTheBooking(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("PATCH .*/a$", http.StatusGatewayTimeout)
 		w.Create("a", "cad=2")
 		w.Create("b", "cad=2")
-		w.start(immortal)
+		w.start(neverKilled)
 		time.Sleep(2 * time.Second)
 		w.Patch("a", annotated(bookingKey, podPrefix+"prod:default:"+w.List()[0].Metadata.UID))
 		w.Patch("a", `{"spec": {"schedulingGates": null}}`)
@@ -83,7 +83,7 @@ func TestAPatchThatTimesOutAndIsAppliedLaterKeepsTheBooking(t *testing.T) {
 }
 
 func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		var attempts atomic.Int32
 		w.reject.Store(new(func(r *http.Request) int {
 			if strings.Contains(r.URL.Path, "/team2/") {
@@ -95,7 +95,7 @@ func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
 		w.settings.namespaces = []string{"default", "team2"}
 		w.Create("a", "cad")
 		w.In("team2").Create("b", "cad")
-		w.start(immortal)
+		w.start(neverKilled)
 		time.Sleep(time.Minute)
 		w.want("a", 1, 0)
 		if n := attempts.Load(); n != 7 { // with backoff, the gate tries after 0, 1, 3, 7, 15, 31 and 47 seconds
@@ -111,10 +111,10 @@ func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
 }
 
 func TestTheGateSurvivesRejectedCredentials(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("", http.StatusUnauthorized)
 		w.Create("a", "cad")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("", 0, 0)
 		w.get("/readyz", http.StatusServiceUnavailable)
 		w.get("/healthz", http.StatusOK)
@@ -142,13 +142,13 @@ func TestStartTimeoutEvictsOnlyPodsThatHaveNotStarted(t *testing.T) {
 			patch: `{"spec": {"initContainers": [{"name": "first", "restartPolicy": "Always"}]}, "status": {"initContainerStatuses": [` + running + `]}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				if w.settings.startTimeout = c.timeout; c.rejects != "" {
 					w.rejects(c.rejects, http.StatusForbidden)
 				}
 				w.Create("a", "cad=2")
 				w.Create("b", "cad=2")
-				w.start(immortal)
+				w.start(neverKilled)
 				time.Sleep(50 * time.Second)
 				w.want("a", 1, 1)
 				if c.patch != "" {
@@ -167,12 +167,12 @@ func TestStartTimeoutEvictsOnlyPodsThatHaveNotStarted(t *testing.T) {
 }
 
 func TestAPodStuckInTerminatingKeepsOnlyItsLeases(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = time.Minute
 		w.Create("a", "cad=2")
 		w.Create("b", "cad")
 		w.Create("c", "cad")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a", 1, 2)
 		w.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: []lease.Item{{Feature: "cad", Count: 1}},
 			Booking: w.List()[0].Metadata.Annotations[bookingKey]})
@@ -184,11 +184,11 @@ func TestAPodStuckInTerminatingKeepsOnlyItsLeases(t *testing.T) {
 }
 
 func TestBeforeGateFlagSkipsWaitingForTheListedSchedulingGates(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout, w.settings.beforeGates = time.Minute, []string{"example.com/gpu"}
 		w.Create("a", "cad", `{"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}, {"name": "example.com/gpu"}]}}`)
 		w.Create("b", "cad", `{"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}, {"name": "example.com/quota"}]}}`)
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("", 1, 0)
 		if gates := w.List()[0].Spec.SchedulingGates; len(gates) != 1 || gates[0].(map[string]any)["name"] != "example.com/gpu" {
 			t.Errorf("the remaining gates are %v", gates)

@@ -47,10 +47,10 @@ func (w *world) rejects(pattern string, status int) {
 }
 
 // withWorld runs a test with a new world in a synctest bubble.
-func bubble(t *testing.T, test func(*testing.T, *world)) {
+func withWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w, fake := &world{Cluster: rpctest.Start(t), t: t}, kubetest.NewFake()
-		port, server := pipes{make(chan net.Conn), t.Context()}, &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		port, server := pipeListener{make(chan net.Conn), t.Context()}, &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 			if reject := w.reject.Load(); reject != nil && r.UserAgent() == "seatkeeper-gate" {
 				if status := (*reject)(r); status != 0 {
 					_, _ = io.Copy(io.Discard, r.Body)
@@ -70,15 +70,15 @@ func bubble(t *testing.T, test func(*testing.T, *world)) {
 }
 
 // pipeListener is an in-memory net.Listener. bufconn is unsuitable, because a deadline that net/http has cleared may still fire.
-type pipes struct {
+type pipeListener struct {
 	conns chan net.Conn
 	test  context.Context
 }
 
-func (pipes) Addr() net.Addr { return &net.UnixAddr{} }
-func (pipes) Close() error   { return nil }
+func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+func (pipeListener) Close() error   { return nil }
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-p.conns:
 		return conn, nil
@@ -87,7 +87,7 @@ func (p pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
+func (p pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := net.Pipe()
 	select {
 	case p.conns <- far:
@@ -99,37 +99,37 @@ func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
 
 // crashingConn forwards a gate's calls to Seatkeeper and to Kubernetes. After a set number of calls, it kills the gate
 // before the gate receives the last response.
-type mortal struct {
+type crashingConn struct {
 	grpc.ClientConnInterface
 	transport http.RoundTripper
 	calls     atomic.Int64
 	kill      func()
 }
 
-func (m *mortal) count() {
+func (m *crashingConn) count() {
 	if m.calls.Add(-1) == 0 {
 		m.kill()
 	}
 }
 
-func (m *mortal) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+func (m *crashingConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	defer m.count()
 	return m.ClientConnInterface.Invoke(ctx, method, args, reply)
 }
 
-func (m *mortal) RoundTrip(r *http.Request) (*http.Response, error) {
+func (m *crashingConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer m.count()
 	return m.transport.RoundTrip(r)
 }
 
 // neverKilled is the call limit for a gate that runs until the test ends.
-const immortal = 0
+const neverKilled = 0
 
 // start runs a gate that is killed after the given number of calls. It returns a context that is canceled when the gate is
 // killed, and the counter of remaining calls.
 func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 	life, kill := context.WithCancel(w.t.Context())
-	m := &mortal{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
+	m := &crashingConn{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
 	m.calls.Store(int64(calls))
 	w.run(life, m, m)
 	return life, &m.calls
@@ -181,7 +181,7 @@ func (w *world) want(ungated string, bookings, places int) {
 
 func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
 	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
 				w.Create(name, "cad")
 			}
@@ -194,8 +194,8 @@ func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
 			w.Create("b", "cad") // a new pod that reuses the name
 			w.ungated()
 			killed = life.Err() != nil
-			left.Store(immortal) // if the first gate is still alive, two gates run from here on
-			w.start(immortal)
+			left.Store(neverKilled) // if the first gate is still alive, two gates run from here on
+			w.start(neverKilled)
 			w.want("c e", 2, 2)
 			for _, name := range []string{"c", "e", "f", "b"} {
 				w.Finish(name, "Failed")
@@ -208,10 +208,10 @@ func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
 }
 
 func TestCheckoutsUseThePodBookingAndEndWhenThePodIsDeleted(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("a", " cad:1.0 = 2 ")
 		w.Create("b", "cad=2")
-		w.start(immortal)
+		w.start(neverKilled)
 		time.Sleep(extendInterval + 2*time.Minute)
 		w.want("a", 1, 1)
 		if r := w.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: []lease.Item{{Feature: "cad", Count: 2}},
@@ -226,7 +226,7 @@ func TestCheckoutsUseThePodBookingAndEndWhenThePodIsDeleted(t *testing.T) {
 }
 
 func TestPodsWaitForOtherBookingsWithoutBlockingOtherFeatures(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		const other = "k8s:prod-2:default:1"
 		w.Apply(lease.MakeBooking{ID: other, Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour})
 		w.License("mesh", 1)
@@ -234,7 +234,7 @@ func TestPodsWaitForOtherBookingsWithoutBlockingOtherFeatures(t *testing.T) {
 			w.Create(fmt.Sprintf("p%03d", i), "cad")
 		}
 		w.Create("z", "mesh")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("z", 2, entriesPerKind)
 		w.Apply(lease.CancelBooking{ID: other})
 		w.want("p000 p001 z", 3, entriesPerKind)
@@ -245,10 +245,10 @@ func TestRefusedPodIsAnnotatedAndDoesNotBlockOtherPods(t *testing.T) {
 	for seats, why := range map[string]string{"": "list of FEATURE", "cad=0": "list of FEATURE", "cad=two": "list of FEATURE",
 		"cad=3": "too_many_requested", "cad,cad": "twice", "cad:VARIANT=pro": "variant", "cad:VENDOR=zeta=2": "vendor zeta",
 		"cad:VERSION=9999": "9999", "cad:VARIANT=": "has no value", "cda": "no_feature"} {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.Create("a", seats)
 			w.Create("b", "cad")
-			w.start(immortal)
+			w.start(neverKilled)
 			w.want("b", 1, 0)
 			if got := w.List()[0].Metadata.Annotations[refusedKey]; !strings.Contains(got, why) {
 				t.Errorf("%q: %q, want %q", seats, got, why)
@@ -265,12 +265,12 @@ func TestRefusedPodIsAnnotatedAndDoesNotBlockOtherPods(t *testing.T) {
 }
 
 func TestGateWaitsForOtherGatesAndBooksSeatsForUngatedPods(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("a", "cad")
 		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"},{"name":"example.com/quota"}]}}`)
 		w.Create("b", "cad")
 		w.Patch("b", `{"spec":{"schedulingGates":null}}`)
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("b", 1, 0)
 		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"}]}}`)
 		w.want("a b", 2, 0)

@@ -13,7 +13,7 @@ import (
 
 func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.License("mesh", 3)
 			life, left := w.start(calls)
 			w.CreateJob("a", 2, "mesh")
@@ -23,8 +23,8 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 			w.CreatePodsOf("a", "1")
 			w.ungated()
 			killed = life.Err() != nil
-			left.Store(immortal)
-			w.start(immortal)
+			left.Store(neverKilled)
+			w.start(neverKilled)
 			w.want("a-0 a-1", 1, 1)
 			w.wantText(w.Events("b")+w.bookings()[0].Job.Label, "WaitingForSeats: waiting for mesh for each of 2 pods", "job default/a")
 			w.wantText(w.Events("b-1"), "WaitingForSeats")
@@ -47,7 +47,7 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 }
 
 func TestJobBooksAndReleasesTheRequestedLicenseVariants(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		editions := lease.License{ID: "editions", Vendor: "acme", Tenant: lease.DefaultTenant}
 		for _, name := range []string{"basic", "pro", "team"} {
 			e := lease.Entitlement{Feature: "cam", Version: "1.0", Count: 4, Serial: name, Profile: lease.DefaultProfile}
@@ -67,7 +67,7 @@ func TestJobBooksAndReleasesTheRequestedLicenseVariants(t *testing.T) {
 		}
 		w.CreateJob("a", 2, "cam:VARIANT=team, cam:1.0:VENDOR=acme:VARIANT=pro = 2")
 		w.CreatePodsOf("a", "0", "1")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a-0 a-1", 1, 0)
 		wantBooked("team=2 pro=4")
 		w.Finish("a-0", "Succeeded")
@@ -78,11 +78,11 @@ func TestJobBooksAndReleasesTheRequestedLicenseVariants(t *testing.T) {
 }
 
 func TestAJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 6)
 		w.CreateJob("a", 6, "mesh", `{"spec": {"backoffLimitPerIndex": 0}}`)
 		w.CreatePodsOf("a", "0", "1", "2", "3", "4", "5")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a-0 a-1 a-2 a-3 a-4 a-5", 1, 0)
 		for _, name := range []string{"a-1", "a-3", "a-4", "a-5"} {
 			w.Finish(name, "Failed")
@@ -97,11 +97,11 @@ func TestAJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
 }
 
 func TestASuspendedJobIsResumedOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("first", "cad")
 		w.CreateJob("job", 2, "", kubetest.Suspended("cad"), annotated(userKey, "ann"))
 		w.CreateJob("paused", 2, "cad", `{"spec": {"suspend": true}}`, annotated(seatsKey, "cad"))
-		w.start(immortal)
+		w.start(neverKilled)
 		if w.want("first", 1, 1); !w.Job("job").Spec.Suspend {
 			t.Fatal("the Job was resumed without seats")
 		}
@@ -135,10 +135,10 @@ func TestJobThatCannotStartReleasesItsSeats(t *testing.T) {
 		"its pods are never created": func(w *world) { w.CreateJob("a", 2, "", kubetest.Suspended("cad")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				create(w)
 				w.Create("b", "cad")
-				w.start(immortal)
+				w.start(neverKilled)
 				time.Sleep(idleLimit + 5*time.Second)
 				if got := strings.Join(w.ungated(), " "); got != "b" || len(w.bookings()) != 1 {
 					t.Errorf("admitted pods [%s], bookings %v", got, w.bookings())
@@ -149,12 +149,12 @@ func TestJobThatCannotStartReleasesItsSeats(t *testing.T) {
 }
 
 func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = 10 * time.Second
 		w.CreateJob("a", 2, "cad")
 		w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement that is created immediately
 		w.Create("b", "cad=2")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a-0 a-1", 1, 1)
 		time.Sleep(15 * time.Second)
 		w.want("b", 1, 1)
@@ -173,10 +173,10 @@ func TestJobIsBookedPodByPodIfItCannotBeBookedAsAWhole(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				prepare(w)
 				w.Create("0", "cad")
-				w.start(immortal)
+				w.start(neverKilled)
 				w.want("0", 1, 0)
 				w.CreatePodsOf("a", "0", "1")
 				w.ungated()
@@ -190,10 +190,10 @@ func TestJobIsBookedPodByPodIfItCannotBeBookedAsAWhole(t *testing.T) {
 
 func TestAllOrNothingJobIsRefusedIfItExceedsTheLicense(t *testing.T) {
 	for value, why := range map[string]string{"job": "too_many_requested", "all": "invalid value"} {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.CreateJob("a", 3, "cad", annotated(admitKey, value))
 			w.CreatePodsOf("a", "0", "1", "2")
-			w.start(immortal)
+			w.start(neverKilled)
 			w.want("", 0, 0)
 			w.wantText(w.List()[2].Metadata.Annotations[refusedKey], why)
 			w.wantText(w.Events("a"), "SeatsRefused", why)
@@ -202,11 +202,11 @@ func TestAllOrNothingJobIsRefusedIfItExceedsTheLicense(t *testing.T) {
 }
 
 func TestAJobThatGrowsBooksItsAdditionalPodsSeparately(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 2, "mesh", `{"spec": {"completions": 9}}`)
 		w.CreatePodsOf("a", "0", "1")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a-0 a-1", 1, 0)
 		w.PatchJob("a", `{"spec": {"parallelism": 4}}`)
 		w.CreatePodsOf("a", "2", "3")
@@ -215,11 +215,11 @@ func TestAJobThatGrowsBooksItsAdditionalPodsSeparately(t *testing.T) {
 }
 
 func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 2, "mesh")
 		w.CreatePodsOf("a", "0", "1")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a-0 a-1", 1, 0)
 		w.rejects("jobs", http.StatusForbidden)
 		time.Sleep(watchTime)
@@ -240,10 +240,10 @@ func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
 }
 
 func TestJobWithAnUnknownFeatureIsNotBookedPodByPod(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.CreateJob("a", 2, "mesh")
 		w.CreatePodsOf("a", "0", "1")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("", 0, 0)
 		w.wantText(w.Events("a"), "SeatsRefused", "no_feature")
 		w.License("mesh", 2)
@@ -253,11 +253,11 @@ func TestJobWithAnUnknownFeatureIsNotBookedPodByPod(t *testing.T) {
 }
 
 func TestJobReleasesSeatsThatItsRemainingPodsDoNotNeed(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 3, "mesh")
 		w.CreatePodsOf("a", "0", "1", "2")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a-0 a-1 a-2", 1, 0)
 		w.Create("b", "mesh=2")
 		w.Finish("a-0", "Succeeded")

@@ -11,10 +11,10 @@ import (
 )
 
 func TestAJobThatBypassesTheGateGetsAWarning(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("first", "cad=2")
 		w.CreateJob("job", 2, "", kubetest.Suspended("cad"))
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("first", 1, 1)
 		w.PatchJob("job", `{"spec": {"suspend": false}}`)
 		w.want("first", 1, 0)
@@ -24,10 +24,10 @@ func TestAJobThatBypassesTheGateGetsAWarning(t *testing.T) {
 
 func TestTheUserOfAJobAppliesToItsPods(t *testing.T) {
 	for _, parallelism := range []int{1, 2} {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.CreateJob("job", parallelism, "cad", annotated(userKey, "ann"))
 			w.CreatePodsOf("job", "0")
-			w.start(immortal)
+			w.start(neverKilled)
 			if w.want("job-0", 1, 0); w.bookings()[0].Job.Identity.User != "ann" {
 				t.Error("the seats were not booked for ann: ", w.bookings())
 			}
@@ -36,17 +36,17 @@ func TestTheUserOfAJobAppliesToItsPods(t *testing.T) {
 }
 
 func TestEmptySeatsAnnotationIsReportedInAnEvent(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("pod", " ")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("", 0, 0)
 		w.wantText(w.Events("pod"), "is missing or empty")
 	})
 }
 
 func TestAnIdleGateKeepsCheckingTheCluster(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
-		_, left := w.start(immortal)
+	withWorld(t, func(t *testing.T, w *world) {
+		_, left := w.start(neverKilled)
 		time.Sleep(time.Second)
 		before := left.Load()
 		if time.Sleep(2 * idleCheckInterval); left.Load() == before {

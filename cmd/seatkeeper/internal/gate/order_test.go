@@ -33,10 +33,10 @@ func TestBookingTakesItsUserAndProjectFromThePod(t *testing.T) {
 		{patches: []string{env, annotated(userKey, "ann"), annotated(projectKey, "farm")}, want: lease.Principal{User: "ann", Project: "farm"}},
 		{"service-account", "namespace", []string{env, annotated(userKey, "ann")}, lease.Principal{User: "default/robot", Project: "default"}},
 	} {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.settings.userFrom, w.settings.projectFrom = c.userFrom, c.projectFrom
 			w.Create("solver-7", "cad", c.patches...)
-			w.start(immortal)
+			w.start(neverKilled)
 			w.want("solver-7", 1, 0)
 			if got, want := w.bookings()[0].Job, (lease.Job{Identity: c.want, Label: "pod default/solver-7"}); got != want {
 				t.Errorf("got %+v, want %+v", got, want)
@@ -54,14 +54,14 @@ func TestThePolicyAppliesToTheUserAndProjectOfAPod(t *testing.T) {
 		"capped for each user":   {lease.Rule{Kind: lease.RuleMax, Feature: "cad", Per: lease.SubjectUser, Seats: 1}, "a c"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				if r := w.Apply(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{c.rule}}}); r.Refusal != nil {
 					t.Fatal(r.Refusal)
 				}
 				w.Create("a", "cad", annotated(userKey, "ann"))
 				w.Create("b", "cad", annotated(userKey, "ann"), annotated(projectKey, "farm"))
 				w.Create("c", "cad", annotated(userKey, "bob"), annotated(projectKey, "farm"))
-				w.start(immortal)
+				w.start(neverKilled)
 				if got := strings.Join(w.ungated(), " "); got != c.want {
 					t.Errorf("admitted pods [%s], want [%s]", got, c.want)
 				}
@@ -71,18 +71,18 @@ func TestThePolicyAppliesToTheUserAndProjectOfAPod(t *testing.T) {
 }
 
 func TestInvalidUserNameAndLongPodNameDoNotBlockAdmission(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 253)
 		w.Create("a", "cad", annotated(userKey, "two\nlines"))
 		w.Create(long, "cad")
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want(long, 1, 0)
 		w.wantText(w.Events("a"), "SeatsRefused", "user")
 	})
 }
 
 func TestACappedUserDoesNotDelayOthers(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		capped := lease.Rule{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}
 		if r := w.Apply(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{capped}}}); r.Refusal != nil {
 			t.Fatal(r.Refusal)
@@ -91,7 +91,7 @@ func TestACappedUserDoesNotDelayOthers(t *testing.T) {
 			w.Create(fmt.Sprint("a", i), "cad", annotated(userKey, "ann"))
 		}
 		w.Create("b", "cad", annotated(userKey, "bob"))
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a0 b", 2, 3)
 		w.wantText(w.Events("a1"), "WaitingForSeats", "seat limit")
 		w.wantText(w.Events("a8"), "WaitingForSeats", "behind")
@@ -106,12 +106,12 @@ func TestACappedUserDoesNotDelayOthers(t *testing.T) {
 }
 
 func TestHigherPriorityWorkloadsAreAdmittedFirst(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		for i := range 6 {
 			w.Create(fmt.Sprint("low", i), "cad=2")
 		}
-		w.start(immortal)
-		w.start(immortal)
+		w.start(neverKilled)
+		w.start(neverKilled)
 		w.want("low0", 1, 3)
 		w.Call(http.MethodPost, priorityKind.path(""), `{"metadata": {"name": "medium"}, "value": 5}`)
 		w.CreateJob("medium", 2, "cad", kubetest.Suspended("cad"), `{"spec": {"template": {"spec": {"priorityClassName": "medium"}}}}`)
@@ -131,11 +131,11 @@ func TestHigherPriorityWorkloadsAreAdmittedFirst(t *testing.T) {
 
 // Two gate processes that move the same entries concurrently can leave an older pod behind a newer one.
 func TestTheGateRestoresTheOrderOfItsQueueEntries(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		for _, name := range []string{"a", "b", "c", "d"} {
 			w.Create(name, "cad=2")
 		}
-		w.start(immortal)
+		w.start(neverKilled)
 		w.want("a", 1, 3)
 		w.Apply(lease.CancelBooking{ID: podPrefix + "prod:default:" + w.List()[1].Metadata.UID})
 		w.want("a", 1, 2)
@@ -160,11 +160,11 @@ func TestAWorkloadThatCouldNotStartStaysBehindNewerOnes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				create(w)
 				w.Create("b", "cad=2")
 				w.Create("c", "cad=2")
-				w.start(immortal)
+				w.start(neverKilled)
 				time.Sleep(requestInterval + 5*time.Second)
 				w.want("b", 1, 2)
 				w.reject.Store(nil)

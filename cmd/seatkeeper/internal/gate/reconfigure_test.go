@@ -27,7 +27,7 @@ func (w *world) licenseTenant(tenant, feature string, count int) {
 }
 
 func TestARenamedGateTakesOverItsBookings(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 6)
 		w.Apply(lease.MakeBooking{ID: "k8s:old:default:of-another-cluster", Items: []lease.Item{{Feature: "mesh", Count: 1}}, For: time.Hour})
 		w.Create("a", "cad=2")
@@ -55,7 +55,7 @@ func TestARenamedGateTakesOverItsBookings(t *testing.T) {
 
 func TestAGateReleasesTheSeatsOfItsFormerTenant(t *testing.T) {
 	for _, name := range []string{"prod", "renamed"} {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.licenseTenant("lab", "cad", 4)
 			w.Create("a", "cad=2")
 			w.Create("b", "cad=2")
@@ -77,7 +77,7 @@ func TestAGateReleasesTheSeatsOfItsFormerTenant(t *testing.T) {
 }
 
 func TestAGateReleasesTheSeatsOfARemovedNamespace(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 2)
 		w.Create("a", "cad")
 		w.Create("b", "cad")

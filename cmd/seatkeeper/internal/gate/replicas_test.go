@@ -99,7 +99,7 @@ func (w *world) neverAdmits(pod string, seconds int) {
 
 func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
 	t.Run("after an eviction", func(t *testing.T) {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.settings.startTimeout = 25 * time.Second
 			w.CreateJob("a", 2, "cad")
 			w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement
@@ -115,7 +115,7 @@ func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
 		})
 	})
 	t.Run("after a refused patch", func(t *testing.T) {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.Create("a", "cad=2")
 			w.Create("b", "cad=2")
 			w.startReplica(func(r *replica) { r.fails("PATCH .*/pods/a", http.StatusInternalServerError) })
@@ -125,7 +125,7 @@ func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
 		})
 	})
 	t.Run("after a minute without pods", func(t *testing.T) {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			w.CreateJob("a", 2, "cad")
 			w.CreatePodsOf("a", "0")
 			w.Create("b", "cad=2")
@@ -190,7 +190,7 @@ func TestAStandbyTakesOverFromAFailingLeader(t *testing.T) {
 		"no network": "", "no API server": "/api", "no Seatkeeper": `seatkeeper\.v1`, "cannot renew": "PATCH .*/leases/",
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world) {
+			withWorld(t, func(t *testing.T, w *world) {
 				for _, name := range []string{"a", "b", "c"} {
 					w.Create(name, "cad=2")
 				}
@@ -211,7 +211,7 @@ func TestAStandbyTakesOverFromAFailingLeader(t *testing.T) {
 }
 
 func TestALeaderThatShutsDownHandsOverEarly(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		first := w.startReplica()
 		w.startReplica()
 		first.stop()
@@ -225,7 +225,7 @@ func TestLeaderDoesNotOverwriteAnElectionLeaseThatItHasLost(t *testing.T) {
 	const taken = `{"spec": {"holderIdentity": "another"}}`
 	path := leaseKind.path("licensing") + "/gate"
 	t.Run("while it runs", func(t *testing.T) {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			r := w.startReplica()
 			w.Call(http.MethodPatch, path, taken)
 			time.Sleep(electionInterval)
@@ -233,7 +233,7 @@ func TestLeaderDoesNotOverwriteAnElectionLeaseThatItHasLost(t *testing.T) {
 		})
 	})
 	t.Run("when it shuts down", func(t *testing.T) {
-		bubble(t, func(t *testing.T, w *world) {
+		withWorld(t, func(t *testing.T, w *world) {
 			r := w.startReplica()
 			w.Call(http.MethodPatch, path, taken)
 			r.stop()
@@ -244,7 +244,7 @@ func TestLeaderDoesNotOverwriteAnElectionLeaseThatItHasLost(t *testing.T) {
 }
 
 func TestReplicasThatStartTogetherElectOneLeader(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("leases", http.StatusForbidden)
 		all := []*replica{w.startReplica()}
 		for range 2 {
@@ -263,7 +263,7 @@ func TestReplicasThatStartTogetherElectOneLeader(t *testing.T) {
 }
 
 func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		first, second := w.startReplica(), w.startReplica()
 		time.Sleep(electionInterval - 3*pollInterval/4) // the standby reads the Lease next
 		w.Call(http.MethodDelete, leaseKind.path("licensing")+"/gate", "")
@@ -272,7 +272,7 @@ func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
 }
 
 func TestAStandbyDoesNotHideAFailingNamespaceFromTheAlerts(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("pods", http.StatusForbidden)
 		leader, standby := w.startReplica(), w.startReplica()
 		w.wantText(w.getFrom(leader, "/metrics", http.StatusOK), `gate_up{scope="*"} 0`)
@@ -283,7 +283,7 @@ func TestAStandbyDoesNotHideAFailingNamespaceFromTheAlerts(t *testing.T) {
 }
 
 func TestAnOutageDoesNotRestartTheStartTimeout(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
+	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = time.Minute
 		w.Create("a", "cad=2")
 		w.Create("b", "cad=2")

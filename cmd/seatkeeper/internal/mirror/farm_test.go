@@ -14,35 +14,35 @@ var (
 	farmTable = flag.Bool("table", false, "also run the farm with other headrooms and without a mirror")
 )
 
-const meanUse = 1200 // seconds
+const meanCheckoutSeconds = 1200 // seconds
 
 // farm simulates a compute farm with three schedulers that always have jobs waiting, and people who use the third-party
 // server directly. These people make a tenth of the checkouts, and retry every minute until they get a seat. A job checks
 // out its seat 5 to 30 seconds after it starts. Each checkout lasts 10 to 30 minutes.
 type farm struct {
 	*site
-	random                       *rand.Rand
-	now                          int
-	agenda                       map[int][]func()
-	next, starting               [3]int
-	started, inVain, seatSeconds int
+	random                            *rand.Rand
+	now                               int
+	scheduled                         map[int][]func()
+	next, starting                    [3]int
+	started, foundNoSeat, seatSeconds int
 }
 
-func (f *farm) in(seconds int, do func()) {
-	f.agenda[f.now+seconds] = append(f.agenda[f.now+seconds], do)
+func (f *farm) after(seconds int, do func()) {
+	f.scheduled[f.now+seconds] = append(f.scheduled[f.now+seconds], do)
 }
 
 func (f *farm) use(who string, end func()) bool {
-	ok := f.take(who)
+	ok := f.checkOutDirectly(who)
 	if ok {
-		f.in(meanUse/2+f.random.IntN(meanUse), func() { f.leave(who); end() })
+		f.after(meanCheckoutSeconds/2+f.random.IntN(meanCheckoutSeconds), func() { f.checkInDirectly(who); end() })
 	}
 	return ok
 }
 
 func (f *farm) bypass(who string) {
 	if !f.use(who, func() {}) {
-		f.in(60, func() { f.bypass(who) })
+		f.after(60, func() { f.bypass(who) })
 	}
 }
 
@@ -54,11 +54,11 @@ func (f *farm) startJob(scheduler int) {
 	id, user := f.nextJob(scheduler)
 	f.next[scheduler]++
 	f.starting[scheduler]++
-	f.in(5+f.random.IntN(26), func() {
+	f.after(5+f.random.IntN(26), func() {
 		f.starting[scheduler]--
 		f.started++
 		if !f.use(user+" "+id, func() { f.cancel(id) }) {
-			f.inVain++
+			f.foundNoSeat++
 			f.cancel(id)
 		}
 	})
@@ -69,18 +69,18 @@ func (f *farm) startJob(scheduler int) {
 func runFarm(t *testing.T, mirrored bool, seats, headroom int) (percent, inUse float64) {
 	started, inVain, seatSeconds, seconds := 0, 0, 0, 0
 	for seed := range *farmSeeds {
-		bubble(t, seats, func(t *testing.T, s *site) {
-			f := &farm{site: s, random: rand.New(rand.NewPCG(seed, 0)), agenda: map[int][]func(){}}
+		withSite(t, seats, func(t *testing.T, s *site) {
+			f := &farm{site: s, random: rand.New(rand.NewPCG(seed, 0)), scheduled: map[int][]func(){}}
 			if mirrored {
 				s.start(func(c *settings) { c.headroomSeats = headroom })
 			}
 			for ; f.started < *farmJobs; f.now++ {
-				if f.now > 10**farmJobs*meanUse/seats {
+				if f.now > 10**farmJobs*meanCheckoutSeconds/seats {
 					t.Fatalf("the farm made no more progress after %d jobs", f.started)
 				}
 				f.step(mirrored, seats, headroom)
 			}
-			started, inVain, seatSeconds, seconds = started+f.started, inVain+f.inVain, seatSeconds+f.seatSeconds, seconds+f.now
+			started, inVain, seatSeconds, seconds = started+f.started, inVain+f.foundNoSeat, seatSeconds+f.seatSeconds, seconds+f.now
 		})
 	}
 	return 100 * float64(inVain) / float64(started), float64(seatSeconds) / float64(seconds)
@@ -88,12 +88,12 @@ func runFarm(t *testing.T, mirrored bool, seats, headroom int) (percent, inUse f
 
 // step simulates one second.
 func (f *farm) step(mirrored bool, seats, headroom int) {
-	events := f.agenda[f.now]
-	delete(f.agenda, f.now)
+	events := f.scheduled[f.now]
+	delete(f.scheduled, f.now)
 	for _, do := range events {
 		do()
 	}
-	if f.random.IntN(10*meanUse/seats) == 0 {
+	if f.random.IntN(10*meanCheckoutSeconds/seats) == 0 {
 		f.bypass(fmt.Sprintf("person%d desk", f.now))
 	}
 	for k := range 3 {

@@ -34,9 +34,9 @@ func TestMirroredReservationIsGrantedOnlyToItsOwner(t *testing.T) {
 	policy := lease.Policy{Groups: []lease.PolicyGroup{{Name: "farm", Members: []string{"batch"}}, {Name: "rack", Hosts: true, Members: []string{"cn*"}}}}
 	owner := lease.Principal{User: "batch", Host: "cn01.example.com", IP: "10.1.2.3", Display: ":7", Project: "wing"}
 	for _, reservation := range []string{"USER batch", "HOST cn01", "DISPLAY :7", "INTERNET 10.1.*.*", "PROJECT wing", "GROUP farm", "HOST_GROUP rack"} {
-		bubble(t, 0, func(t *testing.T, s *site) {
+		withSite(t, 0, func(t *testing.T, s *site) {
 			s.policy(policy)
-			s.start(reading(server("lic1", feature("solver", 4, 4, holder("u1 ws1 ws1", 101, 1), "3 RESERVATIONs for "+reservation+" (lic1/27000)"))))
+			s.start(withReport(server("lic1", feature("solver", 4, 4, holder("u1 ws1 ws1", 101, 1), "3 RESERVATIONs for "+reservation+" (lic1/27000)"))))
 			s.want("u1", 0)
 			s.expect(lease.ReservedForOthers, "ann", "solver", 1)
 			if refusal := s.checkout(owner, "solver", "", 3); refusal != nil {
@@ -49,13 +49,13 @@ func TestMirroredReservationIsGrantedOnlyToItsOwner(t *testing.T) {
 
 func TestMirroredReservationIsCountedOnceThroughoutAJob(t *testing.T) {
 	for _, inPolicy := range []bool{false, true} {
-		bubble(t, 0, func(t *testing.T, s *site) {
+		withSite(t, 0, func(t *testing.T, s *site) {
 			if inPolicy {
 				s.policy(lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleReserve, Feature: "solver", Seats: 3, Who: lease.Subject{Type: lease.SubjectUser, Name: "batch"}}}})
 			}
 			idle := server("lic1", feature("solver", 10, 4, holder("u1 ws1 ws1", 101, 1), "3 RESERVATIONs for USER batch (lic1/27000)"))
-			text := share(idle)
-			s.start(readingFrom(text))
+			text := mutableReport(idle)
+			s.start(withMutableReport(text))
 			s.want("u1", 6)
 			s.expect("", "batch", "solver", 3)
 			s.want("batch u1", 6)
@@ -72,8 +72,8 @@ func TestMirroredReservationIsCountedOnceThroughoutAJob(t *testing.T) {
 }
 
 func TestMirroredPoolHasTheDetailsFromTheLmstatReport(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) { // the simulated clock starts on 1 January 2000
-		s.start(reading(server("lic1", feature("crane", 2, 2, `"crane" v9.0, vendor: acme, expiry: 3-jan-2000`,
+	withSite(t, 0, func(t *testing.T, s *site) { // the simulated clock starts on 1 January 2000
+		s.start(withReport(server("lic1", feature("crane", 2, 2, `"crane" v9.0, vendor: acme, expiry: 3-jan-2000`,
 			holder("u1 ws1 ws1", 101, 1), holder("u2 ws2 ws2", 201, 1)+" (linger: 6900 / 604800)",
 			"u3 ws3 ws3 9.0 (v9.0) (lic1/27000 301) queued for 1 license"), feature("idle", 3, 0))))
 		crane, idle := s.pools()[0], s.pools()[1]
@@ -103,9 +103,9 @@ func TestMirroredPoolHasTheDetailsFromTheLmstatReport(t *testing.T) {
 
 func TestEachMirroredServerHasItsOwnPool(t *testing.T) {
 	dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
-	bubble(t, 0, func(t *testing.T, s *site) {
-		s.start(reading(server("s1", dual) + server("s2", dual)))
-		s.start(reading(server("s3", dual)), func(c *settings) { c.name = "other" })
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.start(withReport(server("s1", dual) + server("s2", dual)))
+		s.start(withReport(server("s3", dual)), func(c *settings) { c.name = "other" })
 		s.want("a a a", 6)
 		s.expect(lease.NoSeats, "ann", "dual", 4)
 		for range 3 {
@@ -115,8 +115,8 @@ func TestEachMirroredServerHasItsOwnPool(t *testing.T) {
 }
 
 func TestEachMirroredVersionHasItsOwnPool(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
-		s.start(reading(`acme license pool status on lic2 (port 5054)
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.start(withReport(`acme license pool status on lic2 (port 5054)
 			paint v2019.0, pool: 1
 			count: 8, # reservations: 0, inuse: 0, exp: permanent
 			paint v2026.0, pool: 2
@@ -130,24 +130,24 @@ func TestEachMirroredVersionHasItsOwnPool(t *testing.T) {
 }
 
 func TestExternalCheckoutCountsAgainstTheInstalledPoolOfItsVersion(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
+	withSite(t, 0, func(t *testing.T, s *site) {
 		line := func(version string) lease.Entitlement {
 			return lease.Entitlement{Feature: "cad", Version: version, Count: 4, Serial: version, Profile: lease.DefaultProfile}
 		}
 		s.Apply(lease.InstallLicense{Licence: lease.License{ID: "cad", Vendor: "site", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{line("1.0"), line("2.0")}}})
-		s.start(reading(server("lic1", feature("cad", 8, 4, `"cad" v2.0, vendor: acme, expiry: permanent`, "eve ws9 ws9 (v1.0) (lic1/27000 101), start Fri 12/17 8:00, 4 licenses"))), describedByLicense("cad"))
+		s.start(withReport(server("lic1", feature("cad", 8, 4, `"cad" v2.0, vendor: acme, expiry: permanent`, "eve ws9 ws9 (v1.0) (lic1/27000 101), start Fri 12/17 8:00, 4 licenses"))), describedByLicense("cad"))
 		s.expect(lease.NoSeats, "ann", "cad:2.0", 1)
 		s.expect("", "ann", "cad:1.0", 4)
 	})
 }
 
 func TestJobsKeepTheirSeatsWhenTheServersLicenseIsUpgraded(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
+	withSite(t, 0, func(t *testing.T, s *site) {
 		rlm := func(version string) string {
 			return "acme license pool status on lic2 (port 5054)\nflow v" + version + ", pool: 1\ncount: 2, # reservations: 0, inuse: 0, exp: permanent"
 		}
-		text := share(rlm("1.0"))
-		s.start(readingFrom(text))
+		text := mutableReport(rlm("1.0"))
+		s.start(withMutableReport(text))
 		s.expect("", "ann", "flow", 1)
 		s.book("job", "bob")
 		text.Store(new(rlm("2.0")))
@@ -159,11 +159,11 @@ func TestJobsKeepTheirSeatsWhenTheServersLicenseIsUpgraded(t *testing.T) {
 }
 
 func TestAServerThatDropsOutOfTheReportRaisesAnAlarm(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
+	withSite(t, 0, func(t *testing.T, s *site) {
 		dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
 		both := server("s1", dual) + server("s2", dual)
-		text := share(both)
-		s.start(readingFrom(text))
+		text := mutableReport(both)
+		s.start(withMutableReport(text))
 		text.Store(new(server("s1", dual) + "----------------\nError getting status: Cannot connect to license server system. (-15,570)\n"))
 		pass(every)
 		s.want("a a", 4, "Cannot connect")
@@ -176,8 +176,8 @@ func TestAServerThatDropsOutOfTheReportRaisesAnAlarm(t *testing.T) {
 }
 
 func TestOveruseOnTheServerDoesNotEnlargeThePool(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
-		s.start(reading(server("lic1", feature("cad", 5, 7, holder("a h1 h1", 101, 7)))))
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.start(withReport(server("lic1", feature("cad", 5, 7, holder("a h1 h1", 101, 7)))))
 		if s.want("a", 0, "2 seats are in use beyond the licensed count"); s.pools()[0].Total != 5 {
 			t.Errorf("pools: %+v", s.pools())
 		}
@@ -185,9 +185,9 @@ func TestOveruseOnTheServerDoesNotEnlargeThePool(t *testing.T) {
 }
 
 func TestAUserNameWithASpaceIsMatchedToItsJob(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
-		text := share(server("lic1", feature("hook", 3, 0)))
-		s.start(readingFrom(text))
+	withSite(t, 0, func(t *testing.T, s *site) {
+		text := mutableReport(server("lic1", feature("hook", 3, 0)))
+		s.start(withMutableReport(text))
 		s.checkout(lease.Principal{User: "Lab User", Host: "pc7"}, "hook", "", 1)
 		text.Store(new(server("lic1", feature("hook", 3, 1, holder("Lab User pc7 thin3", 501, 1)))))
 		pass(every)
@@ -196,7 +196,7 @@ func TestAUserNameWithASpaceIsMatchedToItsJob(t *testing.T) {
 }
 
 func TestPoolTooLargeForOneUpdateIsMirroredCompletely(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
+	withSite(t, 0, func(t *testing.T, s *site) {
 		const n = 2*lease.MaxMirrorChanges + 500
 		generation := func(first int) string {
 			var lines []string
@@ -205,8 +205,8 @@ func TestPoolTooLargeForOneUpdateIsMirroredCompletely(t *testing.T) {
 			}
 			return server("lic1", feature("cad", n+7, n, lines...))
 		}
-		text := share(generation(100))
-		s.start(readingFrom(text))
+		text := mutableReport(generation(100))
+		s.start(withMutableReport(text))
 		text.Store(new(generation(100 + n)))
 		pass(every)
 		if p := s.pools()[0]; p.InUse != n || p.Free != 7 {
@@ -230,15 +230,15 @@ func TestStalePoolsStopGrantingSeatsRegardlessOfPolicySize(t *testing.T) {
 		"more pools than rules": {0, 3, lease.MaxPolicyRules/3 + 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 0, func(t *testing.T, s *site) {
+			withSite(t, 0, func(t *testing.T, s *site) {
 				s.policy(policyWithRules(c.rules))
 				var list strings.Builder
 				for i := range c.features {
 					fmt.Fprintf(&list, "total f%d 2\n", i)
 				}
-				text := share(list.String())
+				text := mutableReport(list.String())
 				for m := range c.mirrors {
-					s.start(readingFrom(text), func(c *settings) { c.name, c.prefix = fmt.Sprint("m", m), fmt.Sprintf("m%d.", m) })
+					s.start(withMutableReport(text), func(c *settings) { c.name, c.prefix = fmt.Sprint("m", m), fmt.Sprintf("m%d.", m) })
 					s.expect("", "ann", fmt.Sprintf("m%d.f0", m), 1)
 				}
 				text.Store(new("connection refused"))
@@ -254,7 +254,7 @@ func TestStalePoolsStopGrantingSeatsRegardlessOfPolicySize(t *testing.T) {
 var siteFeatures = flag.Int("features", 5000, "features of the large site, each with two holders")
 
 func TestLargeSiteIsMirroredCompletelyAndFailsClosed(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
+	withSite(t, 0, func(t *testing.T, s *site) {
 		features, changed, down := *siteFeatures, new(atomic.Int64), new(atomic.Bool)
 		s.policy(policyWithRules(4000))
 		s.start(func(c *settings) {

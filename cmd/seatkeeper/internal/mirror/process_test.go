@@ -12,21 +12,21 @@ import (
 )
 
 func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
-	bubble(t, 10, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 10, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		s.start()
 		s.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: oneSeat, Principal: lease.Principal{User: `CORP\ann`, Host: "ws1.example.com"}})
 		s.book("job", "bob")
 		s.book("pod", "")
 		pass(every)
 		s.want(`CORP\ann eve`, 6) // the pod's unused booking has no user, but is not matched to eve's checkout
-		s.take("Ann WS1")
-		s.take("root pod-7")
-		s.take("bob cn01")
+		s.checkOutDirectly("Ann WS1")
+		s.checkOutDirectly("root pod-7")
+		s.checkOutDirectly("bob cn01")
 		pass(every)
 		s.want(`CORP\ann bob eve root`, 6)
 		s.cancel("job") // the booking is canceled, but the job's program keeps running
-		s.leave("eve")
+		s.checkInDirectly("eve")
 		pass(every)
 		s.want(`CORP\ann bob root`, 7)
 	})
@@ -34,10 +34,10 @@ func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
 
 func TestCheckoutOnAnotherHostMatchesAJobOnlyWithAnyHost(t *testing.T) {
 	for anyHost, users := range map[bool]string{false: "ann ann", true: "ann"} {
-		bubble(t, 2, func(t *testing.T, s *site) {
+		withSite(t, 2, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.anyHost = anyHost })
 			s.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: oneSeat, Principal: lease.Principal{User: "ann", Host: "login"}})
-			s.take("ann cn01")
+			s.checkOutDirectly("ann cn01")
 			pass(every)
 			s.want(users, 2-len(s.leases()))
 		})
@@ -45,20 +45,20 @@ func TestCheckoutOnAnotherHostMatchesAJobOnlyWithAnyHost(t *testing.T) {
 }
 
 func TestASeatIsFreeWhenItsJobEndsEvenIfAnOlderReportStillListsIt(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, s *site) {
+	withSite(t, 1, func(t *testing.T, s *site) {
 		var endsDuringPoll atomic.Bool
 		s.start(func(c *settings) {
 			c.read = func(ctx context.Context) ([]byte, error) {
 				text, err := s.lmstat(ctx)
 				if time.Sleep(100 * time.Millisecond); endsDuringPoll.Load() {
-					s.leave("ann")
+					s.checkInDirectly("ann")
 					s.cancel("job")
 				}
 				return text, err
 			}
 		})
 		s.book("job", "ann")
-		s.take("ann cn01")
+		s.checkOutDirectly("ann cn01")
 		pass(every)
 		s.want("ann", 0)
 		endsDuringPoll.Store(true)
@@ -68,12 +68,12 @@ func TestASeatIsFreeWhenItsJobEndsEvenIfAnOlderReportStillListsIt(t *testing.T) 
 }
 
 func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
-	bubble(t, 4, func(t *testing.T, s *site) {
-		s.take("desk ws1")
+	withSite(t, 4, func(t *testing.T, s *site) {
+		s.checkOutDirectly("desk ws1")
 		s.start()
 		s.Apply(lease.MakeBooking{ID: "job", For: time.Hour, Items: []lease.Item{{Feature: "flow", Count: 3}}, Only: lease.Principal{User: "ann", Project: "wing"}})
 		for range 3 {
-			s.take("ann cn01")
+			s.checkOutDirectly("ann cn01")
 		}
 		pass(every)
 		s.want("ann ann ann desk", 0)
@@ -86,12 +86,12 @@ func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
 }
 
 func TestAlarmNamesTheExternalUserWhoTookABookedSeat(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, s *site) {
+	withSite(t, 2, func(t *testing.T, s *site) {
 		s.start()
 		s.book("a", "ann")
 		s.book("b", "ann")
 		s.book("waits", "ann")
-		s.take("eve ws9")
+		s.checkOutDirectly("eve ws9")
 		pass(every)
 		s.want("eve", 0, "eve@ws9")
 		if s.cancel("a"); s.book("waits", "ann") {
@@ -99,11 +99,11 @@ func TestAlarmNamesTheExternalUserWhoTookABookedSeat(t *testing.T) {
 		}
 		pass(every)
 		s.want("eve", 0)
-		s.leave("eve")
-		s.take("dan ws8")
+		s.checkInDirectly("eve")
+		s.checkOutDirectly("dan ws8")
 		pass(every)
 		s.want("dan", 0)
-		s.leave("dan")
+		s.checkInDirectly("dan")
 		if pass(every); !s.book("waits", "ann") {
 			t.Fatal("the job still waits")
 		}
@@ -112,8 +112,8 @@ func TestAlarmNamesTheExternalUserWhoTookABookedSeat(t *testing.T) {
 
 func TestMirroredPoolSizeFollowsTheTotalOnTheServer(t *testing.T) {
 	for _, licensed := range []bool{true, false} {
-		bubble(t, 5, func(t *testing.T, s *site) {
-			s.take("eve ws9")
+		withSite(t, 5, func(t *testing.T, s *site) {
+			s.checkOutDirectly("eve ws9")
 			s.start(func(c *settings) {
 				if licensed {
 					s.License("flow", 8)
@@ -130,8 +130,8 @@ func TestMirroredPoolSizeFollowsTheTotalOnTheServer(t *testing.T) {
 }
 
 func TestUnreachableServerBlocksNewGrantsButKeepsBookings(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		s.start()
 		s.book("runs", "ann")
 		s.setTotal(0)
@@ -153,10 +153,10 @@ func TestUnreachableServerBlocksNewGrantsButKeepsBookings(t *testing.T) {
 }
 
 func TestFeatureMissingFromTheReportStopsGrantingSeats(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		s.start()()
-		s.start(reading("total other 1"))
+		s.start(withReport("total other 1"))
 		pass(stale + every)
 		s.want("eve", 1, "does not list: flow")
 		pass(forgetAfter)
@@ -165,16 +165,16 @@ func TestFeatureMissingFromTheReportStopsGrantingSeats(t *testing.T) {
 }
 
 func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
-		s.take("dan ws8")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
+		s.checkOutDirectly("dan ws8")
 		kill := s.start()
 		s.start()
 		eve := s.leases()[0].Ref
 		pass(5 * time.Minute)
 		kill()
-		s.leave("dan")
-		s.take("bob ws7")
+		s.checkInDirectly("dan")
+		s.checkOutDirectly("bob ws7")
 		pass(20 * time.Second)
 		s.want("dan eve", 3) // the standby has not taken over yet
 		pass(20 * time.Second)
@@ -187,7 +187,7 @@ func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
 
 func TestOnlyOneOfTheProcessesThatStartTogetherPolls(t *testing.T) {
 	for range 20 { // the processes race, so one round can miss a faulty election
-		bubble(t, 5, func(t *testing.T, s *site) {
+		withSite(t, 5, func(t *testing.T, s *site) {
 			var polls atomic.Int32
 			for range 16 {
 				s.launch(func(c *settings) {
@@ -202,8 +202,8 @@ func TestOnlyOneOfTheProcessesThatStartTogetherPolls(t *testing.T) {
 }
 
 func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		s.start(func(c *settings) {
 			c.read = func(ctx context.Context) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() }
 		})
@@ -214,8 +214,8 @@ func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
 }
 
 func TestStoppedMirrorBlocksNewGrantsAndKeepsTheLastReport(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		s.start()()
 		pass(time.Hour)
 		s.want("eve", 0, "mirror old: has not run for 1h0m0s, so no new seats are granted")
@@ -229,8 +229,8 @@ func TestStoppedMirrorBlocksNewGrantsAndKeepsTheLastReport(t *testing.T) {
 }
 
 func TestRemovingAStoppedMirrorDeletesItsPoolsAndLeases(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		kill := s.start()
 		remove := func() error {
 			_, err := pb.NewMirrorsClient(s.admin).MirrorRemove(t.Context(), &pb.MirrorRemoveRequest{Name: "old"})
@@ -250,8 +250,8 @@ func TestRemovingAStoppedMirrorDeletesItsPoolsAndLeases(t *testing.T) {
 }
 
 func TestMirroringALocallyLicensedFeatureRequiresAPrefix(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		kill := s.start()
 		s.License("flow", 10)
 		pass(every)
@@ -264,17 +264,17 @@ func TestMirroringALocallyLicensedFeatureRequiresAPrefix(t *testing.T) {
 }
 
 func TestListFormatReportWithoutATotalRaisesAnAlarm(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
-		s.start(reading("ann ws1 flow 1"))
+	withSite(t, 5, func(t *testing.T, s *site) {
+		s.start(withReport("ann ws1 flow 1"))
 		s.want("", 0, "the report has no total for them: flow")
 	})
 }
 
 func TestListFormatReportTakesItsTotalFromAnInstalledLicense(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
+	withSite(t, 5, func(t *testing.T, s *site) {
 		s.License("flow", 10)
-		list := share("# nothing is in use")
-		s.start(readingFrom(list), describedByLicense("flow"), func(c *settings) { c.headroomPercent = 20 })
+		list := mutableReport("# nothing is in use")
+		s.start(withMutableReport(list), describedByLicense("flow"), func(c *settings) { c.headroomPercent = 20 })
 		s.want("", 8)
 		list.Store(new("ann ws1 flow 3"))
 		pass(every)
@@ -283,7 +283,7 @@ func TestListFormatReportTakesItsTotalFromAnInstalledLicense(t *testing.T) {
 }
 
 func TestAnInstalledLicenseGrantsNothingBeforeTheFirstReport(t *testing.T) {
-	bubble(t, 0, func(t *testing.T, s *site) {
+	withSite(t, 0, func(t *testing.T, s *site) {
 		s.License("flow", 10)
 		s.start(describedByLicense("flow"))
 		s.want("", 0, "connection refused")
@@ -294,10 +294,10 @@ func TestAnInstalledLicenseGrantsNothingBeforeTheFirstReport(t *testing.T) {
 }
 
 func TestMirrorDoesNotModifyThePolicy(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
+	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomPercent = 20 })
 		s.policy(lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "flow", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}})
-		s.take("eve ws9")
+		s.checkOutDirectly("eve ws9")
 		pass(every)
 		s.want("eve", 3)
 		s.Read(func(b *lease.Ledger) {
@@ -309,7 +309,7 @@ func TestMirrorDoesNotModifyThePolicy(t *testing.T) {
 }
 
 func TestRequestsThatUseTheMirrorProjectNameAreForbidden(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
+	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomSeats = 2 })
 		who := lease.Principal{User: "u9", Project: "mirror:old"}
 		for name, refusal := range map[string]*lease.Refusal{
@@ -327,7 +327,7 @@ func TestRequestsThatUseTheMirrorProjectNameAreForbidden(t *testing.T) {
 }
 
 func TestMirrorProjectNameDoesNotBypassAStalePool(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, s *site) {
+	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start()
 		s.setTotal(0)
 		pass(stale + every)
@@ -340,7 +340,7 @@ func TestMirrorProjectNameDoesNotBypassAStalePool(t *testing.T) {
 
 func TestHeadroomPercentRoundsUpButLeavesAtLeastOneSeat(t *testing.T) {
 	for total, free := range map[int]int{1: 1, 2: 1, 5: 4, 24: 23, 50: 48} {
-		bubble(t, total, func(t *testing.T, s *site) {
+		withSite(t, total, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.headroomPercent = 4 })
 			s.want("", free)
 		})
@@ -348,15 +348,15 @@ func TestHeadroomPercentRoundsUpButLeavesAtLeastOneSeat(t *testing.T) {
 }
 
 func TestJobBlockedByExternalCheckoutsDoesNotBlockTheQueue(t *testing.T) {
-	bubble(t, 4, func(t *testing.T, s *site) {
-		s.take("eve ws9")
+	withSite(t, 4, func(t *testing.T, s *site) {
+		s.checkOutDirectly("eve ws9")
 		s.start()
 		large := lease.HoldBooking{Wait: lease.MaxBookingWait, MakeBooking: lease.MakeBooking{ID: "large", For: time.Hour, Items: []lease.Item{{Feature: "flow", Count: 4}}}}
 		if s.Apply(large).Refusal == nil || !s.book("small", "ann") {
 			t.Fatal("want the large job waiting and the small one booked")
 		}
-		s.take("ann cn01")
-		s.leave("eve")
+		s.checkOutDirectly("ann cn01")
+		s.checkInDirectly("eve")
 		pass(every)
 		if s.book("later", "bob") {
 			t.Error("a later job overtook the large one, which only waits for another job")

@@ -35,7 +35,7 @@ type site struct {
 }
 
 // withSite runs a test in a synctest bubble, with a new site whose FlexNet server has the given number of seats.
-func bubble(t *testing.T, seats int, test func(*testing.T, *site)) {
+func withSite(t *testing.T, seats int, test func(*testing.T, *site)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := rpctest.Start(t)
 		test(t, &site{Cluster: c, t: t, admin: c.Client(), total: seats})
@@ -48,7 +48,7 @@ func pass(d time.Duration) {
 }
 
 // checkOutDirectly checks out a seat on the simulated FlexNet server, bypassing Seatkeeper. who has the form "user host".
-func (s *site) take(who string) bool {
+func (s *site) checkOutDirectly(who string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.holders) >= s.total {
@@ -59,7 +59,7 @@ func (s *site) take(who string) bool {
 	return true
 }
 
-func (s *site) leave(who string) {
+func (s *site) checkInDirectly(who string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.holders = slices.DeleteFunc(s.holders, func(line string) bool { return strings.HasPrefix(line, who+" ") })
@@ -81,17 +81,17 @@ func (s *site) lmstat(context.Context) ([]byte, error) {
 }
 
 // withReport makes a mirror read a fixed report.
-func reading(text string) func(*settings) { return readingFrom(share(text)) }
+func withReport(text string) func(*settings) { return withMutableReport(mutableReport(text)) }
 
 // mutableReport returns a report text that a test can replace while a mirror reads it.
-func share(text string) *atomic.Pointer[string] {
+func mutableReport(text string) *atomic.Pointer[string] {
 	p := new(atomic.Pointer[string])
 	p.Store(&text)
 	return p
 }
 
 // withMutableReport makes a mirror read the current value of text at each poll.
-func readingFrom(text *atomic.Pointer[string]) func(*settings) {
+func withMutableReport(text *atomic.Pointer[string]) func(*settings) {
 	return func(c *settings) {
 		c.format, c.read = report.Guess([]byte(*text.Load())), func(context.Context) ([]byte, error) { return []byte(*text.Load()), nil }
 	}

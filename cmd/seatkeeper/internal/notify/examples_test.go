@@ -21,7 +21,7 @@ func problem() Notice {
 	return Notice{ID: "id1", Cluster: "prod", Kind: "pool_full", Subject: hostile, Text: hostile, Time: timestamp().Add(-time.Hour)}
 }
 
-func strictly(body io.Reader, into any) bool {
+func decodeStrictly(body io.Reader, into any) bool {
 	d := json.NewDecoder(body)
 	d.DisallowUnknownFields()
 	return d.Decode(into) == nil
@@ -42,7 +42,7 @@ var chatMocks = map[string]func(io.Reader) string{
 			Text   string
 			Mrkdwn *bool
 		}
-		if !strictly(body, &m) || m.Mrkdwn == nil || *m.Mrkdwn {
+		if !decodeStrictly(body, &m) || m.Mrkdwn == nil || *m.Mrkdwn {
 			return ""
 		}
 		return unescaped(m.Text)
@@ -59,7 +59,7 @@ var chatMocks = map[string]func(io.Reader) string{
 				}
 			}
 		}
-		if !strictly(body, &m) || m.CardsV2[0].Card.Header.Title == "" {
+		if !decodeStrictly(body, &m) || m.CardsV2[0].Card.Header.Title == "" {
 			return ""
 		}
 		return unescaped(m.CardsV2[0].Card.Sections[0].Widgets[0].TextParagraph.Text)
@@ -80,7 +80,7 @@ var chatMocks = map[string]func(io.Reader) string{
 			}
 		}
 		a := &m.Attachments[0]
-		if !strictly(body, &m) || m.Type != "message" || a.ContentType != "application/vnd.microsoft.card.adaptive" || a.Content.Type != "AdaptiveCard" || a.Content.Version != "1.4" {
+		if !decodeStrictly(body, &m) || m.Type != "message" || a.ContentType != "application/vnd.microsoft.card.adaptive" || a.Content.Type != "AdaptiveCard" || a.Content.Version != "1.4" {
 			return ""
 		}
 		for _, block := range a.Content.Body {

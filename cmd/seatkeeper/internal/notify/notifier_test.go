@@ -29,10 +29,10 @@ type world struct {
 	health    cluster.Autopilot
 	faults    map[string]error // by node
 
-	hook         config.Notify
-	hookErr      error
-	duringHook   func()
-	offered, got []Notice
+	hook                 config.Notify
+	hookErr              error
+	duringHook           func()
+	attempted, delivered []Notice
 }
 
 type node struct {
@@ -83,8 +83,8 @@ func (w *world) restart() {
 	for _, id := range []string{"a", "b"} {
 		n := New(node{w, id}, "prod", nil, hclog.NewNullLogger())
 		n.deliver = func(_ context.Context, _ config.Notify, notice Notice) error {
-			if w.offered = append(w.offered, notice); w.hookErr == nil {
-				w.got = append(w.got, notice)
+			if w.attempted = append(w.attempted, notice); w.hookErr == nil {
+				w.delivered = append(w.delivered, notice)
 			}
 			w.duringHook()
 			return w.hookErr
@@ -103,7 +103,7 @@ func (w *world) apply(c lease.Command) {
 // expect advances the clock by d, and checks that exactly one notification is delivered for each of the texts, in order.
 func (w *world) expect(d time.Duration, texts ...string) {
 	w.t.Helper()
-	w.got = nil
+	w.delivered = nil
 	for step := max(pollInterval, d/500); d > 0; d -= step {
 		time.Sleep(step)
 		w.ledger.Advance(w.ledger.Now().Add(step), lease.DateOf(time.Now()))
@@ -111,14 +111,14 @@ func (w *world) expect(d time.Duration, texts ...string) {
 			n.poll(w.t.Context(), w.hook)
 		}
 	}
-	if !slices.EqualFunc(w.got, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
-		w.t.Fatalf("notifications %+v, want %q", w.got, texts)
+	if !slices.EqualFunc(w.delivered, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
+		w.t.Fatalf("notifications %+v, want %q", w.delivered, texts)
 	}
 }
 
-func (w *world) ids() int {
+func (w *world) distinctIDs() int {
 	ids := map[string]bool{}
-	for _, n := range w.offered {
+	for _, n := range w.attempted {
 		ids[n.ID] = true
 	}
 	return len(ids)
@@ -148,8 +148,8 @@ func TestAlarmIsNotifiedOnceUntilItHasStayedClear(t *testing.T) {
 		w.alarms = nil
 		w.expect(time.Hour)
 		w.alarms = backupAlarm("second")
-		if w.expect(time.Minute, "second"); w.ids() != 2 {
-			w.t.Errorf("two notifications have %d distinct IDs, want 2", w.ids())
+		if w.expect(time.Minute, "second"); w.distinctIDs() != 2 {
+			w.t.Errorf("two notifications have %d distinct IDs, want 2", w.distinctIDs())
 		}
 	})
 }
@@ -165,8 +165,8 @@ func TestFailedNotificationIsRetriedForADayAcrossLeaders(t *testing.T) {
 			}
 			w.hookErr = nil
 			w.expect(time.Hour, want...)
-			if w.ids() != 1 || len(w.offered) > 320 || len(w.ledger.Notes("")) != 0 || w.faults["b"] != nil {
-				w.t.Errorf("%d IDs in %d attempts, notes %v, alarms %v", w.ids(), len(w.offered), w.ledger.Notes(""), w.faults)
+			if w.distinctIDs() != 1 || len(w.attempted) > 320 || len(w.ledger.Notes("")) != 0 || w.faults["b"] != nil {
+				w.t.Errorf("%d IDs in %d attempts, notes %v, alarms %v", w.distinctIDs(), len(w.attempted), w.ledger.Notes(""), w.faults)
 			}
 		})
 	}
@@ -175,8 +175,8 @@ func TestFailedNotificationIsRetriedForADayAcrossLeaders(t *testing.T) {
 func TestLeaderChangeDuringDeliveryResendsWithTheSameID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms, w.duringHook = backupAlarm("fails"), func() { w.leader = "b" }
-		if w.expect(time.Hour, "fails", "fails"); w.ids() != 1 {
-			w.t.Errorf("one notification has %d distinct IDs, want 1", w.ids())
+		if w.expect(time.Hour, "fails", "fails"); w.distinctIDs() != 1 {
+			w.t.Errorf("one notification has %d distinct IDs, want 1", w.distinctIDs())
 		}
 	})
 }

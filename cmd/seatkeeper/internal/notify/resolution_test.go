@@ -14,7 +14,7 @@ func TestResolvedNotificationSurvivesLeaderChangesAndRestarts(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.hook.Resolved, w.alarms = true, backupAlarm("fails")
 		w.expect(time.Minute, "fails")
-		problem := w.got[0]
+		problem := w.delivered[0]
 		// A new leader does not see the other nodes' alarms immediately.
 		w.alarms, w.leader = nil, "b"
 		w.expect(time.Minute)
@@ -26,8 +26,8 @@ func TestResolvedNotificationSurvivesLeaderChangesAndRestarts(t *testing.T) {
 		w.alarms, w.hookErr, w.leader = backupAlarm("fails again"), nil, "a"
 		w.restart()
 		w.expect(time.Minute, "resolved: fails", "fails again")
-		if r := w.got[0]; r.Resolves != problem.ID || r.Status != "resolved" || !r.Started.Equal(problem.Time) || !r.Time.After(r.Started) || w.ids() != 3 {
-			w.t.Errorf("%+v resolves %+v; %d IDs", r, problem, w.ids())
+		if r := w.delivered[0]; r.Resolves != problem.ID || r.Status != "resolved" || !r.Started.Equal(problem.Time) || !r.Time.After(r.Started) || w.distinctIDs() != 3 {
+			w.t.Errorf("%+v resolves %+v; %d IDs", r, problem, w.distinctIDs())
 		}
 		w.alarms = nil
 		if w.expect(10*time.Minute, "resolved: fails again"); len(w.ledger.Notes("")) != 0 {
@@ -62,8 +62,8 @@ func TestEachOutageIsReportedAndResolved(t *testing.T) {
 			w.leader = "b"
 			w.expect(3*time.Hour, "resolved: node a cannot find a leader")
 		}
-		if w.ids() != 4 {
-			w.t.Errorf("two outages and their resolutions have %d IDs", w.ids())
+		if w.distinctIDs() != 4 {
+			w.t.Errorf("two outages and their resolutions have %d IDs", w.distinctIDs())
 		}
 	})
 }
@@ -80,8 +80,8 @@ func TestNotificationRepeatsOnScheduleUntilTheProblemIsResolved(t *testing.T) {
 			w.t.Error("a failed repetition raises no alarm")
 		}
 		w.hookErr = nil
-		if w.expect(2*time.Minute, "fails"); w.faults["b"] != nil || w.ids() != 1 {
-			w.t.Errorf("alarms %v, %d IDs", w.faults, w.ids())
+		if w.expect(2*time.Minute, "fails"); w.faults["b"] != nil || w.distinctIDs() != 1 {
+			w.t.Errorf("alarms %v, %d IDs", w.faults, w.distinctIDs())
 		}
 		w.alarms = nil
 		w.expect(40*time.Minute, "resolved: fails")
@@ -92,11 +92,11 @@ func TestRetryAfterPausesAllDeliveriesToThatURL(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms = append(backupAlarm("first"), lease.Alarm{Kind: lease.AlarmSoftLimit, Text: "second"})
 		w.hookErr = &rejection{status: http.StatusTooManyRequests, retryAfter: 10 * time.Minute}
-		if w.expect(10 * time.Minute); len(w.offered) != 1 {
-			w.t.Errorf("%d requests, want 1", len(w.offered))
+		if w.expect(10 * time.Minute); len(w.attempted) != 1 {
+			w.t.Errorf("%d requests, want 1", len(w.attempted))
 		}
-		if w.expect(time.Minute); len(w.offered) != 2 || w.faults["a"] == nil {
-			w.t.Errorf("%d requests, want 2; alarms %v", len(w.offered), w.faults)
+		if w.expect(time.Minute); len(w.attempted) != 2 || w.faults["a"] == nil {
+			w.t.Errorf("%d requests, want 2; alarms %v", len(w.attempted), w.faults)
 		}
 		w.hookErr, w.hook.URL = nil, "another"
 		w.expect(time.Minute, "", "")

@@ -63,7 +63,7 @@ func commandLines(root *cobra.Command, text string) [][]string {
 
 // checkCommandLine returns an error if a command line uses an unknown command or flag, or has invalid arguments. It does not
 // validate flag values, because the documents use placeholders such as N for a number.
-func resolve(root *cobra.Command, words []string) error {
+func checkCommandLine(root *cobra.Command, words []string) error {
 	cmd, rest, err := root.Find(words)
 	if err != nil || cmd.DisableFlagParsing {
 		return err
@@ -107,7 +107,7 @@ func TestDocsMentionOnlyExistingCommandsAndFlags(t *testing.T) {
 	for page, text := range documents(t) {
 		for _, words := range commandLines(tree(), text) {
 			named++
-			if err := resolve(tree(), words); err != nil {
+			if err := checkCommandLine(tree(), words); err != nil {
 				t.Errorf("%s: seatkeeper %s: %v", page, strings.Join(words, " "), err)
 			}
 		}

@@ -20,7 +20,7 @@ import (
 )
 
 // fakeLeader is a mock leader node that makes backups of an empty state machine.
-type leaderOf struct {
+type fakeLeader struct {
 	machine *fsm.FSM
 	mu      sync.Mutex
 	fails   error
@@ -28,25 +28,25 @@ type leaderOf struct {
 	faults  chan error
 }
 
-func (l *leaderOf) SetFault(_ string, err error) { l.faults <- err }
-func (l *leaderOf) History() *history.Store      { return nil }
-func (l *leaderOf) DiskNearlyFull() bool         { return l.full }
-func (l *leaderOf) Leading() bool                { return true }
-func (l *leaderOf) Backup(context.Context) (*fsm.Backup, error) {
+func (l *fakeLeader) SetFault(_ string, err error) { l.faults <- err }
+func (l *fakeLeader) History() *history.Store      { return nil }
+func (l *fakeLeader) DiskNearlyFull() bool         { return l.full }
+func (l *fakeLeader) Leading() bool                { return true }
+func (l *fakeLeader) Backup(context.Context) (*fsm.Backup, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.machine.Backup("n1-00000000", "test", time.Unix(1, 0)), l.fails
 }
 
-func (l *leaderOf) fail(err error) {
+func (l *fakeLeader) fail(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.fails = err
 }
 
-func testKeeper(t *testing.T, b config.Backups) (*backupScheduler, *leaderOf, *time.Time) {
+func newTestScheduler(t *testing.T, b config.Backups) (*backupScheduler, *fakeLeader, *time.Time) {
 	t.Helper()
-	leader := &leaderOf{machine: fsm.New(fsm.Options{})}
+	leader := &fakeLeader{machine: fsm.New(fsm.Options{})}
 	k, err := newBackupScheduler(&config.Config{DataDir: t.TempDir(), Backups: b}, leader, hclog.NewNullLogger(), prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func testKeeper(t *testing.T, b config.Backups) (*backupScheduler, *leaderOf, *t
 	return k, leader, &now
 }
 
-func names(t *testing.T, dir string) (list []string) {
+func fileNames(t *testing.T, dir string) (list []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -74,7 +74,7 @@ func TestBackupsAreWrittenOnScheduleAndTheOldestAreDeleted(t *testing.T) {
 	if err := os.WriteFile(mine, []byte("keep"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 2})
+	k, _, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 2})
 	backUp := func(due bool) {
 		t.Helper()
 		name, err := k.backUp(t.Context())
@@ -102,7 +102,7 @@ func TestBackupsAreWrittenOnScheduleAndTheOldestAreDeleted(t *testing.T) {
 	backUp(false)
 	*now = now.Add(time.Minute)
 	backUp(true)
-	again, _, other := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 2}) // simulates a restart
+	again, _, other := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 2}) // simulates a restart
 	*other = *now
 	if name, err := again.backUp(t.Context()); name != "" || err != nil {
 		t.Errorf("a restart wrote %q (%v)", name, err)
@@ -110,7 +110,7 @@ func TestBackupsAreWrittenOnScheduleAndTheOldestAreDeleted(t *testing.T) {
 	*now = now.Add(time.Hour)
 	backUp(true)
 	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap", "seatkeeper-notes.txt"}
-	if got := names(t, dir); !slices.Equal(got, want) {
+	if got := fileNames(t, dir); !slices.Equal(got, want) {
 		t.Errorf("the directory has %v, want %v", got, want)
 	}
 }
@@ -139,14 +139,14 @@ func TestBackupScheduleAndRetentionSurviveClockJumps(t *testing.T) {
 	for name, jump := range map[string]time.Duration{"ahead": years, "behind": -years} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 4})
+			k, _, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 4})
 			for _, step := range []time.Duration{0, time.Hour, jump + time.Hour, time.Hour, time.Hour - jump, time.Hour} {
 				if written := backUpAfter(t, k, now, step); written != 1 {
 					t.Errorf("wrote %d backups at %s, want 1", written, now)
 				}
 			}
 			want := []string{"seatkeeper-20260210T080000Z.snap", "seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T120000Z.snap", "seatkeeper-20260210T130000Z.snap"}
-			if got := names(t, dir); !slices.Equal(got, want) {
+			if got := fileNames(t, dir); !slices.Equal(got, want) {
 				t.Errorf("the directory has %v, want %v", got, want)
 			}
 		})
@@ -154,7 +154,7 @@ func TestBackupScheduleAndRetentionSurviveClockJumps(t *testing.T) {
 }
 
 func TestAFutureBackupIsNotReportedAsTheNewest(t *testing.T) {
-	k, _, now := testKeeper(t, config.Backups{Dir: t.TempDir(), Every: "1h", Keep: 4})
+	k, _, now := newTestScheduler(t, config.Backups{Dir: t.TempDir(), Every: "1h", Keep: 4})
 	k.writeIfDue(t.Context())
 	*now = now.AddDate(3, 0, 0)
 	k.writeIfDue(t.Context())
@@ -168,9 +168,9 @@ func TestAFutureBackupIsNotReportedAsTheNewest(t *testing.T) {
 
 func TestBackupsStayWithinTheirSizeLimit(t *testing.T) {
 	dir := t.TempDir()
-	k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 48, MaxMiB: 1})
+	k, _, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 48, MaxMiB: 1})
 	backUpAfter(t, k, now, 0)
-	info, err := os.Stat(filepath.Join(dir, names(t, dir)[0]))
+	info, err := os.Stat(filepath.Join(dir, fileNames(t, dir)[0]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,38 +179,38 @@ func TestBackupsStayWithinTheirSizeLimit(t *testing.T) {
 		backUpAfter(t, k, now, time.Hour)
 	}
 	want := []string{"seatkeeper-20260210T100000Z.snap", "seatkeeper-20260210T110000Z.snap"}
-	if got := names(t, dir); !slices.Equal(got, want) || k.incomplete != nil {
+	if got := fileNames(t, dir); !slices.Equal(got, want) || k.incomplete != nil {
 		t.Errorf("the directory has %v (%v), want %v", got, k.incomplete, want)
 	}
 	k.budget = info.Size() / 2
 	backUpAfter(t, k, now, time.Hour)
-	if got := names(t, dir); !slices.Equal(got, []string{"seatkeeper-20260210T120000Z.snap"}) || k.incomplete == nil {
+	if got := fileNames(t, dir); !slices.Equal(got, []string{"seatkeeper-20260210T120000Z.snap"}) || k.incomplete == nil {
 		t.Errorf("want only the newest backup and an alarm, got %v and %v", got, k.incomplete)
 	}
 }
 
 func TestBackupsDoNotGrowOnANearlyFullDataDisk(t *testing.T) {
 	dir := t.TempDir()
-	k, leader, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 48})
+	k, leader, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 48})
 	k.inDataDir = true
 	backUpAfter(t, k, now, 0)
 	backUpAfter(t, k, now, time.Hour)
 	leader.full = true
 	backUpAfter(t, k, now, time.Hour)
 	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap"}
-	if got := names(t, dir); !slices.Equal(got, want) {
+	if got := fileNames(t, dir); !slices.Equal(got, want) {
 		t.Errorf("the directory has %v, want %v", got, want)
 	}
 }
 
 func TestFailedBackupLeavesNoFiles(t *testing.T) {
 	dir := t.TempDir()
-	k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
+	k, leader, _ := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
 	leader.fails = errors.New("no majority answers")
 	if _, err := k.backUp(t.Context()); err == nil {
 		t.Error("a failed backup returned no error")
 	}
-	if got := names(t, dir); len(got) != 0 {
+	if got := fileNames(t, dir); len(got) != 0 {
 		t.Errorf("the directory has %v", got)
 	}
 	k.dir = filepath.Join(dir, "missing")
@@ -222,7 +222,7 @@ func TestFailedBackupLeavesNoFiles(t *testing.T) {
 func TestFailedBackupsRaiseAnAlarmUntilOneSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "backups")
-		k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1m", Keep: 2})
+		k, leader, _ := newTestScheduler(t, config.Backups{Dir: dir, Every: "1m", Keep: 2})
 		k.now, leader.faults = time.Now, make(chan error)
 		go k.run(t.Context())
 		after := func(d time.Duration) (fault error) {
@@ -235,8 +235,8 @@ func TestFailedBackupsRaiseAnAlarmUntilOneSucceeds(t *testing.T) {
 		if after(0) == nil || after(config.BackupLook) == nil {
 			t.Error("a missing directory raised no alarm")
 		}
-		if err := errors.Join(os.Mkdir(dir, 0o700), after(2*config.BackupLook)); err != nil || len(names(t, dir)) != 1 {
-			t.Errorf("after the directory was created: %v, %v", err, names(t, dir))
+		if err := errors.Join(os.Mkdir(dir, 0o700), after(2*config.BackupLook)); err != nil || len(fileNames(t, dir)) != 1 {
+			t.Errorf("after the directory was created: %v, %v", err, fileNames(t, dir))
 		}
 		leader.fail(os.ErrClosed)
 		if err := after(3 * time.Minute); !errors.Is(err, os.ErrClosed) {

@@ -22,7 +22,7 @@ const (
 )
 
 // tableRows returns the Markdown table rows in a file whose first cell matches the regular expression name, keyed by that cell.
-func rowsOf(t *testing.T, file, name string) map[string]string {
+func tableRows(t *testing.T, file, name string) map[string]string {
 	t.Helper()
 	page, err := os.ReadFile(file)
 	if err != nil {
@@ -126,7 +126,7 @@ func reloadable(section string, index int) string {
 		return l
 	}
 	old, next := withTLS(), withTLS()
-	change(next.Fields()[index].Value)
+	changeValue(next.Fields()[index].Value)
 	switch {
 	case section == "client":
 		return "–" // commands read these keys each time they run
@@ -146,7 +146,7 @@ func TestTheMetricsReferenceIsCurrent(t *testing.T) {
 }
 
 // changeValue sets a setting to a different value.
-func change(v reflect.Value) {
+func changeValue(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString("return") // a valid value for agent.on_exit
@@ -166,8 +166,8 @@ func change(v reflect.Value) {
 // Most environment variables are named after a config key. Every other variable that the program or the SDK uses must have a
 // row in the manual, and every row must describe a variable that exists.
 func TestEveryEnvironmentVariableIsDocumented(t *testing.T) {
-	rows := rowsOf(t, configPage, "SEATKEEPER_[A-Z_]+")
-	maps.Copy(rows, rowsOf(t, runPage, "SEATKEEPER_[A-Z_]+"))
+	rows := tableRows(t, configPage, "SEATKEEPER_[A-Z_]+")
+	maps.Copy(rows, tableRows(t, runPage, "SEATKEEPER_[A-Z_]+"))
 	ofKeys := map[string]bool{"SEATKEEPER_": true}
 	for _, f := range (&config.Loaded{}).Fields() {
 		ofKeys["SEATKEEPER_"+strings.ToUpper(strings.ReplaceAll(f.Key, ".", "_"))] = true

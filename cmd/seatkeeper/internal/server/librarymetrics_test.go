@@ -10,7 +10,7 @@ import (
 )
 
 // gatherMetric returns the metric family with the given name from a registry, or nil if there is none.
-func toldOf(t *testing.T, registry *prometheus.Registry, name string) *dto.MetricFamily {
+func gatherMetric(t *testing.T, registry *prometheus.Registry, name string) *dto.MetricFamily {
 	t.Helper()
 	families, err := registry.Gather()
 	if err != nil {
@@ -43,7 +43,7 @@ func TestLibraryMetricsAreExportedToPrometheusAndExpire(t *testing.T) {
 	sink.SetGauge([]string{"seatkeeper", "raft", "peers"}, 1)
 	sink.AddSample([]string{"seatkeeper", "raft", "peers"}, 5) // ignored, because this name is already a gauge
 
-	f := toldOf(t, registry, "seatkeeper_raft_append_entries")
+	f := gatherMetric(t, registry, "seatkeeper_raft_append_entries")
 	if f.GetType() != dto.MetricType_HISTOGRAM || len(f.GetMetric()) != 2 {
 		t.Fatalf("the samples are exported as %v", f)
 	}
@@ -56,13 +56,13 @@ func TestLibraryMetricsAreExportedToPrometheusAndExpire(t *testing.T) {
 			t.Errorf("%s: %d samples, sum %v", m.GetLabel()[0].GetValue(), h.GetSampleCount(), h.GetSampleSum())
 		}
 	}
-	if f := toldOf(t, registry, "seatkeeper_raft_apply"); f.GetMetric()[0].GetHistogram().GetSampleSum() != 7 {
+	if f := gatherMetric(t, registry, "seatkeeper_raft_apply"); f.GetMetric()[0].GetHistogram().GetSampleSum() != 7 {
 		t.Errorf("a sample without labels is exported as %v", f)
 	}
-	if f := toldOf(t, registry, "seatkeeper_raft_starts"); f.GetMetric()[0].GetCounter().GetValue() != 3 {
+	if f := gatherMetric(t, registry, "seatkeeper_raft_starts"); f.GetMetric()[0].GetCounter().GetValue() != 3 {
 		t.Errorf("a counter is exported as %v", f)
 	}
-	if f := toldOf(t, registry, "seatkeeper_raft_peers"); f.GetMetric()[0].GetGauge().GetValue() != 1 {
+	if f := gatherMetric(t, registry, "seatkeeper_raft_peers"); f.GetMetric()[0].GetGauge().GetValue() != 1 {
 		t.Errorf("a gauge is exported as %v", f)
 	}
 
@@ -81,7 +81,7 @@ func TestLibraryMetricsAreExportedToPrometheusAndExpire(t *testing.T) {
 		t.Errorf("%d series are left after the TTL has passed, want 0", n)
 	}
 	sink.AddSampleWithLabels(key, 1, to("a"))
-	if m := toldOf(t, registry, "seatkeeper_raft_append_entries").GetMetric(); len(m) != 1 || m[0].GetHistogram().GetSampleCount() != 1 {
+	if m := gatherMetric(t, registry, "seatkeeper_raft_append_entries").GetMetric(); len(m) != 1 || m[0].GetHistogram().GetSampleCount() != 1 {
 		t.Errorf("a series that returns after it expired is exported as %v", m)
 	}
 }

@@ -205,7 +205,7 @@ func TestTopFitsEveryTerminal(t *testing.T) {
 }
 
 // render returns the screen that top draws on a terminal of the given size, without colors.
-func drawn(m *top.Model, width, height int) string {
+func render(m *top.Model, width, height int) string {
 	m.Update(tea.WindowSizeMsg{Width: width, Height: height})
 	return ansi.Strip(m.View().Content)
 }
@@ -219,7 +219,7 @@ func TestTopKeepsTheMostImportantColumnsOnANarrowTerminal(t *testing.T) {
 		40:  {"FEATURE↑", "USER", "SEATS", "STATE"},
 		30:  {"FEATURE↑", "USER", "SEATS"},
 	} {
-		for line := range strings.Lines(drawn(m, width, 20)) {
+		for line := range strings.Lines(render(m, width, 20)) {
 			if strings.HasPrefix(line, "FEATURE") && !slices.Equal(strings.Fields(line), want) {
 				t.Errorf("at width %d, the column titles are %q, want %q", width, strings.Fields(line), want)
 			}
@@ -227,7 +227,7 @@ func TestTopKeepsTheMostImportantColumnsOnANarrowTerminal(t *testing.T) {
 	}
 	// The confirmation prompt and its key hints must be shown in full.
 	m.Update(tea.KeyPressMsg{Code: 'K', Text: "K"})
-	text := strings.Join(strings.Fields(drawn(m, 36, 20)), " ")
+	text := strings.Join(strings.Fields(render(m, 36, 20)), " ")
 	if !strings.Contains(text, "Revoke cad (2 seats) from ann on ws1? y revokes, any other key cancels") {
 		t.Errorf("the confirmation prompt is incomplete:\n%s", text)
 	}
@@ -235,7 +235,7 @@ func TestTopKeepsTheMostImportantColumnsOnANarrowTerminal(t *testing.T) {
 	// The sort key cycles through the visible columns only.
 	for _, want := range []string{"USER↑", "SEATS↑", "STATE↑", "FEATURE↑"} {
 		m.Update(tea.KeyPressMsg{Code: 's', Text: "s"})
-		if text := drawn(m, 40, 20); !strings.Contains(text, want) {
+		if text := render(m, 40, 20); !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
 	}
@@ -251,7 +251,7 @@ func TestTopShowsTheFullestPoolsIfNotAllFit(t *testing.T) {
 	source.frame.Status.Pools = pools
 	m := top.NewModel(t.Context(), source, time.Second)
 	m.Update(m.Init()())
-	text := drawn(m, 110, 24)
+	text := render(m, 110, 24)
 	if !strings.Contains(text, "feature-33") || !strings.Contains(text, "33 more with lower usage") || strings.Contains(text, "feature-00") {
 		t.Errorf("the fullest pools are not the ones shown:\n%s", text)
 	}

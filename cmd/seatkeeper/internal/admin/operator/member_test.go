@@ -17,39 +17,39 @@ import (
 
 // uncertainCluster is a mock cluster that responds to every membership change with the error unknown_outcome, whether or not
 // it has applied the change.
-type forgetful struct {
+type uncertainCluster struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedMembershipServer
 
-	does    bool
-	members []*pb.ServerHealth
-	leader  string
+	appliesChange bool
+	members       []*pb.ServerHealth
+	leader        string
 }
 
-func (f *forgetful) unknown() error {
+func (f *uncertainCluster) unknownOutcome() error {
 	return clitest.ProblemError(codes.Unknown, "unknown_outcome", "nobody knows whether it was done (leadership lost)")
 }
 
-func (f *forgetful) RemovePeer(_ context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
-	if f.does { // the member is removed, and a new node with the same name joins immediately
+func (f *uncertainCluster) RemovePeer(_ context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
+	if f.appliesChange { // the member is removed, and a new node with the same name joins immediately
 		f.members = slices.DeleteFunc(f.members, func(x *pb.ServerHealth) bool { return x.Id == r.Id })
 		f.members = append(f.members, &pb.ServerHealth{Id: "n3-2", Name: "n3"})
 	}
-	return nil, f.unknown()
+	return nil, f.unknownOutcome()
 }
 
-func (f *forgetful) AutopilotState(context.Context, *pb.AutopilotStateRequest) (*pb.AutopilotStateResponse, error) {
+func (f *uncertainCluster) AutopilotState(context.Context, *pb.AutopilotStateRequest) (*pb.AutopilotStateResponse, error) {
 	return &pb.AutopilotStateResponse{Servers: f.members}, nil
 }
 
-func (f *forgetful) TransferLeadership(context.Context, *pb.TransferLeadershipRequest) (*pb.TransferLeadershipResponse, error) {
-	if f.does {
+func (f *uncertainCluster) TransferLeadership(context.Context, *pb.TransferLeadershipRequest) (*pb.TransferLeadershipResponse, error) {
+	if f.appliesChange {
 		f.leader = "n2-1"
 	}
-	return nil, f.unknown()
+	return nil, f.unknownOutcome()
 }
 
-func (f *forgetful) StatusLeader(context.Context, *pb.StatusLeaderRequest) (*pb.StatusLeaderResponse, error) {
+func (f *uncertainCluster) StatusLeader(context.Context, *pb.StatusLeaderRequest) (*pb.StatusLeaderResponse, error) {
 	return &pb.StatusLeaderResponse{Id: f.leader}, nil
 }
 
@@ -72,7 +72,7 @@ func TestRaftCommandsCheckTheClusterAfterAnUnknownOutcome(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f := &forgetful{does: c.does, leader: "n1-1", members: []*pb.ServerHealth{{Id: "n1-1", Name: "n1"}, {Id: "n2-1", Name: "n2"}, {Id: "n3-1", Name: "n3"}}}
+			f := &uncertainCluster{appliesChange: c.does, leader: "n1-1", members: []*pb.ServerHealth{{Id: "n1-1", Name: "n1"}, {Id: "n2-1", Name: "n2"}, {Id: "n3-1", Name: "n3"}}}
 			s := grpc.NewServer()
 			pb.RegisterClusterServer(s, f)
 			pb.RegisterMembershipServer(s, f)

@@ -42,7 +42,7 @@ func FuzzPolicyFile(f *testing.F) {
 			t.Fatalf("%v\n%s", err, again)
 		}
 		// The file has one list for each kind of rule; rules of one kind keep their order.
-		if !reflect.DeepEqual(sortedKinds(back.Policy), sortedKinds(s.Policy)) {
+		if !reflect.DeepEqual(normalizePolicy(back.Policy), normalizePolicy(s.Policy)) {
 			t.Errorf("%+v became\n%+v\nby\n%s", s.Policy, back.Policy, again)
 		}
 	})
@@ -50,7 +50,7 @@ func FuzzPolicyFile(f *testing.F) {
 
 // normalizePolicy returns a copy of p for comparison. It sorts the rules by kind, puts user groups before host groups, and
 // treats nil and empty lists alike.
-func sortedKinds(p lease.Policy) lease.Policy {
+func normalizePolicy(p lease.Policy) lease.Policy {
 	out := lease.Policy{Tenant: p.Tenant, FoldCase: p.FoldCase}
 	for _, hosts := range []bool{false, true} {
 		for _, g := range p.Groups {

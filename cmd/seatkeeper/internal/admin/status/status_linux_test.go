@@ -21,12 +21,12 @@ import (
 
 // markingCluster writes "asked" to the terminal when it receives a status request. This marks the time of the request in the
 // terminal's output.
-type slowCluster struct {
+type markingCluster struct {
 	pb.UnimplementedClusterServer
 	terminal *os.File
 }
 
-func (c slowCluster) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+func (c markingCluster) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
 	fmt.Fprintln(c.terminal, "asked")
 	return &pb.StatusResponse{Leader: "node-1"}, nil
 }
@@ -64,7 +64,7 @@ func TestWatchStatusClearsTheScreenOnlyAfterTheResponseArrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	pb.RegisterClusterServer(server, slowCluster{terminal: terminal})
+	pb.RegisterClusterServer(server, markingCluster{terminal: terminal})
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
 
