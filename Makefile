@@ -24,7 +24,7 @@ SLOW_PACKAGES := ./cluster ./cmd/seatkeeper/internal/doctor ./bench ./jepsen/che
 PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) $(E2E) ./tools/check, \
   $(patsubst $(MODULE)/%,./%,$(or $(shell go list -e -find ./...),$(error go list failed))))
 # These packages start no goroutines, so the race detector has nothing to find in them.
-SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./fsm ./fsm/% ./cmd/seatkeeper/internal/mirror/report \
+SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./fsm ./fsm/% ./internal/strictyaml ./internal/timetext ./cmd/seatkeeper/internal/mirror/report \
   ./jepsen/checker ./jepsen/model ./jepsen/report ./tools/%,$(PACKAGES)))
 # The tests in ./deploy start only other programs.
 RACE_PACKAGES = $(filter-out $(SEQUENTIAL_PACKAGES) ./deploy,$(PACKAGES))
@@ -141,7 +141,7 @@ test-next-version: ## vet and test the build that the upgrade tests use as the n
 
 .PHONY: peers-build
 peers-build:
-	@cd jepsen/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
+	@cd bench/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
 bench: build peers-build ## benchmark against etcd and Redis and write docs/reference/benchmarks.md; SECTIONS=fleet,throughput and ROUNDS=2 for less, QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
@@ -268,7 +268,7 @@ shellcheck: ## run shellcheck on all shell scripts
 .PHONY: vet
 vet: ## run go vet, and check that the benchmark module still matches the main module's dependencies
 	@go vet ./...
-	@go list -C jepsen/peers -deps . >/dev/null
+	@go list -C bench/peers -deps . >/dev/null
 
 .PHONY: staticcheck
 staticcheck: $(TOOLS)/staticcheck ## run staticcheck

@@ -81,7 +81,7 @@
 //
 // The ledger's data structures are in internal/table. The other subpackages are not part of the ledger: license and
 // policyfile parse files, proof and offline verify signatures, access stores access tokens, usage and plan analyze the
-// usage history, and flexnet, strictyaml and timetext define text formats.
+// usage history, and flexnet defines FlexNet's error numbers and formats.
 //
 // # Determinism
 //

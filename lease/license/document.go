@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
 // An unsigned document may use every duration and date that package timetext accepts. A signed file must use the

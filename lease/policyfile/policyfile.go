@@ -11,9 +11,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
 // MaxBytes limits the size of a policy file. The limit is several times the size of the largest policy that the ledger

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
-	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 )
 

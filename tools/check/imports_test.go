@@ -49,7 +49,7 @@ var importRules = []importRule{
 	// Layers: lease <- fsm <- cluster <- rpc <- cmd.
 	{from: "internal/...", only: "internal/...",
 		why: "any layer may use these helpers, so they depend on none"},
-	{from: "lease/...", only: "lease/... internal/lazyregexp internal/plaintext",
+	{from: "lease/...", only: "lease/... internal/lazyregexp internal/plaintext internal/strictyaml internal/timetext",
 		why: "the licensing rules must be testable without the rest of the server"},
 	{from: "fsm/...", except: "fsm/internal/generator", only: "lease lease/access fsm/proto/...",
 		why: "the state machine only applies the rules to log entries"},
@@ -82,13 +82,13 @@ var importRules = []importRule{
 	// Clients.
 	{from: clientPackages, only: clientPackages + " lease/... rpc/proto/... internal/...", transitive: true,
 		why: "a client must not depend on the server's code"},
-	{from: "rpc/client/...", only: "rpc/client/... rpc/proto/... lease/... internal/...", deny: "lease/strictyaml lease/plan", transitive: true,
+	{from: "rpc/client/...", only: "rpc/client/... rpc/proto/... lease/... internal/...", deny: "internal/strictyaml lease/plan", transitive: true,
 		why: "the Go SDK is linked into other vendors' programs"},
 	{from: "sdk/...", only: "rpc/client lease lease/offline",
 		why: "the other SDKs wrap the Go SDK and make no calls of their own"},
 	{from: "jepsen/... bench/...", only: "jepsen/... bench/... rpc/client rpc/proto/... internal/connection",
 		why: "the chaos harness and the benchmark must be independent of the rules that they test"},
-	{from: "bench/load jepsen/peers", only: "bench/load",
+	{from: "bench/load bench/peers", only: "bench/load",
 		why: "the load generator must treat Seatkeeper and the systems it is compared with alike"},
 
 	// Libraries.
@@ -110,7 +110,7 @@ var importRules = []importRule{
 		why: "the program decides where traces are sent"},
 	{from: "...", except: "cluster/... rpc/... cmd/...", deny: "go.opentelemetry.io/otel/...",
 		why: "the rules and the state machine are traced by their callers"},
-	{from: "...", except: "cmd/... lease/policyfile lease/strictyaml", deny: "github.com/goccy/go-yaml/...",
+	{from: "...", except: "cmd/... lease/policyfile internal/strictyaml", deny: "github.com/goccy/go-yaml/...",
 		why: "configuration and policies are parsed once and passed on as values"},
 }
 

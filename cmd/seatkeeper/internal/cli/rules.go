@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 )
 
 // ApplyRules makes every command in the tree use or refuse its explicit input. Call it once the tree is complete.

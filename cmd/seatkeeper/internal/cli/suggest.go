@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
-	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
+	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
 )
 
 // maxSuggestions limits the names in one suggestion.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 )
 

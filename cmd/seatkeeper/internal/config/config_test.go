@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
-	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
 func TestDefaultConfigIsValid(t *testing.T) {

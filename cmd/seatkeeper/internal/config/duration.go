@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 )
 
 // durationIn parses a duration setting and checks its range.

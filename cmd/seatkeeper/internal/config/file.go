@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
-	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
+	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
 )
 
 // maxConfigBytes limits the size of a config file. A file above the limit is probably not a config file.

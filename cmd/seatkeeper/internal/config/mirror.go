@@ -7,9 +7,9 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
 // Mirror holds the settings of "seatkeeper mirror". The mirror also uses the client section of the config file.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 )
 
 // sharedFields returns the settings that should be the same on all voters, because any voter can become the leader.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
 )
 
 // monthNames has the names of each month in English, German, French, Spanish, Italian, Portuguese and Dutch.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
-	"github.com/seatkeeper/seatkeeper/lease/timetext"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 )
 
 // historyFlags holds the flags that the reports on the usage history share.

@@ -1,4 +1,4 @@
-module github.com/seatkeeper/seatkeeper/jepsen/peers
+module github.com/seatkeeper/seatkeeper/bench/peers
 
 go 1.26.0
 
