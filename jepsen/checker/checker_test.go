@@ -2,6 +2,7 @@ package checker
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
@@ -178,6 +179,15 @@ func TestLacksListsMissingOperations(t *testing.T) {
 	}
 }
 
+func asJSON(t *testing.T, v any) string {
+	t.Helper()
+	data, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
 func TestVerdictsAreDeterministic(t *testing.T) {
 	times := 3
 	if testing.Short() { // make test-e2e runs all repetitions
@@ -187,7 +197,7 @@ func TestVerdictsAreDeterministic(t *testing.T) {
 		_, first := validate(t, newMini(5, bug))
 		for range times {
 			_, again := validate(t, newMini(5, bug))
-			if a, b := string(history.MarshalEDN(first)), string(history.MarshalEDN(again)); a != b {
+			if a, b := asJSON(t, first), asJSON(t, again); a != b {
 				t.Errorf("%s:\n%s\n%s", bug, a, b)
 			}
 		}
@@ -205,24 +215,24 @@ func TestStoredRunGetsTheSameReport(t *testing.T) {
 	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	read, err := history.Read(&file)
+	read, err := history.ReadLines[history.Op](&file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var stored []*history.Audit
 	for _, a := range audits {
 		var b bytes.Buffer
-		if err := history.WriteAudit(&b, a); err != nil {
+		if err := history.WriteLines(&b, a.Entries); err != nil {
 			t.Fatal(err)
 		}
-		s, err := history.ReadAudit(&b, a.Node)
+		entries, err := history.ReadLines[history.Entry](&b)
 		if err != nil {
 			t.Fatal(err)
 		}
-		stored = append(stored, s)
+		stored = append(stored, &history.Audit{Node: a.Node, Entries: entries})
 	}
 	var storedTest Test
-	if err := history.UnmarshalEDN(history.MarshalEDN(test), &storedTest); err != nil {
+	if err := json.Unmarshal([]byte(asJSON(t, test)), &storedTest); err != nil {
 		t.Fatal(err)
 	}
 	var reports []string
@@ -235,7 +245,7 @@ func TestStoredRunGetsTheSameReport(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		reports = append(reports, string(history.MarshalEDN(Judge(run, Options{}))))
+		reports = append(reports, asJSON(t, Judge(run, Options{})))
 	}
 	if reports[0] != reports[1] {
 		t.Errorf("in memory:\n%s\nfrom files:\n%s", reports[0], reports[1])

@@ -8,46 +8,46 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Test holds the parameters of a run. The parameters are stored in test.edn.
+// Test holds the parameters of a run. The parameters are stored in test.json.
 type Test struct {
-	Seed        uint64            `edn:"seed"`
-	Name        string            `edn:"name,omitempty"`
-	Started     string            `edn:"started,omitempty"` // RFC 3339
-	Versions    map[string]string `edn:"versions,omitempty"`
-	Nodes       []string          `edn:"nodes"` // the voters
-	Concurrency int               `edn:"concurrency,omitempty"`
-	Workload    string            `edn:"workload,omitempty"`
-	Nemesis     []string          `edn:"nemesis,omitempty"`
-	Pools       []Pool            `edn:"pools"`
+	Seed        uint64            `json:"seed"`
+	Name        string            `json:"name,omitempty"`
+	Started     string            `json:"started,omitempty"` // RFC 3339
+	Versions    map[string]string `json:"versions,omitempty"`
+	Nodes       []string          `json:"nodes"` // the voters
+	Concurrency int               `json:"concurrency,omitempty"`
+	Workload    string            `json:"workload,omitempty"`
+	Nemesis     []string          `json:"nemesis,omitempty"`
+	Pools       []Pool            `json:"pools"`
 	// Ruled is true for the "rules" workload, which uses the wait queue, bookings, borrowing and policies.
-	Ruled bool `edn:"ruled,omitempty"`
+	Ruled bool `json:"ruled,omitempty"`
 	// Editions names the feature that is sold in editions, if there is one. It is not listed in Pools.
-	Editions string  `edn:"editions,omitempty"`
-	Steady   Steady  `edn:"steady,omitempty"`
-	Limits   Limits  `edn:"limits"`
-	Require  Require `edn:"require"`
+	Editions string  `json:"editions,omitempty"`
+	Steady   Steady  `json:"steady,omitzero"`
+	Limits   Limits  `json:"limits"`
+	Require  Require `json:"require"`
 }
 
 // Steady describes the clients that must keep their seats for the whole run. It is zero if the run has none.
 type Steady struct {
-	Feature string `edn:"feature"` // no other client uses this feature
-	Holders int    `edn:"holders"`
+	Feature string `json:"feature"` // no other client uses this feature
+	Holders int    `json:"holders"`
 }
 
 // Pool holds the license terms of one pool.
 type Pool struct {
-	Tenant     string `edn:"tenant,omitempty"` // empty for the default tenant
-	Feature    string `edn:"feature"`
-	Version    string `edn:"version,omitempty"`
-	Total      int    `edn:"total"`
-	LifespanNS int64  `edn:"lifespan-ns"`
-	GraceNS    int64  `edn:"grace-ns"`
+	Tenant     string `json:"tenant,omitempty"` // empty for the default tenant
+	Feature    string `json:"feature"`
+	Version    string `json:"version,omitempty"`
+	Total      int    `json:"total"`
+	LifespanNS int64  `json:"lifespan_ns"`
+	GraceNS    int64  `json:"grace_ns"`
 	// ShareBy says which sessions share seats, using the letters u (user), h (host), d (display) and v
 	// (vendor-defined). ShareMax limits the sessions on one seat, and ShareTotal limits the sessions in one share
 	// group.
-	ShareBy    string `edn:"share-by,omitempty"`
-	ShareMax   int    `edn:"share-max,omitempty"`
-	ShareTotal int    `edn:"share-total,omitempty"`
+	ShareBy    string `json:"share_by,omitempty"`
+	ShareMax   int    `json:"share_max,omitempty"`
+	ShareTotal int    `json:"share_total,omitempty"`
 }
 
 // term returns how long a lease stays in use after its last heartbeat, which is the TTL plus the grace period.
@@ -75,13 +75,13 @@ func (p *Pool) group(user, host, session string) string {
 
 // Limits are the timing guarantees of the service, in nanoseconds.
 type Limits struct {
-	TickNS    int64 `edn:"tick-ns"`     // how often the leader advances cluster time and expires leases
-	MaxStepNS int64 `edn:"max-step-ns"` // the largest single advance of cluster time
+	TickNS    int64 `json:"tick_ns"`     // how often the leader advances cluster time and expires leases
+	MaxStepNS int64 `json:"max_step_ns"` // the largest single advance of cluster time
 	// ElectionNS is how long a failover may take, from the loss of a leader to the first response of the next one.
-	ElectionNS int64 `edn:"election-ns"`
+	ElectionNS int64 `json:"election_ns"`
 	// GapNS is the longest outage allowed. GapsNS overrides it for individual kinds of fault.
-	GapNS  int64            `edn:"gap-ns"`
-	GapsNS map[string]int64 `edn:"gaps-ns,omitempty"`
+	GapNS  int64            `json:"gap_ns"`
+	GapsNS map[string]int64 `json:"gaps_ns,omitempty"`
 }
 
 // DefaultLimits returns the limits for a cluster with default timers on a local network. The outage limit
@@ -108,11 +108,11 @@ func (l Limits) TimeToReclaim(term time.Duration) time.Duration {
 // Require is the minimum activity that a run needs for a conclusive verdict. The keys of PerPool and Overall have the
 // form "operation/result", as in "checkout/no_seats".
 type Require struct {
-	PerPool  map[string]int `edn:"per-pool,omitempty"`  // in each pool of Test.Pools
-	Overall  map[string]int `edn:"overall,omitempty"`   // in the whole run
-	Faults   map[string]int `edn:"faults,omitempty"`    // faults that took effect, by kind; every injected kind must take effect at least once
-	PerFault int            `edn:"per-fault,omitempty"` // operations invoked during each fault
-	Healthy  int            `edn:"healthy,omitempty"`   // operations completed before the first fault, and again after the last
+	PerPool  map[string]int `json:"per_pool,omitempty"`  // in each pool of Test.Pools
+	Overall  map[string]int `json:"overall,omitempty"`   // in the whole run
+	Faults   map[string]int `json:"faults,omitempty"`    // faults that took effect, by kind; every injected kind must take effect at least once
+	PerFault int            `json:"per_fault,omitempty"` // operations invoked during each fault
+	Healthy  int            `json:"healthy,omitempty"`   // operations completed before the first fault, and again after the last
 }
 
 // DefaultRequire returns minimums that a short run can reach.

@@ -17,10 +17,10 @@ type Options struct {
 	Only []string
 }
 
-// Report holds the verdicts of a run. A report is stored in results.edn.
+// Report holds the verdicts of a run. A report is stored in results.json.
 type Report struct {
-	Result   Result    `edn:"result"`
-	Verdicts []Verdict `edn:"verdicts"`
+	Result   Result    `json:"result"`
+	Verdicts []Verdict `json:"verdicts"`
 }
 
 // Exit codes of a run.

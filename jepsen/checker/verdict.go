@@ -17,16 +17,16 @@ const maxEvidence = 20
 
 // Verdict is the result of one checker, with its evidence.
 type Verdict struct {
-	Name    string `edn:"name"`  // C0 … C13
-	Title   string `edn:"title"` // a short description of the guarantee
-	Result  Result `edn:"result"`
-	Summary string `edn:"summary"`
+	Name    string `json:"name"`  // C0 … C13
+	Title   string `json:"title"` // a short description of the guarantee
+	Result  Result `json:"result"`
+	Summary string `json:"summary"`
 	// Evidence lists the first violations, or the reasons why the check is inconclusive. Cases is the total number of
 	// findings, including those that Evidence omits.
-	Evidence []string `edn:"evidence,omitempty"`
-	Cases    int      `edn:"cases,omitempty"`
+	Evidence []string `json:"evidence,omitempty"`
+	Cases    int      `json:"cases,omitempty"`
 	// Files names the visualizations that the checker wrote to the run's directory.
-	Files []string `edn:"files,omitempty"`
+	Files []string `json:"files,omitempty"`
 }
 
 // verdictBuilder accumulates the findings of a checker.

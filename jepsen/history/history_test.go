@@ -29,7 +29,7 @@ func TestOperationsSurviveWritingAndReading(t *testing.T) {
 	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	got, err := Read(bytes.NewReader(file.Bytes()))
+	got, err := ReadLines[Op](bytes.NewReader(file.Bytes()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,63 +41,36 @@ func TestOperationsSurviveWritingAndReading(t *testing.T) {
 	}
 }
 
-func TestOperationsAreEncodedInJepsenFormat(t *testing.T) {
-	op := Op{Index: 2, Time: 12, Process: 1, Type: OK, F: FCheckout, Value: &Checkout{Items: []Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}}
-	want := `{:index 2, :time 12, :process 1, :type :ok, :f :checkout, :value {:items [{:feature "cad", :count 1}], :result :no_seats}}`
-	if got := string(MarshalEDN(op)); got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-	if got := string(MarshalEDN(Op{Process: Nemesis, Type: Info, F: FStop})); !strings.Contains(got, ":process :nemesis, :type :info, :f :stop, :value nil") {
-		t.Error(got)
-	}
-}
-
-func TestParseEDNAcceptsValidAndRejectsMalformedInput(t *testing.T) {
-	for _, c := range []struct {
-		text string
-		want any
-	}{
-		{"nil", nil}, {"true", true}, {"-12", int64(-12)}, {"18446744073709551615", uint64(1<<64 - 1)}, {"12N", int64(12)}, {"1.5", 1.5},
-		{":a/b", Keyword("a/b")}, {`"a\"\u0041\n"`, "a\"A\n"}, {"[1 2,3]", []any{int64(1), int64(2), int64(3)}},
-		{"(1 #_2 3)", []any{int64(1), int64(3)}}, {"#{1}", []any{int64(1)}}, {`#inst "2026"`, "2026"},
-		{"{:a 1 ; comment\n \"b\" [nil]}", map[any]any{Keyword("a"): int64(1), "b": []any{nil}}},
-	} {
-		got, err := ParseEDN([]byte(c.text))
-		if err != nil || !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s: %#v, %v; want %#v", c.text, got, err, c.want)
-		}
-	}
-	for _, bad := range []string{"", "{:a}", "[1", `"a`, "1 2", "foo", "{:a 1", `"\q"`, strings.Repeat("[", 1000), "#", `"\u12`} {
-		if v, err := ParseEDN([]byte(bad)); err == nil {
-			t.Errorf("%q was read as %v", bad, v)
-		}
-	}
-}
-
-func FuzzParseEDN(f *testing.F) {
-	f.Add([]byte(`{:index 0, :value {:items [{:feature "cad"}]}}`))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		v, err := ParseEDN(data)
-		if err != nil {
-			return
-		}
-		again, err := ParseEDN(MarshalEDN(v))
-		if err != nil {
-			t.Fatalf("%q became %q: %v", data, MarshalEDN(v), err)
-		}
-		if a, b := string(MarshalEDN(v)), string(MarshalEDN(again)); a != b {
-			t.Fatalf("%q became %s and then %s", data, a, b)
-		}
+func TestEachOperationIsOneLineOfJSON(t *testing.T) {
+	var file strings.Builder
+	err := WriteLines(&file, []Op{
+		{Index: 2, Time: 12, Process: 1, Type: OK, F: FCheckout, Value: &Checkout{Items: []Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}},
+		{Process: Nemesis, Type: Info, F: FStop},
 	})
+	const want = `{"index":2,"time":12,"process":1,"type":"ok","f":"checkout","value":{"items":[{"feature":"cad","count":1}],"result":"no_seats"}}
+{"index":0,"time":0,"process":-1,"type":"info","f":"stop","value":null}
+`
+	if err != nil || file.String() != want {
+		t.Errorf("%v, wrote\n%swant\n%s", err, file.String(), want)
+	}
 }
 
-func TestReadDropsATruncatedLineOnlyAtTheEndOfTheFile(t *testing.T) {
-	ops, err := Read(strings.NewReader("{:index 0, :time 1, :process 0, :type :invoke, :f :renew, :value nil}\n{:index 1, :ti"))
-	if err != nil || len(ops) != 1 {
-		t.Errorf("%d operations, %v", len(ops), err)
+func TestDamagedHistoryIsRejectedWithItsLineNumber(t *testing.T) {
+	const good = `{"index":0,"time":1,"process":0,"type":"invoke","f":"renew","value":null}`
+	for _, c := range []struct{ name, rest, want string }{
+		{"truncated at the end", `{"index":1,"ti`, "line 3 is truncated"},
+		{"truncated in the middle", `{"index":1,"ti` + "\n" + good, "line 3: "},
+		{"two operations on one line", good + good + "\n", "line 3: invalid character"},
+		{"a field of the wrong type", `{"f":"renew","index":"one"}`, "line 3: json: cannot unmarshal string"},
+		{"a value of the wrong type", `{"f":"renew","value":{"held":1}}`, "line 3: json: cannot unmarshal number"},
+		{"an unknown kind of operation", `{"f":"dance"}`, `line 3: unknown kind of operation "dance"`},
+	} {
+		if _, err := ReadLines[Op](strings.NewReader(good + "\n\n" + c.rest)); err == nil || !strings.HasPrefix(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", c.name, err, c.want)
+		}
 	}
-	if _, err := Read(strings.NewReader("{:index 0}\n{:index\n{:index 2}\n")); err == nil || !strings.Contains(err.Error(), "line 2") {
-		t.Errorf("damage within the file: %v", err)
+	if ops, err := ReadLines[Op](strings.NewReader(good + "\n" + good)); err != nil || len(ops) != 2 {
+		t.Errorf("a complete last line without a newline: %d operations, %v", len(ops), err)
 	}
 }
 
@@ -118,7 +91,7 @@ func TestWriterKeepsConcurrentOperationsInOrder(t *testing.T) {
 	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	ops, err := Read(&file)
+	ops, err := ReadLines[Op](&file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,11 +110,11 @@ func TestPairsRejectsMalformedHistories(t *testing.T) {
 	}{
 		{"two clients interleaved", []Op{line(0, 0, Invoke), line(1, 1, Invoke), line(2, 0, OK), line(3, 1, Fail), line(4, 0, Invoke)}, ""},
 		{"a client continues under a new process number", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, NextProcess(0, 10), Invoke)}, ""},
-		{"a process continues after an unknown outcome", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, 0, Invoke)}, "after an :info"},
+		{"a process continues after an unknown outcome", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, 0, Invoke)}, "after an unknown outcome"},
 		{"two operations at once", []Op{line(0, 0, Invoke), line(1, 0, Invoke)}, "in progress"},
 		{"a completion without an invocation", []Op{line(0, 0, OK)}, "did not invoke"},
 		{"time goes back", []Op{line(0, 0, Invoke), {Index: 1, Time: -1, Process: 0, Type: OK, F: FRenew}}, "is out of order"},
-		{"a nemesis operation that is not :info", []Op{line(0, Nemesis, OK)}, "must be :info"},
+		{"a nemesis operation that is not info", []Op{line(0, Nemesis, OK)}, "must be info"},
 	} {
 		_, err := Pairs(c.ops)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -180,11 +153,11 @@ func TestBeliefsComputesWhenAClientHoldsALease(t *testing.T) {
 	}
 }
 
-func TestAuditIsTheSameInJSONAndEDN(t *testing.T) {
-	const asJSON = `{"index":"7","term":2,"epoch":5,"stamp_ns":"1000","now_ns":1000,"calendar_ms":1,"hash":"ab","has_ended":true,` +
+func TestAuditEntriesSurviveReadingAndWriting(t *testing.T) {
+	const line = `{"index":"7","term":"2","epoch":"5","stamp_ns":"1000","now_ns":"1000","calendar_ms":"1","hash":"ab","has_ended":true,` +
 		`"commands":[{"kind":"checkout","session":"00ff","instance_id":"c1","items":[{"feature":"cad","count":1}],` +
-		`"result":{"leases":[{"id":"16777217","token":"7","feature":"cad","count":1,"seats":[1],"deadline_ns":"5000","grace_ns":10}]},"new_field":{"x":[1]}}]}` + "\n"
-	a, err := ReadAuditJSON(strings.NewReader(asJSON), "n1")
+		`"result":{"leases":[{"id":"16777217","token":"7","feature":"cad","count":1,"seats":[1],"deadline_ns":"5000","grace_ns":"10"}]},"new_field":{"x":[1]}}]}` + "\n"
+	entries, err := ReadLines[Entry](strings.NewReader(line))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,18 +165,18 @@ func TestAuditIsTheSameInJSONAndEDN(t *testing.T) {
 		Kind: KindCheckout, Session: "00ff", InstanceID: "c1", Items: []Item{{Feature: "cad", Count: 1}},
 		Result: CommandResult{Leases: []AuditLease{{ID: 16777217, Token: 7, Feature: "cad", Count: 1, Seats: []int{1}, DeadlineNS: 5000, GraceNS: 10}}},
 	}}}
-	if !reflect.DeepEqual(a.Entries, []Entry{want}) {
-		t.Errorf("%+v", a.Entries)
+	if !reflect.DeepEqual(entries, []Entry{want}) {
+		t.Errorf("%+v", entries)
 	}
-	var b bytes.Buffer
-	if err := WriteAudit(&b, a); err != nil {
+	var file bytes.Buffer
+	if err := WriteLines(&file, entries); err != nil {
 		t.Fatal(err)
 	}
-	again, err := ReadAudit(&b, "n1")
-	if err != nil || !reflect.DeepEqual(again, a) {
+	again, err := ReadLines[Entry](&file)
+	if err != nil || !reflect.DeepEqual(again, entries) {
 		t.Errorf("%+v, %v", again, err)
 	}
-	if _, err := ReadAuditJSON(strings.NewReader(`{"index":-1}`+"\n"), "n1"); err == nil {
+	if _, err := ReadLines[Entry](strings.NewReader(`{"index":"-1"}` + "\n")); err == nil {
 		t.Error("a negative index was accepted")
 	}
 }

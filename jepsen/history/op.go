@@ -1,23 +1,27 @@
 package history
 
+import (
+	"encoding/json"
+	"fmt"
+)
+
 // Process identifies who performed an operation. Client processes are numbered from 0, and Nemesis and
 // Observer are negative.
 type Process int
 
 // Processes that are not clients.
 const (
-	// Nemesis is the process that injects faults. The history file calls this process :nemesis.
+	// Nemesis is the process that injects faults.
 	Nemesis Process = -1
-	// Observer is the process that records which leases clients believe they hold. The history file calls this process
-	// :observer.
+	// Observer is the process that records which leases clients believe they hold.
 	Observer Process = -2
 )
 
 // NextProcess returns the process number that a client uses after an operation with an unknown outcome
-// (:info). As in Jepsen, the process number modulo the number of clients identifies the client.
+// ("info"). As in Jepsen, the process number modulo the number of clients identifies the client.
 func NextProcess(p Process, concurrency int) Process { return p + Process(concurrency) }
 
-// Type says whether a record is the invocation of an operation or its completion (:ok, :fail or :info).
+// Type says whether a record is the invocation of an operation or its completion ("ok", "fail" or "info").
 type Type string
 
 // The operation types, which the package comment explains.
@@ -53,12 +57,12 @@ const (
 	FRevoke F = "revoke" // *Return: an operator revokes a borrowed seat
 	FPolicy F = "policy" // *Policy: replace the policy
 
-	// Records of the leases that clients believe they hold. These records have the process :observer and the type
-	// :info.
+	// Records of the leases that clients believe they hold. These records have the process Observer and the type
+	// "info".
 	FBelieve F = "believe" // *Believe
 	FLost    F = "lost"    // *Lost
 
-	// Fault records, which have the process :nemesis and the type :info.
+	// Fault records, which have the process Nemesis and the type "info".
 	FStart F = "start" // *Fault: a fault begins
 	FStop  F = "stop"  // *Fault: a fault ends; records whether it took effect
 	FPhase F = "phase" // *Phase
@@ -68,37 +72,58 @@ const (
 type Op struct {
 	// Index is the line number, counted from 0. Time is in nanoseconds since the start of the run. Writer.Append sets
 	// both Index and Time.
-	Index   int64   `edn:"index"`
-	Time    int64   `edn:"time"`
-	Process Process `edn:"process"`
-	Type    Type    `edn:"type"`
-	F       F       `edn:"f"`
+	Index   int64   `json:"index"`
+	Time    int64   `json:"time"`
+	Process Process `json:"process"`
+	Type    Type    `json:"type"`
+	F       F       `json:"f"`
 	// Value holds the operation's request and response, or is nil. The field F determines the type of Value.
-	Value any `edn:"value"`
-	// Error explains why the operation is a :fail or an :info.
-	Error string `edn:"error,omitempty"`
+	Value any `json:"value"`
+	// Error explains why the operation is a "fail" or an "info".
+	Error string `json:"error,omitempty"`
 
 	// Client names the worker that performed the operation. Unlike the process number, the name never changes. The
 	// worker also sends the name as its session's instance_id, so that the name appears in the Raft log.
-	Client string `edn:"client,omitempty"`
+	Client string `json:"client,omitempty"`
 	// Node is the node that responded. If the responding node is unknown, Node is the node that the request was sent
 	// to.
-	Node string `edn:"node,omitempty"`
+	Node string `json:"node,omitempty"`
 	// Request identifies the application's request across retries. See the package comment.
-	Request string `edn:"request,omitempty"`
+	Request string `json:"request,omitempty"`
 	// Session (32 hexadecimal digits), Incarnation and Seq are the values that were sent. Seq is 0 if the SDK
 	// does not expose it.
-	Session     string `edn:"session,omitempty"`
-	Incarnation uint64 `edn:"incarnation,omitempty"`
-	Seq         uint64 `edn:"seq,omitempty"`
+	Session     string `json:"session,omitempty"`
+	Incarnation uint64 `json:"incarnation,omitempty"`
+	Seq         uint64 `json:"seq,omitempty"`
 	// RaftIndex and Term identify the log entry that applied the request. For a read, they identify the last entry
 	// applied before the read. RaftIndex and Term are 0 if there was no response.
-	RaftIndex uint64 `edn:"raft-index,omitempty"`
-	Term      uint64 `edn:"term,omitempty"`
+	RaftIndex uint64 `json:"raft_index,omitempty"`
+	Term      uint64 `json:"term,omitempty"`
 	// Transport is how the request was sent: sdk, grpc or http.
-	Transport string `edn:"transport,omitempty"`
+	Transport string `json:"transport,omitempty"`
 }
 
 // IsClient reports whether a client performed the operation. Only client operations have both an invocation
 // and a completion.
 func (o *Op) IsClient() bool { return o.Process >= 0 }
+
+// UnmarshalJSON decodes an operation, and gives Value the type that belongs to its kind.
+func (o *Op) UnmarshalJSON(data []byte) error {
+	type fields Op // the same fields without this method
+	record := struct {
+		*fields
+		Value *json.RawMessage `json:"value"`
+	}{fields: (*fields)(o)}
+	if err := json.Unmarshal(data, &record); err != nil {
+		return err
+	}
+	value := valueOf(o.F)
+	if value == nil {
+		return fmt.Errorf("unknown kind of operation %q", o.F)
+	}
+	if record.Value == nil {
+		return nil
+	}
+	o.Value = value
+	return json.Unmarshal(*record.Value, value)
+}

@@ -32,7 +32,7 @@ func Pairs(ops []Op) ([]Pair, error) {
 		}
 		if !op.IsClient() {
 			if op.Type != Info {
-				return nil, fmt.Errorf("history: operation %d: %s is not a client operation, so its type must be :info", op.Index, op.F)
+				return nil, fmt.Errorf("history: operation %d: %s is not a client operation, so its type must be info", op.Index, op.F)
 			}
 			continue
 		}
@@ -40,7 +40,7 @@ func Pairs(ops []Op) ([]Pair, error) {
 		switch op.Type {
 		case Invoke:
 			if over[op.Process] {
-				return nil, fmt.Errorf("history: operation %d: process %d continues after an :info", op.Index, op.Process)
+				return nil, fmt.Errorf("history: operation %d: process %d continues after an unknown outcome", op.Index, op.Process)
 			}
 			if at != 0 {
 				return nil, fmt.Errorf("history: operation %d: process %d already has an operation in progress", op.Index, op.Process)

@@ -30,96 +30,96 @@ func (r Result) Refused() bool {
 
 // Item is one feature that a checkout requests.
 type Item struct {
-	Feature string `edn:"feature"`
-	Version string `edn:"version,omitempty"`
-	Variant string `edn:"variant,omitempty"`
-	Count   int    `edn:"count"`
+	Feature string `json:"feature"`
+	Version string `json:"version,omitempty"`
+	Variant string `json:"variant,omitempty"`
+	Count   int    `json:"count"`
 }
 
-// Ref identifies a lease by its ID and fencing token.
+// Ref identifies a lease by its ID and fencing token. Both are encoded as strings, because a Ref also appears in audits.
 type Ref struct {
-	ID    uint64 `edn:"id"`
-	Token uint64 `edn:"token,omitempty"`
+	ID    uint64 `json:"id,string"`
+	Token uint64 `json:"token,omitempty,string"`
 }
 
 // Lease is a lease as it appears in a response. Times are in milliseconds, as in the API.
 type Lease struct {
-	ID          uint64 `edn:"id"`
-	Handle      uint64 `edn:"handle,omitempty"`
-	Feature     string `edn:"feature,omitempty"`
-	Version     string `edn:"version,omitempty"`
-	Count       int    `edn:"count,omitempty"`
-	Seats       []int  `edn:"seats,omitempty"`
-	Token       uint64 `edn:"token,omitempty"`
-	State       string `edn:"state,omitempty"`
-	RemainingMS int64  `edn:"remaining-ms,omitempty"`
-	GraceMS     int64  `edn:"grace-ms,omitempty"`
+	ID          uint64 `json:"id"`
+	Handle      uint64 `json:"handle,omitempty"`
+	Feature     string `json:"feature,omitempty"`
+	Version     string `json:"version,omitempty"`
+	Count       int    `json:"count,omitempty"`
+	Seats       []int  `json:"seats,omitempty"`
+	Token       uint64 `json:"token,omitempty"`
+	State       string `json:"state,omitempty"`
+	RemainingMS int64  `json:"remaining_ms,omitempty"`
+	GraceMS     int64  `json:"grace_ms,omitempty"`
 	// User, Host and Session are set only in lease listings.
-	User    string `edn:"user,omitempty"`
-	Host    string `edn:"host,omitempty"`
-	Session string `edn:"session,omitempty"`
+	User    string `json:"user,omitempty"`
+	Host    string `json:"host,omitempty"`
+	Session string `json:"session,omitempty"`
 }
 
 // Ended is a lease that has ended, with the API's release reason.
 type Ended struct {
-	ID      uint64 `edn:"id"`
-	Token   uint64 `edn:"token,omitempty"`
-	Feature string `edn:"feature,omitempty"`
-	Count   int    `edn:"count,omitempty"`
-	Reason  string `edn:"reason,omitempty"`
+	ID      uint64 `json:"id"`
+	Token   uint64 `json:"token,omitempty"`
+	Feature string `json:"feature,omitempty"`
+	Count   int    `json:"count,omitempty"`
+	Reason  string `json:"reason,omitempty"`
 }
 
 // Checkout requests seats. Result and the fields after it come from the response.
 type Checkout struct {
-	Tenant string `edn:"tenant,omitempty"`
-	Items  []Item `edn:"items"`
-	User   string `edn:"user,omitempty"`
-	Host   string `edn:"host,omitempty"`
-	WaitMS int64  `edn:"wait-ms,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	Items  []Item `json:"items"`
+	User   string `json:"user,omitempty"`
+	Host   string `json:"host,omitempty"`
+	WaitMS int64  `json:"wait_ms,omitempty"`
 	// QueueMS is how long the request may wait in the queue. Booking names the booking whose seats it uses.
-	QueueMS int64  `edn:"queue-ms,omitempty"`
-	Booking string `edn:"booking,omitempty"`
+	QueueMS int64  `json:"queue_ms,omitempty"`
+	Booking string `json:"booking,omitempty"`
 
-	Result   Result  `edn:"result,omitempty"`
-	Final    bool    `edn:"final,omitempty"`
-	Replayed bool    `edn:"replayed,omitempty"`
-	Leases   []Lease `edn:"leases,omitempty"`
+	Result   Result  `json:"result,omitempty"`
+	Final    bool    `json:"final,omitempty"`
+	Replayed bool    `json:"replayed,omitempty"`
+	Leases   []Lease `json:"leases,omitempty"`
 	// Position is the request's position in the queue, if Result is Queued.
-	Position int `edn:"position,omitempty"`
+	Position int `json:"position,omitempty"`
 }
 
 // Renew is a heartbeat. Leases lists the leases that the session holds after the heartbeat. Lost lists the leases that
 // ended since the previous heartbeat.
 type Renew struct {
-	Held []Ref `edn:"held,omitempty"`
+	Held []Ref `json:"held,omitempty"`
 
-	Result Result  `edn:"result,omitempty"`
-	Leases []Lease `edn:"leases,omitempty"`
-	Lost   []Ended `edn:"lost,omitempty"`
+	Result Result  `json:"result,omitempty"`
+	Leases []Lease `json:"leases,omitempty"`
+	Lost   []Ended `json:"lost,omitempty"`
 }
 
 // Checkin releases the leases in Refs, or all leases of the session if Refs is empty.
 type Checkin struct {
-	Refs  []Ref `edn:"refs,omitempty"`
-	Close bool  `edn:"close,omitempty"`
+	Refs  []Ref `json:"refs,omitempty"`
+	Close bool  `json:"close,omitempty"`
 
-	Result   Result  `edn:"result,omitempty"`
-	Replayed bool    `edn:"replayed,omitempty"`
-	Released []Ended `edn:"released,omitempty"`
+	Result   Result  `json:"result,omitempty"`
+	Replayed bool    `json:"replayed,omitempty"`
+	Released []Ended `json:"released,omitempty"`
 }
 
 // Kill is an operator's request to revoke leases. As in the API, a lease is revoked only if it matches every filter
 // field that is set.
 type Kill struct {
-	IDs     []uint64 `edn:"ids,omitempty"`
-	Handles []uint64 `edn:"handles,omitempty"`
-	User    string   `edn:"user,omitempty"`
-	Host    string   `edn:"host,omitempty"`
-	Session string   `edn:"session,omitempty"`
-	Feature string   `edn:"feature,omitempty"`
+	IDs     []uint64 `json:"ids,omitempty"`
+	Handles []uint64 `json:"handles,omitempty"`
+	User    string   `json:"user,omitempty"`
+	Host    string   `json:"host,omitempty"`
+	Session string   `json:"session,omitempty"`
+	Feature string   `json:"feature,omitempty"`
 
-	Result Result  `edn:"result,omitempty"`
-	Killed []Lease `edn:"killed,omitempty"`
+	Result Result  `json:"result,omitempty"`
+	Killed []Lease `json:"killed,omitempty"`
 }
 
 // Matches reports whether the filters of this kill request could match the lease.
@@ -140,83 +140,83 @@ func has(list []uint64, x uint64) bool {
 
 // PoolUse is one pool in a status response.
 type PoolUse struct {
-	Tenant  string `edn:"tenant,omitempty"`
-	Feature string `edn:"feature"`
-	Version string `edn:"version,omitempty"`
-	Total   int    `edn:"total"`
-	InUse   int    `edn:"in-use"`
+	Tenant  string `json:"tenant,omitempty"`
+	Feature string `json:"feature"`
+	Version string `json:"version,omitempty"`
+	Total   int    `json:"total"`
+	InUse   int    `json:"in_use"`
 }
 
 // NodeState is one node in a status response.
 type NodeState struct {
-	ID      string `edn:"id"`
-	Role    string `edn:"role,omitempty"`
-	Applied uint64 `edn:"applied,omitempty"`
-	Hash    string `edn:"hash,omitempty"`
+	ID      string `json:"id"`
+	Role    string `json:"role,omitempty"`
+	Applied uint64 `json:"applied,omitempty"`
+	Hash    string `json:"hash,omitempty"`
 }
 
 // Status reads the usage of the pools. If Stale is set, the node responds from its local state without
 // contacting the leader.
 type Status struct {
-	Stale bool `edn:"stale,omitempty"`
+	Stale bool `json:"stale,omitempty"`
 
-	Result        Result      `edn:"result,omitempty"`
-	Leader        string      `edn:"leader,omitempty"`
-	Epoch         uint64      `edn:"epoch,omitempty"`
-	ClusterTimeMS int64       `edn:"cluster-time-ms,omitempty"`
-	Pools         []PoolUse   `edn:"pools,omitempty"`
-	Nodes         []NodeState `edn:"nodes,omitempty"`
-	Sessions      int         `edn:"sessions,omitempty"`
-	Leases        int         `edn:"leases,omitempty"`
+	Result        Result      `json:"result,omitempty"`
+	Leader        string      `json:"leader,omitempty"`
+	Epoch         uint64      `json:"epoch,omitempty"`
+	ClusterTimeMS int64       `json:"cluster_time_ms,omitempty"`
+	Pools         []PoolUse   `json:"pools,omitempty"`
+	Nodes         []NodeState `json:"nodes,omitempty"`
+	Sessions      int         `json:"sessions,omitempty"`
+	Leases        int         `json:"leases,omitempty"`
 }
 
 // Leases lists the live leases, optionally for one feature only. Complete is true if the listing fit on one page.
 type Leases struct {
-	Feature string `edn:"feature,omitempty"`
-	Stale   bool   `edn:"stale,omitempty"`
+	Feature string `json:"feature,omitempty"`
+	Stale   bool   `json:"stale,omitempty"`
 
-	Result   Result  `edn:"result,omitempty"`
-	Complete bool    `edn:"complete,omitempty"`
-	Leases   []Lease `edn:"leases,omitempty"`
+	Result   Result  `json:"result,omitempty"`
+	Complete bool    `json:"complete,omitempty"`
+	Leases   []Lease `json:"leases,omitempty"`
 }
 
 // Verify checks whether the lease with this fencing token is still valid.
 type Verify struct {
-	ID    uint64 `edn:"id"`
-	Token uint64 `edn:"token"`
+	ID    uint64 `json:"id"`
+	Token uint64 `json:"token"`
 
-	Result Result `edn:"result,omitempty"`
-	Valid  bool   `edn:"valid"`
+	Result Result `json:"result,omitempty"`
+	Valid  bool   `json:"valid"`
 }
 
 // Write is a write to the mock resource. The resource must accept a write only if its fencing token is at least as
 // high as every token seen before. Order is the write's position, counted from 1, among all writes that the resource
 // processed.
 type Write struct {
-	Resource string `edn:"resource"`
-	ID       uint64 `edn:"id,omitempty"`
-	Token    uint64 `edn:"token"`
-	Data     string `edn:"data,omitempty"`
+	Resource string `json:"resource"`
+	ID       uint64 `json:"id,omitempty"`
+	Token    uint64 `json:"token"`
+	Data     string `json:"data,omitempty"`
 
-	Result  Result `edn:"result,omitempty"`
-	Order   uint64 `edn:"order,omitempty"`
-	Highest uint64 `edn:"highest,omitempty"`
+	Result  Result `json:"result,omitempty"`
+	Order   uint64 `json:"order,omitempty"`
+	Highest uint64 `json:"highest,omitempty"`
 }
 
 // License applies a license, or removes it if Remove is set.
 type License struct {
-	ID      string `edn:"id"`
-	Remove  bool   `edn:"remove,omitempty"`
-	Replace bool   `edn:"replace,omitempty"`
+	ID      string `json:"id"`
+	Remove  bool   `json:"remove,omitempty"`
+	Replace bool   `json:"replace,omitempty"`
 
-	Result Result `edn:"result,omitempty"`
+	Result Result `json:"result,omitempty"`
 }
 
 // Transfer transfers leadership to another node.
 type Transfer struct {
-	To string `edn:"to,omitempty"`
+	To string `json:"to,omitempty"`
 
-	Result Result `edn:"result,omitempty"`
+	Result Result `json:"result,omitempty"`
 }
 
 // Believe records that a client believes it holds a lease from At to Until. A later Believe record can extend the
@@ -224,19 +224,19 @@ type Transfer struct {
 // the client computed, including the grace period. At and Until are on the harness's clock. The harness adds a Believe
 // record for each response that confirms the lease.
 type Believe struct {
-	Lease Lease `edn:"lease"`
-	At    int64 `edn:"at"`
-	Until int64 `edn:"until"`
+	Lease Lease `json:"lease"`
+	At    int64 `json:"at"`
+	Until int64 `json:"until"`
 }
 
 // Lost records that a client stopped relying on a lease at the time At, before the lease's deadline. Read the clock for
 // At before sending a check-in, or the client will appear to have used the lease for longer than it did. Cause is one
 // of the constants below or the service's release reason.
 type Lost struct {
-	ID    uint64 `edn:"id"`
-	Token uint64 `edn:"token,omitempty"`
-	At    int64  `edn:"at"`
-	Cause string `edn:"cause,omitempty"`
+	ID    uint64 `json:"id"`
+	Token uint64 `json:"token,omitempty"`
+	At    int64  `json:"at"`
+	Cause string `json:"cause,omitempty"`
 }
 
 // Values of Lost.Cause that originate in the client and not in the service.
@@ -248,28 +248,28 @@ const (
 // Fault is one injected fault. A fault is recorded once when it starts, and again with the observed effect when it
 // stops. Fault IDs are unique within a run.
 type Fault struct {
-	ID string `edn:"id"`
+	ID string `json:"id"`
 	// Family is the kind of fault, such as partition-halves, kill or power-all.
-	Family string `edn:"family"`
+	Family string `json:"family"`
 	// Nodes are the nodes that the fault targets.
-	Nodes []string `edn:"nodes,omitempty"`
+	Nodes []string `json:"nodes,omitempty"`
 	// CutOff lists the clients that cannot reach a quorum during the fault.
-	CutOff []string `edn:"cut-off,omitempty"`
+	CutOff []string `json:"cut_off,omitempty"`
 	// NoMajority is true if the cluster has no quorum during the fault, so no client can be served.
-	NoMajority bool `edn:"no-majority,omitempty"`
+	NoMajority bool `json:"no_majority,omitempty"`
 	// BreaksClock is true if the fault makes a process's clock drift beyond the documented margin. Guarantees that
 	// depend on accurate clocks do not apply during the fault.
-	BreaksClock bool `edn:"breaks-clock,omitempty"`
+	BreaksClock bool `json:"breaks_clock,omitempty"`
 
 	// Bit is true if the fault took effect. Proof describes the observed effect, such as dropped packets,
 	// lost writes or a new leader.
-	Bit   bool   `edn:"bit"`
-	Proof string `edn:"proof,omitempty"`
+	Bit   bool   `json:"bit"`
+	Proof string `json:"proof,omitempty"`
 }
 
 // Phase marks the start of a phase of the run.
 type Phase struct {
-	Name string `edn:"name"`
+	Name string `json:"name"`
 }
 
 // The phases of a run, in order.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bufio"
+	"encoding/json"
 	"io"
 	"sync"
 	"time"
@@ -33,7 +34,7 @@ func (w *Writer) Append(op Op) Op {
 	w.next++
 	w.last = op.Time
 	if w.err == nil {
-		_, w.err = w.w.Write(append(MarshalEDN(&op), '\n'))
+		w.err = json.NewEncoder(w.w).Encode(&op)
 	}
 	return op
 }
@@ -51,13 +52,14 @@ func (w *Writer) Flush() error {
 	return w.err
 }
 
-// WriteAudit writes an audit as EDN lines.
-func WriteAudit(w io.Writer, a *Audit) error {
-	b := bufio.NewWriterSize(w, 1<<16)
-	for i := range a.Entries {
-		if _, err := b.Write(append(MarshalEDN(&a.Entries[i]), '\n')); err != nil {
+// WriteLines writes each value as one line of JSON.
+func WriteLines[T any](w io.Writer, list []T) error {
+	out := bufio.NewWriterSize(w, 1<<16)
+	encoder := json.NewEncoder(out)
+	for i := range list {
+		if err := encoder.Encode(&list[i]); err != nil {
 			return err
 		}
 	}
-	return b.Flush()
+	return out.Flush()
 }

@@ -75,12 +75,12 @@ type active struct {
 // errNotNow means that a fault cannot be injected, because there is no suitable target at the moment.
 var errNotNow = errors.New("no suitable target is available")
 
-// Event is a line of nemesis.edn.
+// Event is a line of nemesis.jsonl.
 type Event struct {
-	At    int64          `edn:"at"`
-	F     history.F      `edn:"f"`
-	Fault *history.Fault `edn:"fault,omitempty"`
-	Note  string         `edn:"note,omitempty"`
+	At    int64          `json:"at"`
+	F     history.F      `json:"f"`
+	Fault *history.Fault `json:"fault,omitempty"`
+	Note  string         `json:"note,omitempty"`
 }
 
 // Nemesis injects faults. Do not call Once or Mixed concurrently.

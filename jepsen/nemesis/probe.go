@@ -31,9 +31,9 @@ type Probe struct {
 
 // LeaderChange is a change of leader that the probe observed.
 type LeaderChange struct {
-	At     int64  `edn:"at"`
-	Leader string `edn:"leader"`
-	Term   uint64 `edn:"term"`
+	At     int64  `json:"at"`
+	Leader string `json:"leader"`
+	Term   uint64 `json:"term"`
 }
 
 // NewProbe returns a Probe that connects from the given client group.

@@ -88,19 +88,19 @@ func describe(rel string) (what string, rank int) {
 	switch {
 	case rel == fileName:
 		return "", 0
-	case base == "test.edn":
+	case base == "test.json":
 		return "seed, parameters, versions, pools, limits", 1
-	case base == "results.edn":
+	case base == "results.json":
 		return "the verdicts", 2
-	case base == "history.edn":
+	case base == "history.jsonl":
 		return "all operations, one per line", 3
-	case base == "nemesis.edn":
+	case base == "nemesis.jsonl":
 		return "the faults and their effects, and leader changes", 4
-	case strings.HasPrefix(base, "audit-") && strings.HasSuffix(base, ".edn"):
+	case strings.HasPrefix(base, "audit-") && strings.HasSuffix(base, ".jsonl"):
 		return "the log entries that the node applied", 5
 	case strings.HasPrefix(base, "porcupine-") && strings.HasSuffix(base, ".html"):
 		return "a visualization of operations that are not linearizable", 6
-	case strings.HasSuffix(base, ".log") || strings.HasSuffix(base, ".edn") || strings.HasSuffix(base, ".html"):
+	case strings.HasSuffix(base, ".log") || strings.HasSuffix(base, ".html"):
 		return "other output of the run", 10
 	}
 	return "", 0

@@ -30,7 +30,7 @@ func (p pool) String() string {
 // heartbeats and history.Believe records do not include the tenant.
 type pools struct {
 	order   []pool
-	sizes   map[pool]int  // licensed seats, from test.edn
+	sizes   map[pool]int  // licensed seats, from test.json
 	shared  map[pool]bool // several sessions may hold one seat
 	of      map[uint64]pool
 	tenants map[string]string // tenant by session

@@ -13,12 +13,12 @@ import (
 
 // Extra holds optional information for the report, in addition to the run and its verdicts.
 type Extra struct {
-	// Dir is the run's directory. The report reads nemesis.edn from this directory and lists the directory's files.
+	// Dir is the run's directory. The report reads nemesis.jsonl from this directory and lists the directory's files.
 	Dir string
 	// Repeat is the command that repeats the run. If Repeat is empty, the report derives the command from the run's
 	// parameters.
 	Repeat string
-	// Parameters are additional settings, which the report shows after the settings from test.edn.
+	// Parameters are additional settings, which the report shows after the settings from test.json.
 	Parameters []Parameter
 	// Problem describes a failure of the run itself, such as "the history is malformed".
 	Problem string
@@ -64,7 +64,7 @@ func Write(w io.Writer, r *checker.Run, rep *checker.Report, x Extra) error {
 	return pageTemplate.Execute(w, makeView(r, rep, x, notes))
 }
 
-// nemesisNotes holds the records in nemesis.edn that are not also in the history.
+// nemesisNotes holds the records in nemesis.jsonl that are not also in the history.
 type nemesisNotes struct {
 	changes []change
 	notes   []noteLine
@@ -78,31 +78,29 @@ type noteLine struct {
 // maxNotes limits the notes that are shown.
 const maxNotes = 200
 
-// readNemesis reads the leader changes and notes from nemesis.edn. A missing file is not an error.
+// readNemesis reads the leader changes and notes from nemesis.jsonl. A missing file is not an error.
 func readNemesis(dir string) (n nemesisNotes, err error) {
 	if dir == "" {
 		return n, nil
 	}
-	data, err := os.ReadFile(filepath.Join(dir, "nemesis.edn"))
+	data, err := os.ReadFile(filepath.Join(dir, "nemesis.jsonl"))
 	if os.IsNotExist(err) {
 		return n, nil
 	}
 	if err != nil {
 		return n, err
 	}
-	for i, line := range bytes.Split(data, []byte("\n")) {
-		if len(bytes.TrimSpace(line)) == 0 {
-			continue
-		}
-		var e struct {
-			At     int64  `edn:"at"`
-			Leader string `edn:"leader"`
-			Term   uint64 `edn:"term"`
-			Note   string `edn:"note"`
-		}
-		if err := history.UnmarshalEDN(line, &e); err != nil {
-			return n, fmt.Errorf("nemesis.edn, line %d: %w", i+1, err)
-		}
+	type event struct {
+		At     int64  `json:"at"`
+		Leader string `json:"leader"`
+		Term   uint64 `json:"term"`
+		Note   string `json:"note"`
+	}
+	events, err := history.ReadLines[event](bytes.NewReader(data))
+	if err != nil {
+		return n, fmt.Errorf("nemesis.jsonl: %w", err)
+	}
+	for _, e := range events {
 		switch {
 		case e.Leader != "":
 			n.changes = append(n.changes, change{e.At, e.Leader, e.Term})

@@ -112,18 +112,14 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, name), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	note := struct {
-		At   int64  `edn:"at"`
-		F    string `edn:"f"`
-		Note string `edn:"note"`
-	}{1, "note", "left out" + evil}
-	seen := struct {
-		At     int64  `edn:"at"`
-		Leader string `edn:"leader"`
-		Term   uint64 `edn:"term"`
-	}{second, "n1" + evil, 2}
-	lines := append(append(history.MarshalEDN(note), '\n'), history.MarshalEDN(seen)...)
-	if err := os.WriteFile(filepath.Join(dir, "nemesis.edn"), append(lines, '\n'), 0o644); err != nil {
+	var lines bytes.Buffer
+	if err := history.WriteLines(&lines, []map[string]any{
+		{"at": 1, "f": "note", "note": "left out" + evil},
+		{"at": second, "leader": "n1" + evil, "term": 2},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "nemesis.jsonl"), lines.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	got := page(t, m.run(t), &m.report, Extra{Dir: dir, Repeat: evil, Problem: evil, Parameters: []Parameter{{evil, evil}}})
@@ -298,7 +294,7 @@ func TestPageOfAHugeRunIsSmallAndRendersQuickly(t *testing.T) {
 
 func TestWriteFileWritesACompletePageThatLinksTheRunFiles(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{"test.edn", "history.edn", "audit-n1.edn", "vendor.signer.key", "nodes/n1/log", "nodes/n1/backing/data/raft.db"} {
+	for _, name := range []string{"test.json", "history.jsonl", "audit-n1.jsonl", "vendor.signer.key", "nodes/n1/log", "nodes/n1/backing/data/raft.db"} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -322,7 +318,7 @@ func TestWriteFileWritesACompletePageThatLinksTheRunFiles(t *testing.T) {
 	if err != nil || !bytes.HasSuffix(bytes.TrimSpace(data), []byte("</html>")) {
 		t.Errorf("the page is incomplete: %v", err)
 	}
-	for link, listed := range map[string]bool{"./test.edn": true, "./history.edn": true, "./audit-n1.edn": true, "./nodes/n1/log": true,
+	for link, listed := range map[string]bool{"./test.json": true, "./history.jsonl": true, "./audit-n1.jsonl": true, "./nodes/n1/log": true,
 		"./vendor.signer.key": false, "./index.html": false, "./nodes/n1/backing/data/raft.db": false} {
 		if got := bytes.Contains(data, []byte(`href="`+link+`"`)); got != listed {
 			t.Errorf("%s is listed: %v", link, got)

@@ -2,7 +2,6 @@ package run
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -12,31 +11,42 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// readApplied converts the output of "seatkeeper debug log" to a history.Audit.
+// readApplied converts the output of "seatkeeper debug log" to a history.Audit. A last line without a newline is
+// ignored, because the node may have been killed while writing it.
 func readApplied(r io.Reader, node string) (*history.Audit, error) {
-	var out bytes.Buffer
+	audit := &history.Audit{Node: node}
 	in := bufio.NewReaderSize(r, 1<<20)
 	for n := 1; ; n++ {
 		line, err := in.ReadBytes('\n')
 		if err == io.EOF {
-			return history.ReadAuditJSON(&out, node)
+			return audit, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		var entry map[string]any
-		if err := json.Unmarshal(line, &entry); err != nil {
+		entry, err := parseEntry(line)
+		if err != nil {
 			return nil, fmt.Errorf("applied log of %s, line %d: %w", node, n, err)
 		}
-		if entry = convertEntry(entry); entry == nil {
-			continue
+		if entry != nil {
+			audit.Entries = append(audit.Entries, *entry)
 		}
-		text, err := json.Marshal(entry)
-		if err != nil {
-			return nil, err
-		}
-		out.Write(append(text, '\n'))
 	}
+}
+
+// parseEntry decodes one line of "seatkeeper debug log" output. The result is nil if the line is not a log entry.
+func parseEntry(line []byte) (*history.Entry, error) {
+	var fields map[string]any
+	if err := json.Unmarshal(line, &fields); err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(convertEntry(fields))
+	if err != nil {
+		return nil, err
+	}
+	var entry *history.Entry
+	err = json.Unmarshal(text, &entry)
+	return entry, err
 }
 
 // whole returns a node's complete log. The node's final log on disk lacks the entries that were compacted into a

@@ -3,12 +3,12 @@
 //
 // Each run writes a directory with these files:
 //
-//	test.edn        seed, parameters, versions, pools and limits
-//	history.edn     one operation per line
-//	audit-NODE.edn  the log that each node applied, one entry per line
-//	nemesis.edn     faults and their effects, leader changes and skipped faults
-//	results.edn     the verdicts
-//	nodes/NODE/     the node's configuration, log and disk contents (backing/data)
+//	test.json         seed, parameters, versions, pools and limits
+//	history.jsonl     one operation per line
+//	audit-NODE.jsonl  the log that each node applied, one entry per line
+//	nemesis.jsonl     faults and their effects, leader changes and skipped faults
+//	results.json      the verdicts
+//	nodes/NODE/       the node's configuration, log and disk contents (backing/data)
 //
 // The verdict depends only on the files in the run's directory, so a stored run can be checked again.
 package run

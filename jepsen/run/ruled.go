@@ -47,7 +47,7 @@ func (w *world) signEditions() (workload.Editions, error) {
 // ruledCrew has more clients than there are seats, so that some clients are always waiting in the queue.
 var ruledCrew = workload.Crew{Waiters: 8, HTTPWaiters: 4, SDKWaiters: 2, Jobs: 3, Borrowers: 3, Operators: 1, Readers: 2, EditionUsers: 4, Renewers: 1}
 
-// describeRuled fills in the test.edn parameters for a run of the "rules" workload.
+// describeRuled fills in the test.json parameters for a run of the "rules" workload.
 func describeRuled(t *checker.Test, load workload.Config) {
 	t.Ruled = true
 	if load.EditionUsers > 0 {

@@ -281,7 +281,7 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	concurrency := cfg.Workers() + 1 // one more for the client that performs the final reads
 	w.rec = workload.NewRecorder(w.writer, concurrency)
 	w.describe(cfg, concurrency)
-	if err := writeEDN(w.cfg.Dir, testFile, &w.test); err != nil {
+	if err := writeJSON(w.cfg.Dir, testFile, &w.test); err != nil {
 		return nil, err
 	}
 	return workload.Start(ctx, cfg, w.rec)
@@ -291,7 +291,7 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 // to step down, and the election and the clients' retries take additional time.
 const singleFaultOutage = 10 * time.Second
 
-// describe fills in the parameters of the run for test.edn.
+// describe fills in the parameters of the run for test.json.
 func (w *world) describe(load workload.Config, concurrency int) {
 	version, _ := w.cluster.Command("version")
 	w.test = checker.Test{Seed: w.cfg.Seed, Name: w.cfg.Name, Started: w.began.UTC().Format(time.RFC3339), Concurrency: concurrency,
@@ -451,5 +451,5 @@ func (w *world) audit(n *node.Node) error {
 	} else {
 		w.log.detail("%s has no audit log, so the entries before its snapshot cannot be checked", n.Name)
 	}
-	return writeAudit(w.cfg.Dir, final)
+	return writeLines(w.cfg.Dir, auditFile(final.Node), final.Entries)
 }

@@ -98,7 +98,7 @@ func storedRun(t *testing.T, ops string) string {
 	dir := t.TempDir()
 	test := checker.Test{Nodes: []string{"n1", "n2", "n3"}, Pools: []checker.Pool{{Feature: "cad", Total: 2, LifespanNS: 4e9, GraceNS: 2e9}},
 		Limits: checker.DefaultLimits(), Require: checker.DefaultRequire()}
-	if err := writeEDN(dir, testFile, &test); err != nil {
+	if err := writeJSON(dir, testFile, &test); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(dir+"/"+historyFile, []byte(ops), 0o644); err != nil {
@@ -110,9 +110,9 @@ func storedRun(t *testing.T, ops string) string {
 func TestStoredRunWithoutActivityIsInconclusive(t *testing.T) {
 	for name, ops := range map[string]string{
 		"no operation": "",
-		"phases only":  `{:index 0, :time 1, :process :nemesis, :type :info, :f :phase, :value {:name "healed"}}` + "\n",
-		"a fault that had no effect": `{:index 0, :time 1, :process :nemesis, :type :info, :f :start, :value {:id "f1", :family "kill", :bit false}}
-{:index 1, :time 2, :process :nemesis, :type :info, :f :stop, :value {:id "f1", :family "kill", :bit false}}
+		"phases only":  `{"index":0,"time":1,"process":-1,"type":"info","f":"phase","value":{"name":"healed"}}` + "\n",
+		"a fault that had no effect": `{"index":0,"time":1,"process":-1,"type":"info","f":"start","value":{"id":"f1","family":"kill","bit":false}}
+{"index":1,"time":2,"process":-1,"type":"info","f":"stop","value":{"id":"f1","family":"kill","bit":false}}
 `,
 	} {
 		report, err := Judge(storedRun(t, ops))
@@ -123,6 +123,13 @@ func TestStoredRunWithoutActivityIsInconclusive(t *testing.T) {
 		if report.Exit() != checker.ExitNotConclusive {
 			t.Errorf("%s: %s", name, report.Result)
 		}
+	}
+}
+
+func TestStoredRunWithATruncatedHistoryIsRejected(t *testing.T) {
+	_, err := Judge(storedRun(t, `{"index":0,"ti`))
+	if err == nil || !strings.Contains(err.Error(), historyFile+": line 1 is truncated") {
+		t.Errorf("the error is %v", err)
 	}
 }
 

@@ -91,7 +91,7 @@ func (w *world) opsSoFar() ([]history.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	return history.Read(bytes.NewReader(lines))
+	return history.ReadLines[history.Op](bytes.NewReader(lines))
 }
 
 // partialRun returns the run so far, for the checkers.

@@ -1,7 +1,7 @@
 package run
 
 import (
-	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,37 +16,47 @@ import (
 
 // Names of the files of a run.
 const (
-	testFile    = "test.edn"
-	historyFile = "history.edn"
-	nemesisFile = "nemesis.edn"
-	resultsFile = "results.edn"
+	testFile    = "test.json"
+	historyFile = "history.jsonl"
+	nemesisFile = "nemesis.jsonl"
+	resultsFile = "results.json"
 )
 
-func auditFile(node string) string { return "audit-" + node + ".edn" }
+func auditFile(node string) string { return "audit-" + node + ".jsonl" }
 
-// writeEDN writes one value to a file of the run.
-func writeEDN(dir, name string, v any) error {
-	return os.WriteFile(filepath.Join(dir, name), append(history.MarshalEDN(v), '\n'), 0o644)
-}
-
-// writeLines writes one value per line.
-func writeLines[T any](dir, name string, list []T) error {
-	var b bytes.Buffer
-	for _, v := range list {
-		b.Write(append(history.MarshalEDN(v), '\n'))
-	}
-	return os.WriteFile(filepath.Join(dir, name), b.Bytes(), 0o644)
-}
-
-func writeAudit(dir string, a *history.Audit) error {
-	f, err := os.Create(filepath.Join(dir, auditFile(a.Node)))
+// writeJSON writes one value to a file of the run.
+func writeJSON(dir, name string, v any) error {
+	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
 	}
-	return errors.Join(history.WriteAudit(f, a), f.Close())
+	return os.WriteFile(filepath.Join(dir, name), append(data, '\n'), 0o644)
 }
 
-// Judge checks a stored run, writes results.edn and index.html, and returns the report. Judge returns an error if the
+// writeLines writes one value per line to a file of the run.
+func writeLines[T any](dir, name string, list []T) error {
+	f, err := os.Create(filepath.Join(dir, name))
+	if err != nil {
+		return err
+	}
+	return errors.Join(history.WriteLines(f, list), f.Close())
+}
+
+// readLines reads a file that has one value per line.
+func readLines[T any](path string) ([]T, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	list, err := history.ReadLines[T](f)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", filepath.Base(path), err)
+	}
+	return list, nil
+}
+
+// Judge checks a stored run, writes results.json and index.html, and returns the report. Judge returns an error if the
 // run's files cannot be read or written.
 func Judge(dir string) (*checker.Report, error) {
 	r, err := load(dir)
@@ -59,7 +69,7 @@ func Judge(dir string) (*checker.Report, error) {
 // judge runs the named checkers, or all checkers if none are named.
 func judge(r *checker.Run, dir string, only []string) (*checker.Report, error) {
 	report := checker.Judge(r, checker.Options{Dir: dir, Only: only})
-	return &report, errors.Join(writeEDN(dir, resultsFile, &report), page.WriteFile(dir, r, &report, page.Extra{}))
+	return &report, errors.Join(writeJSON(dir, resultsFile, &report), page.WriteFile(dir, r, &report, page.Extra{}))
 }
 
 // load reads the files of a run.
@@ -69,17 +79,12 @@ func load(dir string) (*checker.Run, error) {
 		return nil, err
 	}
 	var test checker.Test
-	if err := history.UnmarshalEDN(data, &test); err != nil {
+	if err := json.Unmarshal(data, &test); err != nil {
 		return nil, fmt.Errorf("%s: %w", testFile, err)
 	}
-	h, err := os.Open(filepath.Join(dir, historyFile))
+	ops, err := readLines[history.Op](filepath.Join(dir, historyFile))
 	if err != nil {
 		return nil, err
-	}
-	defer h.Close()
-	ops, err := history.Read(h)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", historyFile, err)
 	}
 	audits, err := readAudits(dir)
 	if err != nil {
@@ -92,17 +97,12 @@ func readAudits(dir string) ([]*history.Audit, error) {
 	var audits []*history.Audit
 	paths, err := filepath.Glob(filepath.Join(dir, auditFile("*")))
 	for _, path := range paths {
-		f, openErr := os.Open(path)
-		if openErr != nil {
-			return nil, openErr
+		entries, err := readLines[history.Entry](path)
+		if err != nil {
+			return nil, err
 		}
-		node := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(path), "audit-"), ".edn")
-		a, readErr := history.ReadAudit(f, node)
-		f.Close()
-		if readErr != nil {
-			return nil, fmt.Errorf("%s: %w", path, readErr)
-		}
-		audits = append(audits, a)
+		node := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(path), "audit-"), ".jsonl")
+		audits = append(audits, &history.Audit{Node: node, Entries: entries})
 	}
 	return audits, err
 }

@@ -142,7 +142,7 @@ func (v *recording) observe(f history.F, session string, value any) {
 		Client: v.client, Session: session, Transport: v.transport})
 }
 
-// classify maps an error to its type in the history. A definite refusal from the service has the type :ok.
+// classify maps an error to its type in the history. A definite refusal from the service has the type "ok".
 func classify(err error) (history.Type, history.Result, string) {
 	var e *client.Error
 	if !errors.As(err, &e) {

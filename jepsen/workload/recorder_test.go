@@ -45,7 +45,7 @@ func recorded(t *testing.T, concurrency int, do func(*Recorder)) []history.Op {
 	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	ops, err := history.Read(&b)
+	ops, err := history.ReadLines[history.Op](&b)
 	if err != nil {
 		t.Fatal(err)
 	}
