@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 )
 
 const (
@@ -72,7 +74,7 @@ func (g *Gossip) listen(cfg GossipConfig) error {
 // followOwnName restarts gossip whenever the advertised host name resolves to a new address. The restart is needed
 // because a node often starts before its DNS record has been updated.
 func (g *Gossip) followOwnName(ctx context.Context, cfg GossipConfig) {
-	for pause(ctx, resolveInterval) {
+	for sleep.For(ctx, resolveInterval) == nil {
 		current := g.list.Load()
 		ip, _, _ := net.SplitHostPort(current.address)
 		found, _ := lookup(ctx, cfg.Advertise) // empty for an IP address, or while DNS is unavailable
@@ -147,7 +149,7 @@ func (g *Gossip) Join(addresses ...string) error {
 // empty data directory may know no address and wait to be contacted.
 func (g *Gossip) keepJoining(ctx context.Context, join []string, wanted int) {
 	var last time.Time
-	for running := true; running; running = pause(ctx, rejoinMissing) {
+	for running := true; running; running = sleep.For(ctx, rejoinMissing) == nil {
 		addresses, incomplete := g.missing()
 		if !incomplete && len(g.Members()) >= wanted && time.Since(last) < rejoin {
 			continue
@@ -160,15 +162,5 @@ func (g *Gossip) keepJoining(ctx context.Context, join []string, wanted int) {
 			tries.Go(func() { _ = g.Join(address) }) // memberlist logs any failure
 		}
 		tries.Wait()
-	}
-}
-
-// pause sleeps for d, and returns false if ctx is done first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -70,7 +71,7 @@ func leaderFlap(_ context.Context, a *attempt) (*active, error) {
 			id, _ := a.Probe.Leader()
 			x := a.Cluster.Node(id)
 			if id == "" || x == nil {
-				wait(ctx, 300*time.Millisecond)
+				workload.Sleep(ctx, 300*time.Millisecond)
 				continue
 			}
 			seen = append(seen, id)
@@ -82,9 +83,9 @@ func leaderFlap(_ context.Context, a *attempt) (*active, error) {
 				}
 			}
 			a.Cluster.Switch.Apply(a.name, r)
-			wait(ctx, 900*time.Millisecond)
+			workload.Sleep(ctx, 900*time.Millisecond)
 			a.Cluster.Switch.Remove(a.name)
-			wait(ctx, 400*time.Millisecond)
+			workload.Sleep(ctx, 400*time.Millisecond)
 		}
 		return nil
 	}, end: func(context.Context) (bool, string, error) {
@@ -118,7 +119,7 @@ func (w *World) removeMember(ctx context.Context, id string) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		wait(ctx, 500*time.Millisecond)
+		workload.Sleep(ctx, 500*time.Millisecond)
 	}
 }
 
@@ -202,7 +203,7 @@ func backupRestore(_ context.Context, a *attempt) (*active, error) {
 		if err != nil {
 			return false, fmt.Sprintf("a backup of %d bytes was not restored: %v", backup.Len(), err), nil
 		}
-		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fault lasts until the restored cluster allows checkouts again
+		workload.Sleep(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fault lasts until the restored cluster allows checkouts again
 		return r.RaftIndex > r.BackupRaftIndex, fmt.Sprintf("the state at index %d was restored at index %d (%d sessions, %d leases); checkouts were fenced for %d ms",
 			r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.CheckoutsWaitMs), nil
 	}}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -112,7 +113,7 @@ func (l *forkedLog) run(ctx context.Context, nodes []*node.Node, elect bool) err
 			return err
 		})
 	}
-	wait(ctx, revertedAfter)
+	workload.Sleep(ctx, revertedAfter)
 	return errors.Join(err, l.Probe.WaitHealthy(ctx, startWait, nodes...))
 }
 

@@ -287,10 +287,10 @@ func (f *Family) missing(w *World) string {
 func (n *Nemesis) one(ctx context.Context, f Family) (bit bool, err error) {
 	end, err := n.begin(ctx, f, n.rng)
 	if err != nil || end == nil {
-		wait(ctx, time.Second)
+		workload.Sleep(ctx, time.Second)
 		return false, err
 	}
-	wait(ctx, f.For)
+	workload.Sleep(ctx, f.For)
 	bit = end()
 	if err := n.w.Probe.WaitHealthy(ctx, recoverWait, n.w.Cluster.Nodes...); err != nil {
 		return bit, err
@@ -361,13 +361,13 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 			if end == nil {
 				return
 			}
-			wait(ctx, last)
+			workload.Sleep(ctx, last)
 			end()
 			if f.Alone {
 				_ = n.w.Probe.WaitHealthy(ctx, recoverWait, n.w.Cluster.Nodes...)
 			}
 		})
-		wait(ctx, pause)
+		workload.Sleep(ctx, pause)
 	}
 	wg.Wait()
 	return errors.Join(errs...)
@@ -397,15 +397,6 @@ func (n *Nemesis) Heal(ctx context.Context) error {
 func waitUntil(ctx context.Context, limit time.Duration, condition func() bool) {
 	const pollEvery = 50 * time.Millisecond
 	for end := time.Now().Add(limit); !condition() && ctx.Err() == nil && time.Now().Before(end); {
-		wait(ctx, pollEvery)
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
+		workload.Sleep(ctx, pollEvery)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
 // rules holds a fault's rule for each network link.
@@ -249,7 +250,7 @@ func retryStorm(_ context.Context, a *attempt) (*active, error) {
 	f.end = func(ctx context.Context) (bool, string, error) {
 		bit, proof, err := off(ctx)
 		a.Workers.Control.Storm()
-		wait(ctx, time.Second)
+		workload.Sleep(ctx, time.Second)
 		return bit, proof + fmt.Sprintf("; %d clients reconnected at once", len(all)), err
 	}
 	return f, nil
@@ -273,7 +274,7 @@ func halfOpen(_ context.Context, a *attempt) (*active, error) {
 			return err
 		}
 		_, _ = first.Write([]byte(request)) // make sure that the server accepts the connection
-		wait(ctx, 200*time.Millisecond)
+		workload.Sleep(ctx, 200*time.Millisecond)
 		err = put(ctx)
 		abandon(first)
 		return err
@@ -286,7 +287,7 @@ func halfOpen(_ context.Context, a *attempt) (*active, error) {
 		}
 		defer again.Close()
 		_, _ = again.Write([]byte(request))
-		wait(ctx, 200*time.Millisecond)
+		workload.Sleep(ctx, 200*time.Millisecond)
 		open, err := established(x, a.Spare.Addr)
 		return open >= 2, proof + fmt.Sprintf("; %s has %d established connections to a client that has only one", x.Name, open), err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
 // oldNodesReturn recovers the cluster on one node, as if the other nodes were permanently lost. The fault then restarts
@@ -84,7 +85,7 @@ func (a *attempt) waitVoting(ctx context.Context, list []*node.Node) error {
 			if ctx.Err() != nil {
 				return fmt.Errorf("%s is not a voter after %v: its role is %q", x.Name, startWait, role)
 			}
-			wait(ctx, 100*time.Millisecond)
+			workload.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
 // revertedAfter is how long the cluster works between the copy of the data directories and the revert.
@@ -46,7 +47,7 @@ func revert(_ context.Context, a *attempt) (*active, error) {
 		if err := a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...); err != nil {
 			return err
 		}
-		wait(ctx, revertedAfter)
+		workload.Sleep(ctx, revertedAfter)
 		witness := a.leader()
 		if witness == nil {
 			return nil

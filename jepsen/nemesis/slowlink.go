@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -79,7 +80,7 @@ func (a *attempt) catchesUp(ctx context.Context, x *node.Node, goal uint64) bool
 		if now > at {
 			at, last = now, time.Now()
 		}
-		wait(ctx, probeTimeout/10)
+		workload.Sleep(ctx, probeTimeout/10)
 	}
 	return false
 }
@@ -96,7 +97,7 @@ func (a *attempt) serveWithoutLeader(ctx context.Context) (next string, err erro
 		return "", err
 	}
 	answered := a.Rec.Answered()
-	for began := time.Now(); time.Since(began) < atMost && ctx.Err() == nil; wait(ctx, probeTimeout/10) {
+	for began := time.Now(); time.Since(began) < atMost && ctx.Err() == nil; workload.Sleep(ctx, probeTimeout/10) {
 		if next, _ = a.Probe.Leader(); next != "" && a.Rec.Answered() > answered+enough {
 			break
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/disk"
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -74,7 +75,7 @@ func (w *World) transferTo(ctx context.Context, to *node.Node) (bool, error) {
 	for {
 		// Check the result with the probe, because the response can be lost in the transfer.
 		_, err = c.Cluster().TransferLeadership(ctx, &pb.TransferLeadershipRequest{To: to.Name})
-		wait(ctx, 500*time.Millisecond)
+		workload.Sleep(ctx, 500*time.Millisecond)
 		if w.Probe.LeaderNode() == to {
 			return true, nil
 		}
@@ -140,7 +141,7 @@ func lateAnswersCut(_ context.Context, a *attempt) (*active, error) {
 	cutOff := f.make
 	f.make = func(ctx context.Context) error {
 		a.Cluster.Switch.Apply(a.name+"-late", delayed)
-		wait(ctx, heard)
+		workload.Sleep(ctx, heard)
 		return cutOff(ctx)
 	}
 	off := f.end
@@ -192,9 +193,9 @@ func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 		r.both(lagging.Name, leader.Name, cut)
 		r.both(lagging.Name, ready.Name, cut)
 		a.Cluster.Switch.Apply(a.name, r)
-		wait(ctx, ahead)
+		workload.Sleep(ctx, ahead)
 		leader.Disk.SetFaults(disk.Faults{SyncDelay: sync})
-		wait(ctx, ahead)
+		workload.Sleep(ctx, ahead)
 		// A process that is blocked on its disk exits only after the disk responds.
 		ended := make(chan error, 1)
 		go func() { ended <- leader.Kill() }()
@@ -204,7 +205,7 @@ func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 		if err = errors.Join(err, leader.Start()); err != nil {
 			return err
 		}
-		wait(ctx, elected)
+		workload.Sleep(ctx, elected)
 		led, _ = a.Probe.Leader()
 		return ready.Start()
 	}, end: func(ctx context.Context) (bool, string, error) {
@@ -237,9 +238,9 @@ func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 		r.both(lagging.Name, wiped.Name, cut)
 		a.Cluster.Switch.Apply(a.name, r)
 		from := a.Probe.Applied(leader)
-		wait(ctx, behind)
+		workload.Sleep(ctx, behind)
 		for began := time.Now(); a.Probe.Applied(leader) < from+missed && time.Since(began) < atMost && ctx.Err() == nil; {
-			wait(ctx, probeTimeout/10)
+			workload.Sleep(ctx, probeTimeout/10)
 		}
 		err := errors.Join(wiped.Kill(), leader.Kill())
 		a.Cluster.Switch.Remove(a.name)
@@ -252,7 +253,7 @@ func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 		if err := wiped.Start(); err != nil {
 			return err
 		}
-		wait(ctx, elected)
+		workload.Sleep(ctx, elected)
 		led, _ = a.Probe.Leader()
 		return leader.Start()
 	}, end: func(ctx context.Context) (bool, string, error) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/checker"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
 const (
@@ -21,7 +22,7 @@ func (w *world) untilEnough(ctx context.Context, lacks func() ([]string, error))
 	if w.cfg.Idle {
 		return nil
 	}
-	for end := time.Now().Add(maxExtraLoad); ctx.Err() == nil && time.Now().Before(end); sleep(ctx, extendBy) {
+	for end := time.Now().Add(maxExtraLoad); ctx.Err() == nil && time.Now().Before(end); workload.Sleep(ctx, extendBy) {
 		list, err := lacks()
 		if err != nil || len(list) == 0 {
 			return err

@@ -332,7 +332,7 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 	var errs []error
 	s := scheduleFor(w.test.Limits)
 	w.rec.Phase(history.PhaseWarm)
-	sleep(ctx, s.warm)
+	workload.Sleep(ctx, s.warm)
 	errs = append(errs, w.untilEnough(ctx, w.lacksBeforeFaults))
 	w.rec.Phase(history.PhaseFaults)
 	load.Control.SetSurge(true)
@@ -352,12 +352,12 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		errs = append(errs, fmt.Errorf("the cluster did not recover after the last fault: %w", err))
 	}
 	w.rec.Phase(history.PhaseHealed)
-	sleep(ctx, s.healed)
+	workload.Sleep(ctx, s.healed)
 	errs = append(errs, w.untilEnough(ctx, w.lacksAfterFaults))
 	load.Control.SetMode(workload.Quiet)
 	w.rec.Phase(history.PhaseQuiet)
 	last := workload.NewObserver(w.rec, workload.Place{Name: "spare", Dial: w.cluster.Group("spare").Namespace.DialContext}, w.cluster.Addresses())
-	sleep(ctx, s.quiet)
+	workload.Sleep(ctx, s.quiet)
 	last.Look(ctx)
 	load.Control.SetMode(workload.Closing)
 	ended := make(chan error, 1)
@@ -369,19 +369,10 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		return errors.Join(append(errs, fmt.Errorf("a client did not close its session within %v", closeWait))...)
 	}
 	w.rec.Phase(history.PhaseClosed)
-	sleep(ctx, s.quiet)
+	workload.Sleep(ctx, s.quiet)
 	last.Look(ctx)
 	w.rec.Phase(history.PhaseEnd)
 	return errors.Join(append(errs, ctx.Err())...)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
 
 // store stops the servers and writes the remaining files of the run.

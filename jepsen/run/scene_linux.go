@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 	"github.com/seatkeeper/seatkeeper/jepsen/nemesis"
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
+	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
 const (
@@ -37,7 +38,7 @@ func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() err
 	}
 	var errs []error
 	w.rec.Phase(history.PhaseWarm)
-	sleep(acting, s.Warm)
+	workload.Sleep(acting, s.Warm)
 	w.rec.Phase(history.PhaseFaults)
 	if acting.Err() == nil {
 		errs = append(errs, nem.Once(acting, w.cfg.Families))
@@ -45,7 +46,7 @@ func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() err
 	if acting.Err() == nil {
 		errs = append(errs, nem.Heal(ctx))
 		w.rec.Phase(history.PhaseHealed)
-		sleep(acting, s.After)
+		workload.Sleep(acting, s.After)
 	} else {
 		errs = nil // errors from an interrupted fault are not failures
 	}
@@ -53,7 +54,7 @@ func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() err
 	watch.Wait()
 	errs = append(errs, stop())
 	w.rec.Phase(history.PhaseEnd)
-	sleep(ctx, settleFor)
+	workload.Sleep(ctx, settleFor)
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
@@ -65,7 +66,7 @@ func (w *world) checkPeriodically(ctx context.Context, seen func()) {
 	if len(only) == 0 {
 		return
 	}
-	for sleep(ctx, checkEvery); ctx.Err() == nil; sleep(ctx, checkEvery) {
+	for workload.Sleep(ctx, checkEvery); ctx.Err() == nil; workload.Sleep(ctx, checkEvery) {
 		r, err := w.partialRun()
 		if err != nil {
 			w.log.detail("cannot check the history yet: %v", err)

@@ -38,7 +38,7 @@ func runRenewer(ctx context.Context, w *worker) error {
 			_, _ = a.c.Cluster().LicenseApply(call, &pb.LicenseApplyRequest{File: files[n%len(files)], Replace: true})
 			cancel()
 		}
-		w.sleep(ctx, changeEvery+time.Duration(w.rng.Int64N(int64(changeEvery))))
+		Sleep(ctx, changeEvery+time.Duration(w.rng.Int64N(int64(changeEvery))))
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (w *worker) lateStep(ctx context.Context, h *holder) {
 		longest = max(longest, x.lease.RemainingMS+x.lease.GraceMS)
 	}
 	if longest > 0 {
-		w.sleep(ctx, time.Duration(longest)*time.Millisecond+time.Duration(w.rng.Int64N(int64(lateWithin))))
+		Sleep(ctx, time.Duration(longest)*time.Millisecond+time.Duration(w.rng.Int64N(int64(lateWithin))))
 		h.sweep()
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -37,7 +37,7 @@ func runOperator(ctx context.Context, w *worker) error {
 			}
 			cancel()
 		}
-		w.sleep(ctx, changeEvery/2+time.Duration(w.rng.Int64N(int64(changeEvery))))
+		Sleep(ctx, changeEvery/2+time.Duration(w.rng.Int64N(int64(changeEvery))))
 	}
 	return nil
 }

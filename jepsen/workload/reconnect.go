@@ -134,21 +134,12 @@ func (w *worker) fencedStep(ctx context.Context, h *holder, resource *Resource, 
 			w.write(h, resource, held, n) // a late write; another client may hold the seat by now
 		}
 	case k == 4: // pause for longer than the lease lasts
-		w.sleep(ctx, callTimeout)
+		Sleep(ctx, callTimeout)
 		w.write(h, resource, held, n)
 	case k < 9:
 		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for the activity check
 	default:
 		w.write(h, resource, held, n)
-	}
-}
-
-func (w *worker) sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
 	}
 }
 

@@ -283,7 +283,7 @@ func runCrash(ctx context.Context, w *worker) error {
 		}
 		if w.control.Mode() == Load {
 			pauses := []time.Duration{0, 100 * time.Millisecond, time.Second, 3 * time.Second, 8 * time.Second}
-			w.sleep(ctx, pauses[w.rng.IntN(len(pauses))])
+			Sleep(ctx, pauses[w.rng.IntN(len(pauses))])
 		}
 	}
 	return nil

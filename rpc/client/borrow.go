@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
@@ -415,7 +416,7 @@ func (c *Client) KeepBorrowed(ctx context.Context, s *BorrowedSeat) error {
 		if e, _ := err.(*Error); e != nil && e.Final || offline.CodeOf(err) != "" {
 			return err
 		}
-		if sleep(ctx, max(s.term()/10, 100*time.Millisecond)) != nil {
+		if sleep.For(ctx, max(s.term()/10, 100*time.Millisecond)) != nil {
 			return nil
 		}
 	}

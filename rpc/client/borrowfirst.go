@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
@@ -210,7 +211,7 @@ func (c *Client) checkIfDue(ctx context.Context, seat *BorrowedSeat) error {
 func (s *Session) keepBorrowed(ctx context.Context, h *leaseRecord) {
 	seat := h.borrowed
 	refused := inBackground(func() {
-		if sleep(ctx, min(seat.term()/10, seat.Remaining()/2)) == nil && ctx.Err() == nil {
+		if sleep.For(ctx, min(seat.term()/10, seat.Remaining()/2)) == nil {
 			_ = s.c.KeepBorrowed(ctx, seat)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -161,7 +162,7 @@ func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit tim
 			return context.DeadlineExceeded
 		}
 	}
-	return sleep(ctx, d)
+	return sleep.For(ctx, d)
 }
 
 // forwardKey is the metadata key that asks a follower to forward the request to the leader.
@@ -325,15 +326,3 @@ func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Ca
 
 // reasonIs reports whether err is an *Error with the given reason.
 func reasonIs(err error, reason lease.Reason) bool { return err != nil && ReasonOf(err) == reason }
-
-// sleep waits until d has passed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -124,7 +125,7 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 			}
 		}
 		left = max(until.Sub(s.c.now()), 0)
-		if sleep(ctx, min(backoffWithHint(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
+		if sleep.For(ctx, min(backoffWithHint(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
 			return nil, nil, s.abortCheckout(ctx, w, e)
 		}
 	}
@@ -190,7 +191,7 @@ func (s *Session) awaitOpening(ctx context.Context) bool {
 		doubt = false // a closed session gets no new ID, so stop retrying
 	}
 	s.mu.Unlock()
-	return doubt && sleep(ctx, lateOpenPause) == nil
+	return doubt && sleep.For(ctx, lateOpenPause) == nil
 }
 
 // releaseOrphans checks in orphaned leases, which the cluster lists for the session but the application does not hold.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
@@ -158,7 +159,7 @@ func (l *Lease) attempt(ctx context.Context, h *leaseRecord, item Item) {
 		s.mu.Unlock()
 		return
 	}
-	_ = sleep(ctx, reacquirePause+time.Duration(s.c.jitter()*float64(reacquirePause)))
+	_ = sleep.For(ctx, reacquirePause+time.Duration(s.c.jitter()*float64(reacquirePause)))
 }
 
 // abandonAttempt cancels the lease's background checkout, if there is one. The caller must hold mu.

@@ -27,12 +27,3 @@ func WaitFor(ctx context.Context, what string, bound time.Duration, check func(c
 		}
 	}
 }
-
-// Pause waits for the given time. It returns false as soon as ctx is canceled.
-func Pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}

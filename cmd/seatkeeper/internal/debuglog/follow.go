@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -62,19 +63,10 @@ func Follow(ctx context.Context, cfg FollowConfig) error {
 		if f.pause > minRetry { // one failure is usual when the leader changes or the mirror starts
 			f.setProblem(fmt.Sprintf("cannot follow the debug log %s: %v", cfg.Path, err))
 		}
-		if err := sleep(ctx, f.pause); err != nil {
+		if err := sleep.For(ctx, f.pause); err != nil {
 			return err
 		}
 		f.pause = min(2*f.pause, maxRetry)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 

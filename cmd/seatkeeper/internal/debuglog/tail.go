@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"os"
+
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 )
 
 // markSize is how many bytes are compared to notice that a file was truncated, and to recognize its copy.
@@ -77,7 +79,7 @@ func (t *tail) await(p []byte) (int, error) {
 		if err := f.idle(); err != nil {
 			return 0, err
 		}
-		if err := sleep(f.ctx, pollInterval); err != nil {
+		if err := sleep.For(f.ctx, pollInterval); err != nil {
 			return 0, err
 		}
 		// The server writes to a renamed file until it opens the new one.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -56,7 +56,7 @@ func newElection(c *controller) *election {
 func (e *election) run(ctx context.Context, work func(context.Context)) {
 	e.log.Info("joined the leader election", "identity", e.self)
 	defer e.release(context.WithoutCancel(ctx))
-	for logged := ""; ctx.Err() == nil; cli.Pause(ctx, electionInterval) {
+	for logged := ""; ctx.Err() == nil; sleep.For(ctx, electionInterval) {
 		begun := time.Now()
 		elected, err := e.campaign(ctx)
 		if elected {
@@ -90,7 +90,7 @@ func (e *election) lead(ctx context.Context, renewed time.Time, work func(contex
 	deadline := time.AfterFunc(time.Until(renewed.Add(renewDeadline)), endTerm)
 	defer deadline.Stop()
 	working.Go(func() { work(term) })
-	for cli.Pause(term, electionInterval) {
+	for sleep.For(term, electionInterval) == nil {
 		begun, elected := time.Now(), false
 		if elected, err = e.campaign(term); elected {
 			deadline.Reset(time.Until(begun.Add(renewDeadline)))

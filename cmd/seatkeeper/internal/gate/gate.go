@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -123,7 +123,7 @@ func (g *gate) run(ctx context.Context) {
 			pause = pollInterval
 			continue
 		}
-		cli.Pause(ctx, pause)
+		sleep.For(ctx, pause)
 		pause = min(2*pause, maxBackoff)
 	}
 }

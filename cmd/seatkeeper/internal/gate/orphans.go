@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -82,7 +83,7 @@ func (f orphanFinder) cancel(ctx context.Context, orphans []*pb.Booking) error {
 func (c *controller) sweep(ctx context.Context) {
 	finder := orphanFinder{c.kube, c.queue, c.name, c.tenant}
 	warned := map[string]bool{}
-	for cli.Pause(ctx, sweepInterval) {
+	for sleep.For(ctx, sweepInterval) == nil {
 		byNamespace, _ := finder.bookings(ctx) // the gates of the listed namespaces report a failure of Seatkeeper
 		for namespace, bookings := range byNamespace {
 			if slices.Contains(c.namespaces, namespace) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -54,7 +55,7 @@ func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingH
 			queued = true
 			report(e.Position)
 		} else {
-			cli.Pause(ctx, min(retryPause, time.Until(until)))
+			sleep.For(ctx, min(retryPause, time.Until(until)))
 		}
 		left := max(0, time.Until(until))
 		if req.WaitMs = uint32(min(left, WaitPoll).Milliseconds()); left <= WaitPoll {

@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -41,7 +42,7 @@ func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.Check
 			continue
 		}
 		if e != nil && e.Reason == lease.MaxReached && !e.Final && ctx.Err() == nil && left > 0 { // a request that exceeds a cap was not queued
-			cli.Pause(ctx, min(time.Second, time.Until(until)))
+			sleep.For(ctx, min(time.Second, time.Until(until)))
 			continue
 		}
 		if ctx.Err() != nil && !kept {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -98,7 +99,7 @@ func (h *heldSeats) openSession(ctx context.Context) (*client.Session, error) {
 		OnStateChange:   h.leaseChanged,
 		Reacquire:       !h.spec.TermOnLoss,
 	}
-	for until := time.Now().Add(max(stateLockWait, h.spec.Wait)); ; cli.Pause(ctx, 20*time.Millisecond) {
+	for until := time.Now().Add(max(stateLockWait, h.spec.Wait)); ; sleep.For(ctx, 20*time.Millisecond) {
 		session, err := h.client.OpenSession(ctx, cfg)
 		if !errors.Is(err, client.ErrStateInUse) {
 			return session, err

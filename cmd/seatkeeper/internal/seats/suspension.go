@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -31,7 +31,7 @@ func watchSuspensions(ctx context.Context, clock func() client.Instant) *suspens
 	now := clock()
 	w := &suspensionWatch{clock: clock, last: now, resumedUntil: now}
 	go func() {
-		for ; ctx.Err() == nil; cli.Pause(ctx, suspensionTick) {
+		for ; ctx.Err() == nil; sleep.For(ctx, suspensionTick) {
 			w.justResumed()
 		}
 	}()

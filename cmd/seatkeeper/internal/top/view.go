@@ -185,7 +185,7 @@ func (m *Model) head() []string {
 	if reached < len(st.Nodes) {
 		nodes = topWarn.Render(nodes)
 	}
-	lines := []string{fmt.Sprintf("%s  leader %s  %s  %s  epoch %d  index %d", topBold.Render("seatkeeper"), leader, nodes, countOf(int(st.Leases), "lease"), st.Epoch, st.RaftIndex)}
+	lines := []string{fmt.Sprintf("%s  leader %s  %s  %s  epoch %d  index %d", topBold.Render("seatkeeper"), leader, nodes, cli.Plural(st.Leases, "lease"), st.Epoch, st.RaftIndex)}
 	switch {
 	case m.lastErr != "":
 		lines = append(lines, m.wrapped(topBad, fmt.Sprintf("last updated at %s, %s ago; refresh failed: %s", m.seen.Format(time.TimeOnly), age(m.seen), m.lastErr))...)
@@ -199,13 +199,6 @@ func (m *Model) head() []string {
 }
 
 func age(t time.Time) string { return time.Since(t).Round(time.Second).String() }
-
-func countOf(n int, word string) string {
-	if n != 1 {
-		word += "s"
-	}
-	return fmt.Sprintf("%d %s", n, word)
-}
 
 // The wrapped method breaks an important message into lines that fit the screen, so that no text is cut off.
 func (m *Model) wrapped(style lipgloss.Style, text string) []string {
@@ -388,7 +381,7 @@ func (m *Model) footer() []string {
 	switch {
 	case m.confirming != nil:
 		l := m.confirming
-		question := fmt.Sprintf("Revoke %s (%s) from %s?", cli.Printable(l.Feature), countOf(int(l.Count), "seat"), holderOf(l)) + m.sharing(l)
+		question := fmt.Sprintf("Revoke %s (%s) from %s?", cli.Printable(l.Feature), cli.Plural(l.Count, "seat"), holderOf(l)) + m.sharing(l)
 		if view.StaysLent(l) {
 			question += " The seat " + view.InUseUntil(l) + "."
 		}
