@@ -209,12 +209,12 @@ func Records() map[string][2]any {
 	g.N, s.Last.Kind = uint8(len(g.Members)), lease.DoneCheckIn
 	st2, h2 := fromHeader(headerRecord(st, h).GetHeader())
 	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion // these fields are read from the ledger
-	g2, _ := fromGroup(groupRecord(1, &g).GetGroup())
+	g2, _ := fromGroup(new(groupMessage).of(1, &g).GetGroup())
 	return map[string][2]any{
 		"header": {h, h2}, "status": {st, st2}, "pool": {p, fromPool(poolRecord(1, &p).GetPool())},
-		"session": {s, fromSessionRecord(sessionRecord(1, &s).GetSession())}, "charge": {g, g2},
+		"session": {s, fromSessionRecord(new(sessionMessage).of(1, &s).GetSession())}, "charge": {g, g2},
 		"draw":  {d, fromDraw(drawRecord(1, &d).GetDraw())},
-		"lease": {l, fromLeaseRecord(leaseRecord(1, &l).GetLease())}, "pin": {pin, fromPin(pinRecord(&pin).GetPin())},
+		"lease": {l, fromLeaseRecord(new(leaseMessage).of(1, &l).GetLease())}, "pin": {pin, fromPin(pinRecord(&pin).GetPin())},
 		"borrow key": {key, fromBorrowKey(borrowKeyRecord(&key).GetBorrowKey())}, "overdrawn": {over, fromOverdrawn(overdrawnRecord(&over).GetOverdrawn())},
 		"place": {place, fromPlace(placeRecord(1, &place).GetPlace())}, "booking": {booking, fromBooking(bookingRecord(1, &booking).GetBooking())},
 		"fence":        {fence, fromFence(fenceRecord(fence).GetFence())},

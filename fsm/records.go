@@ -96,10 +96,6 @@ func fromPool(x *logv1.PoolRecord) lease.PoolRecord {
 	}
 }
 
-func sessionRecord(slot uint32, s *lease.SessionRecord) *logv1.SnapshotRecord {
-	return new(sessionMessage).of(slot, s)
-}
-
 // sessionMessage, groupMessage and leaseMessage are reusable buffers for encoding snapshot records. Reuse matters
 // because a snapshot can contain millions of these records. The record returned by the "of" method is valid only until
 // the next call.
@@ -153,10 +149,6 @@ func fromSessionRecord(x *logv1.SessionRecord) lease.SessionRecord {
 	return s
 }
 
-func groupRecord(slot uint32, g *lease.ChargeRecord) *logv1.SnapshotRecord {
-	return new(groupMessage).of(slot, g)
-}
-
 type groupMessage struct {
 	record logv1.SnapshotRecord
 	kind   logv1.SnapshotRecord_Group
@@ -183,10 +175,6 @@ func fromGroup(x *logv1.GroupRecord) (lease.ChargeRecord, error) {
 	}
 	copy(g.Members[:], x.Members)
 	return g, nil
-}
-
-func leaseRecord(slot uint32, l *lease.LeaseRecord) *logv1.SnapshotRecord {
-	return new(leaseMessage).of(slot, l)
 }
 
 type leaseMessage struct {

@@ -78,7 +78,6 @@ const (
 
 	KindPolicy        = "apply_policy"
 	KindLeave         = "leave"
-	KindDequeue       = "dequeue"
 	KindBook          = "make_booking"
 	KindHold          = "hold_booking"
 	KindCancel        = "cancel_booking"

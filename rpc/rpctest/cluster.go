@@ -15,16 +15,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // Cluster is a single node that is always the leader. It does not support pipelines or waiting checkouts.
 type Cluster struct {
-	// SignerKey is a private key for signing licenses that the node accepts.
-	SignerKey string
-	Metrics   *prometheus.Registry
+	Metrics *prometheus.Registry
 
 	t        *testing.T
 	node     *node
@@ -33,12 +30,8 @@ type Cluster struct {
 
 // Start starts a cluster that runs until the test ends.
 func Start(t *testing.T) *Cluster {
-	signer, verifier, err := license.GenerateKey("site")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &Cluster{signer, prometheus.NewRegistry(), t, &node{started: time.Now(), ledger: lease.NewLedger()}, bufconn.Listen(1 << 16)}
-	server, err := rpc.New(rpc.Config{Node: c.node, TrustedKeys: []string{verifier}, Registerer: c.Metrics, Gatherer: c.Metrics})
+	c := &Cluster{prometheus.NewRegistry(), t, &node{started: time.Now(), ledger: lease.NewLedger()}, bufconn.Listen(1 << 16)}
+	server, err := rpc.New(rpc.Config{Node: c.node, Registerer: c.Metrics, Gatherer: c.Metrics})
 	if err != nil {
 		t.Fatal(err)
 	}
