@@ -7,18 +7,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func (w *world) setRules(rules ...lease.Rule) {
-	w.t.Helper()
-	w.must(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: rules}})
-}
-
 func ruleForAnn(kind lease.RuleKind, feature string, seats int) lease.Rule {
 	return lease.Rule{Kind: kind, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: seats}
 }
 
 func TestOneRequestCannotAddItsReservationToItsCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
-	w.setRules(ruleForAnn(lease.RuleReserve, "cad", 2), ruleForAnn(lease.RuleMax, "cad", 3))
+	w.policy(ruleForAnn(lease.RuleReserve, "cad", 2), ruleForAnn(lease.RuleMax, "cad", 3))
 	w.mustRefuse(lease.MaxReached, asUser(checkout(1, "cad", 5), "ann", "ws"))
 	w.must(asUser(checkout(2, "cad", 1), "ann", "ws"))
 	w.mustRefuse(lease.MaxReached, asUser(checkout(3, "cad", 3), "ann", "ws"))
@@ -34,7 +29,7 @@ func tokenFeature(name string, cost int) lease.Entitlement {
 
 func TestTokenCapIsReportedBeforeSeatShortage(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
-	w.setRules(ruleForAnn(lease.RuleMax, "units", 1))
+	w.policy(ruleForAnn(lease.RuleMax, "units", 1))
 	w.must(asUser(checkout(1, "sim", 1), "ann", "ws"))
 	w.must(checkout(2, "sim", 1))
 	w.mustRefuse(lease.MaxReached, asUser(checkout(3, "sim", 1), "ann", "ws"))
@@ -63,7 +58,7 @@ func TestJobStepWaitingForBookedTokensDoesNotBlockOthers(t *testing.T) {
 func TestRequestLargerThanACapIsRefusedInsteadOfQueued(t *testing.T) {
 	for _, first := range []string{"sim", "units"} {
 		w := newWorld(t, feature("units", 9), tokenFeature("sim", 1))
-		w.setRules(lease.Rule{Kind: lease.RuleMax, Feature: first, Per: lease.SubjectHost, Seats: 2}, ruleForAnn(lease.RuleMax, "units", 1))
+		w.policy(lease.Rule{Kind: lease.RuleMax, Feature: first, Per: lease.SubjectHost, Seats: 2}, ruleForAnn(lease.RuleMax, "units", 1))
 		w.must(checkout(1, "sim", 1))
 		w.mustRefuse(lease.MaxReached, queued(asUser(checkout(2, "sim", 2), "ann", "ws")))
 		w.must(checkout(3, "sim", 1))
@@ -72,7 +67,7 @@ func TestRequestLargerThanACapIsRefusedInsteadOfQueued(t *testing.T) {
 
 func TestOwnersOfAReservationAreServedInOrderAcrossVersions(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), inVersion(feature("cad", 2), "2027.0"))
-	w.setRules(ruleForAnn(lease.RuleReserve, "cad", 1), ruleForAnn(lease.RuleMax, "cad", 1))
+	w.policy(ruleForAnn(lease.RuleReserve, "cad", 1), ruleForAnn(lease.RuleMax, "cad", 1))
 	job := booking("job", lease.Item{Feature: "cad", Count: 1})
 	job.Only.User = "ann"
 	w.must(job)

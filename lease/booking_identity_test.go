@@ -101,7 +101,7 @@ func TestVerifiedUserIsNotReplacedByTheJobsUserAfterWaiting(t *testing.T) {
 	step.UserVerified = true
 	step.Wait = time.Minute
 	w.mustRefuse(lease.InQueue, step)
-	w.Ledger = w.saveBackup()
+	w.Ledger = w.backup()
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 bob@desk/wing]")
 }
@@ -122,7 +122,7 @@ func TestABorrowedSeatKeepsItsJobInARestore(t *testing.T) {
 	w := newWorld(t, borrowable("cad", 2, 168))
 	w.must(newBorrowKey("a"))
 	w.policy(rule(lease.RuleInclude, "cad", user("ann"), 0))
-	backup := w.saveBackup()
+	backup := w.backup()
 	w.must(jobBooking("job", annsJob, 1))
 	w.must(jobStep(1, "app", "pod", "cad", 1))
 	w.must(lease.Borrow{Session: session(1), Item: seatOf("cad"), For: day})

@@ -16,11 +16,6 @@ func waitingJob(id string, features ...string) lease.HoldBooking {
 	return c
 }
 
-func inJob(id string, c lease.Checkout) lease.Checkout {
-	c.Booking = id
-	return c
-}
-
 // wantBookings checks the concatenated IDs of all bookings.
 func (w *world) wantBookings(want string) {
 	w.t.Helper()
@@ -135,7 +130,7 @@ func TestSeatsStayBookedBetweenTheStepsOfAJob(t *testing.T) {
 		w.must(waitingJob("a", "cad"))
 		w.mustRefuse(lease.InQueue, waitingJob("b", "cad"))
 		for n := byte(1); n <= 3; n++ {
-			w.must(inJob("a", withItem(asUser(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1))) // mesh is not booked
+			w.must(withBooking(withItem(asUser(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1), "a")) // mesh is not booked
 			w.equal("used", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 			w.equal("leases to revoke", len(w.LeasesToTakeBack("", "a")), 1)
 			w.must(lease.CheckIn{Session: session(n), Close: true})

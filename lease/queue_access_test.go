@@ -6,12 +6,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ofVersion returns a license entry with another version.
-func ofVersion(e lease.Entitlement, version string) lease.Entitlement {
-	e.Version = version
-	return e
-}
-
 func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
 	const newer = "cad:VERSION=2027.0"
 	rules := map[string]lease.Rule{
@@ -26,7 +20,7 @@ func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
 	for kind, r := range rules {
 		for name, waiter := range waiters {
 			t.Run(kind+"/"+name, func(t *testing.T) {
-				w := newWorld(t, feature("cad", 1), ofVersion(feature("cad", 1), "2027.0"))
+				w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
 				w.policy(r)
 				w.must(checkoutBy(1, "carl", "cad", 1))
 				w.mustRefuse(lease.InQueue, waiter)
@@ -53,7 +47,7 @@ func TestWaiterDoesNotClaimAnotherVendorsForbiddenPool(t *testing.T) {
 }
 
 func TestAWaiterClaimsAPoolOnlyWhileItsCapThereHasRoom(t *testing.T) {
-	w := newWorld(t, feature("cad", 1), ofVersion(feature("cad", 3), "2027.0"), feature("mesh", 1))
+	w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 3), "2027.0"), feature("mesh", 1))
 	w.policy(rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1))
 	w.must(withItem(checkoutBy(1, "carl", "cad", 1), "mesh", 1))
 	w.must(checkoutBy(2, "ann", "cad", 1))
@@ -64,7 +58,7 @@ func TestAWaiterClaimsAPoolOnlyWhileItsCapThereHasRoom(t *testing.T) {
 }
 
 func TestWaiterAtAPoolsSessionLimitDoesNotClaimThatPool(t *testing.T) {
-	limited := ofVersion(shared("cad", 2, 1), "2027.0")
+	limited := inVersion(shared("cad", 2, 1), "2027.0")
 	limited.Share.Total = 1
 	w := newWorld(t, feature("cad", 1), limited)
 	w.must(checkoutBy(1, "carl", "cad", 1))
@@ -78,7 +72,7 @@ func TestWaiterAtAPoolsSessionLimitDoesNotClaimThatPool(t *testing.T) {
 
 func TestWaiterDoesNotClaimLicenseTokensThatItMayNotSpend(t *testing.T) {
 	const newer = "units:VERSION=2027.0"
-	w := newWorld(t, feature("units", 2), ofVersion(feature("units", 2), "2027.0"), tokenPriced("draft", 2))
+	w := newWorld(t, feature("units", 2), inVersion(feature("units", 2), "2027.0"), tokenPriced("draft", 2))
 	w.policy(rule(lease.RuleExclude, newer, user("ann"), 0))
 	w.must(checkoutBy(1, "carl", "draft", 1))
 	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "draft", 1)))
@@ -86,7 +80,7 @@ func TestWaiterDoesNotClaimLicenseTokensThatItMayNotSpend(t *testing.T) {
 }
 
 func TestWaiterDoesNotClaimLicenseTokensForAForbiddenPool(t *testing.T) {
-	w := newWorld(t, feature("units", 2), feature("cad", 1), ofVersion(tokenPriced("cad", 2), "2027.0"))
+	w := newWorld(t, feature("units", 2), feature("cad", 1), inVersion(tokenPriced("cad", 2), "2027.0"))
 	w.policy(rule(lease.RuleExclude, "cad:VERSION=2027.0", user("ann"), 0))
 	w.must(checkoutBy(1, "carl", "cad", 1))
 	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "cad", 1)))
@@ -94,7 +88,7 @@ func TestWaiterDoesNotClaimLicenseTokensForAForbiddenPool(t *testing.T) {
 }
 
 func TestAWaiterClaimsLicenseTokensOnceForSeveralPools(t *testing.T) {
-	w := newWorld(t, feature("units", 4), tokenPriced("cad", 2), ofVersion(tokenPriced("cad", 2), "2027.0"), feature("mesh", 1))
+	w := newWorld(t, feature("units", 4), tokenPriced("cad", 2), inVersion(tokenPriced("cad", 2), "2027.0"), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "mesh", 1)))
 	w.must(checkout(3, "units", 2))
@@ -106,7 +100,7 @@ func TestAPoolThatAWaiterMayNotUseDoesNotMakeItServable(t *testing.T) {
 	for _, kind := range []lease.RuleKind{lease.RuleExclude, lease.RuleMax} {
 		lingering := feature("cad", 1)
 		lingering.LingerMin = day
-		w := newWorld(t, lingering, ofVersion(feature("cad", 1), "2027.0"), feature("mesh", 1))
+		w := newWorld(t, lingering, inVersion(feature("cad", 1), "2027.0"), feature("mesh", 1))
 		w.policy(rule(kind, "cad:VERSION=2027.0", user("ann"), 0))
 		w.must(checkoutBy(1, "carl", "cad", 1))
 		w.must(lease.CheckIn{Session: session(1)})

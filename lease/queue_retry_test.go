@@ -12,7 +12,7 @@ import (
 
 // The first item takes the license tokens that the second needs, until a seat that costs nothing becomes free.
 func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
-	w := newWorld(t, feature("units", 4), feature("cad", 1), ofVersion(tokenPriced("cad", 2), "2027.0"), tokenPriced("draft", 2))
+	w := newWorld(t, feature("units", 4), feature("cad", 1), inVersion(tokenPriced("cad", 2), "2027.0"), tokenPriced("draft", 2))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "units", 2))
 	w.wantQueuedAt(1, waiting(withItem(checkout(3, "cad", 1), "draft", 1)))
@@ -117,7 +117,7 @@ func backlogWorld(t *testing.T) (*world, lease.Command) {
 	w := newWorld(t)
 	var lines []lease.Entitlement
 	for i := range 200 {
-		lines = append(lines, ofVersion(feature("cad", 1), fmt.Sprint(1+i)))
+		lines = append(lines, inVersion(feature("cad", 1), fmt.Sprint(1+i)))
 	}
 	w.must(install("default", "L", lines...))
 	for n := range 200 {
@@ -177,7 +177,7 @@ func TestOneTenantsBacklogDoesNotAffectAnother(t *testing.T) {
 }
 
 func TestWaitersOfLogVersion5AreServedAfterTheUpgrade(t *testing.T) {
-	w := newWorld(t, feature("cad", 1), ofVersion(feature("cad", 1), "2027.0"))
+	w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)
 	}

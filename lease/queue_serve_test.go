@@ -84,8 +84,8 @@ func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 }
 
 // A client does not yet know about a seat that the queue has offered to it. Checking in another lease, successfully or
-// not, therefore does not accept the offer, which still expires after one TTL.
-func TestACheckInOfAnotherLeaseDoesNotCollectAnOffer(t *testing.T) {
+// not, therefore does not accept the offer, and neither does a batched heartbeat. The offer still expires after one TTL.
+func TestCheckInAndBatchedHeartbeatDoNotCollectAnOffer(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		cmd  func(held lease.Ref) lease.CheckIn

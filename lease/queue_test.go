@@ -211,19 +211,6 @@ func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
 	w.wantHolders("cad", 3)
 }
 
-func TestBatchedHeartbeatDoesNotCollectAnOffer(t *testing.T) {
-	w := newWorld(t, feature("cad", 1))
-	w.must(checkout(1, "cad", 1))
-	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
-	w.must(lease.CheckIn{Session: session(1)})
-	ref := session(2)
-	r := w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: ref.ID, Digest: ref.Digest, Incarnation: 1}}})
-	w.equal("news", r.Renewed[0].News, true)
-	w.wait(120 * time.Second)
-	w.expireDue()
-	w.wantHolders("cad")
-}
-
 func TestLeaveCloseAndNonWaitingRetryRemoveAQueueEntry(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))

@@ -7,13 +7,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func (w *world) saveBackup() *lease.Ledger {
-	w.t.Helper()
-	backup, err := reloaded(w.Ledger)
-	w.equal("error of the backup", err, error(nil))
-	return backup
-}
-
 // restoreBackup restores a backup to the cluster that saved it.
 func (w *world) restoreBackup(backup *lease.Ledger) {
 	w.t.Helper()
@@ -27,7 +20,7 @@ func TestARestoreKeepsAShrunkBookingSmall(t *testing.T) {
 	w := newWorld(t, feature("cad", 8))
 	w.must(booking("big", lease.Item{Feature: "cad", Count: 8}))
 	w.must(withBooking(checkout(1, "cad", 1), "big"))
-	backup := w.saveBackup()
+	backup := w.backup()
 	w.must(lease.HoldBooking{MakeBooking: booking("big", lease.Item{Feature: "cad", Count: 2}), Shrink: true})
 	w.must(booking("next", lease.Item{Feature: "cad", Count: 6}))
 	w.restoreBackup(backup)
@@ -43,7 +36,7 @@ func TestARestoreKeepsABookingInThePoolThatItMovedTo(t *testing.T) {
 	newer.Version = "2027.0"
 	w := newWorld(t, feature("cad", 2), newer)
 	w.must(booking("moved", lease.Item{Feature: "cad", Count: 2}))
-	backup := w.saveBackup()
+	backup := w.backup()
 	w.replaceLicense(feature("cad", 1), newer)
 	w.equal("version after the license change", w.ListBookings("", 1)[0].Lines[0].Version, "2027.0")
 	w.restoreBackup(backup)
@@ -53,7 +46,7 @@ func TestARestoreKeepsABookingInThePoolThatItMovedTo(t *testing.T) {
 func TestARestoreKeepsWhenABookingWasLastUsed(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(jobBooking("job", annsJob, 1))
-	backup := w.saveBackup()
+	backup := w.backup()
 	w.wait(lease.UnusedBookingLimit)
 	w.must(withBooking(checkout(1, "cad", 1), "job"))
 	w.must(lease.CheckIn{Session: session(1)})
@@ -66,7 +59,7 @@ func TestARestoreForgetsASessionWhoseIDWasUsedAgain(t *testing.T) {
 		w := newWorld(t, feature("cad", 2))
 		w.must(numbered(checkoutBy(1, "ann", "cad", 1), 1))
 		w.must(lease.CheckIn{Session: numberedSession(1, 2), Close: closes})
-		backup := w.saveBackup()
+		backup := w.backup()
 		w.wait(time.Hour)
 		w.expireDue()
 		again := numbered(checkoutBy(1, "bob", "cad", 1), 1)

@@ -163,44 +163,30 @@ func TestLeaseLostInAnOutageRecoversIfTheClusterStillHoldsIt(t *testing.T) {
 	})
 }
 
-func TestFirstValidityCheckAfterSystemSuspendDetectsExpiry(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newFake(t, "a:1")
-		clock := &bubbleClock{start: time.Now()}
-		cfg := f.config("a:1")
-		cfg.Clock = clock.now
-		_, s := f.open(t, cfg, SessionConfig{})
-		l := mustCheckout(t, s, "cad")
-		clock.suspend(3 * time.Minute) // timers do not advance during a suspend
-		if l.Valid() {
-			t.Error("valid after sleeping past the deadline")
-		}
-		synctest.Wait()
-		if f.count("renew") == 0 {
-			t.Error("no heartbeat at once after waking up")
-		}
-	})
-}
-
-func TestLeaseRecoversWithOneHeartbeatAfterTheClockJumpsForward(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newFake(t, "a:1")
-		clock := &bubbleClock{start: time.Now()}
-		cfg := f.config("a:1")
-		cfg.Clock = clock.now
-		_, s := f.open(t, cfg, SessionConfig{})
-		l := mustCheckout(t, s, "cad")
-		token := l.Token()
-		clock.suspend(24 * time.Hour) // only the client's clock jumps
-		if l.Valid() {
-			t.Error("the lease is valid although another client may have the seat")
-		}
-		synctest.Wait()
-		wantState(t, l, Active)
-		if n := f.count("renew"); n != 1 || l.Token() != token {
-			t.Errorf("%d heartbeats, token %d, want one and %d", n, l.Token(), token)
-		}
-	})
+// Timers do not advance during a system suspend, so the first validity check must notice that the deadline has passed.
+func TestLeaseRecoversWithOneHeartbeatAfterASuspendOrClockJump(t *testing.T) {
+	for _, jump := range []time.Duration{3 * time.Minute, 24 * time.Hour} {
+		t.Run(jump.String(), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				f := newFake(t, "a:1")
+				clock := &bubbleClock{start: time.Now()}
+				cfg := f.config("a:1")
+				cfg.Clock = clock.now
+				_, s := f.open(t, cfg, SessionConfig{})
+				l := mustCheckout(t, s, "cad")
+				token := l.Token()
+				clock.suspend(jump) // only the client's clock jumps
+				if l.Valid() {
+					t.Error("the lease is valid although another client may have the seat")
+				}
+				synctest.Wait()
+				wantState(t, l, Active)
+				if n := f.count("renew"); n != 1 || l.Token() != token {
+					t.Errorf("%d heartbeats, token %d, want one and %d", n, l.Token(), token)
+				}
+			})
+		})
+	}
 }
 
 func TestSystemSuspendTriggersAHeartbeatWithoutAValidityCheck(t *testing.T) {
