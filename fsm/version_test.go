@@ -171,17 +171,21 @@ func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 		t.Error("the rejected snapshot changed the old state")
 	}
 
-	if fsm.LatestVersion > 1 {
-		return // this build can read a backup of log version 2
+	if _, backup := backupOf(t, f); backup.LogVersion != 2 {
+		t.Errorf("the backup has log version %d", backup.LogVersion)
 	}
+	const next = fsm.LatestVersion + 1
+	future, _ := fsmRaisedToVersion2(t, next)
+	raiseVersion(t, future, next)
 	var file bytes.Buffer
-	if _, err := f.Backup("n1", "next", time.Unix(0, 0)).WriteTo(&file); err != nil {
+	if _, err := future.Backup("n1", "next", time.Unix(0, 0)).WriteTo(&file); err != nil {
 		t.Fatal(err)
 	}
+	want := fmt.Sprintf("the backup needs log version %d, but this build supports only up to %d", next, fsm.LatestVersion)
 	for name, read := range map[string]func(io.Reader) (*fsm.Backup, error){"ReadBackup": fsm.ReadBackup, "CheckBackup": fsm.CheckBackup} {
 		_, err := read(bytes.NewReader(file.Bytes()))
-		if newer := (*fsm.NewerError)(nil); !errors.As(err, &newer) || !strings.HasPrefix(err.Error(), "the backup needs log version 2, but this build supports only up to 1") {
-			t.Errorf("%s of a backup of log version 2: %v", name, err)
+		if newer := (*fsm.NewerError)(nil); !errors.As(err, &newer) || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s of a backup of log version %d: %v", name, next, err)
 		}
 	}
 }

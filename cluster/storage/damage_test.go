@@ -413,20 +413,37 @@ func TestWriteErrorDistinguishesAFullDiskFromAnIOError(t *testing.T) {
 	}
 }
 
+// fullDiskSink behaves like the Raft library's sink on a full disk. It cannot flush its files, and leaves them behind.
+type fullDiskSink struct{ raft.SnapshotSink }
+
+var errDiskFull = errors.New("no space left on device")
+
+func (fullDiskSink) Cancel() error { return errDiskFull }
+func (fullDiskSink) Close() error  { return errDiskFull }
+
 func TestFailedSnapshotLeavesNothingBehind(t *testing.T) {
-	s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
-	must(t, err)
-	defer s.Close()
-	_, trans := raft.NewInmemTransport("")
-	sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, trans)
-	must(t, err)
-	inner := sink.(*checkedSink).SnapshotSink.(*raft.FileSnapshotSink)
-	_, err = inner.Write(bytes.Repeat([]byte("x"), 1<<20))
-	must(t, err)
-	must(t, inner.Cancel())
-	must(t, sink.Cancel())
-	if left, _ := os.ReadDir(s.Snapshots.dir); len(left) > 0 {
-		t.Errorf("left over: %v", left)
+	for name, finish := range map[string]func(raft.SnapshotSink) error{"cancel": raft.SnapshotSink.Cancel, "close": raft.SnapshotSink.Close} {
+		t.Run(name, func(t *testing.T) {
+			s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
+			must(t, err)
+			defer s.Close()
+			_, trans := raft.NewInmemTransport("")
+			sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, trans)
+			must(t, err)
+			checked := sink.(*checkedSink)
+			defer checked.SnapshotSink.Cancel() // closes the library's file
+			checked.SnapshotSink = fullDiskSink{checked.SnapshotSink}
+			_, err = sink.Write(bytes.Repeat([]byte("x"), 1<<20))
+			must(t, err)
+			if err := finish(sink); !errors.Is(err, errDiskFull) {
+				t.Errorf("the error is %v, want %v", err, errDiskFull)
+			}
+			left, err := os.ReadDir(s.Snapshots.dir)
+			must(t, err)
+			if len(left) > 0 {
+				t.Errorf("left over: %v", left)
+			}
+		})
 	}
 }
 

@@ -148,3 +148,16 @@ func TestEveryMutantIsCompleteAndUniquelyNamed(t *testing.T) {
 		seen[m.Name] = true
 	}
 }
+
+func TestEveryMutantNamesACheckerThatRunsInItsScenario(t *testing.T) {
+	for _, m := range Mutants() {
+		r, err := checker.NewRun(checker.Test{Ruled: m.Scene.Ruled, Limits: checker.DefaultLimits()}, nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		report := checker.Judge(r, checker.Options{Only: []string{m.Checker}})
+		if report.Of(m.Checker) == nil {
+			t.Errorf("mutant %s: the checker %q does not run in the scenario %s", m.Name, m.Checker, m.Scene.Name)
+		}
+	}
+}

@@ -483,6 +483,11 @@ func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 		tk := d.ticket("a", wire.Asking, "hasty")
 		other := d.admit("a", wire.Asking, 1) // other clients are not delayed
 		leaveAll(other)
+		keep := d.ticket("a", wire.Keeping, "hasty")
+		if err := keep.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
+			t.Errorf("a heartbeat was delayed: %v, %v", time.Since(begin), err)
+		}
+		keep.Leave()
 		if err := tk.Enter(d.t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -495,11 +500,6 @@ func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 			t.Errorf("the next request was delayed too: %v, %v", time.Since(begin), err)
 		}
 		tk.Leave()
-		keep := d.ticket("a", wire.Keeping, "hasty")
-		if err := keep.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
-			t.Errorf("a heartbeat was delayed: %v, %v", time.Since(begin), err)
-		}
-		keep.Leave()
 	})
 }
 

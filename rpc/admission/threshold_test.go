@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,31 +65,40 @@ func TestRequestsWithinTheTenantLimitAreNeverRefused(t *testing.T) {
 	}
 }
 
-// A burst of 100 requests exceeds the tenant's limit of 60. At least 60 of them must be served.
-func TestBurstIsServedAtLeastUpToTheTenantLimit(t *testing.T) {
-	withGate(t, testLimits, func(d testGate) {
-		leaveAll(d.admit("quiet", wire.Asking, 1))
-		var all sync.WaitGroup
-		var mu sync.Mutex
-		served := 0
-		for i := range 100 {
-			all.Go(func() {
-				tk := d.ticket("busy", wire.Asking, fmt.Sprint("c", i))
-				if err := tk.Enter(d.t.Context()); err != nil {
-					return
-				}
-				d.sleep(5 * time.Millisecond)
-				tk.Leave()
-				mu.Lock()
-				served++
-				mu.Unlock()
-			})
-		}
-		all.Wait()
-		if served < testLimits.InFlight {
-			t.Errorf("%d of a hundred are served, want %d at least", served, testLimits.InFlight)
-		}
-	})
+// A burst exceeds the tenant's limit of 60. At least 60 requests must be served, and the requests that can neither run
+// nor wait in the queue must be refused.
+func TestBurstIsServedUpToTheTenantLimitAndRefusedBeyondItsQueue(t *testing.T) {
+	for _, burst := range []int{100, 300} {
+		withGate(t, testLimits, func(d testGate) {
+			leaveAll(d.admit("quiet", wire.Asking, 1))
+			var all sync.WaitGroup
+			var served, refused atomic.Int32
+			for i := range burst {
+				all.Go(func() {
+					tk := d.ticket("busy", wire.Asking, fmt.Sprint("c", i))
+					var refusal *lease.Refusal
+					switch err := tk.Enter(d.t.Context()); {
+					case err == nil:
+						d.sleep(5 * time.Millisecond)
+						tk.Leave()
+						served.Add(1)
+					case errors.As(err, &refusal) && refusal.Reason == lease.Overloaded:
+						refused.Add(1)
+					default:
+						t.Errorf("request %d failed with %v", i, err)
+					}
+				})
+			}
+			all.Wait()
+			if n := int(served.Load()); n < testLimits.InFlight {
+				t.Errorf("%d of %d requests are served, want at least %d", n, burst, testLimits.InFlight)
+			}
+			excess := burst - (1+queueFactor)*testLimits.InFlight
+			if n := int(refused.Load()); n < excess {
+				t.Errorf("%d of %d requests are refused, want at least %d", n, burst, excess)
+			}
+		})
+	}
 }
 
 // The per-client limit applies only while the whole tenant is at its limit.

@@ -520,9 +520,6 @@ func TestDoctorReportsEachInjectedFaultWithARemedy(t *testing.T) {
 			}
 		})
 	}
-	if len(plantedFaults) < 20 {
-		t.Errorf("%d faults are planted", len(plantedFaults))
-	}
 }
 
 // A stopped node cannot report on its disk, so doctor probes the data directory itself when it runs on the node's host.

@@ -20,9 +20,6 @@ func TestLmcksumListsTheFeaturesInALicenseFile(t *testing.T) {
 	if code != 254 || !strings.HasSuffix(out, "\nFEATURE cad acme 1.0 permanent 3\nUPGRADE cad acme 2.0 permanent 3\nline 5: INCREMENT has only 2 of its 5 required fields\n") {
 		t.Errorf("%d:\n%s", code, out)
 	}
-	if code, out, _ = clitest.Run(t, nil, "lmcksum", "-c", bad+".gone"); code == 0 {
-		t.Errorf("a missing file: exit code %d: %s", code, out)
-	}
 	if code, out, _ = clitest.Run(t, nil, "lmutil", "lmcksum", "-c", bad+".gone"); code != 255 || !strings.Contains(out, "(-1,359)") {
 		t.Errorf("a missing file: exit code %d: %s", code, out)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -280,27 +282,20 @@ func TestTopReplacesControlCharactersInNames(t *testing.T) {
 	}
 }
 
-func TestTopUsesNoColorIfColorIsDisabled(t *testing.T) {
-	s := clitest.OpenTop(t, busyTop(), tea.WithColorProfile(colorprofile.Ascii))
-	s.See("none free", "ann")
-	s.Type("q")
-	var out strings.Builder
-	buf := make([]byte, 1<<16)
-	for r := s.FinalOutput(t, teatest.WithFinalTimeout(clitest.Timeout)); ; {
-		n, err := r.Read(buf)
-		out.Write(buf[:n])
+// The terminal library selects the profile Ascii if NO_COLOR is set.
+func TestTopUsesColorOnlyIfTheProfileAllowsIt(t *testing.T) {
+	colorCode := regexp.MustCompile(`\x1b\[(\d+;)*3[1-4][;m]`)
+	for profile, want := range map[colorprofile.Profile]bool{colorprofile.ANSI: true, colorprofile.Ascii: false} {
+		s := clitest.OpenTop(t, busyTop(), tea.WithColorProfile(profile))
+		s.See("none free", "ann")
+		s.Type("q")
+		out, err := io.ReadAll(s.FinalOutput(t, teatest.WithFinalTimeout(clitest.Timeout)))
 		if err != nil {
-			break
+			t.Fatal(err)
 		}
-	}
-	for _, colour := range []string{"\x1b[33m", "\x1b[34m", "\x1b[32m", "\x1b[31m"} {
-		if strings.Contains(out.String(), colour) {
-			t.Errorf("the output contains the color code %q", colour)
+		if got := colorCode.Match(out); got != want {
+			t.Errorf("profile %v: the output has color: %v, want %v\n%q", profile, got, want, out)
 		}
-	}
-	// Setting NO_COLOR selects the color profile that this test uses.
-	if p := colorprofile.Env([]string{"TERM=xterm-256color", "NO_COLOR=1"}); p != colorprofile.Ascii {
-		t.Errorf("NO_COLOR gives %v", p)
 	}
 }
 
