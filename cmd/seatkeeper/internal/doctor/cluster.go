@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -350,6 +351,18 @@ func (d *Doctor) checkGossipKeys(nodes []*Visit) {
 	}
 	d.Fail("gossip/key", "", "the gossip keys differ: "+describeByValue(by),
 		"set the same gossip.key in every node's config and restart; if a key rotation is in progress, finish it (see docs/deploy/tls.md)")
+}
+
+// gossipKeyInUse returns the gossip key that this host's node encrypts with. gossipKeyInUse warns if the config file
+// still has a key from before a rotation.
+func (d *Doctor) gossipKeyInUse(configured [][]byte) []byte {
+	keys, rotated, _ := storage.GossipKeys(d.Server.DataDir, configured)
+	if !rotated {
+		return configured[0]
+	}
+	d.warn("gossip/key", "", d.Server.File+" still has the gossip key from before a rotation, so this node could not rejoin with an empty data directory",
+		"set gossip.key to the key that seatkeeper operator gossip rotate-key printed, and reload")
+	return keys[0]
 }
 
 // raftTimeoutOf returns a node's Raft timeout. Older releases do not report their Raft timeout, so doctor assumes the
