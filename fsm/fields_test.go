@@ -72,16 +72,16 @@ func (p fieldPath) proposedFrom(t *testing.T) uint32 {
 // that uses a new field must therefore be encoded as a new kind. The new kind may share the old message, as
 // install_licence_v2 does.
 func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
-	cameWith, next := map[string]uint32{}, uint32(fsm.FirstVersion)
-	for ; ; next++ {
-		text, err := os.ReadFile(fieldsFile(next))
+	cameWith := map[string]uint32{}
+	for version := uint32(fsm.FirstVersion); ; version++ {
+		text, err := os.ReadFile(fieldsFile(version))
 		if errors.Is(err, os.ErrNotExist) {
 			break
 		} else if err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
-			cameWith[strings.TrimSpace(line)] = next
+			cameWith[strings.TrimSpace(line)] = version
 		}
 	}
 	gone, unlisted := maps.Clone(cameWith), map[string]bool{}
@@ -89,7 +89,8 @@ func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
 		delete(gone, path.String())
 		version, listed := cameWith[path.String()]
 		if !listed {
-			version, unlisted[path.String()] = next, true
+			version = lastRecordedVersion + 1
+			unlisted[path.String()] = true
 		}
 		kind, since := path[0], uint32(fsm.FirstVersion)
 		if kind.Name() == "commands" && len(path) > 1 {
@@ -103,6 +104,6 @@ func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
 		t.Errorf("%q was changed or removed, but stored logs contain it", line)
 	}
 	if len(unlisted) > 0 && !t.Failed() {
-		t.Errorf("put the fields of log version %d into %s:\n%s", next, fieldsFile(next), strings.Join(slices.Sorted(maps.Keys(unlisted)), "\n"))
+		t.Errorf("add these fields to %s:\n%s", fieldsFile(lastRecordedVersion+1), strings.Join(slices.Sorted(maps.Keys(unlisted)), "\n"))
 	}
 }

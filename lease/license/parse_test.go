@@ -166,8 +166,9 @@ func TestParseErrorsReportTheirLineAndColumn(t *testing.T) {
 			if e.Line != tc.line || e.Column != tc.column {
 				t.Errorf("%v: want line %d, column %d", err, tc.line, tc.column)
 			}
-			if len(err.Error()) > 300 {
-				t.Errorf("message of %d bytes: %v", len(err.Error()), err)
+			// The message must not repeat long input. Its list of valid keys grows with the format.
+			if message, _, _ := strings.Cut(err.Error(), "valid keys:"); len(message) > 300 {
+				t.Errorf("message of %d bytes: %v", len(message), err)
 			}
 		})
 	}
