@@ -250,3 +250,24 @@ func TestExternalCheckoutIsCountedAgainstItsVendorsLicense(t *testing.T) {
 	s.report(s.listed(pool, "bob", "desk", ""))
 	s.equal("holders", s.leaseList(), "[cad:2027.0=1 bob@desk/mirror:old]")
 }
+
+// The newer lease has the lower table slot. Slots are shared by all tenants, so they must not decide.
+func TestExternalCheckoutIsMatchedToTheOldestLeaseOfItsUser(t *testing.T) {
+	s := newMirrorSite(t, cadPool(3))
+	s.must(checkoutBy(1, "bob", "cad", 1))
+	older := s.must(asUser(checkout(2, "cad", 1), "ann", "desk")).Leases[0]
+	s.must(lease.CheckIn{Session: session(1)})
+	s.must(asUser(checkout(3, "cad", 1), "ann", "desk"))
+	s.report(s.listed(cadPool(3), "ann", "desk", ""))
+
+	view := s.Freeze()
+	var matched []lease.ID
+	for _, h := range view.ExternalCheckouts {
+		for slot, l := range view.Leases {
+			if slot == h.Parts[0].Lease {
+				matched = append(matched, l.ID)
+			}
+		}
+	}
+	s.equal("matched leases", fmt.Sprint(matched), fmt.Sprint([]lease.ID{older.ID}))
+}

@@ -581,7 +581,7 @@ func (ld *Ledger) dropMirror(k mirrorKey) {
 	for _, slot := range ld.poolsOfMirror(k) {
 		changes = append(changes, ExternalChange{ExternalKey: ld.externalPoolAt(slot).ExternalKey, Presence: PoolRemoved})
 	}
-	if ld.applies(mirroredPoolsEndInOrder) {
+	if ld.applies(mirrorsIgnoreSlotOrder) {
 		slices.SortFunc(changes, func(a, b ExternalChange) int { return a.Compare(b.ExternalKey) })
 	}
 	ld.changePools(k, changes, false)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 )
@@ -39,7 +40,30 @@ func (ld *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []e
 }
 
 func (ld *Ledger) checkoutsIn(pool externalPoolSlot) []externalCheckoutSlot {
-	return slices.Sorted(maps.Values(ld.external.checkouts[pool]))
+	return ld.sortCheckouts(maps.Values(ld.external.checkouts[pool]))
+}
+
+// sortCheckouts orders the checkouts of a tenant by pool and ID. Their slots would depend on other tenants.
+func (ld *Ledger) sortCheckouts(checkouts iter.Seq[externalCheckoutSlot]) []externalCheckoutSlot {
+	if !ld.applies(mirrorsIgnoreSlotOrder) {
+		return slices.Sorted(checkouts)
+	}
+	return slices.SortedFunc(checkouts, func(x, y externalCheckoutSlot) int {
+		a, b := ld.externalCheckoutAt(x), ld.externalCheckoutAt(y)
+		if a.Pool == b.Pool {
+			return cmp.Compare(a.ID, b.ID)
+		}
+		p, q := ld.externalPoolAt(a.pool()), ld.externalPoolAt(b.pool())
+		return cmp.Or(cmp.Compare(p.Mirror, q.Mirror), p.ExternalKey.Compare(q.ExternalKey))
+	})
+}
+
+// sortMirroredLeases orders leases from oldest to newest. Their slots would depend on other tenants.
+func (ld *Ledger) sortMirroredLeases(leases iter.Seq[leaseSlot]) []leaseSlot {
+	if !ld.applies(mirrorsIgnoreSlotOrder) {
+		return slices.Sorted(leases)
+	}
+	return slices.SortedFunc(leases, func(x, y leaseSlot) int { return cmp.Compare(ld.leases.At(x).id(x), ld.leases.At(y).id(y)) })
 }
 
 // endCheckouts removes the checkouts that a change ends.
@@ -85,7 +109,7 @@ func (ld *Ledger) endExternalLease(slot leaseSlot) {
 
 // endJobLeases ends the leases that were created for a booked job, so that the next job need not wait for a report.
 func (ld *Ledger) endJobLeases(booking uint64) {
-	for _, slot := range slices.Sorted(maps.Keys(ld.external.jobLeases[booking])) {
+	for _, slot := range ld.sortMirroredLeases(maps.Keys(ld.external.jobLeases[booking])) {
 		ld.endExternalLease(slot)
 	}
 }
@@ -109,7 +133,7 @@ func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []exte
 		for _, slot := range checkouts {
 			isNew[slot] = true
 		}
-		for _, slot := range slices.Sorted(maps.Keys(ld.external.loose[m.key()])) {
+		for _, slot := range ld.sortCheckouts(maps.Keys(ld.external.loose[m.key()])) {
 			if h := ld.externalCheckoutAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && ld.externalPoolAt(h.pool()).Listed {
 				checkouts = append(checkouts, slot)
 			}

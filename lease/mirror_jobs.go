@@ -118,7 +118,7 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 			if ld.booking.booked(pool) > 0 {
 				booked[pool] = true
 			}
-			for _, lease := range slices.Sorted(ld.leaseIndex.inPool(pool)) {
+			for _, lease := range ld.sortMirroredLeases(ld.leaseIndex.inPool(pool)) {
 				if l := ld.leases.At(lease); int(l.Count) > ld.external.confirmed[lease] {
 					x := &job{lease: lease, pool: pool, left: int(l.Count) - ld.external.confirmed[lease], item: Item{Version: ld.requestedVersion(lease)}}
 					add(x, jobNameOf(ld.principalOf(l.Session), m.AnyHost))
@@ -228,8 +228,8 @@ type misplaced struct {
 // findMisplaced adds the checkouts of other groups that the leases of a group count to an index.
 func (ld *Ledger) findMisplaced(m *MirrorRecord, g *mirrorGroup, index map[jobKey][]misplaced) {
 	for _, pool := range g.pools {
-		for _, lease := range slices.Sorted(ld.leaseIndex.inPool(pool)) {
-			for _, slot := range slices.Sorted(slices.Values(ld.external.checkoutsOf[lease])) {
+		for _, lease := range ld.sortMirroredLeases(ld.leaseIndex.inPool(pool)) {
+			for _, slot := range ld.sortCheckouts(slices.Values(ld.external.checkoutsOf[lease])) {
 				h := ld.externalCheckoutAt(slot)
 				if own := ld.groupOfRecord(h.pool()); own != g && own != nil {
 					k := jobKey{h.name(m), g}

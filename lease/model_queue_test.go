@@ -204,6 +204,13 @@ func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool stri
 // inReach reports whether enough seats of a pool can be free before the deadline of a queue entry.
 func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	left := s.after.pools[pool].capacity
+	whole := 0 // the items that the session already holds keep their seats too
+	for _, it := range x.Items {
+		whole += cost(it.Feature, it.Count, pool)
+	}
+	if whole > left {
+		return false
+	}
 	for _, l := range slices.Concat(s.before.leases, s.after.leases) {
 		if (l.State == lease.Borrowed || l.State == lease.Lingering) && l.Deadline > s.after.now.Add(x.Remaining) {
 			left -= cost(l.Feature, l.Count, pool)

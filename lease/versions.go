@@ -223,8 +223,8 @@ const (
 	seatsFollowTheirFamily ruleChange = 6
 	// bookingsAreRecorded emits events for the seats that bookings hold, and for every refused booking.
 	bookingsAreRecorded ruleChange = 6
-	// mirroredPoolsEndInOrder records the releases of a removed mirror in an order that other tenants cannot change.
-	mirroredPoolsEndInOrder ruleChange = 6
+	// mirrorsIgnoreSlotOrder matches checkouts to jobs, and ends them, in an order that other tenants cannot change.
+	mirrorsIgnoreSlotOrder ruleChange = 6
 
 	// Log version 6: access.
 

@@ -112,5 +112,14 @@ func (c *change) checkBookingIsUsable() {
 	refusedByPolicy := slices.ContainsFunc(p.Items, func(item lease.PreviewItem) bool {
 		return item.Refusal != nil && (item.Refusal.Reason == lease.NotIncluded || item.Refusal.Reason == lease.MaxReached)
 	})
-	require(p.Granted || refusedByPolicy, "a booking was accepted, but its job would get %s", describe(p))
+	require(p.Granted || refusedByPolicy || c.allowsByUnknownDetail(booking.Tenant), "a booking was accepted, but its job would get %s", describe(p))
+}
+
+// allowsByUnknownDetail reports whether a tenant has an allow list that depends on more than the user and the host. Such a
+// list may keep a job out of its booked pool, and the refusal then comes from another pool.
+func (c *change) allowsByUnknownDetail(tenant string) bool {
+	details := []lease.SubjectType{lease.SubjectProject, lease.SubjectInternet, lease.SubjectDisplay}
+	return slices.ContainsFunc(c.ledger.Policy(tenant).Rules, func(rule lease.Rule) bool {
+		return rule.Kind == lease.RuleInclude && slices.Contains(details, rule.Who.Type)
+	})
 }
